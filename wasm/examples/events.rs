@@ -18,40 +18,47 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        ["write", seeds] => write(seeds.parse().expect("SEEDS must be a number")),
-        ["run", warm_up, file] => {
+        ["write", seed_count] => print_scenarios(seed_count.parse().expect("SEEDS must be a number")),
+        ["run", warm_up_count, file] => {
             let text = std::fs::read_to_string(file).expect("FILE must be readable");
-            let read: serde_json::Value =
+            let json: serde_json::Value =
                 serde_json::from_str(&text).expect("FILE must be the output of `events write`");
-            let documents: Vec<String> = serde_json::from_value(read["scenarios"].clone()).expect("documents");
-            measure(warm_up.parse().expect("WARM_UP must be a number"), &documents);
+            let documents: Vec<String> = serde_json::from_value(json["scenarios"].clone()).expect("documents");
+            measure(warm_up_count.parse().expect("WARM_UP must be a number"), &documents);
         }
         _ => panic!("usage: events write SEEDS | events run WARM_UP FILE"),
     }
 }
 
-fn write(seeds: u64) {
-    let heavy = |seed| generate(ProtocolName::Raft, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]).to_toml();
-    println!("{}", json!((0..seeds).map(heavy).collect::<Vec<_>>()));
+fn print_scenarios(seed_count: u64) {
+    const NODES: u32 = 5;
+    let generate_toml =
+        |seed| generate(ProtocolName::Raft, NODES, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]).to_toml();
+    println!("{}", json!((0..seed_count).map(generate_toml).collect::<Vec<_>>()));
 }
 
-fn measure(warm_up: usize, documents: &[String]) {
-    documents.iter().take(warm_up).for_each(|document| drop(run(document)));
-    let (mut time, mut events, mut digests) = (Duration::ZERO, 0, Vec::new());
+fn measure(warm_up_count: usize, documents: &[String]) {
+    for document in documents.iter().take(warm_up_count) {
+        drop(run_timed(document));
+    }
+
+    let mut total_time = Duration::ZERO;
+    let mut events = 0;
+    let mut digests = Vec::new();
     for document in documents {
-        let (took, run) = run(document);
-        time += took;
+        let (elapsed, run) = run_timed(document);
+        total_time += elapsed;
         events += run.simulation().events();
         digests.push(run.simulation().digest().to_string());
     }
-    println!("{}", json!({ "events": events, "seconds": time.as_secs_f64(), "digests": digests }));
+    println!("{}", json!({ "events": events, "seconds": total_time.as_secs_f64(), "digests": digests }));
 }
 
-fn run(document: &str) -> (Duration, Run) {
+fn run_timed(document: &str) -> (Duration, Run) {
     let scenario = Scenario::from_toml(document).expect("written by `events write`");
     let mut run = Run::new(&scenario).expect("generated scenarios are valid");
     run.set_recording(false);
-    let began = Instant::now();
+    let start = Instant::now();
     run.run_until(run.until());
-    (began.elapsed(), run)
+    (start.elapsed(), run)
 }

@@ -1,5 +1,4 @@
 //! Converts between JavaScript values and Rust types.
-
 //!
 //! Arguments are read property by property with `Reflect`, which returns an exception from the caller's own getter as
 //! an error. Unknown properties are rejected.
@@ -56,13 +55,16 @@ impl From<Error> for JsValue {
 }
 
 /// Reads the properties of a JavaScript object. Errors are user-facing messages.
-struct Properties<'a>(Option<&'a JsValue>);
+struct Properties<'a> {
+    /// `None` stands for an empty object.
+    object: Option<&'a JsValue>,
+}
 
 impl<'a> Properties<'a> {
     /// Rejects non-objects and unknown properties. `undefined` and `null` count as an empty object.
-    fn of(value: &'a JsValue, known: &[&str]) -> Result<Self, String> {
+    fn new(value: &'a JsValue, known_names: &[&str]) -> Result<Self, String> {
         if value.is_undefined() || value.is_null() {
-            return Ok(Self(None));
+            return Ok(Self { object: None });
         }
         if !value.is_object() || Array::is_array(value) {
             return Err(format!("{} is not an options object", describe_value(value)));
@@ -70,16 +72,16 @@ impl<'a> Properties<'a> {
         let names = Reflect::own_keys(value).map_err(|_| "its property names cannot be read")?;
         for name in names.iter() {
             let name = name.as_string().unwrap_or_else(|| describe_value(&name));
-            if !known.contains(&name.as_str()) {
-                return Err(unknown("option", &name, known.iter().copied()));
+            if !known_names.contains(&name.as_str()) {
+                return Err(unknown("option", &name, known_names.iter().copied()));
             }
         }
-        Ok(Self(Some(value)))
+        Ok(Self { object: Some(value) })
     }
 
     /// Converts a property with `read`. Returns `None` if it is `undefined` or `null`.
     fn read<T>(&self, name: &str, kind: &str, read: impl Fn(&JsValue) -> Option<T>) -> Result<Option<T>, String> {
-        let Some(object) = self.0 else { return Ok(None) };
+        let Some(object) = self.object else { return Ok(None) };
         let property = Reflect::get(object, &name.into()).map_err(|_| format!("{name} cannot be read"))?;
         if property.is_undefined() || property.is_null() {
             return Ok(None);
@@ -104,9 +106,9 @@ impl<'a> Properties<'a> {
 ///
 /// # Errors
 /// An unknown option, or one of the wrong type.
-pub fn options(value: &JsValue) -> Result<Options, Error> {
+pub fn parse_options(value: &JsValue) -> Result<Options, Error> {
     let read = || -> Result<Options, String> {
-        let properties = Properties::of(value, &["scenario", "protocol", "nodes", "seed", "until", "records"])?;
+        let properties = Properties::new(value, &["scenario", "protocol", "nodes", "seed", "until", "records"])?;
         Ok(Options {
             scenario: properties.text("scenario")?,
             protocol: properties.text("protocol")?,
@@ -123,11 +125,11 @@ pub fn options(value: &JsValue) -> Result<Options, Error> {
 ///
 /// # Errors
 /// The number is fractional, negative or too large.
-pub fn whole(value: f64, what: &str) -> Result<u64, Error> {
+pub fn parse_integer(value: f64, option_name: &str) -> Result<u64, Error> {
     if value.fract() == 0.0 && (0.0..INTEGER_LIMIT).contains(&value) {
         Ok(value as u64)
     } else {
-        Err(Error::Options(format!("{what} is {value}; expected a non-negative integer below 2^53")))
+        Err(Error::Options(format!("{option_name} is {value}; expected a non-negative integer below 2^53")))
     }
 }
 
@@ -135,40 +137,46 @@ pub fn whole(value: f64, what: &str) -> Result<u64, Error> {
 ///
 /// # Errors
 /// The operation is unknown, lacks a field, or belongs to a different kind of state machine.
-pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Error> {
-    let read = || -> Result<AnyCommand, String> {
-        let verbs = Properties::of(value, &["set", "get", "delete", "command"])?;
-        if machine != MachineKind::Kv {
-            let text = verbs.text("command")?.ok_or("this run's state machine expects { command: \"…\" }")?;
-            return AnyCommand::read(machine, &text);
+pub fn parse_operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Error> {
+    read_operation(value, machine).map_err(Error::Operation)
+}
+
+fn read_operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, String> {
+    let actions = Properties::new(value, &["set", "get", "delete", "command"])?;
+    if let Some(text) = actions.text("command")? {
+        return AnyCommand::read(machine, &text);
+    }
+    if machine != MachineKind::Kv {
+        return Err("this run's state machine expects { command: \"…\" }".into());
+    }
+
+    let as_object = |property: &JsValue| property.is_object().then(|| property.clone());
+    let read_action = |name| actions.read(name, "object", as_object);
+    let read_key = |object: &Properties<'_>| object.text("key")?.ok_or_else(|| String::from("the key is missing"));
+    match (read_action("set")?, read_action("get")?, read_action("delete")?) {
+        (Some(set), None, None) => {
+            let properties = Properties::new(&set, &["key", "value"])?;
+            let value = properties.text("value")?.ok_or("the value is missing")?;
+            Ok(Operation::Set { key: read_key(&properties)?, value }.into())
         }
-        if let Some(text) = verbs.text("command")? {
-            return AnyCommand::read(machine, &text);
+        (None, Some(get), None) => {
+            let properties = Properties::new(&get, &["key"])?;
+            Ok(Operation::Get { key: read_key(&properties)? }.into())
         }
-        let verb = |name| verbs.read(name, "object", |member| member.is_object().then(|| member.clone()));
-        let key = |object: &Properties<'_>| object.text("key")?.ok_or_else(|| String::from("the key is missing"));
-        match (verb("set")?, verb("get")?, verb("delete")?) {
-            (Some(set), None, None) => {
-                let properties = Properties::of(&set, &["key", "value"])?;
-                let value = properties.text("value")?.ok_or("the value is missing")?;
-                Ok(Operation::Set { key: key(&properties)?, value }.into())
-            }
-            (None, Some(get), None) => Ok(Operation::Get { key: key(&Properties::of(&get, &["key"])?)? }.into()),
-            (None, None, Some(delete)) => {
-                Ok(Operation::Delete { key: key(&Properties::of(&delete, &["key"])?)? }.into())
-            }
-            (None, None, None) => Err("no action specified".into()),
-            (Some(_), ..) | (None, Some(_), Some(_)) => Err("more than one action specified".into()),
+        (None, None, Some(delete)) => {
+            let properties = Properties::new(&delete, &["key"])?;
+            Ok(Operation::Delete { key: read_key(&properties)? }.into())
         }
-    };
-    read().map_err(Error::Operation)
+        (None, None, None) => Err("no action specified".into()),
+        (Some(_), ..) | (None, Some(_), Some(_)) => Err("more than one action specified".into()),
+    }
 }
 
 /// Parses the node groups of a partition.
 ///
 /// # Errors
 /// The value is not an array of arrays of node IDs.
-pub fn groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
+pub fn parse_groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
     let shape_error =
         || Error::Options("groups: expected an array of arrays of nodes, such as [[\"n1\"], [\"n2\", \"n3\"]]".into());
     let groups: &Array = value.dyn_ref().ok_or_else(shape_error)?;
@@ -176,7 +184,7 @@ pub fn groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
         .iter()
         .map(|group| {
             let group: &Array = group.dyn_ref().ok_or_else(shape_error)?;
-            group.iter().map(|member| node(&member)).collect()
+            group.iter().map(|member| parse_node(&member)).collect()
         })
         .collect()
 }
@@ -185,7 +193,7 @@ pub fn groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
 ///
 /// # Errors
 /// The value is not a valid node ID.
-pub fn node(value: &JsValue) -> Result<NodeId, Error> {
+pub fn parse_node(value: &JsValue) -> Result<NodeId, Error> {
     let text = value.as_string().ok_or_else(|| ParseNodeIdError(describe_value(value)))?;
     Ok(text.parse::<NodeId>()?)
 }
@@ -194,8 +202,8 @@ pub fn node(value: &JsValue) -> Result<NodeId, Error> {
 ///
 /// # Errors
 /// The value is not an integer in `1..=MAX_NODES`.
-pub fn node_count(value: f64) -> Result<u32, Error> {
-    match whole(value, "nodes").map(u32::try_from) {
+pub fn parse_node_count(value: f64) -> Result<u32, Error> {
+    match parse_integer(value, "nodes").map(u32::try_from) {
         Ok(Ok(count)) if (1..=MAX_NODES).contains(&count) => Ok(count),
         Ok(_) | Err(_) => Err(Error::Options(format!("nodes is {value}; expected 1 to {MAX_NODES}"))),
     }
@@ -205,9 +213,9 @@ pub fn node_count(value: f64) -> Result<u32, Error> {
 ///
 /// # Errors
 /// An option is unknown or has the wrong type, or `since` is not a record ID.
-pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
+pub fn parse_records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
     let read = || -> Result<RecordsOptions, String> {
-        let properties = Properties::of(value, &["since", "lines"])?;
+        let properties = Properties::new(value, &["since", "lines"])?;
         let since = properties.read("since", "record id, such as \"17\"", |id| {
             Some(RecordId { origin: NodeId(0), sequence: id.as_string()?.parse().ok()? })
         });
@@ -219,10 +227,10 @@ pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
 /// Parses a time in milliseconds.
 ///
 /// # Errors
-/// The value is not a number, or `milliseconds` rejects it.
-pub fn time(value: &JsValue) -> Result<Time, Error> {
+/// The value is not a number, or `time_from_millis` rejects it.
+pub fn parse_time(value: &JsValue) -> Result<Time, Error> {
     match value.as_f64() {
-        Some(number) => milliseconds(number),
+        Some(number) => time_from_millis(number),
         None => Err(Error::Time(describe_value(value))),
     }
 }
@@ -231,7 +239,7 @@ pub fn time(value: &JsValue) -> Result<Time, Error> {
 ///
 /// # Errors
 /// The value is NaN, negative, or not below 2^53 / 1000.
-pub fn milliseconds(value: f64) -> Result<Time, Error> {
+pub fn time_from_millis(value: f64) -> Result<Time, Error> {
     if (0.0..MILLISECONDS_LIMIT).contains(&value) {
         Ok(Time((value * 1_000.0).round() as u64))
     } else {
@@ -254,6 +262,6 @@ fn describe_value(value: &JsValue) -> String {
 
 /// Serializes a value to a plain JavaScript object. `None` becomes `undefined`.
 #[must_use]
-pub fn object(shape: &impl Serialize) -> JsValue {
+pub fn to_js_object(shape: &impl Serialize) -> JsValue {
     shape.serialize(&Serializer::new().serialize_maps_as_objects(true)).expect("shapes hold only plain data")
 }

@@ -17,26 +17,31 @@ pub const MAX_RECORDS: usize = 200_000;
 
 /// The most recent records, in ascending ID order.
 #[derive(Clone, Default)]
-pub struct History(VecDeque<Record>);
+pub struct History {
+    records: VecDeque<Record>,
+}
 
 impl History {
     /// Appends records and evicts the oldest beyond `MAX_RECORDS`.
     pub fn extend(&mut self, records: Vec<Record>) {
-        self.0.extend(records);
-        let surplus = self.0.len().saturating_sub(MAX_RECORDS);
-        self.0.drain(..surplus);
+        self.records.extend(records);
+        let surplus = self.records.len().saturating_sub(MAX_RECORDS);
+        self.records.drain(..surplus);
     }
 
     fn find(&self, id: RecordId) -> Option<&Record> {
-        let index = self.0.binary_search_by_key(&id, |record| record.id).ok()?;
-        self.0.get(index)
+        let index = self.records.binary_search_by_key(&id, |record| record.id).ok()?;
+        self.records.get(index)
     }
 
-    /// Converts the records after `since`, or all records, for JavaScript. `lines` adds their trace file lines.
+    /// Converts the records after `since`, or all records, for JavaScript. `with_lines` adds their trace file lines.
     #[must_use]
-    pub fn shapes(&self, protocol: ProtocolName, since: Option<RecordId>, lines: bool) -> Vec<RecordShape> {
-        let first = since.map_or(0, |since| self.0.partition_point(|record| record.id <= since));
-        self.0.range(first..).map(|record| RecordShape::new(record, protocol, |id| self.find(id), lines)).collect()
+    pub fn record_shapes(&self, protocol: ProtocolName, since: Option<RecordId>, with_lines: bool) -> Vec<RecordShape> {
+        let first_index = since.map_or(0, |since| self.records.partition_point(|record| record.id <= since));
+        self.records
+            .range(first_index..)
+            .map(|record| RecordShape::new(record, protocol, |id| self.find(id), with_lines))
+            .collect()
     }
 }
 
@@ -45,26 +50,33 @@ impl History {
 /// A command is inserted after all executed steps, so the indices ascend and a later command never shifts an earlier
 /// one.
 #[derive(Clone, Debug, Default)]
-pub struct ManualSteps(Vec<usize>);
+pub struct ManualSteps {
+    indices: Vec<usize>,
+}
 
 impl ManualSteps {
     /// Records that the last executed step was an API command.
     pub fn record(&mut self, steps_done: usize) {
         if steps_done > 0 {
-            self.0.push(steps_done - 1);
+            self.indices.push(steps_done - 1);
         }
     }
 
     /// Forgets the commands issued after `time` and returns the scenario without them.
     #[must_use]
     pub fn drop_after(&mut self, time: Time, scenario: &Scenario) -> Scenario {
-        let mut rewound = scenario.clone();
-        while let Some(index) = self.0.pop_if(|index| rewound.steps.get(*index).is_none_or(|step| step.at > time)) {
-            if index < rewound.steps.len() {
-                rewound.steps.remove(index);
+        let mut rewound_scenario = scenario.clone();
+        while let Some(&index) = self.indices.last() {
+            match rewound_scenario.steps.get(index) {
+                Some(step) if step.at <= time => break,
+                Some(_) => {
+                    rewound_scenario.steps.remove(index);
+                }
+                None => {}
             }
+            self.indices.pop();
         }
-        rewound
+        rewound_scenario
     }
 }
 
@@ -81,13 +93,16 @@ mod tests {
         let scenario = Scenario::from_toml(document).expect("a scenario");
         let mut run = Run::new(&scenario).expect("it runs");
         let mut manual_steps = ManualSteps::default();
-        for (ms, command) in [(100, Command::Crash(NodeId(1))), (200, Command::Restart(NodeId(1)))] {
-            run.run_until(Time(ms * 1_000));
+        for (time_ms, command) in [(100, Command::Crash(NodeId(1))), (200, Command::Restart(NodeId(1)))] {
+            run.run_until(Time(time_ms * 1_000));
             run.command(command).expect("it can be done");
             manual_steps.record(run.steps_done());
         }
-        let rewound = manual_steps.clone().drop_after(Time(199_000), run.scenario());
-        assert_eq!(rewound.steps.iter().map(|step| step.at).collect::<Vec<_>>(), [Time(100_000), Time(150_000)]);
+        let rewound_scenario = manual_steps.clone().drop_after(Time(199_000), run.scenario());
+        assert_eq!(
+            rewound_scenario.steps.iter().map(|step| step.at).collect::<Vec<_>>(),
+            [Time(100_000), Time(150_000)]
+        );
         assert_eq!(manual_steps.drop_after(Time(0), run.scenario()), scenario);
     }
 
@@ -97,12 +112,12 @@ mod tests {
         run.run_until(Time(1_000_000));
         let records = run.take_records();
         let mut history = History::default();
-        let mut added = 0;
-        while added <= MAX_RECORDS {
+        let mut added_count = 0;
+        while added_count <= MAX_RECORDS {
             history.extend(records.clone());
-            added += records.len();
+            added_count += records.len();
         }
-        assert_eq!(history.0.len(), MAX_RECORDS);
-        assert_eq!(history.0.back(), records.last());
+        assert_eq!(history.records.len(), MAX_RECORDS);
+        assert_eq!(history.records.back(), records.last());
     }
 }

@@ -14,22 +14,23 @@ const STEP_BYTES_MAX: usize = 128 << 20;
 
 /// Reserves another 50 % of the current memory size once the last reservation is used up.
 pub fn reserve() {
-    if size_bytes() <= RESERVED_BYTES.load(Ordering::Relaxed) {
+    if memory_size_bytes() <= RESERVED_BYTES.load(Ordering::Relaxed) {
         return;
     }
     let mut block = Vec::<u8>::new();
     // If the allocation fails, the memory continues to grow page by page.
-    let _rejected = block.try_reserve_exact((size_bytes() / 2).min(STEP_BYTES_MAX));
+    let _rejected = block.try_reserve_exact((memory_size_bytes() / 2).min(STEP_BYTES_MAX));
     drop(black_box(block));
-    RESERVED_BYTES.store(size_bytes(), Ordering::Relaxed);
+    RESERVED_BYTES.store(memory_size_bytes(), Ordering::Relaxed);
 }
 
 #[cfg(target_arch = "wasm32")]
-fn size_bytes() -> usize {
-    core::arch::wasm32::memory_size(0).saturating_mul(1 << 16)
+fn memory_size_bytes() -> usize {
+    const PAGE_BYTES: usize = 1 << 16;
+    core::arch::wasm32::memory_size(0).saturating_mul(PAGE_BYTES)
 }
 
 #[cfg(not(target_arch = "wasm32"))]
-fn size_bytes() -> usize {
+fn memory_size_bytes() -> usize {
     0
 }

@@ -19,7 +19,7 @@ pub const DECLARATIONS: &str = include_str!("shapes.d.ts");
 
 /// Converts a time to fractional milliseconds.
 #[must_use]
-pub fn millis(time: Time) -> f64 {
+pub fn to_millis(time: Time) -> f64 {
     time.0 as f64 / 1_000.0
 }
 
@@ -33,8 +33,10 @@ pub struct ViewShape {
     nodes: Vec<NodeShape>,
     clients: Vec<ClientShape>,
     messages: Vec<MessageShape>,
-    cut: Vec<(String, String)>,
-    decided: u64,
+    #[serde(rename = "cut")]
+    cut_links: Vec<(String, String)>,
+    #[serde(rename = "decided")]
+    decided_count: u64,
     violations: Vec<ViolationShape>,
     ended: bool,
 }
@@ -100,12 +102,16 @@ struct ClientShape {
 struct OperationShape {
     number: u64,
     operation: String,
-    asked: f64,
+    #[serde(rename = "asked")]
+    invoked_at: f64,
     attempts: u32,
     to: String,
-    told: Option<f64>,
+    #[serde(rename = "told")]
+    completed_at: Option<f64>,
     verdict: Option<&'static str>,
-    early: Option<&'static str>,
+    /// The final outcome of an operation that was acknowledged early.
+    #[serde(rename = "early")]
+    early_outcome: Option<&'static str>,
     result: Option<String>,
 }
 
@@ -147,17 +153,17 @@ impl RecordShape {
         record: &Record,
         protocol: ProtocolName,
         lookup: impl Fn(RecordId) -> Option<&'a Record>,
-        line: bool,
+        with_line: bool,
     ) -> Self {
         let narration = narrate::line(record, protocol, lookup);
         Self {
             id: record.id.to_string(),
             cause: record.cause.map(|cause| cause.to_string()),
-            at: millis(record.at),
+            at: to_millis(record.at),
             node: record.node.map(|node| node.to_string()),
             headline: narration.as_ref().is_some_and(|narration| narration.importance == Importance::Headline),
             text: narration.map(|narration| narration.text),
-            line: line.then(|| trace::record_line(record)),
+            line: with_line.then(|| trace::record_line(record)),
         }
     }
 }
@@ -171,7 +177,7 @@ impl From<&ExpectationResult> for ExpectationShape {
 impl From<&View> for ViewShape {
     fn from(view: &View) -> Self {
         Self {
-            at: millis(view.at),
+            at: to_millis(view.at),
             protocol: view.protocol.clone(),
             name: view.name.clone(),
             nodes: view.nodes.iter().map(|(id, node)| node_shape(id.to_string(), node, view)).collect(),
@@ -184,8 +190,8 @@ impl From<&View> for ViewShape {
                 })
                 .collect(),
             messages: view.messages.iter().map(|((id, copy), message)| message_shape(*id, *copy, message)).collect(),
-            cut: view.cut.iter().map(|(from, to)| (endpoint(*from), endpoint(*to))).collect(),
-            decided: view.decided.len() as u64,
+            cut_links: view.cut.iter().map(|(from, to)| (endpoint_name(*from), endpoint_name(*to))).collect(),
+            decided_count: view.decided.len() as u64,
             violations: view.violations.iter().map(ViolationShape::from).collect(),
             ended: view.ended,
         }
@@ -195,7 +201,7 @@ impl From<&View> for ViewShape {
 impl From<&Violation> for ViolationShape {
     fn from(violation: &Violation) -> Self {
         Self {
-            at: millis(violation.at),
+            at: to_millis(violation.at),
             node: violation.node.map(|node| node.to_string()),
             property: violation.property.clone(),
             detail: violation.detail.clone(),
@@ -203,11 +209,11 @@ impl From<&Violation> for ViolationShape {
     }
 }
 
-fn endpoint(endpoint: Endpoint) -> String {
+fn endpoint_name(endpoint: Endpoint) -> String {
     endpoint.to_string()
 }
 
-fn mono_millis(mono: MonoTime) -> f64 {
+fn mono_to_millis(mono: MonoTime) -> f64 {
     mono.0 as f64 / 1_000.0
 }
 
@@ -225,7 +231,7 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
         durable: node.durable.0,
         timer: status
             .timer
-            .map(|timer| TimerShape { armed: mono_millis(timer.armed), deadline: mono_millis(timer.deadline) }),
+            .map(|timer| TimerShape { armed: mono_to_millis(timer.armed), deadline: mono_to_millis(timer.deadline) }),
         snapshot: node.snapshot.as_ref().map(|snapshot| snapshot.index.0),
         compacted: node.base.index.0,
         log: node
@@ -244,26 +250,26 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
 fn message_shape(id: RecordId, copy: u32, message: &MessageView) -> MessageShape {
     MessageShape {
         id: if copy == 0 { id.to_string() } else { format!("{id}+{copy}") },
-        from: endpoint(message.from),
-        to: endpoint(message.to),
+        from: endpoint_name(message.from),
+        to: endpoint_name(message.to),
         name: view_model::message(&message.content).name,
-        departed: millis(message.departed),
-        arrives: message.arrives.map(millis),
+        departed: to_millis(message.departed),
+        arrives: message.arrives.map(to_millis),
         held: message.held,
     }
 }
 
 fn operation_shape(operation: &OperationView) -> OperationShape {
-    let told = operation.completion.as_ref();
+    let completion = operation.completion.as_ref();
     OperationShape {
         number: operation.number.0,
         operation: operation.operation.to_string(),
-        asked: millis(operation.invoked_at),
+        invoked_at: to_millis(operation.invoked_at),
         attempts: operation.attempts,
         to: operation.to.to_string(),
-        told: told.map(|(at, _, _)| millis(*at)),
-        verdict: told.map(|(_, verdict, _)| verdict.into()),
-        early: operation.early.map(Into::into),
-        result: told.map(|(_, _, result)| result.to_string()),
+        completed_at: completion.map(|(at, _, _)| to_millis(*at)),
+        verdict: completion.map(|(_, verdict, _)| verdict.into()),
+        early_outcome: operation.early.map(Into::into),
+        result: completion.map(|(_, _, result)| result.to_string()),
     }
 }

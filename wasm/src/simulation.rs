@@ -16,7 +16,7 @@ use crate::convert;
 use crate::error::Error;
 use crate::history::{History, ManualSteps};
 use crate::memory;
-use crate::shapes::{ExpectationShape, ViewShape, ViolationShape, millis};
+use crate::shapes::{ExpectationShape, ViewShape, ViolationShape, to_millis};
 
 /// The default number of nodes: the smallest cluster that survives two crashes.
 const DEFAULT_NODES: u32 = 5;
@@ -24,7 +24,7 @@ const DEFAULT_NODES: u32 = 5;
 /// The default end time of a run without a scenario, and the maximum for any run: one hour.
 const MAX_END_TIME: Time = Time(3_600_000_000);
 
-/// The number of events between calls to `collect`. It bounds the simulator's record buffer.
+/// The number of events between calls to `collect_records`. It bounds the simulator's record buffer.
 const EVENTS_PER_COLLECTION: u32 = 1_024;
 
 /// The virtual time between calls to `memory::reserve` when recording is off.
@@ -52,23 +52,23 @@ impl Simulation {
     pub fn new(
         #[wasm_bindgen(unchecked_optional_param_type = "SimulationOptions")] options: &JsValue,
     ) -> Result<Self, Error> {
-        let options = convert::options(options)?;
+        let options = convert::parse_options(options)?;
         quorumscope_lab::sim::link_driver();
-        let run = Run::new(&scenario(&options)?)?;
+        let run = Run::new(&build_scenario(&options)?)?;
         let mut simulation = Self {
             run,
             manual_steps: ManualSteps::default(),
             history: options.records.unwrap_or(true).then(History::default),
         };
         simulation.run.set_recording(simulation.history.is_some());
-        simulation.collect();
+        simulation.collect_records();
         Ok(simulation)
     }
 
     /// Processes the next event, the next scenario step, or the end of the scenario. Returns false if none is left.
     pub fn step(&mut self) -> bool {
         let stepped = self.run.step();
-        self.collect();
+        self.collect_records();
         stepped
     }
 
@@ -79,7 +79,7 @@ impl Simulation {
     /// `ms` is not a valid time.
     #[wasm_bindgen(js_name = runUntil)]
     pub fn run_until(&mut self, #[wasm_bindgen(unchecked_param_type = "number")] ms: &JsValue) -> Result<(), Error> {
-        self.advance(convert::time(ms)?);
+        self.advance_to(convert::parse_time(ms)?);
         Ok(())
     }
 
@@ -93,9 +93,9 @@ impl Simulation {
         #[wasm_bindgen(unchecked_param_type = "Operation")] operation: &JsValue,
         #[wasm_bindgen(unchecked_optional_param_type = "string")] to: &JsValue,
     ) -> Result<(), Error> {
-        let operation = convert::operation(operation, self.run.scenario().machine.kind)?.encode();
-        let to = if to.is_undefined() || to.is_null() { None } else { Some(convert::node(to)?) };
-        self.command(Command::Propose { to, operation })
+        let operation = convert::parse_operation(operation, self.run.scenario().machine.kind)?.encode();
+        let to = if to.is_undefined() || to.is_null() { None } else { Some(convert::parse_node(to)?) };
+        self.execute(Command::Propose { to, operation })
     }
 
     /// Crashes a node, which loses its volatile state and unsynced writes. Throws `bad-node` or `bad-command`.
@@ -103,7 +103,7 @@ impl Simulation {
     /// # Errors
     /// The node does not exist or is already down.
     pub fn crash(&mut self, #[wasm_bindgen(unchecked_param_type = "string")] node: &JsValue) -> Result<(), Error> {
-        self.on_node(node, Command::Crash)
+        self.execute_on_node(node, Command::Crash)
     }
 
     /// Restarts a crashed node from its disk. Throws `bad-node` or `bad-command`.
@@ -111,7 +111,7 @@ impl Simulation {
     /// # Errors
     /// The node does not exist or is running.
     pub fn restart(&mut self, #[wasm_bindgen(unchecked_param_type = "string")] node: &JsValue) -> Result<(), Error> {
-        self.on_node(node, Command::Restart)
+        self.execute_on_node(node, Command::Restart)
     }
 
     /// Pauses a node, which keeps its volatile state. Throws `bad-node` or `bad-command`.
@@ -119,7 +119,7 @@ impl Simulation {
     /// # Errors
     /// The node does not exist or is not running.
     pub fn pause(&mut self, #[wasm_bindgen(unchecked_param_type = "string")] node: &JsValue) -> Result<(), Error> {
-        self.on_node(node, Command::Pause)
+        self.execute_on_node(node, Command::Pause)
     }
 
     /// Resumes a paused node. Throws `bad-node` or `bad-command`.
@@ -127,7 +127,7 @@ impl Simulation {
     /// # Errors
     /// The node does not exist or is not paused.
     pub fn resume(&mut self, #[wasm_bindgen(unchecked_param_type = "string")] node: &JsValue) -> Result<(), Error> {
-        self.on_node(node, Command::Resume)
+        self.execute_on_node(node, Command::Resume)
     }
 
     /// Partitions the network so that nodes can communicate only within their group. Unlisted nodes form one more
@@ -139,7 +139,7 @@ impl Simulation {
         &mut self,
         #[wasm_bindgen(unchecked_param_type = "string[][]")] groups: &JsValue,
     ) -> Result<(), Error> {
-        self.command(Command::Partition(convert::groups(groups)?))
+        self.execute(Command::Partition(convert::parse_groups(groups)?))
     }
 
     /// Heals all network links. Throws `bad-command` if the run has ended.
@@ -147,7 +147,7 @@ impl Simulation {
     /// # Errors
     /// The run has ended.
     pub fn heal(&mut self) -> Result<(), Error> {
-        self.command(Command::Heal)
+        self.execute(Command::Heal)
     }
 
     /// Returns the current state of the nodes, clients and network.
@@ -155,7 +155,7 @@ impl Simulation {
     pub fn view(&self) -> JsValue {
         let mut view = self.run.simulation().view();
         view.ended = self.run.finished();
-        convert::object(&ViewShape::from(&view))
+        convert::to_js_object(&ViewShape::from(&view))
     }
 
     /// Returns the retained trace records, oldest first, optionally only those after a given record. The newest 200,000
@@ -168,10 +168,11 @@ impl Simulation {
         &self,
         #[wasm_bindgen(unchecked_optional_param_type = "RecordsOptions")] options: &JsValue,
     ) -> Result<JsValue, Error> {
-        let selection = convert::records_options(options)?;
+        let selection = convert::parse_records_options(options)?;
         let protocol = self.run.scenario().protocol;
-        let shapes = self.history.as_ref().map(|history| history.shapes(protocol, selection.since, selection.lines));
-        Ok(convert::object(&shapes.unwrap_or_default()))
+        let shapes =
+            self.history.as_ref().map(|history| history.record_shapes(protocol, selection.since, selection.lines));
+        Ok(convert::to_js_object(&shapes.unwrap_or_default()))
     }
 
     /// Returns a digest of all inputs, effects and faults so far: 16 hexadecimal digits, equal on every platform.
@@ -183,7 +184,7 @@ impl Simulation {
     #[wasm_bindgen(unchecked_return_type = "Violation[]")]
     pub fn violations(&self) -> JsValue {
         let violations = self.run.simulation().violations();
-        convert::object(&violations.iter().map(ViolationShape::from).collect::<Vec<_>>())
+        convert::to_js_object(&violations.iter().map(ViolationShape::from).collect::<Vec<_>>())
     }
 
     /// Returns the results of the scenario's expectations so far. A step that could not be executed counts as a failed
@@ -193,7 +194,7 @@ impl Simulation {
         let now = self.run.simulation().now();
         let step_failure = self.run.error().map(|error| ExpectationResult::of_error(error, now));
         let results = self.run.expectations().iter().chain(&step_failure);
-        convert::object(&results.map(ExpectationShape::from).collect::<Vec<_>>())
+        convert::to_js_object(&results.map(ExpectationShape::from).collect::<Vec<_>>())
     }
 
     /// Seeks forward or backward to `ms`. Seeking backward replays the scenario with the commands issued up to that
@@ -202,16 +203,16 @@ impl Simulation {
     /// # Errors
     /// `ms` is not a valid time.
     pub fn seek(&mut self, #[wasm_bindgen(unchecked_param_type = "number")] ms: &JsValue) -> Result<(), Error> {
-        let to = convert::time(ms)?;
-        if to < self.run.simulation().now() {
-            let scenario = self.manual_steps.drop_after(to, self.run.scenario());
+        let target_time = convert::parse_time(ms)?;
+        if target_time < self.run.simulation().now() {
+            let scenario = self.manual_steps.drop_after(target_time, self.run.scenario());
             self.run = Run::new(&scenario)?;
             self.run.set_recording(self.history.is_some());
             if let Some(history) = &mut self.history {
                 *history = History::default();
             }
         }
-        self.advance(to);
+        self.advance_to(target_time);
         Ok(())
     }
 
@@ -228,7 +229,7 @@ impl Simulation {
 
     /// Returns the current virtual time in milliseconds.
     pub fn now(&self) -> f64 {
-        millis(self.run.simulation().now())
+        to_millis(self.run.simulation().now())
     }
 
     /// Returns whether the run has ended.
@@ -254,35 +255,43 @@ impl Simulation {
 }
 
 impl Simulation {
-    fn advance(&mut self, until: Time) {
+    fn advance_to(&mut self, until: Time) {
         let mut events = 0;
         while self.history.is_some() && self.run.next_at().is_some_and(|at| at <= until) {
             self.run.step();
             events += 1;
             if events % EVENTS_PER_COLLECTION == 0 {
-                self.collect();
+                self.collect_records();
             }
         }
-        while let Some(pause) = self.run.next_at().map(|at| Time(at.0 + SLICE_MICROS)).filter(|at| *at < until) {
-            self.run.run_until(pause);
+
+        // Without recording, run in slices and reserve memory between them.
+        while let Some(next_event_at) = self.run.next_at() {
+            let slice_end = Time(next_event_at.0 + SLICE_MICROS);
+            if slice_end >= until {
+                break;
+            }
+            self.run.run_until(slice_end);
             memory::reserve();
         }
+
         self.run.run_until(until);
-        self.collect();
+        self.collect_records();
     }
 
-    fn collect(&mut self) {
+    fn collect_records(&mut self) {
         memory::reserve();
         if let Some(history) = &mut self.history {
             history.extend(self.run.take_records());
         }
     }
 
-    fn on_node(&mut self, node: &JsValue, command: fn(NodeId) -> Command) -> Result<(), Error> {
-        self.command(command(convert::node(node)?))
+    fn execute_on_node(&mut self, node: &JsValue, make_command: fn(NodeId) -> Command) -> Result<(), Error> {
+        let node = convert::parse_node(node)?;
+        self.execute(make_command(node))
     }
 
-    fn command(&mut self, command: Command) -> Result<(), Error> {
+    fn execute(&mut self, command: Command) -> Result<(), Error> {
         if self.run.finished() {
             return Err(Error::Command("the run has ended: seek back, or start a new run with a later `until`".into()));
         }
@@ -291,14 +300,14 @@ impl Simulation {
             other => Error::Command(other.to_string()),
         })?;
         self.manual_steps.record(self.run.steps_done());
-        self.collect();
+        self.collect_records();
         Ok(())
     }
 }
 
-fn scenario(options: &convert::Options) -> Result<Scenario, Error> {
-    let seed = options.seed.map(|seed| convert::whole(seed, "seed")).transpose()?;
-    let until = options.until.map(convert::milliseconds).transpose()?;
+fn build_scenario(options: &convert::Options) -> Result<Scenario, Error> {
+    let seed = options.seed.map(|seed| convert::parse_integer(seed, "seed")).transpose()?;
+    let until = options.until.map(convert::time_from_millis).transpose()?;
     if until == Some(Time(0)) {
         return Err(Error::Options("`until` must be a positive number of milliseconds".into()));
     }
@@ -309,10 +318,12 @@ fn scenario(options: &convert::Options) -> Result<Scenario, Error> {
         }
         Some(text) => Scenario::from_toml(text)?,
         None => {
-            let name =
-                options.protocol.as_deref().map(protocol).transpose().map_err(|error| Error::Options(error.message))?;
-            let nodes = options.nodes.map_or(Ok(DEFAULT_NODES), convert::node_count)?;
-            Scenario { until: MAX_END_TIME, ..Scenario::new(name.unwrap_or(ProtocolName::Raft), nodes, 0) }
+            let protocol_name = match &options.protocol {
+                Some(name) => protocol(name).map_err(|error| Error::Options(error.message))?,
+                None => ProtocolName::Raft,
+            };
+            let nodes = options.nodes.map_or(Ok(DEFAULT_NODES), convert::parse_node_count)?;
+            Scenario { until: MAX_END_TIME, ..Scenario::new(protocol_name, nodes, 0) }
         }
     };
     scenario.seed = seed.unwrap_or(scenario.seed);

@@ -14,10 +14,10 @@ use crate::model::editor::logs::LogEdit;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::stepper::Tab;
 use crate::model::{Action, Effect, Model, Notice, Screen};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::parts::forms::{ChecksProps, ClientsProps, checks, clients};
 use crate::parts::glossary::Glossary;
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::parts::timeline::TimelineBar;
 use crate::parts::{guide, inspector, log_editor};
 use crate::scene::layout::Size;
@@ -45,12 +45,16 @@ mod stepper;
 use address::{Address, BrowserHistory};
 
 /// The storage key of the learner's progress in each lesson.
-const PROGRESS: &str = "quorumscope.lessons";
+const PROGRESS_KEY: &str = "quorumscope.lessons";
 
 /// The media query for reduced motion.
 const REDUCED_MOTION: &str = "(prefers-reduced-motion: reduce)";
 
-fn pace(reduces_motion: bool) -> Pace {
+/// The widths that apply until the elements have been measured, in pixels.
+const INITIAL_TIMELINE_WIDTH: f64 = 800.0;
+const INITIAL_STAGE_WIDTH: f64 = 860.0;
+
+fn pace_for(reduces_motion: bool) -> Pace {
     if reduces_motion { Pace::Steps } else { Pace::Smooth }
 }
 
@@ -58,26 +62,27 @@ fn pace(reduces_motion: bool) -> Pace {
 pub struct App {
     model: Model,
     source: Box<dyn Source>,
-    on: Callback<Action>,
+    on_action: Callback<Action>,
     /// The action callbacks of the two runs in a side-by-side comparison.
-    sides: [Callback<Action>; 2],
+    side_callbacks: [Callback<Action>; 2],
     /// The action callback of the first screen's picture and timeline.
     on_home: Callback<Action>,
-    reseed: Callback<Option<u64>>,
-    files: Callback<web_sys::File>,
+    on_reseed: Callback<Option<u64>>,
+    on_file: Callback<web_sys::File>,
     /// The number of trace files that the page has started to read.
     read_count: u32,
-    ring: NodeRef,
-    strip: NodeRef,
-    stage: NodeRef,
-    window: Size,
-    ring_size: Size,
-    strip_width: f64,
+    /// The element that holds the picture of the cluster.
+    picture_ref: NodeRef,
+    timeline_ref: NodeRef,
+    stage_ref: NodeRef,
+    window_size: Size,
+    picture_size: Size,
+    timeline_width: f64,
     stage_width: f64,
     stage_height: f64,
-    watches: Vec<SizeWatch>,
-    ring_watch: Option<(Element, SizeWatch)>,
-    /// The stage element that `watches` observes.
+    size_watches: Vec<SizeWatch>,
+    picture_watch: Option<(Element, SizeWatch)>,
+    /// The stage element that `size_watches` observes.
     watched_stage: Option<Element>,
     address: Address<BrowserHistory>,
     /// Set if the page runs inside a `<quorum-scope>` element.
@@ -93,11 +98,11 @@ pub struct App {
     /// The debugger's step, row and tab at the last render.
     revealed_rule: (Option<RecordId>, Option<usize>, Tab),
     /// The element of the help dialog into which the symbol legend is rendered.
-    help: Option<Element>,
+    legend_container: Option<Element>,
     focus: js::focus::Focus,
-    frames: Shared<FrameTimes>,
+    frame_times: Shared<FrameTimes>,
     is_frame_requested: bool,
-    last_frame: Option<f64>,
+    last_frame_ms: Option<f64>,
     /// The notice after the previous update.
     last_notice: Option<Notice>,
     /// Counts the changes of the notice, so that a timer dismisses only the notice for which it was started.
@@ -112,10 +117,10 @@ pub enum Message {
     Frame(f64),
     /// A command name and value from a keyboard shortcut or a shell button.
     Command(String, String),
-    /// The ring was resized.
-    RingSize(Size),
+    /// The picture was resized.
+    PictureSize(Size),
     /// The timeline was resized.
-    StripSize(Size),
+    TimelineSize(Size),
     /// The stage was resized.
     StageSize(Size),
     /// The window was resized.
@@ -123,13 +128,13 @@ pub enum Message {
     /// The notice with this number has timed out.
     DismissNotice(u32),
     /// The URL fragment has changed.
-    Address,
+    UrlChanged,
     /// The timer for the delayed URL update has fired.
-    WriteAddress,
+    WriteUrl,
     /// The user has supplied a file.
     File(web_sys::File),
     /// The file has been read.
-    Read(files::ReadId, Result<Trace, String>),
+    FileRead(files::ReadId, Result<Trace, String>),
     /// Reruns the scenario with this seed, or with the next seed if `None`.
     Reseed(Option<u64>),
     /// The preference for reduced motion has changed.
@@ -141,7 +146,7 @@ impl Component for App {
     type Properties = worker::Props;
 
     fn create(context: &Context<Self>) -> Self {
-        let pace = pace(js::media(REDUCED_MOTION));
+        let pace = pace_for(js::matches_media(REDUCED_MOTION));
         let link = context.link().clone();
         js::watch_media(REDUCED_MOTION, move |reduces_motion| {
             link.send_message(Message::ReducedMotion(reduces_motion))
@@ -149,15 +154,15 @@ impl Component for App {
         let host = context.props().host.as_ref();
         if host.is_none() {
             let link = context.link().clone();
-            js::watch_fragment(move || link.send_message(Message::Address));
+            js::watch_fragment(move || link.send_message(Message::UrlChanged));
             let link = context.link().clone();
             js::files::watch_drops(move |file| link.send_message(Message::File(file)));
         }
         let link = context.link().clone();
         js::shell::watch_commands(move |name, value| link.send_message(Message::Command(name, value)));
 
-        let on = context.link().callback(Message::Action);
-        let respond: Callback<Response> = on.reform(Action::Response);
+        let on_action = context.link().callback(Message::Action);
+        let respond: Callback<Response> = on_action.reform(Action::Response);
         // Any site may frame an embedded page, so it must never reach live nodes.
         let attachment = if host.is_some() { None } else { live::Attachment::from_url() };
         let source: Box<dyn Source> = match attachment {
@@ -168,22 +173,22 @@ impl Component for App {
         let mut app = Self {
             model: Model::new(source.offers(), pace),
             source,
-            reseed: context.link().callback(Message::Reseed),
-            files: context.link().callback(Message::File),
+            on_reseed: context.link().callback(Message::Reseed),
+            on_file: context.link().callback(Message::File),
             read_count: 0,
-            sides: pair::receivers(context.link()),
-            on_home: crate::home::receiver(on.clone()),
-            on,
-            ring: NodeRef::default(),
-            strip: NodeRef::default(),
-            stage: NodeRef::default(),
-            window: window_size(),
-            ring_size: Size::default(),
-            strip_width: 800.0,
-            stage_width: 860.0,
+            side_callbacks: pair::side_callbacks(context.link()),
+            on_home: crate::home::picture_callback(on_action.clone()),
+            on_action,
+            picture_ref: NodeRef::default(),
+            timeline_ref: NodeRef::default(),
+            stage_ref: NodeRef::default(),
+            window_size: window_size(),
+            picture_size: Size::default(),
+            timeline_width: INITIAL_TIMELINE_WIDTH,
+            stage_width: INITIAL_STAGE_WIDTH,
             stage_height: 0.0,
-            watches: Vec::new(),
-            ring_watch: None,
+            size_watches: Vec::new(),
+            picture_watch: None,
             watched_stage: None,
             address: Address::default(),
             embedding: host.cloned().map(embed::Embedding::new),
@@ -192,17 +197,17 @@ impl Component for App {
             reveal_answer: false,
             last_list_state: None,
             revealed_rule: (None, None, Tab::Rules),
-            help: None,
+            legend_container: None,
             focus: js::focus::Focus::watch(),
-            frames: Shared::default(),
+            frame_times: Shared::default(),
             is_frame_requested: false,
-            last_frame: None,
+            last_frame_ms: None,
             last_notice: None,
             notice_number: 0,
         };
-        app.model.preferences.progress = js::load_local(PROGRESS).unwrap_or_default();
-        app.model.preferences.solved = js::load_local(challenge::SOLVED).unwrap_or_default();
-        app.frames.publish();
+        app.model.preferences.progress = js::load_local(PROGRESS_KEY).unwrap_or_default();
+        app.model.preferences.solved = js::load_local(challenge::SOLVED_KEY).unwrap_or_default();
+        app.frame_times.publish();
 
         if let Some(host) = host {
             app.open_embedded(context, host);
@@ -220,24 +225,24 @@ impl Component for App {
             Message::Action(action) => self.dispatch(context, action),
             Message::Frame(now) => {
                 self.is_frame_requested = false;
-                let elapsed = self.last_frame.map_or(0.0, |last| now - last);
-                self.last_frame = Some(now);
+                let elapsed = self.last_frame_ms.map_or(0.0, |last| now - last);
+                self.last_frame_ms = Some(now);
                 self.dispatch(context, Action::Frame(elapsed));
             }
             Message::Command(name, value) => self.run_command(context, &name, &value),
-            Message::DismissNotice(number) => self.dismiss(context, number),
-            Message::Address => self.on_url_change(context),
-            Message::WriteAddress => self.address.on_timer(&self.model),
+            Message::DismissNotice(number) => self.dismiss_notice(context, number),
+            Message::UrlChanged => self.on_url_change(context),
+            Message::WriteUrl => self.address.on_timer(&self.model),
             Message::File(file) => self.read_file(context, file),
-            Message::Read(id, trace) => self.open_file(context, id, trace),
-            Message::RingSize(size) => self.ring_size = size,
-            Message::StripSize(size) => self.strip_width = size.width,
+            Message::FileRead(id, trace) => self.open_file(context, id, trace),
+            Message::PictureSize(size) => self.picture_size = size,
+            Message::TimelineSize(size) => self.timeline_width = size.width,
             Message::StageSize(size) => {
                 self.stage_width = size.width;
                 self.stage_height = size.height;
             }
-            Message::WindowSize(size) => self.window = size,
-            Message::ReducedMotion(reduces_motion) => self.model.preferences.pace = pace(reduces_motion),
+            Message::WindowSize(size) => self.window_size = size,
+            Message::ReducedMotion(reduces_motion) => self.model.preferences.pace = pace_for(reduces_motion),
             Message::Reseed(seed) => {
                 if let Some(scenario) = self.model.run().scenario.reseeded(seed) {
                     self.dispatch(context, Action::Open { scenario, at: None });
@@ -246,9 +251,9 @@ impl Component for App {
         }
 
         self.model.preferences.has_two = if self.model.player().pair().is_some() {
-            self.viewport().has_two_in_pair()
+            self.viewport().fits_tables_in_comparison()
         } else {
-            self.viewport().has_two()
+            self.viewport().fits_two_views()
         };
         self.model.preferences.is_wide = !self.viewport().is_narrow();
         self.start_notice_timer(context);
@@ -256,16 +261,16 @@ impl Component for App {
             self.report_to_host();
         } else if self.address.sync(&self.model) {
             let link = context.link().clone();
-            js::after(address::WRITE_DELAY_MS, move || link.send_message(Message::WriteAddress));
+            js::set_timeout(address::WRITE_DELAY_MS, move || link.send_message(Message::WriteUrl));
         }
-        self.tick(context);
+        self.request_next_frame(context);
         true
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {
         match &self.model.screen {
             Screen::Home(home) => self.home_page(home),
-            Screen::Lesson(lesson) => self.lesson_stage(lesson),
+            Screen::Lesson(lesson) => self.lesson_screen(lesson),
             Screen::Challenge(challenge) => self.challenge_screen(Some(challenge)),
             Screen::ChallengeList(_) => self.challenge_screen(None),
             Screen::Laboratory if self.model.run().has_failed_to_connect() => self.connect_page(),
@@ -275,11 +280,11 @@ impl Component for App {
 
     fn rendered(&mut self, context: &Context<Self>, _first: bool) {
         // The laboratory and the lesson stage have different elements.
-        let stage = self.stage.cast::<Element>();
+        let stage = self.stage_ref.cast::<Element>();
         let has_new_stage = stage != self.watched_stage;
         self.watched_stage = stage;
         if self.sync_lesson_layout() || has_new_stage {
-            self.ring_watch = None;
+            self.picture_watch = None;
             self.watch_sizes(context);
         }
 
@@ -301,10 +306,11 @@ impl Component for App {
         self.focus.restore();
 
         // The picture element is recreated when the views change or a comparison opens, so observe the new one.
-        let ring = self.ring.cast::<Element>();
-        if self.ring_watch.as_ref().map(|(watched, _)| watched) != ring.as_ref() {
+        let picture = self.picture_ref.cast::<Element>();
+        if self.picture_watch.as_ref().map(|(watched, _)| watched) != picture.as_ref() {
             let link = context.link().clone();
-            self.ring_watch = ring.zip(watch(&self.ring, move |size| link.send_message(Message::RingSize(size))));
+            let size_watch = watch_size(&self.picture_ref, move |size| link.send_message(Message::PictureSize(size)));
+            self.picture_watch = picture.zip(size_watch);
         }
     }
 }
@@ -315,7 +321,7 @@ fn window_size() -> Size {
     js::body().map(size).unwrap_or_default()
 }
 
-fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch> {
+fn watch_size(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch> {
     node.cast::<Element>().and_then(|element| SizeWatch::new(element, callback))
 }
 
@@ -323,13 +329,13 @@ impl App {
     /// Observes the sizes of the timeline, the stage and the window.
     fn watch_sizes(&mut self, context: &Context<Self>) {
         let link = context.link().clone();
-        let strip = watch(&self.strip, move |size| link.send_message(Message::StripSize(size)));
+        let timeline = watch_size(&self.timeline_ref, move |size| link.send_message(Message::TimelineSize(size)));
         let link = context.link().clone();
-        let stage = watch(&self.stage, move |size| link.send_message(Message::StageSize(size)));
+        let stage = watch_size(&self.stage_ref, move |size| link.send_message(Message::StageSize(size)));
         let link = context.link().clone();
         let window =
             js::body().and_then(|body| SizeWatch::new(body, move |size| link.send_message(Message::WindowSize(size))));
-        self.watches = [strip, stage, window].into_iter().flatten().collect();
+        self.size_watches = [timeline, stage, window].into_iter().flatten().collect();
     }
 
     fn dispatch(&mut self, context: &Context<Self>, action: Action) {
@@ -362,11 +368,11 @@ impl App {
                     self.reveal_answer = true;
                     self.report_answer();
                 }
-                Effect::SaveProgress(progress) => js::store_local(PROGRESS, &progress),
-                Effect::SaveSolved(solved) => js::store_local(challenge::SOLVED, &solved),
+                Effect::SaveProgress(progress) => js::store_local(PROGRESS_KEY, &progress),
+                Effect::SaveSolved(solved) => js::store_local(challenge::SOLVED_KEY, &solved),
                 Effect::Focus(selector) => self.pending_focus = Some(selector),
                 Effect::Break(number, task) => self.run_search_task(number, task),
-                Effect::Save => self.save(),
+                Effect::Save => self.save_trace(),
                 Effect::Share { lecture } => self.share(context, lecture),
             }
         }
@@ -379,22 +385,22 @@ impl App {
             return;
         }
         let link = context.link().clone();
-        js::copy(js::address(), move |copied| {
-            let text = if copied { notice::COPIED } else { notice::NOT_COPIED };
+        js::copy_to_clipboard(js::current_url(), move |is_copied| {
+            let text = if is_copied { notice::COPIED } else { notice::NOT_COPIED };
             let notice = Notice { text: text.into(), bad: false, undo: false };
             link.send_message(Message::Action(Action::Notice(Some(notice))));
         });
     }
 
-    fn notify(&mut self, text: String, bad: bool) {
-        self.model.player_mut().notice = Some(Notice { text, bad, undo: false });
+    fn notify(&mut self, text: String, is_error: bool) {
+        self.model.player_mut().notice = Some(Notice { text, bad: is_error, undo: false });
     }
 
     /// Requests the next frame during playback, one at a time.
-    fn tick(&mut self, context: &Context<Self>) {
+    fn request_next_frame(&mut self, context: &Context<Self>) {
         let is_hidden = self.embedding.as_ref().is_some_and(|embedding| embedding.host.is_hidden());
         if !self.model.player().playback.playing || is_hidden {
-            self.last_frame = None;
+            self.last_frame_ms = None;
             return;
         }
         if self.is_frame_requested {
@@ -402,68 +408,78 @@ impl App {
         }
         self.is_frame_requested = true;
         let link = context.link().clone();
-        let frames = self.frames.clone();
-        js::next_frame(move |now| frames.measure(|| link.send_message(Message::Frame(now))));
+        let frame_times = self.frame_times.clone();
+        js::request_animation_frame(move |now| frame_times.measure(|| link.send_message(Message::Frame(now))));
     }
 
     fn viewport(&self) -> Viewport {
-        Viewport::new(self.window, self.model.preferences.lecture)
+        Viewport::new(self.window_size, self.model.preferences.lecture)
     }
 
     fn laboratory_page(&self) -> Html {
         let model = &self.model;
-        let shown = model.shown_views();
-        let has_two = shown == Views::Both || shown.has_two() && model.preferences.has_two;
-        let views = match shown {
-            Views::Both | Views::Lanes if has_two => "both",
+        let shown_views = model.shown_views();
+        let shows_two_views = shown_views == Views::Both || (shown_views.has_two() && model.preferences.has_two);
+        let views_class = match shown_views {
+            Views::Both | Views::Lanes if shows_two_views => "both",
             Views::Both | Views::Ring | Views::Lanes | Views::Round => "ring-only",
             Views::Log => "log-only",
             Views::Board => "board-only",
         };
         // While the screen is blanked, the content behind the overlay must not receive keys or focus.
         let inert = model.blank;
-        let viewport = self.viewport();
         let focus = self.focus.clone();
+        let onchange = Callback::from(move |_: Event| focus.blur_select_after_click());
+        let onclick = Callback::from(|event: MouseEvent| js::blur_clicked_control(&event));
         html! {
-            <div class={self.page_classes()} style={model.preferences.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
-                { self.top(true) }
-                <main ref={self.stage.clone()} class={classes!("stage", views, model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_arrived()).to_string()} aria-label={regions::STAGE}>
-                    if let Some(pair) = model.player().pair() { { self.pair_stage(pair) } } else {
-                        if shown.has_picture() {
+            <div class={self.page_classes()} style={self.lecture_zoom_style()} {onclick} {onchange}>
+                { self.page_header(true) }
+                <main ref={self.stage_ref.clone()} class={classes!("stage", views_class, model.player().computing().map(|_| "computing"))} {inert} aria-busy={(!model.run().has_arrived()).to_string()} aria-label={regions::STAGE}>
+                    if let Some(pair) = model.player().pair() { { self.comparison_stage(pair) } } else {
+                        if shown_views.has_picture() {
                             <div class="ring-box">
-                                <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model.run(), &self.on) }</div>
+                                <div class="picture" ref={self.picture_ref.clone()}>{ self.render_picture(model.run(), &self.on_action) }</div>
                                 { self.live_status() }
                                 { self.caption() }
                                 { self.tab_activity() }
                             </div>
                         }
                         if let Some(draft) = &model.laboratory.editor.logs {
-                            { log_editor::editor(draft, model.player().can_undo(), &self.on) }
-                        } else if has_two || !shown.has_picture() {
-                            { self.table_of(model.run(), &self.on) }
-                            if model.laboratory.has_editable_logs() { { log_editor::opener(&self.on) } }
+                            { log_editor::editor(draft, model.player().can_undo(), &self.on_action) }
+                        } else if shows_two_views || !shown_views.has_picture() {
+                            { self.render_table(model.run(), &self.on_action) }
+                            if model.laboratory.has_editable_logs() { { log_editor::open_button(&self.on_action) } }
                         }
-                        if !shown.has_picture() { { self.docked_menu() }{ self.live_status() }{ self.notice() } }
+                        if !shown_views.has_picture() { { self.docked_menu() }{ self.live_status() }{ self.notice() } }
                     }
                 </main>
-                <div class="status" {inert}>{ guide::stages(model, &self.on) }{ self.rules_strip() }</div>
+                <div class="status" {inert}>{ guide::stage_bar(model, &self.on_action) }{ self.rules_status_bar() }</div>
                 { self.side_panel() }
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
                     { self.timeline() }
                     if model.laboratory.is_editing() { { self.step_lane() } }
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.player().narration }</p>
-                if model.blank { { self.blank() } }
+                if model.blank { { self.blank_overlay() } }
                 <Glossary />
             </div>
         }
+    }
+
+    /// The inline style that scales the page up in lecture mode.
+    fn lecture_zoom_style(&self) -> Option<String> {
+        if !self.model.preferences.lecture {
+            return None;
+        }
+        Some(format!("zoom:{0:.3};--scale:{0:.3}", self.viewport().scale))
     }
 
     /// The classes by which the style sheets choose the Laboratory's layout.
     fn page_classes(&self) -> Classes {
         let model = &self.model;
         let viewport = self.viewport();
-        let fits_captions = if model.player().sheet.is_some() { !viewport.is_snug() } else { !viewport.is_narrow() };
+        let fits_captions =
+            if model.player().sheet.is_some() { !viewport.needs_tool_menu() } else { !viewport.is_narrow() };
         let states = [
             ("lecture", model.preferences.lecture),
             ("playing", model.player().playback.playing),
@@ -477,7 +493,7 @@ impl App {
             ("counterexample", model.shows_counterexample()),
             ("captions-beside", model.shows_counterexample() && fits_captions && !model.preferences.lecture),
         ];
-        let mut classes = classes!("app", viewport.names());
+        let mut classes = classes!("app", viewport.class_names());
         for (name, applies) in states {
             if applies {
                 classes.push(name);
@@ -487,8 +503,8 @@ impl App {
     }
 
     /// Covers the page until a key press or a click.
-    fn blank(&self) -> Html {
-        html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={emits(&self.on, Action::Blank(false))}></button> }
+    fn blank_overlay(&self) -> Html {
+        html! { <button class="blank" aria-label={regions::BLANK} data-testid="blank" onclick={click_handler(&self.on_action, Action::Blank(false))}></button> }
     }
 
     fn timeline(&self) -> Html {
@@ -497,15 +513,15 @@ impl App {
         let stage_times = if self.model.is_laboratory() { self.model.laboratory.stage_times() } else { None };
         let following = if run.is_live() && !run.is_disconnected() { Some(player.playback.following) } else { None };
         html! {
-            <TimelineBar second={self.second_lane()} marks={run.cursor.marks.clone()} hits={player.debugger.hits().or(stage_times)}
-                protocol={run.cursor.view.protocol_name()} time={run.cursor.time} position={run.cursor.position} shown={player.shown()} zoomable=true
-                width={self.strip_width} playing={player.playback.playing} {following} speed={player.playback.speed}
-                strip={self.strip.clone()} on={self.on.clone()} />
+            <TimelineBar second_run={self.second_lane()} marks={run.cursor.marks.clone()} hits={player.debugger.hits().or(stage_times)}
+                protocol={run.cursor.view.protocol_name()} time={run.cursor.time} position={run.cursor.position} time_window={player.shown()} zoomable=true
+                width={self.timeline_width} playing={player.playback.playing} {following} speed={player.playback.speed}
+                strip={self.timeline_ref.clone()} on_action={self.on_action.clone()} />
         }
     }
 
     fn inspector(&self) -> Html {
-        part(self.inspector_props(), inspector::inspector)
+        memoized(self.inspector_props(), inspector::inspector)
     }
 
     fn inspector_props(&self) -> inspector::Props {
@@ -514,36 +530,36 @@ impl App {
             view: run.cursor.view.clone(),
             insight: run.insight.clone(),
             selection: self.model.player().selection,
-            offers: run.offered(),
+            capabilities: run.offered(),
             machine: run.scenario.machine(),
             subscribed: run.subscribed.clone(),
             switches: self.switches(),
-            on: self.on.clone(),
+            on_action: self.on_action.clone(),
         }
     }
 
-    fn clients(&self) -> Html {
+    fn clients_section(&self) -> Html {
         let run = self.model.run();
         let props = ClientsProps {
             view: run.cursor.view.clone(),
             to: self.model.player().selection.and_then(Selection::node),
             machine: run.scenario.machine(),
             pending: run.pending(),
-            offers: run.offered(),
-            on: self.on.clone(),
+            capabilities: run.offered(),
+            on_action: self.on_action.clone(),
         };
-        part(props, clients)
+        memoized(props, clients)
     }
 
-    fn checks(&self) -> Html {
+    fn checks_section(&self) -> Html {
         let run = self.model.run();
         let props = ChecksProps {
             view: run.cursor.view.clone(),
             expectations: run.expectations.clone(),
             verdicts: run.verdicts(),
             computing: self.model.player().is_computing(),
-            offers: run.offered(),
+            capabilities: run.offered(),
         };
-        part(props, checks)
+        memoized(props, checks)
     }
 }

@@ -91,28 +91,29 @@ impl Document {
     }
 
     /// Returns the distinct first path segments of the keys that edges subscribe to.
-    pub fn subscribed(&self) -> Vec<String> {
-        let keys = self.steps().iter().filter_map(|step| match &step.command {
+    pub fn subscribed_prefixes(&self) -> Vec<String> {
+        let key_lists = self.steps().iter().filter_map(|step| match &step.command {
             Some(StepCommand::Subscribe { keys, .. }) => Some(keys),
             Some(_) | None => None,
         });
-        small_sort::distinct(keys.flatten().map(|key| key.split('/').next().unwrap_or_default().to_owned()))
+        let prefixes = key_lists.flatten().map(|key| key.split('/').next().unwrap_or_default().to_owned());
+        small_sort::distinct(prefixes)
     }
 
     /// Returns the disabled rules.
-    pub fn off(&self) -> &[Rule] {
+    pub fn disabled_rules(&self) -> &[Rule] {
         self.parsed().map_or(&[], |scenario| &scenario.rules_off)
     }
 
     /// Returns a copy with `rule` enabled or disabled, or `None` if nothing changes or the protocol lacks the rule.
-    pub fn with_rule(&self, rule: Rule, on: bool) -> Option<Self> {
-        let is_on = !self.off().contains(&rule);
-        if !self.parsed()?.protocol.has(rule) || is_on == on {
+    pub fn with_rule(&self, rule: Rule, enable: bool) -> Option<Self> {
+        let is_on = !self.disabled_rules().contains(&rule);
+        if !self.parsed()?.protocol.has(rule) || is_on == enable {
             return None;
         }
-        self.edited(&|scenario| {
-            if on {
-                scenario.rules_off.retain(|off| *off != rule);
+        self.with_edit(&|scenario| {
+            if enable {
+                scenario.rules_off.retain(|disabled_rule| *disabled_rule != rule);
                 let is_violation = |fact: &Fact| matches!(fact, Fact::Violation(_));
                 scenario.expect.retain(|expect| !expect.facts.iter().any(is_violation));
             } else {
@@ -123,15 +124,15 @@ impl Document {
 
     /// Returns a copy that runs at least until `PROLONGED_END`, so that the user can continue after the last step.
     pub fn prolonged(&self) -> Self {
-        self.edited(&|scenario| scenario.until = scenario.until.max(PROLONGED_END)).unwrap_or_else(|| self.clone())
+        self.with_edit(&|scenario| scenario.until = scenario.until.max(PROLONGED_END)).unwrap_or_else(|| self.clone())
     }
 
     /// Returns a copy with this seed, or with the next seed if `None`.
     pub fn reseeded(&self, seed: Option<u64>) -> Option<Self> {
-        self.edited(&|scenario| scenario.seed = seed.unwrap_or(scenario.seed + 1))
+        self.with_edit(&|scenario| scenario.seed = seed.unwrap_or(scenario.seed + 1))
     }
 
-    fn edited(&self, edit: &dyn Fn(&mut Scenario)) -> Option<Self> {
+    fn with_edit(&self, edit: &dyn Fn(&mut Scenario)) -> Option<Self> {
         let mut scenario = self.parsed()?.clone();
         edit(&mut scenario);
         Some(scenario.into())

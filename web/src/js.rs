@@ -36,7 +36,7 @@ pub fn now_ms() -> f64 {
 }
 
 /// Calls back once, with the frame's time in milliseconds, before the next paint.
-pub fn next_frame(callback: impl FnOnce(f64) + 'static) {
+pub fn request_animation_frame(callback: impl FnOnce(f64) + 'static) {
     let closure = Closure::once_into_js(callback);
     if let Some(window) = window() {
         // Failure is harmless: a page that is unloading needs no more frames.
@@ -45,17 +45,17 @@ pub fn next_frame(callback: impl FnOnce(f64) + 'static) {
 }
 
 /// Calls back once, after this many milliseconds.
-pub fn after(milliseconds: i32, callback: impl FnOnce() + 'static) {
+pub fn set_timeout(duration_ms: i32, callback: impl FnOnce() + 'static) {
     let closure = Closure::once_into_js(callback);
     if let Some(window) = window() {
         // Failure is harmless: a page that is unloading needs no timers.
-        let _ = window.set_timeout_with_callback_and_timeout_and_arguments_0(closure.unchecked_ref(), milliseconds);
+        let _ = window.set_timeout_with_callback_and_timeout_and_arguments_0(closure.unchecked_ref(), duration_ms);
     }
 }
 
 /// Whether a media query matches.
 #[must_use]
-pub fn media(query: &str) -> bool {
+pub fn matches_media(query: &str) -> bool {
     window().and_then(|window| window.match_media(query).ok().flatten()).is_some_and(|list| list.matches())
 }
 
@@ -93,22 +93,22 @@ pub fn body() -> Option<Element> {
 
 /// Whether any element matches `selector`.
 #[must_use]
-pub fn exists(selector: &str) -> bool {
-    find(selector).is_some()
+pub fn element_exists(selector: &str) -> bool {
+    query_selector(selector).is_some()
 }
 
-fn find(selector: &str) -> Option<Element> {
+fn query_selector(selector: &str) -> Option<Element> {
     window()?.document()?.query_selector(selector).ok()?
 }
 
 /// The focused element.
-fn active() -> Option<Element> {
+fn active_element() -> Option<Element> {
     window()?.document()?.active_element()
 }
 
 /// Blurs the focused element if it has one of these tags, so that keys go to the page again. Returns whether it did.
-pub fn leave_field(tags: &[&str]) -> bool {
-    let Some(focused) = active() else { return false };
+pub fn blur_field(tags: &[&str]) -> bool {
+    let Some(focused) = active_element() else { return false };
     if !tags.contains(&focused.tag_name().as_str()) {
         return false;
     }
@@ -154,7 +154,7 @@ pub fn set_fragment(fragment: &str, push_entry: bool) {
 
 /// Returns the page's full URL.
 #[must_use]
-pub fn address() -> String {
+pub fn current_url() -> String {
     window().and_then(|window| window.location().href().ok()).unwrap_or_default()
 }
 
@@ -172,7 +172,7 @@ fn clipboard() -> Option<web_sys::Clipboard> {
 }
 
 /// Copies a text to the clipboard, and calls back with whether that succeeded.
-pub fn copy(text: String, on_done: impl FnOnce(bool) + 'static) {
+pub fn copy_to_clipboard(text: String, on_done: impl FnOnce(bool) + 'static) {
     match clipboard() {
         Some(clipboard) => wasm_bindgen_futures::spawn_local(async move {
             on_done(wasm_bindgen_futures::JsFuture::from(clipboard.write_text(&text)).await.is_ok());
@@ -183,7 +183,7 @@ pub fn copy(text: String, on_done: impl FnOnce(bool) + 'static) {
 
 /// Scrolls just enough to show the first element that matches this selector.
 pub fn scroll_into_view(selector: &str) {
-    if let Some(element) = find(selector) {
+    if let Some(element) = query_selector(selector) {
         let options = ScrollIntoViewOptions::new();
         options.set_block(ScrollLogicalPosition::Nearest);
         element.scroll_into_view_with_scroll_into_view_options(&options);
@@ -192,31 +192,31 @@ pub fn scroll_into_view(selector: &str) {
 
 /// Focuses the first element that matches `selector`.
 pub fn focus(selector: &str) {
-    focus::give(find(selector));
+    focus::focus_element(query_selector(selector));
 }
 
 /// Adds a capture-phase listener for these event types to the document, for the lifetime of the page.
-fn listen(kinds: &[&str], callback: impl Fn(Event) + 'static) {
+fn listen(event_types: &[&str], callback: impl Fn(Event) + 'static) {
     let Some(document) = window().and_then(|window| window.document()) else { return };
     // Handling one event may fire the next, so the listener must be re-entrant.
     let listener = Closure::<dyn Fn(Event)>::new(callback).into_js_value();
-    for kind in kinds {
+    for event_type in event_types {
         // If the listener fails, glossary terms show as plain text, and each is a tab stop.
-        let _ = document.add_event_listener_with_callback_and_bool(kind, listener.unchecked_ref(), true);
+        let _ = document.add_event_listener_with_callback_and_bool(event_type, listener.unchecked_ref(), true);
     }
 }
 
 /// The closest element around the event's target that matches this selector. Events are handled at the root of the
 /// page, so the event's "current target" is the root and not the component's element.
-fn closest_to(event: &PointerEvent, selector: &str) -> Option<Element> {
+fn closest_to_target(event: &PointerEvent, selector: &str) -> Option<Element> {
     event.target()?.dyn_into::<Element>().ok()?.closest(selector).ok()?
 }
 
 /// The pointer's position, in pixels from the upper left corner of the enclosing element that matches `selector`. If
 /// the page is zoomed, these are the element's own pixels, as in [`SizeWatch`].
 #[must_use]
-pub fn pointer_in(event: &PointerEvent, selector: &str) -> Option<Point> {
-    let element = closest_to(event, selector)?;
+pub fn pointer_position_in(event: &PointerEvent, selector: &str) -> Option<Point> {
+    let element = closest_to_target(event, selector)?;
     let rect = element.get_bounding_client_rect();
     // Some browsers report no client width for an SVG element.
     let scale = match element.client_width() {
@@ -232,8 +232,8 @@ pub fn pointer_in(event: &PointerEvent, selector: &str) -> Option<Point> {
 }
 
 /// Captures the pointer in the enclosing element that matches this selector.
-pub fn capture(event: &PointerEvent, selector: &str) {
-    if let Some(element) = closest_to(event, selector) {
+pub fn capture_pointer(event: &PointerEvent, selector: &str) {
+    if let Some(element) = closest_to_target(event, selector) {
         // Capturing fails harmlessly if the pointer is no longer active.
         let _ = element.set_pointer_capture(event.pointer_id());
     }
@@ -249,9 +249,12 @@ impl SizeWatch {
     /// Calls back with the element's size now and after every change.
     #[must_use]
     pub fn new(element: Element, callback: impl Fn(Size) + 'static) -> Option<Self> {
-        let watched = element.clone();
+        let watched_element = element.clone();
         let measure = move || {
-            let size = Size { width: f64::from(watched.client_width()), height: f64::from(watched.client_height()) };
+            let size = Size {
+                width: f64::from(watched_element.client_width()),
+                height: f64::from(watched_element.client_height()),
+            };
             if size.width > 0.0 && size.height > 0.0 {
                 callback(size);
             }
@@ -271,12 +274,12 @@ impl Drop for SizeWatch {
 }
 
 /// Blurs a clicked control so that keyboard shortcuts reach the page again. Keyboard activation keeps the focus.
-pub fn release(event: &MouseEvent) {
+pub fn blur_clicked_control(event: &MouseEvent) {
     let is_pointer_click = event.detail() > 0;
     if !is_pointer_click {
         return;
     }
-    let Some(active) = active() else { return };
+    let Some(active) = active_element() else { return };
     if active.tag_name() == "BUTTON" || active.has_attribute("data-keys") {
         if let Some(element) = active.dyn_ref::<HtmlElement>() {
             // A failed blur is harmless.
@@ -310,13 +313,13 @@ impl FrameTimes {
         wasm_bindgen_futures::spawn_local(async move { times.push(now_ms() - started_at) });
     }
 
-    fn push(&self, milliseconds: f64) {
+    fn push(&self, duration_ms: f64) {
         let mut ring = self.0.borrow_mut();
         if ring.times.len() < MAX_FRAMES {
-            ring.times.push(milliseconds);
+            ring.times.push(duration_ms);
         } else {
             let next = ring.next;
-            ring.times[next] = milliseconds;
+            ring.times[next] = duration_ms;
             ring.next = (next + 1) % MAX_FRAMES;
         }
     }
@@ -339,36 +342,36 @@ impl FrameTimes {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct TermEvent {
     /// The term's index in the glossary; `None` if the target is not a term.
-    pub word: Option<usize>,
+    pub term_index: Option<usize>,
     /// Whether this is a hover, which shows the tooltip only after a delay.
     pub is_hover: bool,
     /// The tooltip's horizontal anchor, in pixels from the window's left edge.
     pub x: f64,
-    /// The tooltip's vertical anchor, in pixels from the window's top, or from its bottom if `above`.
+    /// The tooltip's vertical anchor, in pixels from the window's top, or from its bottom if `is_above`.
     pub y: f64,
     /// Whether the tooltip appears above the anchor.
-    pub above: bool,
+    pub is_above: bool,
 }
 
 /// Calls back when a glossary term is hovered, focused or tapped, and when that ends. Passes `None` while the pointer
 /// is over the tooltip. Escape only closes the tooltip. The listener lasts for the lifetime of the page.
 pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
-    const TIP: &str = ".tip";
+    const TOOLTIP: &str = ".tip";
 
     listen(&["pointerover", "focusin", "click", "keydown"], move |event| {
         let Some(target) = event.target().and_then(|target| target.dyn_into::<Element>().ok()) else { return };
         let pointer = event.dyn_ref::<PointerEvent>();
-        let kind = event.type_();
+        let event_type = event.type_();
         let is_mouse = pointer.is_some_and(|pointer| pointer.pointer_type() == "mouse");
-        let is_in_tooltip = target.closest(TIP).is_ok_and(|tip| tip.is_some());
+        let is_in_tooltip = target.closest(TOOLTIP).is_ok_and(|tip| tip.is_some());
         let mut term = target.closest("[data-word]").ok().flatten();
         let is_drawn = term.as_ref().is_some_and(|term| term.has_attribute("data-drawn"));
 
-        match kind.as_str() {
+        match event_type.as_str() {
             "keydown" => {
                 let key = event.dyn_ref::<KeyboardEvent>().map(KeyboardEvent::key).unwrap_or_default();
                 match key.as_str() {
-                    "Escape" if exists(TIP) => term = None,
+                    "Escape" if element_exists(TOOLTIP) => term = None,
                     "Enter" | " " if term.is_some() && !is_drawn => {}
                     _ => return,
                 }
@@ -385,15 +388,15 @@ pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
                 }
             }
             // A click on a node's number selects the node. On a phone there is no space for a tooltip as well.
-            "click" if is_drawn && (is_mouse || media("(max-width: 900px)")) => term = None,
+            "click" if is_drawn && (is_mouse || matches_media("(max-width: 900px)")) => term = None,
             "pointerover" if !is_mouse => return,
             _ => {}
         }
-        if is_in_tooltip && kind != "keydown" {
+        if is_in_tooltip && event_type != "keydown" {
             return callback.emit(None);
         }
 
-        callback.emit(Some(term_event(term, kind == "pointerover")));
+        callback.emit(Some(term_event(term, event_type == "pointerover")));
     });
 }
 
@@ -402,15 +405,15 @@ fn term_event(term: Option<Element>, is_hover: bool) -> TermEvent {
     /// Below this share of the window's height, the tooltip opens above its term.
     const MAX_ANCHOR_DEPTH: f64 = 0.7;
 
-    let Some(term) = term else { return TermEvent { word: None, is_hover, x: 0.0, y: 0.0, above: false } };
+    let Some(term) = term else { return TermEvent { term_index: None, is_hover, x: 0.0, y: 0.0, is_above: false } };
     let rect = term.get_bounding_client_rect();
     let window_height = window().and_then(|window| window.inner_height().ok()?.as_f64()).unwrap_or_default();
-    let above = rect.bottom() > window_height * MAX_ANCHOR_DEPTH;
+    let is_above = rect.bottom() > window_height * MAX_ANCHOR_DEPTH;
     TermEvent {
-        word: term.get_attribute("data-word").and_then(|index| index.parse().ok()),
+        term_index: term.get_attribute("data-word").and_then(|index| index.parse().ok()),
         is_hover,
         x: rect.left(),
-        y: if above { window_height - rect.top() } else { rect.bottom() },
-        above,
+        y: if is_above { window_height - rect.top() } else { rect.bottom() },
+        is_above,
     }
 }

@@ -25,17 +25,17 @@ use crate::words::notice as words;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     /// Dispatches an action to the model.
-    Do(Action),
+    Dispatch(Action),
     /// Opens the sheet, if any, and focuses the element that matches this selector.
     Focus(&'static str, Option<Sheet>),
     /// Adds the symbol legend to the help dialog.
-    Help,
+    ShowLegend,
     /// Opens the list of rules.
-    Rules,
+    OpenRules,
     /// Opens the page that embeds and exports the run.
-    Embed,
+    OpenEmbedPage,
     /// Copies a link. The command's value is its note.
-    Link {
+    CopyLink {
         /// Whether the link opens in lecture mode.
         lecture: bool,
     },
@@ -43,23 +43,23 @@ pub enum Command {
 
 /// Resolves a shell command and its value. Returns `None` if it does not apply in the current state.
 #[must_use]
-pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
+pub fn resolve_command(name: &str, value: &str, model: &Model) -> Option<Command> {
     if model.blank {
-        return Some(Command::Do(Action::Blank(false)));
+        return Some(Command::Dispatch(Action::Blank(false)));
     }
     let screen_action = match &model.screen {
-        Screen::Challenge(_) => in_challenge(name, value, model),
-        Screen::Lesson(lesson) => in_lesson(name, value, &lesson.state).map(Action::Learn),
+        Screen::Challenge(_) => resolve_in_challenge(name, value, model),
+        Screen::Lesson(lesson) => resolve_in_lesson(name, value, &lesson.state).map(Action::Learn),
         Screen::Home(_) | Screen::ChallengeList(_) | Screen::Laboratory => None,
     };
     match screen_action {
-        Some(action) => Some(Command::Do(action)),
-        None => resolve(name, value, model),
+        Some(action) => Some(Command::Dispatch(action)),
+        None => resolve_common(name, value, model),
     }
 }
 
 /// Resolves the commands that have a different meaning in a challenge.
-fn in_challenge(name: &str, value: &str, model: &Model) -> Option<Action> {
+fn resolve_in_challenge(name: &str, value: &str, model: &Model) -> Option<Action> {
     match name {
         "lead-on" => Some(Action::Challenge(ChallengeAction::Skip)),
         "undo" => Some(Action::Challenge(ChallengeAction::Undo)),
@@ -75,7 +75,7 @@ fn in_challenge(name: &str, value: &str, model: &Model) -> Option<Action> {
 }
 
 /// Resolves the commands that have a different meaning in a lesson.
-fn in_lesson(name: &str, value: &str, lesson: &LessonState) -> Option<LessonAction> {
+fn resolve_in_lesson(name: &str, value: &str, lesson: &LessonState) -> Option<LessonAction> {
     match name {
         "lead-on" => Some(LessonAction::Forward),
         "lead-back" => Some(LessonAction::Back),
@@ -87,9 +87,9 @@ fn in_lesson(name: &str, value: &str, lesson: &LessonState) -> Option<LessonActi
 }
 
 /// Resolves the commands that have the same meaning on every screen.
-fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
-    if !is_offered(name, model) {
-        return rejection(model).map(|text| Command::Do(notice_action(text)));
+fn resolve_common(name: &str, value: &str, model: &Model) -> Option<Command> {
+    if !is_supported(name, model) {
+        return rejection_reason(model).map(|text| Command::Dispatch(notice_action(text)));
     }
     let action = match name {
         "lead-on" => Action::PlayToMark,
@@ -111,9 +111,9 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "faster" => Action::Speed(model.player().playback.speed.faster()),
         "slower" => Action::Speed(model.player().playback.speed.slower()),
         "speed" => Action::Speed(Speed::nth(value.parse().ok()?)?),
-        "escape" => escape(model),
-        "rules" => return Some(Command::Rules),
-        "help" => return Some(Command::Help),
+        "escape" => escape_action(model),
+        "rules" => return Some(Command::OpenRules),
+        "help" => return Some(Command::ShowLegend),
         "confirm" if matches!(model.player().tool, Tool::Partition(_)) => Action::Split,
         "search" => return Some(Command::Focus(crate::parts::event_list::SEARCH_FIELD, Some(Sheet::Events))),
         "propose" => return Some(Command::Focus("#propose-key", Some(Sheet::Inspector))),
@@ -125,12 +125,12 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "phases" => Action::Views(model.shown_views().other_axis()),
         "undo" if model.player().can_undo() => Action::Undo,
         "redo" if model.player().can_redo() => Action::Redo,
-        "copy-link" => return Some(Command::Link { lecture: false }),
-        "copy-lecture-link" => return Some(Command::Link { lecture: true }),
+        "copy-link" => return Some(Command::CopyLink { lecture: false }),
+        "copy-lecture-link" => return Some(Command::CopyLink { lecture: true }),
         "scenario-typed" => Action::Edit(EditAction::Type(value.into())),
         "scenario-idle" => Action::Edit(EditAction::Idle),
         "save-trace" => Action::SaveTrace,
-        "embed" => return Some(Command::Embed),
+        "embed" => return Some(Command::OpenEmbedPage),
         "partition" => match model.player().tool {
             Tool::Partition(_) => Action::Tool(Tool::Select),
             Tool::Select => Action::Tool(Tool::Partition(BTreeSet::new())),
@@ -153,13 +153,13 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
                 Tool::Select => Action::Select(Some(Selection::Node(node))),
             }
         }
-        _ => Action::Zoom(zoom(name, value)?),
+        _ => Action::Zoom(resolve_zoom(name, value)?),
     };
-    Some(Command::Do(action))
+    Some(Command::Dispatch(action))
 }
 
 /// Resolves the commands that zoom or pan.
-fn zoom(name: &str, value: &str) -> Option<ZoomAction> {
+fn resolve_zoom(name: &str, value: &str) -> Option<ZoomAction> {
     Some(match name {
         "more-time" => ZoomAction::Lanes(Gesture::OUT),
         "less-time" => ZoomAction::Lanes(Gesture::IN),
@@ -175,7 +175,7 @@ fn zoom(name: &str, value: &str) -> Option<ZoomAction> {
 }
 
 /// Whether the source supports a command.
-fn is_offered(name: &str, model: &Model) -> bool {
+fn is_supported(name: &str, model: &Model) -> bool {
     match name {
         "crash" => model.run().offers().crash,
         "pause-node" | "time-out" => model.run().offers().pause,
@@ -187,12 +187,12 @@ fn is_offered(name: &str, model: &Model) -> bool {
 }
 
 /// Returns the reason why the source rejects commands. After a failed live connection, the notice already gives it.
-fn rejection(model: &Model) -> Option<&'static str> {
+fn rejection_reason(model: &Model) -> Option<&'static str> {
     match model.run().file() {
-        Some(_) => Some(words::ONLY_RECORDED),
+        Some(_) => Some(words::READ_ONLY_TRACE),
         None if model.run().has_failed_to_connect() => None,
         None if model.run().is_disconnected() => Some(words::DISCONNECTED),
-        None => Some(words::NOT_OFFERED),
+        None => Some(words::COMMAND_UNSUPPORTED),
     }
 }
 
@@ -218,7 +218,7 @@ fn view_for_digit(digit: &str, model: &Model) -> Option<Views> {
 }
 
 /// Closes or clears the innermost open sheet, tool, notice or selection.
-fn escape(model: &Model) -> Action {
+fn escape_action(model: &Model) -> Action {
     if model.player().sheet.is_some() && !model.preferences.is_wide {
         Action::Sheet(None)
     } else if model.player().tool != Tool::Select {
@@ -253,22 +253,26 @@ mod tests {
     use crate::scene::motion::Pace;
     use crate::source::Capabilities;
 
-    fn model(offers: Capabilities) -> Model {
-        Model::new(offers, Pace::Smooth)
+    fn new_model(capabilities: Capabilities) -> Model {
+        Model::new(capabilities, Pace::Smooth)
     }
 
     #[test]
     fn unsupported_command_shows_reason() {
-        let mut file = model(Capabilities::SIMULATION);
-        file.player_mut().run_mut().origin = Origin::Trace("run.qs-trace".into());
-        let mut disconnected = model(Capabilities::LIVE);
-        disconnected.player_mut().run_mut().origin = Origin::Disconnected;
-        let notice = |text| Some(Command::Do(notice_action(text)));
+        let mut trace_model = new_model(Capabilities::SIMULATION);
+        trace_model.player_mut().run_mut().origin = Origin::Trace("run.qs-trace".into());
+        let mut disconnected_model = new_model(Capabilities::LIVE);
+        disconnected_model.player_mut().run_mut().origin = Origin::Disconnected;
+        let notice = |text| Some(Command::Dispatch(notice_action(text)));
         for name in ["crash", "pause-node", "time-out", "partition", "heal", "propose", "rules"] {
-            assert!(is_offered(name, &model(Capabilities::SIMULATION)), "{name}");
-            assert_eq!(command(name, "", &file), notice(words::ONLY_RECORDED), "{name}");
-            assert_eq!(command(name, "", &model(Capabilities::LIVE)), notice(words::NOT_OFFERED), "{name}");
-            assert_eq!(command(name, "", &disconnected), None, "{name}");
+            assert!(is_supported(name, &new_model(Capabilities::SIMULATION)), "{name}");
+            assert_eq!(resolve_command(name, "", &trace_model), notice(words::READ_ONLY_TRACE), "{name}");
+            assert_eq!(
+                resolve_command(name, "", &new_model(Capabilities::LIVE)),
+                notice(words::COMMAND_UNSUPPORTED),
+                "{name}"
+            );
+            assert_eq!(resolve_command(name, "", &disconnected_model), None, "{name}");
         }
     }
 
@@ -278,8 +282,8 @@ mod tests {
         // A row starts with an object that maps keys to commands: `[{ key: "command" }, `.
         for line in include_str!("../static/shell/keys.js").lines() {
             let Some(row) = line.strip_prefix("  [{ ") else { continue };
-            let Some((bindings, rest)) = row.split_once(" }, ") else { continue };
-            let is_for_other_pages = rest.starts_with("[\"");
+            let Some((bindings, remainder)) = row.split_once(" }, ") else { continue };
+            let is_for_other_pages = remainder.starts_with("[\"");
             if !is_for_other_pages {
                 names.extend(bindings.split(": \"").skip(1).filter_map(|binding| binding.split('"').next()));
             }
@@ -288,36 +292,36 @@ mod tests {
         // The shell handles the first two itself. The others need a run and are covered by the browser tests.
         let tested_elsewhere = ["share", "theme", "number", "confirm", "undo", "redo"];
         for name in names.into_iter().filter(|name| !tested_elsewhere.contains(name)) {
-            assert!(command(name, "", &model(Capabilities::SIMULATION)).is_some(), "{name}");
+            assert!(resolve_command(name, "", &new_model(Capabilities::SIMULATION)).is_some(), "{name}");
         }
     }
 
     #[test]
     fn digit_without_matching_node_is_ignored() {
-        assert_eq!(command("number", "7", &model(Capabilities::SIMULATION)), None);
-        assert_eq!(command("number", "0", &model(Capabilities::SIMULATION)), None);
+        assert_eq!(resolve_command("number", "7", &new_model(Capabilities::SIMULATION)), None);
+        assert_eq!(resolve_command("number", "0", &new_model(Capabilities::SIMULATION)), None);
     }
 
     /// In lecture mode, digits select views, and any key ends a blank screen.
     #[test]
     fn number_keys_select_view_or_unblank_in_lecture() {
-        let mut model = model(Capabilities::SIMULATION);
+        let mut model = new_model(Capabilities::SIMULATION);
         model.preferences.lecture = true;
-        assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Views(Views::Log))));
-        assert_eq!(command("number", "4", &model), None, "a run of Raft has no board");
+        assert_eq!(resolve_command("number", "3", &model), Some(Command::Dispatch(Action::Views(Views::Log))));
+        assert_eq!(resolve_command("number", "4", &model), None, "a run of Raft has no board");
         model.blank = true;
-        assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Blank(false))));
+        assert_eq!(resolve_command("number", "3", &model), Some(Command::Dispatch(Action::Blank(false))));
     }
 
     #[test]
     fn escape_closes_innermost_layer_first() {
-        let mut model = model(Capabilities::SIMULATION);
+        let mut model = new_model(Capabilities::SIMULATION);
         model.player_mut().tool = Tool::Partition(BTreeSet::new());
         model.player_mut().sheet = Some(Sheet::Inspector);
-        assert_eq!(escape(&model), Action::Tool(Tool::Select));
+        assert_eq!(escape_action(&model), Action::Tool(Tool::Select));
         model.preferences.is_wide = false;
-        assert_eq!(escape(&model), Action::Sheet(None));
+        assert_eq!(escape_action(&model), Action::Sheet(None));
         model.player_mut().sheet = None;
-        assert_eq!(escape(&model), Action::Tool(Tool::Select));
+        assert_eq!(escape_action(&model), Action::Tool(Tool::Select));
     }
 }

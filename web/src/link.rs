@@ -1,7 +1,7 @@
 //! Converts between the URL's fragment and the page's state.
 //!
-//! [`parse`] turns a fragment into a [`Route`], and [`make`] turns the model into a fragment. A fragment has one target
-//! and any options, in any order and separated by `&`:
+//! [`parse`] turns a fragment into a [`Route`], and [`make_fragment`] turns the model into a fragment. A fragment has
+//! one target and any options, in any order and separated by `&`:
 //!
 //! | part | meaning |
 //! | --- | --- |
@@ -110,11 +110,11 @@ pub struct LinkContent {
 impl LinkContent {
     /// A built-in scenario, as it opens at the start of a visit.
     #[must_use]
-    pub fn of(built: &BuiltInScenario) -> Self {
+    pub fn from_built_in(built_in: &BuiltInScenario) -> Self {
         Self {
-            scenario: Document::from(built.toml).prolonged(),
+            scenario: Document::from(built_in.toml).prolonged(),
             cursor: None,
-            views: papers::by_id(built.id).map_or(Views::Both, |run| Views::named(run.view)),
+            views: papers::by_id(built_in.id).map_or(Views::Both, |run| Views::named(run.view)),
             note: String::new(),
             pair: None,
             debugger: String::new(),
@@ -126,8 +126,8 @@ impl LinkContent {
 
 /// The fragment that opens a built-in scenario in the debugger, at the first hit of a rule.
 #[must_use]
-pub fn to_rule(id: &str, rule: &str) -> String {
-    format!("{}&rule={rule}", to_scenario(id))
+pub fn rule_fragment(id: &str, rule: &str) -> String {
+    format!("{}&rule={rule}", scenario_fragment(id))
 }
 
 /// Parses a URL fragment, with or without its `#`.
@@ -155,7 +155,7 @@ pub fn parse(fragment: &str) -> Route {
         credentials.token = token.take().unwrap_or_default().into();
     }
     if rule.is_some() && matches!(route.target, Target::Laboratory) {
-        route.target = Target::Run(LinkContent::of(scenarios::first()));
+        route.target = Target::Run(LinkContent::from_built_in(scenarios::first()));
     }
     if let Target::Run(content) = &mut route.target {
         content.breakpoint = rule.take().map(String::from);
@@ -179,12 +179,12 @@ fn parse_target(part: &str) -> Route {
             Err(reason) => Target::InvalidRun(reason),
         },
         Some(("scenario", id)) => match scenarios::by_id(id) {
-            Some(built) => Target::Run(LinkContent::of(built)),
+            Some(built_in) => Target::Run(LinkContent::from_built_in(built_in)),
             None => Target::InvalidRun(notice::UNKNOWN_ADDRESS.into()),
         },
-        Some(("without", rule)) => match without(rule) {
+        Some(("without", rule)) => match first_scenario_without(rule) {
             Some(content) => Target::Run(content),
-            None => Target::InvalidRun(words::rules::unknown(rule)),
+            None => Target::InvalidRun(words::rules::unknown_rule(rule)),
         },
         Some(("learn", lesson)) => match lessons::link::open(lesson) {
             Ok((lesson, page)) => Target::Lesson(lesson, page),
@@ -217,9 +217,9 @@ fn parse_target(part: &str) -> Route {
 /// # Errors
 /// One line that lists the valid names.
 pub fn home_protocol(name: &str) -> Result<(ProtocolName, &'static str), String> {
-    let found = PROTOCOLS.iter().find(|(protocol, _)| protocol.name() == name);
+    let entry = PROTOCOLS.iter().find(|(protocol, _)| protocol.name() == name);
     let names = || PROTOCOLS.iter().map(|(protocol, _)| protocol.name()).collect::<Vec<_>>();
-    found.copied().ok_or_else(|| unknown("protocol", name, names()))
+    entry.copied().ok_or_else(|| unknown("protocol", name, names()))
 }
 
 /// Returns the run of a share link, and whether it opens in lecture mode.
@@ -227,10 +227,11 @@ fn read_share_link(fragment: &str) -> Result<(LinkContent, bool), String> {
     let link = share::decode(fragment).map_err(|error| error.to_string())?;
     let mut layout = link.layout.as_str();
     let mut pair = None;
-    if let Some((own, other)) = layout.split_once('\n') {
-        let other = Scenario::from_toml(other).map_err(|error| words::pair::bad_link(&error.message))?;
-        pair = Some((other.into(), if link.branch == 0 { Side::A } else { Side::B }));
-        layout = own;
+    if let Some((own_layout, other_scenario)) = layout.split_once('\n') {
+        let other_scenario =
+            Scenario::from_toml(other_scenario).map_err(|error| words::pair::bad_link(&error.message))?;
+        pair = Some((other_scenario.into(), if link.branch == 0 { Side::A } else { Side::B }));
+        layout = own_layout;
     }
     let (views, debugger) = layout.split_once(';').unwrap_or((layout, ""));
     let lecture = views.ends_with(LECTURE_LAYOUT);
@@ -248,15 +249,16 @@ fn read_share_link(fragment: &str) -> Result<(LinkContent, bool), String> {
 }
 
 /// The first built-in scenario of a rule's protocol, with that rule off.
-fn without(name: &str) -> Option<LinkContent> {
+fn first_scenario_without(name: &str) -> Option<LinkContent> {
     let rule = quorumscope_core::rules::Rule::named(name)?;
-    let mut all = scenarios::all().map(LinkContent::of).filter(|opened| opened.scenario.off().is_empty());
-    all.find_map(|opened| Some(LinkContent { scenario: opened.scenario.with_rule(rule, false)?, ..opened }))
+    let mut candidates =
+        scenarios::all().map(LinkContent::from_built_in).filter(|content| content.scenario.disabled_rules().is_empty());
+    candidates.find_map(|content| Some(LinkContent { scenario: content.scenario.with_rule(rule, false)?, ..content }))
 }
 
 /// The short link to the built-in scenario with this id.
 #[must_use]
-pub fn to_scenario(id: &str) -> String {
+pub fn scenario_fragment(id: &str) -> String {
     format!("#scenario={id}")
 }
 
@@ -268,7 +270,7 @@ pub fn with_lecture(fragment: &str, lecture: bool) -> String {
 
 /// Returns the fragment that opens the shown screen, optionally in lecture mode. `None` for a run without a scenario.
 #[must_use]
-pub fn make(model: &Model, lecture: bool) -> Option<String> {
+pub fn make_fragment(model: &Model, lecture: bool) -> Option<String> {
     let fragment = match &model.screen {
         Screen::Home(home) if home.protocol == Home::FIRST_PROTOCOL => "#".to_owned(),
         Screen::Home(home) => format!("#protocol={}", home.protocol.name()),
@@ -276,24 +278,24 @@ pub fn make(model: &Model, lecture: bool) -> Option<String> {
         Screen::Challenge(challenge) => String::clone(&challenge.game.link),
         Screen::ChallengeList(_) => challenges::link::LIST.to_owned(),
         Screen::Laboratory => match model.laboratory.short_link_id() {
-            Some(id) if !lecture => to_scenario(id),
-            Some(_) | None => return to_moment(&model.laboratory.player, lecture),
+            Some(id) if !lecture => scenario_fragment(id),
+            Some(_) | None => return moment_fragment(&model.laboratory.player, lecture),
         },
     };
     Some(with_lecture(&fragment, lecture))
 }
 
-/// Like [`make`], but the first screen's link has its current moment and the visitor's faults.
+/// Like [`make_fragment`], but the first screen's link has its current moment and the visitor's faults.
 #[must_use]
-pub fn share(model: &Model, lecture: bool) -> Option<String> {
+pub fn make_share_fragment(model: &Model, lecture: bool) -> Option<String> {
     match model.home() {
-        Some(home) => to_moment(&home.player, lecture),
-        None => make(model, lecture),
+        Some(home) => moment_fragment(&home.player, lecture),
+        None => make_fragment(model, lecture),
     }
 }
 
 /// Builds a share link to the current moment of `player`.
-fn to_moment(player: &Player, lecture: bool) -> Option<String> {
+fn moment_fragment(player: &Player, lecture: bool) -> Option<String> {
     let run = player.run();
     let mut layout = player.views.name().to_owned();
     if lecture {

@@ -20,7 +20,7 @@ const STOP_WORDS: &str = "a an and are be by can do does for happens how i if in
 const MIN_RESULTS: usize = 8;
 
 /// Search words for the situations that a rule guards against, which its own sentence does not name.
-const SITUATIONS: [(Rule, &str); 8] = [
+const SITUATION_KEYWORDS: [(Rule, &str); 8] = [
     (Rule::KeepMatchingSuffix, "AppendEntries reordered, delayed, duplicated or out of order; truncate"),
     (Rule::IgnoreStaleReplies, "reply or response reordered, delayed or out of order"),
     (Rule::LostStoreDoesNotVote, "restart with a blank, empty or wiped disk; data loss; amnesia"),
@@ -32,7 +32,7 @@ const SITUATIONS: [(Rule, &str); 8] = [
 ];
 
 /// The prefix of a word that stands for a figure's number.
-const FIGURE: &str = "figure#";
+const FIGURE_PREFIX: &str = "figure#";
 
 /// The destination of a search result.
 #[derive(Clone)]
@@ -58,7 +58,7 @@ impl Hit {
     pub fn id(&self) -> String {
         match &self.target {
             Target::Scenario(built_in) => format!("scenario-{}", built_in.id),
-            Target::Link(address) => format!("link-{address}"),
+            Target::Link(url) => format!("link-{url}"),
         }
     }
 }
@@ -66,7 +66,7 @@ impl Hit {
 /// A result that matches only some words of the query.
 struct PartialMatch {
     /// Whether the result matches each word of the query.
-    matched: Vec<bool>,
+    word_matches: Vec<bool>,
     hit: Hit,
 }
 
@@ -76,22 +76,22 @@ pub fn search(input: &str) -> Vec<Hit> {
     let mut query = tokenize(&input.to_lowercase().replace('-', ""));
     query.retain(|word| !STOP_WORDS.split(' ').any(|stop_word| stop_word == word));
     let mut hits = Vec::new();
-    let mut partial = Vec::new();
-    let mut consider = |group: &'static str, title: &str, keywords: &[&str], target: Target| {
+    let mut partial_matches = Vec::new();
+    let mut add_if_matching = |group: &'static str, title: &str, keywords: &[&str], target: Target| {
         let words = tokenize(&format!("{title} {}", keywords.join(" ")));
-        let matched: Vec<bool> = query.iter().map(|query_word| matches_word(&words, query_word)).collect();
-        if !matched.contains(&false) {
+        let word_matches: Vec<bool> = query.iter().map(|query_word| matches_word(&words, query_word)).collect();
+        if !word_matches.contains(&false) {
             hits.push(Hit { group, title: title.into(), target });
-        } else if matched.contains(&true) {
-            let hit = Hit { group: bar::CLOSEST, title: format!("{title} ({group})"), target };
-            partial.push(PartialMatch { matched, hit });
+        } else if word_matches.contains(&true) {
+            let hit = Hit { group: bar::CLOSEST_MATCHES, title: format!("{title} ({group})"), target };
+            partial_matches.push(PartialMatch { word_matches, hit });
         }
     };
 
     for run in &PAPER_RUNS {
         let built_in = &run.scenario;
-        consider(
-            guide::RUNS,
+        add_if_matching(
+            guide::RUNS_HEADING,
             built_in.title,
             &[built_in.aliases, built_in.id, run.sections],
             Target::Scenario(built_in),
@@ -100,7 +100,7 @@ pub fn search(input: &str) -> Vec<Hit> {
     for protocol in ProtocolName::ALL {
         for built_in in scenarios::embeddable().filter(|built_in| built_in.protocol() == protocol) {
             let group = protocol.presentation().title;
-            consider(group, built_in.title, &[built_in.aliases, built_in.id, group], Target::Scenario(built_in));
+            add_if_matching(group, built_in.title, &[built_in.aliases, built_in.id, group], Target::Scenario(built_in));
         }
     }
     if query.is_empty() {
@@ -112,7 +112,7 @@ pub fn search(input: &str) -> Vec<Hit> {
         for page in &lesson.file.pages {
             keywords.push(&page.source);
         }
-        consider(bar::LESSONS, &lesson.file.name, &keywords, Target::Link(lessons::link::make(&lesson, 0)));
+        add_if_matching(bar::LESSONS, &lesson.file.name, &keywords, Target::Link(lessons::link::make(&lesson, 0)));
     }
 
     for lesson in lessons::all() {
@@ -120,14 +120,14 @@ pub fn search(input: &str) -> Vec<Hit> {
             let number = index + 1;
             let title = format!("{}, page {number}: {}", lesson.file.name, glossary::plain(&page.question.text));
             let target = Target::Link(format!("{}/{number}", lessons::link::make(&lesson, 0)));
-            consider(bar::QUESTIONS, &title, &[&page.text.text, &page.explanation.text, &page.source], target);
+            add_if_matching(bar::QUESTIONS, &title, &[&page.text.text, &page.explanation.text, &page.source], target);
         }
     }
 
     for challenge in challenges::all() {
-        let address = challenges::link::make(&challenge, &[]);
-        let keywords = [&challenge.file.about, challenge.scenario.protocol.name(), &address];
-        consider(bar::CHALLENGES, &challenge.file.name, &keywords, Target::Link(address.clone()));
+        let url = challenges::link::make(&challenge, &[]);
+        let keywords = [&challenge.file.about, challenge.scenario.protocol.name(), &url];
+        add_if_matching(bar::CHALLENGES, &challenge.file.name, &keywords, Target::Link(url.clone()));
     }
 
     for paper in [ProtocolName::Raft, ProtocolName::Pbft].into_iter().filter_map(ProtocolName::paper) {
@@ -135,8 +135,13 @@ pub fn search(input: &str) -> Vec<Hit> {
             for rule in &handler.rules {
                 let Some(run) = papers::by_rule(paper.protocol, rule) else { continue };
                 let title = format!("{} · {} · {}", paper.protocol.presentation().title, handler.title, rule.title);
-                let target = Target::Link(link::to_rule(run.scenario.id, &rule.name));
-                consider(bar::PAPER_RULES, &title, &[&handler.source, &rule.operands.join(" "), &rule.why], target);
+                let target = Target::Link(link::rule_fragment(run.scenario.id, &rule.name));
+                add_if_matching(
+                    bar::PAPER_RULES,
+                    &title,
+                    &[&handler.source, &rule.operands.join(" "), &rule.why],
+                    target,
+                );
             }
         }
     }
@@ -144,8 +149,11 @@ pub fn search(input: &str) -> Vec<Hit> {
     for rule in ProtocolName::switchable() {
         let (sentence, source) = rules::description(rule);
         let title = format!("{}: {sentence}", ProtocolName::of_rule(rule).presentation().title);
-        let situation = SITUATIONS.iter().find(|(other, _)| *other == rule).map_or("", |(_, words)| words);
-        consider(
+        let situation = match SITUATION_KEYWORDS.iter().find(|(listed_rule, _)| *listed_rule == rule) {
+            Some((_, keywords)) => *keywords,
+            None => "",
+        };
+        add_if_matching(
             bar::SWITCHES,
             &title,
             &[rule.name(), source, situation, "rule"],
@@ -153,32 +161,36 @@ pub fn search(input: &str) -> Vec<Hit> {
         );
     }
 
-    for (address, title, keywords) in bar::PAGES {
-        consider(bar::OTHER_PAGES, title, &[keywords], Target::Link(address.into()));
+    for (url, title, keywords) in bar::PAGES {
+        add_if_matching(bar::OTHER_PAGES, title, &[keywords], Target::Link(url.into()));
     }
 
-    hits.append(&mut closest(partial, query.len(), MIN_RESULTS.saturating_sub(hits.len())));
+    let missing_count = MIN_RESULTS.saturating_sub(hits.len());
+    hits.append(&mut closest_matches(partial_matches, query.len(), missing_count));
     hits
 }
 
 /// Returns the best `count` results. Rare words count more.
-fn closest(mut partial: Vec<PartialMatch>, word_count: usize, count: usize) -> Vec<Hit> {
+fn closest_matches(mut partial_matches: Vec<PartialMatch>, word_count: usize, count: usize) -> Vec<Hit> {
     /// Exceeds the number of results, so that every weight is positive.
     const CORPUS_SIZE: usize = 1_024;
     let mut weights = Vec::new();
     for word in 0..word_count {
-        let frequency = partial.iter().filter(|candidate| candidate.matched[word]).count();
+        let frequency = partial_matches.iter().filter(|candidate| candidate.word_matches[word]).count();
         weights.push((CORPUS_SIZE / frequency.clamp(1, CORPUS_SIZE)).ilog2());
     }
 
-    let score = |matched: &[bool]| (0..word_count).filter(|word| matched[*word]).map(|word| weights[word]).sum::<u32>();
-    let mut best = Vec::new();
-    while best.len() < count
-        && let Some(index) = (0..partial.len()).rev().max_by_key(|index| score(&partial[*index].matched))
+    let score = |word_matches: &[bool]| {
+        (0..word_count).filter(|word| word_matches[*word]).map(|word| weights[word]).sum::<u32>()
+    };
+    let mut best_hits = Vec::new();
+    while best_hits.len() < count
+        && let Some(index) =
+            (0..partial_matches.len()).rev().max_by_key(|index| score(&partial_matches[*index].word_matches))
     {
-        best.push(partial.remove(index).hit);
+        best_hits.push(partial_matches.remove(index).hit);
     }
-    best
+    best_hits
 }
 
 /// Splits a text into lower-case words and numbers. `§5.4.2` is one number, and `Fig. 7` becomes `figure#7`.
@@ -198,7 +210,7 @@ fn tokenize(text: &str) -> Vec<String> {
     for word in spaced.split(' ').map(|word| word.trim_matches('.')).filter(|word| !word.is_empty()) {
         match words.last_mut() {
             Some(last) if is_number(word) && matches!(last.as_str(), "fig" | "figure") => {
-                *last = format!("{FIGURE}{word}")
+                *last = format!("{FIGURE_PREFIX}{word}")
             }
             Some(_) | None => words.push(word.into()),
         }
@@ -223,9 +235,10 @@ fn is_number(word: &str) -> bool {
 /// inflected, or span several of `words`.
 fn matches_word(words: &[String], query_word: &str) -> bool {
     if is_number(query_word) {
-        let is_within =
-            |word: &str| word.strip_prefix(query_word).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-        return words.iter().any(|word| is_within(word) || word.strip_prefix(FIGURE) == Some(query_word));
+        let is_within = |word: &str| {
+            word.strip_prefix(query_word).is_some_and(|suffix| suffix.is_empty() || suffix.starts_with('.'))
+        };
+        return words.iter().any(|word| is_within(word) || word.strip_prefix(FIGURE_PREFIX) == Some(query_word));
     }
     let stem = stem_of(query_word);
     let joined = words.concat();
@@ -268,7 +281,7 @@ mod tests {
 
     #[test]
     fn search_covers_lessons_challenges_rules_and_pages() {
-        for (input, address) in [
+        for (input, url) in [
             ("§5.4.2", "#learn=figure-8"),
             ("figure 8", "#challenge=figure-8"),
             ("figure 8", "#without=raft.commit-own-term-only"),
@@ -278,20 +291,17 @@ mod tests {
             ("Agent", "map.html"),
             ("etcd", "analysis.html"),
         ] {
-            assert!(
-                result_ids(input).iter().any(|id| id.starts_with(&format!("link-{address}"))),
-                "{input}: {address}"
-            );
+            assert!(result_ids(input).iter().any(|id| id.starts_with(&format!("link-{url}"))), "{input}: {url}");
         }
     }
 
     #[test]
     fn questions_tolerate_extra_words() {
-        for (input, address) in [
+        for (input, url) in [
             ("What happens if AppendEntries RPCs arrive out of order?", "#without=raft.keep-matching-suffix"),
             ("Who gives way at once, please?", "#learn=higher-term/2"),
         ] {
-            assert!(result_ids(input)[..3].contains(&format!("link-{address}")), "{input}");
+            assert!(result_ids(input)[..3].contains(&format!("link-{url}")), "{input}");
         }
     }
 

@@ -18,17 +18,19 @@ const GOLDEN_SHARDS: &str = concat!(
     include_str!("../../../tests/golden/digests-shards-witnesses.txt"),
 );
 
-fn check<I, C, L>(golden: &str, name: &str, report: &Report<I, C, L>) {
+fn assert_matches_golden<I, C, L>(golden: &str, name: &str, report: &Report<I, C, L>) {
     let line = format!("{name} {} {} {}", report.digest, report.events, report.ended.0);
-    assert!(golden.lines().any(|golden| golden == line), "{line}");
+    assert!(golden.lines().any(|golden_line| golden_line == line), "{line}");
 }
 
 #[wasm_bindgen_test]
 fn agent_runs_match_golden_digests() {
     let replay = |name: &str, script: agents::Script, rules: Rules| {
-        check(GOLDEN_AGENTS, name, &agents::run(&script, &Options { rules, ..Options::default() }));
+        assert_matches_golden(GOLDEN_AGENTS, name, &agents::run(&script, &Options { rules, ..Options::default() }));
     };
-    (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), generate::heavy(seed), Rules::default()));
+    for seed in 0..4 {
+        replay(&format!("heavy-{seed}"), generate::heavy(seed), Rules::default());
+    }
     replay("regions-0", generate::regions(0), Rules::default());
     for rule in [Rule::LeaseFromSend, Rule::TokenProof, Rule::TakeFirst] {
         replay(rule.name(), named::witness(rule).0, Rules::default());
@@ -38,8 +40,10 @@ fn agent_runs_match_golden_digests() {
 
 #[wasm_bindgen_test]
 fn shard_runs_match_golden_digests() {
-    let replay = |name: &str, script: &shards::Script| check(GOLDEN_SHARDS, name, &shards::run(script));
-    (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), &shards::heavy(seed)));
+    let replay = |name: &str, script: &shards::Script| assert_matches_golden(GOLDEN_SHARDS, name, &shards::run(script));
+    for seed in 0..4 {
+        replay(&format!("heavy-{seed}"), &shards::heavy(seed));
+    }
     for rule in shard::Rule::ALL {
         let (mut script, _) = shards::witness(*rule);
         replay(rule.name(), &script);

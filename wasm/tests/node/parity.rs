@@ -17,7 +17,7 @@ fn generated_runs_match_golden_digests() {
             run.set_recording(false);
             run.run_to_end();
             let line = format!("{seed} cheap {} {}", run.simulation().digest(), run.simulation().events());
-            assert!(golden.lines().any(|golden| golden == line), "{}: {line}", protocol.name());
+            assert!(golden.lines().any(|golden_line| golden_line == line), "{}: {line}", protocol.name());
         }
     }
 }

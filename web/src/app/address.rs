@@ -52,19 +52,20 @@ impl History for BrowserHistory {
 #[derive(Default)]
 pub(super) struct Address<H> {
     history: H,
-    written: Option<UrlState>,
+    /// The state that the URL currently encodes.
+    written_state: Option<UrlState>,
     /// The fragment that the page last read or wrote.
-    known: String,
+    known_fragment: String,
     /// The update that is due once the requested run has opened.
-    opening: Option<Update>,
+    pending_update: Option<UrlUpdate>,
     /// If an update is scheduled, the URL's fragment at that time.
-    scheduled_at: Option<String>,
+    fragment_when_scheduled: Option<String>,
     /// The fragment at which the user left the Laboratory.
-    laboratory: String,
+    laboratory_fragment: String,
     /// The last fragment written for a challenge.
-    challenge: String,
+    challenge_fragment: String,
     /// The first screen's protocol according to the URL. `None` if the URL is a share link.
-    protocol: Option<ProtocolName>,
+    home_protocol: Option<ProtocolName>,
 }
 
 /// The state of a run or a lesson that the URL encodes.
@@ -72,7 +73,7 @@ pub(super) struct Address<H> {
 struct UrlState {
     is_laboratory: bool,
     scenario: Document,
-    place: CursorPosition,
+    cursor_position: CursorPosition,
     views: Views,
     lecture: bool,
     note: String,
@@ -82,12 +83,12 @@ struct UrlState {
 }
 
 impl UrlState {
-    fn of(model: &Model) -> Self {
+    fn from_model(model: &Model) -> Self {
         let player = model.player();
         Self {
             is_laboratory: model.is_laboratory(),
             scenario: player.run().scenario.clone(),
-            place: player.run().cursor.place(),
+            cursor_position: player.run().cursor.place(),
             views: player.views,
             lecture: model.preferences.lecture,
             note: player.note.clone(),
@@ -99,8 +100,8 @@ impl UrlState {
 
 /// The change of the URL for a run that has opened.
 #[derive(Clone, Copy, PartialEq)]
-enum Update {
-    /// None, because the run came from the URL.
+enum UrlUpdate {
+    /// The URL stays unchanged, because the run came from the URL.
     Keep,
     /// The run's link replaces a URL that only names its screen.
     Replace,
@@ -112,12 +113,15 @@ impl<H: History> Address<H> {
     /// Reads the URL, on load or after a `hashchange` event.
     pub(super) fn read(&mut self, model: &Model) -> Route {
         // Back can restore the fragment at which an update was scheduled. The update would then overwrite that entry.
-        self.scheduled_at = None;
+        self.fragment_when_scheduled = None;
         self.remember_laboratory(model);
-        self.known = self.history.fragment();
-        let mut route = link::parse(&self.known);
+        self.known_fragment = self.history.fragment();
+        let mut route = link::parse(&self.known_fragment);
         // The link lacks the undo history and a trace file's records, which the Laboratory still has.
-        if matches!(route.target, Target::Run(_)) && !model.is_laboratory() && self.known == self.laboratory {
+        if matches!(route.target, Target::Run(_))
+            && !model.is_laboratory()
+            && self.known_fragment == self.laboratory_fragment
+        {
             route.target = Target::Return;
         }
         route
@@ -128,13 +132,13 @@ impl<H: History> Address<H> {
         let has_run = model.home().is_some() || !model.laboratory.player.run().is_empty();
         match route.target {
             Target::Home { protocol, .. } => {
-                self.opening = None;
-                self.protocol = Some(protocol.unwrap_or(Home::FIRST_PROTOCOL));
+                self.pending_update = None;
+                self.home_protocol = Some(protocol.unwrap_or(Home::FIRST_PROTOCOL));
             }
-            Target::Laboratory if has_run && !model.is_laboratory() => self.opening = Some(Update::Replace),
+            Target::Laboratory if has_run && !model.is_laboratory() => self.pending_update = Some(UrlUpdate::Replace),
             // The header's link must work a second time, to open the list.
-            Target::Return | Target::Lessons => self.opening = Some(Update::Replace),
-            _ => self.opening = Some(Update::Keep),
+            Target::Return | Target::Lessons => self.pending_update = Some(UrlUpdate::Replace),
+            _ => self.pending_update = Some(UrlUpdate::Keep),
         }
         model.navigate(route)
     }
@@ -153,19 +157,19 @@ impl<H: History> Address<H> {
         if !is_new_page {
             return;
         }
-        if self.opening.is_none() && has_moment(model) {
+        if self.pending_update.is_none() && shows_linkable_moment(model) {
             self.write_state(model, false);
-            self.opening = Some(Update::Push);
+            self.pending_update = Some(UrlUpdate::Push);
         } else if matches!(model.screen, Screen::Home(_) | Screen::ChallengeList(_)) {
-            self.written = None;
-            self.opening = Some(Update::Push);
+            self.written_state = None;
+            self.pending_update = Some(UrlUpdate::Push);
         }
         self.remember_laboratory(model);
     }
 
     fn remember_laboratory(&mut self, model: &Model) {
         if model.is_laboratory() {
-            self.laboratory.clone_from(&self.known);
+            self.laboratory_fragment.clone_from(&self.known_fragment);
         }
     }
 
@@ -175,44 +179,45 @@ impl<H: History> Address<H> {
         match &model.screen {
             Screen::Home(home) => self.sync_home(model, home),
             Screen::Challenge(_) | Screen::ChallengeList(_) => self.sync_challenge(model),
-            Screen::Lesson(_) | Screen::Laboratory => return has_moment(model) && self.sync_moment(model),
+            Screen::Lesson(_) | Screen::Laboratory => return shows_linkable_moment(model) && self.sync_moment(model),
         }
         false
     }
 
     /// Writes the first screen's protocol. A shared moment stays in the URL until the run moves on.
     fn sync_home(&mut self, model: &Model, home: &Home) {
-        let is_at_shared_moment = self.protocol.is_none() && !home.player.playback.playing;
-        if !is_at_shared_moment && self.protocol != Some(home.protocol) {
-            self.protocol = Some(home.protocol);
+        let is_at_shared_moment = self.home_protocol.is_none() && !home.player.playback.playing;
+        if !is_at_shared_moment && self.home_protocol != Some(home.protocol) {
+            self.home_protocol = Some(home.protocol);
             self.write_link(model, false);
         }
     }
 
     /// Writes the open challenge and its moves if they have changed. The cursor is not part of that link.
     fn sync_challenge(&mut self, model: &Model) {
-        let Some(fragment) = link::make(model, model.preferences.lecture) else { return };
-        let opening = self.opening.take();
-        if opening.is_some() || fragment != self.challenge {
-            self.write(&fragment, opening == Some(Update::Push));
-            self.challenge = fragment;
-            self.written = None;
+        let Some(fragment) = link::make_fragment(model, model.preferences.lecture) else { return };
+        let pending_update = self.pending_update.take();
+        if pending_update.is_some() || fragment != self.challenge_fragment {
+            self.write_fragment(&fragment, pending_update == Some(UrlUpdate::Push));
+            self.challenge_fragment = fragment;
+            self.written_state = None;
         }
     }
 
     /// Writes a new run or an edit now. Returns true if it has scheduled an update for a smaller change.
     fn sync_moment(&mut self, model: &Model) -> bool {
-        match self.opening.take() {
-            Some(Update::Keep) => self.written = Some(UrlState::of(model)),
-            Some(Update::Replace) => {
-                self.written = None;
+        match self.pending_update.take() {
+            Some(UrlUpdate::Keep) => self.written_state = Some(UrlState::from_model(model)),
+            Some(UrlUpdate::Replace) => {
+                self.written_state = None;
                 self.write_state(model, false);
             }
-            Some(Update::Push) => self.write_state(model, true),
-            None if self.lacks_edit(model) => self.write_state(model, false),
-            None if self.scheduled_at.is_some() || self.written == Some(UrlState::of(model)) => {}
+            Some(UrlUpdate::Push) => self.write_state(model, true),
+            None if self.has_unwritten_edit(model) => self.write_state(model, false),
+            None if self.fragment_when_scheduled.is_some()
+                || self.written_state == Some(UrlState::from_model(model)) => {}
             None => {
-                self.scheduled_at = Some(self.history.fragment());
+                self.fragment_when_scheduled = Some(self.history.fragment());
                 return true;
             }
         }
@@ -221,57 +226,64 @@ impl<H: History> Address<H> {
 
     /// Whether the URL is out of date in more than the cursor position. An edit counts once its run has reached the
     /// cursor.
-    fn lacks_edit(&self, model: &Model) -> bool {
-        let Some(written) = &self.written else { return false };
-        model.run().has_arrived()
-            && *written != UrlState { place: written.place, debugger: written.debugger.clone(), ..UrlState::of(model) }
+    fn has_unwritten_edit(&self, model: &Model) -> bool {
+        let Some(written) = &self.written_state else { return false };
+        if !model.run().has_arrived() {
+            return false;
+        }
+        let state_at_written_position = UrlState {
+            cursor_position: written.cursor_position,
+            debugger: written.debugger.clone(),
+            ..UrlState::from_model(model)
+        };
+        *written != state_at_written_position
     }
 
     /// Performs the update that [`Self::sync`] has scheduled.
     pub(super) fn on_timer(&mut self, model: &Model) {
         // A followed link changes the fragment before its `hashchange` event arrives, and must not be overwritten.
-        let is_unchanged = self.scheduled_at.take() == Some(self.history.fragment());
-        if is_unchanged && has_moment(model) && self.opening.is_none() {
+        let is_unchanged = self.fragment_when_scheduled.take() == Some(self.history.fragment());
+        if is_unchanged && shows_linkable_moment(model) && self.pending_update.is_none() {
             self.write_state(model, false);
         }
     }
 
     /// Writes a link to the current moment. Returns false for a run without a scenario, which has no link.
     pub(super) fn share(&mut self, model: &Model, lecture: bool) -> bool {
-        let Some(fragment) = link::share(model, lecture) else { return false };
-        self.write(&fragment, false);
-        self.written = Some(UrlState::of(model));
-        self.protocol = None;
+        let Some(fragment) = link::make_share_fragment(model, lecture) else { return false };
+        self.write_fragment(&fragment, false);
+        self.written_state = Some(UrlState::from_model(model));
+        self.home_protocol = None;
         true
     }
 
     /// Writes the state of a run or a lesson if it has changed.
     fn write_state(&mut self, model: &Model, is_new_entry: bool) {
-        let state = Some(UrlState::of(model));
-        if self.written != state {
-            self.written = state;
+        let state = Some(UrlState::from_model(model));
+        if self.written_state != state {
+            self.written_state = state;
             self.write_link(model, is_new_entry);
         }
     }
 
     /// Writes the model's link. A trace without a scenario has none, so the URL stays unchanged.
     fn write_link(&mut self, model: &Model, is_new_entry: bool) {
-        if let Some(fragment) = link::make(model, model.preferences.lecture) {
-            self.write(&fragment, is_new_entry);
+        if let Some(fragment) = link::make_fragment(model, model.preferences.lecture) {
+            self.write_fragment(&fragment, is_new_entry);
         }
     }
 
     /// Sets the fragment, unless a followed link has changed it and its `hashchange` event has not arrived yet.
-    fn write(&mut self, fragment: &str, is_new_entry: bool) {
-        if self.history.fragment() == self.known {
+    fn write_fragment(&mut self, fragment: &str, is_new_entry: bool) {
+        if self.history.fragment() == self.known_fragment {
             self.history.set_fragment(fragment, is_new_entry);
-            self.known = self.history.fragment();
+            self.known_fragment = self.history.fragment();
         }
     }
 }
 
 /// Whether the page shows a moment of a run that the URL can encode.
-fn has_moment(model: &Model) -> bool {
+fn shows_linkable_moment(model: &Model) -> bool {
     let player = model.player();
     let is_open = !player.is_computing() && player.pair().is_none_or(|pair| pair.is_open());
     model.home().is_none() && !player.run().is_live() && is_open && !player.run().cursor.view.nodes.is_empty()

@@ -8,8 +8,8 @@ use crate::model::Action;
 use crate::model::breaking::{SearchAction, SearchTask};
 use crate::parts::bar;
 use crate::parts::icons::Icon;
-use crate::parts::part::part;
-use crate::parts::rules::{self, StripProps, Switches};
+use crate::parts::part::memoized;
+use crate::parts::rules::{self, StatusBarProps, Switches};
 use crate::words;
 
 impl App {
@@ -17,43 +17,45 @@ impl App {
     pub(super) fn switches(&self) -> Switches {
         Switches {
             scenario: self.model.run().scenario.clone(),
-            movable: self.model.run().has_switches(),
-            on: self.on.clone(),
+            is_editable: self.model.run().has_switches(),
+            on_action: self.on_action.clone(),
         }
     }
 
     /// Renders the toolbar button that opens the rule list.
     pub(super) fn rules_button(&self) -> Html {
         let button = |(): &()| {
-            let open_list = Callback::from(|_| js::dialog::open(rules::LIST));
-            bar::tool(Icon::Switch, words::rules::RULES, "open-rules", open_list)
+            let open_list = Callback::from(|_| js::dialog::open(rules::LIST_DIALOG));
+            bar::tool_button(Icon::Switch, words::rules::RULES, "open-rules", open_list)
         };
-        html! { if self.model.run().has_switches() { { part((), button) } } }
+        html! { if self.model.run().has_switches() { { memoized((), button) } } }
     }
 
     /// Renders the status bar below the stage and the rule list dialog.
-    pub(super) fn rules_strip(&self) -> Html {
+    pub(super) fn rules_status_bar(&self) -> Html {
         let search = self.model.laboratory.active_search().cloned();
         let pin = self.model.laboratory.pin().cloned();
-        let reached = pin.as_ref().map_or(0, |pin| pin.captions_by(self.model.run().cursor.time));
-        let props = StripProps { switches: self.switches(), search, pin, reached };
+        let reached_captions = pin.as_ref().map_or(0, |pin| pin.captions_by(self.model.run().cursor.time));
+        let props = StatusBarProps { switches: self.switches(), search, pin, reached_captions };
         // In a comparison, the titles already show the differing rules and the violated properties.
         let has_strip = self.model.player().pair().is_none() || props.search.is_some();
         html! {
             <>
-                if has_strip { { part(props, rules::strip) } }
-                { part(self.switches(), rules::list) }
+                if has_strip { { memoized(props, rules::status_bar) } }
+                { memoized(self.switches(), rules::list_dialog) }
             </>
         }
     }
 
     /// Starts a timer or a download for the search with this number.
-    pub(super) fn run_search_task(&self, number: u32, task: SearchTask) {
-        let on = self.on.reform(Action::Break);
+    pub(super) fn run_search_task(&self, search_number: u32, task: SearchTask) {
+        let on_search_action = self.on_action.reform(Action::Break);
         match task {
-            SearchTask::Wake(after_ms) => js::after(after_ms, move || on.emit(SearchAction::Elapsed(number, after_ms))),
+            SearchTask::Wake(after_ms) => {
+                js::set_timeout(after_ms, move || on_search_action.emit(SearchAction::Elapsed(search_number, after_ms)))
+            }
             SearchTask::Fetch(path) => wasm_bindgen_futures::spawn_local(async move {
-                on.emit(SearchAction::Fetched(number, js::files::fetch(&path).await));
+                on_search_action.emit(SearchAction::Fetched(search_number, js::files::fetch_text(&path).await));
             }),
         }
     }

@@ -15,34 +15,34 @@ use crate::model::pair::{CompareWith, PairAction};
 use crate::model::selection::Tool;
 use crate::parts::connect::ConnectPage;
 use crate::parts::icons::{Icon, glyph};
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::parts::stage::{HintProps, hint_line};
-use crate::parts::{activity, emits, live_status};
+use crate::parts::{activity, click_handler, live_status};
 use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
-const NOTICE_MS: i32 = 7_000;
+const NOTICE_TIMEOUT_MS: i32 = 7_000;
 
 /// The delay, in milliseconds, before checking again whether a notice is in use.
 const RECHECK_MS: i32 = 1_500;
 
 /// Selects a notice that is hovered or focused.
-const IN_USE: &str = ".notice:hover, .notice:focus-within";
+const NOTICE_IN_USE: &str = ".notice:hover, .notice:focus-within";
 
 impl App {
     /// The caption below the picture, with the note and the notice.
     pub(super) fn caption(&self) -> Html {
         let model = &self.model;
-        let choosing = matches!(model.player().tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
-        let instead = self.hint_replacement(choosing);
+        let is_choosing = matches!(model.player().tool, Tool::Partition(_)) && !model.shown_views().has_lanes();
+        let replacement = self.hint_replacement(is_choosing);
         let props = HintProps {
             view: model.run().cursor.view.clone(),
             playing: model.player().playback.playing,
-            choosing,
-            offers: model.run().offered(),
-            instead,
+            is_choosing,
+            capabilities: model.run().offered(),
+            replacement,
         };
-        html! { <div class="caption">{ self.docked_menu() }{ self.note() }{ part(props, hint_line) }{ self.notice() }</div> }
+        html! { <div class="caption">{ self.docked_menu() }{ self.note() }{ memoized(props, hint_line) }{ self.notice() }</div> }
     }
 
     /// The text that replaces the hint, if any. `is_choosing` says whether the user is selecting a partition's nodes.
@@ -50,7 +50,7 @@ impl App {
         let model = &self.model;
         let player = model.player();
         if let Some(computing) = player.computing() {
-            return Some(words::computing(&computing));
+            return Some(words::computing_status(&computing));
         }
         if is_choosing {
             return None;
@@ -62,7 +62,7 @@ impl App {
             return Some(literal(&caption));
         }
         if model.is_projector() && player.follows_stream() {
-            return if model.laboratory.has_native_node() { Some(words::live::SCAN.into()) } else { None };
+            return if model.laboratory.has_native_node() { Some(words::live::SCAN_PROMPT.into()) } else { None };
         }
         if let Some(suggestion) = model.laboratory.first_suggestion() {
             return Some(suggestion.into());
@@ -70,13 +70,13 @@ impl App {
         if let Some(sentence) = model.sentence() {
             return Some(literal(sentence));
         }
-        if player.is_fast_forwarding() { Some(hints::SILENCE.into()) } else { None }
+        if player.is_fast_forwarding() { Some(hints::FAST_FORWARDING.into()) } else { None }
     }
 
     /// The speed of a live view, and the switch of its demo client.
     pub(super) fn live_status(&self) -> Html {
         let Some(status) = self.model.laboratory.live_status(&self.model.preferences) else { return Html::default() };
-        part((status, self.on.clone()), live_status::live_status)
+        memoized((status, self.on_action.clone()), live_status::live_status)
     }
 
     /// What the honest nodes have rejected and, on a projector, the students' requests.
@@ -84,8 +84,8 @@ impl App {
         let view = &self.model.run().cursor.view;
         html! {
             <>
-                if !view.tabs.rejections.is_empty() { { part(view.clone(), activity::rejections) } }
-                if self.model.is_projector() { { part(view.clone(), activity::requests) } }
+                if !view.tabs.rejections.is_empty() { { memoized(view.clone(), activity::rejection_table) } }
+                if self.model.is_projector() { { memoized(view.clone(), activity::request_list) } }
             </>
         }
     }
@@ -93,7 +93,7 @@ impl App {
     /// Renders the page that prompts for the link to a live cluster.
     pub(super) fn connect_page(&self) -> Html {
         let problem = self.model.player().notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
-        html! { <div class={classes!("app", self.viewport().names())}>{ self.top(false) }<ConnectPage {problem} /></div> }
+        html! { <div class={classes!("app", self.viewport().class_names())}>{ self.page_header(false) }<ConnectPage {problem} /></div> }
     }
 
     /// The note attached to a share link, until the user closes it.
@@ -101,9 +101,9 @@ impl App {
         if self.model.player().note.is_empty() {
             return Html::default();
         }
-        let close = emits(&self.on, Action::Note(String::new()));
+        let close = click_handler(&self.on_action, Action::Note(String::new()));
         html! {
-            <aside class="from-link" aria-label={share::FROM_LINK} data-testid="shared-note">
+            <aside class="from-link" aria-label={share::NOTE_LABEL} data-testid="shared-note">
                 <span>{ &self.model.player().note }</span>
                 <button class="square small" data-testid="note-close" aria-label={inspect::CLOSE} onclick={close}>{ glyph(Icon::Close) }</button>
             </aside>
@@ -113,15 +113,15 @@ impl App {
     /// The current notice.
     pub(super) fn notice(&self) -> Html {
         let Some(notice) = &self.model.player().notice else { return Html::default() };
-        let send = |action: Action| emits(&self.on, action);
+        let on_click = |action: Action| click_handler(&self.on_action, action);
         html! {
             <div class={classes!("notice", notice.bad.then_some("bad"))} role="status" data-testid="notice">
                 <span>{ &notice.text }</span>
-                if notice.undo && self.model.player().can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
+                if notice.undo && self.model.player().can_undo() { <button onclick={on_click(Action::Undo)}>{ act::UNDO }</button> }
                 if notice.undo && self.model.player().before().is_some() {
-                    <button data-testid="compare-futures" onclick={send(Action::Pair(PairAction::Open(CompareWith::Before)))}>{ words::pair::BOTH_FUTURES }</button>
+                    <button data-testid="compare-futures" onclick={on_click(Action::Pair(PairAction::Open(CompareWith::Before)))}>{ words::pair::COMPARE_BOTH }</button>
                 }
-                <button class="square small" data-testid="notice-close" aria-label={inspect::CLOSE} onclick={send(Action::Notice(None))}>{ glyph(Icon::Close) }</button>
+                <button class="square small" data-testid="notice-close" aria-label={inspect::CLOSE} onclick={on_click(Action::Notice(None))}>{ glyph(Icon::Close) }</button>
             </div>
         }
     }
@@ -134,25 +134,25 @@ impl App {
         self.last_notice = self.model.player().notice.clone();
         self.notice_number = self.notice_number.wrapping_add(1);
         if self.last_notice.is_some() {
-            dismiss_later(context, self.notice_number, NOTICE_MS);
+            dismiss_later(context, self.notice_number, NOTICE_TIMEOUT_MS);
         }
     }
 
-    /// Dismisses notice `number` after its timeout if it is still shown and is neither hovered nor focused.
-    pub(super) fn dismiss(&mut self, context: &Context<Self>, number: u32) {
+    /// Dismisses notice `notice_number` after its timeout if it is still shown and is neither hovered nor focused.
+    pub(super) fn dismiss_notice(&mut self, context: &Context<Self>, notice_number: u32) {
         // If the connection to a live cluster failed, keep the notice, which gives the reason.
-        if self.notice_number != number || self.model.run().has_failed_to_connect() {
+        if self.notice_number != notice_number || self.model.run().has_failed_to_connect() {
             return;
         }
-        if js::exists(IN_USE) {
-            dismiss_later(context, number, RECHECK_MS);
+        if js::element_exists(NOTICE_IN_USE) {
+            dismiss_later(context, notice_number, RECHECK_MS);
         } else {
             self.model.player_mut().notice = None;
         }
     }
 }
 
-fn dismiss_later(context: &Context<App>, number: u32, milliseconds: i32) {
+fn dismiss_later(context: &Context<App>, notice_number: u32, delay_ms: i32) {
     let link = context.link().clone();
-    js::after(milliseconds, move || link.send_message(Message::DismissNotice(number)));
+    js::set_timeout(delay_ms, move || link.send_message(Message::DismissNotice(notice_number)));
 }

@@ -11,16 +11,16 @@ use crate::js;
 use crate::model::challenge::{ChallengeAction, ChallengeScreen};
 use crate::model::{Action, Notice};
 use crate::parts::challenge::{ListProps, PanelProps, list, panel};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::parts::glossary::Glossary;
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::words::{challenge as words, learn, regions};
 
 /// The storage key of the solved challenges.
-pub(super) const SOLVED: &str = "quorumscope.challenges";
+pub(super) const SOLVED_KEY: &str = "quorumscope.challenges";
 
 /// Returns the action that opens a challenge file, or that reports its error.
-pub(super) fn opening(name: &str, text: &str) -> Action {
+pub(super) fn open_file_action(name: &str, text: &str) -> Action {
     match Challenge::read(text) {
         Ok(challenge) => Action::Challenge(ChallengeAction::Open(Arc::new(challenge), String::new())),
         Err(error) => Action::Notice(Some(Notice { text: learn::invalid_file(name, &error), bad: true, undo: false })),
@@ -36,22 +36,22 @@ impl App {
             "app",
             "learning",
             "challenges",
-            viewport.names(),
+            viewport.class_names(),
             model.preferences.lecture.then_some("lecture"),
             model.player().playback.playing.then_some("playing")
         );
-        let style = model.preferences.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale));
+        let style = self.lecture_zoom_style();
         html! {
-            <div key="challenges" {class} {style} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
-                { self.top(false) }
+            <div key="challenges" {class} {style} onclick={Callback::from(|event: MouseEvent| js::blur_clicked_control(&event))}>
+                { self.page_header(false) }
                 if let Some(challenge) = challenge { { self.open_challenge_view(challenge) } } else {
                     <main key="list" class="lessons" inert={model.blank} aria-label={words::CHALLENGES}>
                         { self.notice() }
-                        { part(ListProps { solved: model.preferences.solved.clone(), files: self.files.clone() }, list) }
+                        { memoized(ListProps { solved: model.preferences.solved.clone(), on_file: self.on_file.clone() }, list) }
                     </main>
                 }
                 { self.side_panel() }
-                if model.blank { { self.blank() } }
+                if model.blank { { self.blank_overlay() } }
                 <Glossary />
             </div>
         }
@@ -62,7 +62,7 @@ impl App {
     pub(super) fn has_logs_at_nodes(&self) -> bool {
         let Some(game) = self.model.game() else { return false };
         if game.challenge.is_hard() {
-            return game.challenge.show.below.is_some() && !self.viewport().is_roomy();
+            return game.challenge.show.below.is_some() && !self.viewport().fits_table_and_details();
         }
         self.viewport().is_phone() && game.challenge.show.below == Some(Panel::Logs)
     }
@@ -71,23 +71,27 @@ impl App {
     fn open_challenge_view(&self, screen: &ChallengeScreen) -> Html {
         let model = &self.model;
         let game = &screen.game;
-        let show = &game.challenge.show;
-        let finished = screen.finished_turns();
+        let display = &game.challenge.show;
+        let finished_turns = screen.finished_turns();
         let inert = model.blank;
-        let has_space = self.viewport().has_two() || !self.viewport().is_phone();
-        let has_table = show.below.is_some() && has_space && !self.has_logs_at_nodes();
-        let props =
-            PanelProps { game: game.clone(), finished, selected: model.player().selected_nodes(), on: self.on.clone() };
+        let has_space = self.viewport().fits_two_views() || !self.viewport().is_phone();
+        let has_table = display.below.is_some() && has_space && !self.has_logs_at_nodes();
+        let props = PanelProps {
+            game: game.clone(),
+            finished_turns,
+            selected: model.player().selected_nodes(),
+            on_action: self.on_action.clone(),
+        };
         html! {
             <>
                 // The key resets the scroll position for each challenge.
-                <section key={model.player().run_number} class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>{ part(props, panel) }</section>
-                <main key="stage" ref={self.stage.clone()} class="stage" {inert} aria-busy={(!model.run().has_arrived()).to_string()} aria-label={regions::STAGE}>
+                <section key={model.player().run_number} class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>{ memoized(props, panel) }</section>
+                <main key="stage" ref={self.stage_ref.clone()} class="stage" {inert} aria-busy={(!model.run().has_arrived()).to_string()} aria-label={regions::STAGE}>
                     <div class="ring-box">
-                        <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model.run(), &self.on) }</div>
-                        <div class="caption">{ self.turn_caption(screen, finished) }{ self.notice() }</div>
+                        <div class="picture" ref={self.picture_ref.clone()}>{ self.render_picture(model.run(), &self.on_action) }</div>
+                        <div class="caption">{ self.turn_caption(screen, finished_turns) }{ self.notice() }</div>
                     </div>
-                    if has_table { { self.lesson_table(show, self.viewport().table_size(show, &model.run().cursor.view, self.stage_width)) } }
+                    if has_table { { self.lesson_table(display, self.viewport().table_size(display, &model.run().cursor.view, self.stage_width)) } }
                 </main>
             </>
         }
@@ -103,8 +107,11 @@ impl App {
         let index = finished_turns.min(moves.len().saturating_sub(1));
         let Some(latest_move) = moves.get(index) else {
             let has_nodes = !game.challenge.selectable().is_empty();
-            let text =
-                if game.challenge.is_hard() { words::FIRST_HARD_MOVE.into() } else { words::first_move(has_nodes) };
+            let text = if game.challenge.is_hard() {
+                words::FIRST_HARD_MOVE.into()
+            } else {
+                words::first_move_prompt(has_nodes)
+            };
             return html! { <p class="hint" data-testid="hint">{ text }</p> };
         };
 
@@ -112,7 +119,7 @@ impl App {
         let label = &game.attempt.turns[index + 1].label;
         let move_number = game.challenge.score(&moves[..=index]);
         let title =
-            if game.challenge.counts(latest_move) { words::numbered(move_number, label) } else { label.clone() };
+            if game.challenge.counts(latest_move) { words::move_caption(move_number, label) } else { label.clone() };
         let (text, action) = if finished_turns < moves.len() {
             (words::SKIP, ChallengeAction::Skip)
         } else {
@@ -124,7 +131,7 @@ impl App {
                     <b>{ title }</b>{ " " }
                     <span>{ screen.turn_outcome().unwrap_or_default() }</span>
                 </p>
-                <button data-testid="skip" onclick={emits(&self.on, Action::Challenge(action))}>{ text }</button>
+                <button data-testid="skip" onclick={click_handler(&self.on_action, Action::Challenge(action))}>{ text }</button>
             </div>
         }
     }

@@ -37,13 +37,13 @@ impl Embedding {
 }
 
 /// Whether `source` is the text of a file. Otherwise it is a name, as in a link.
-fn is_file(source: &str) -> bool {
+fn is_file_content(source: &str) -> bool {
     source.contains(['=', '\n'])
 }
 
 /// Opens a built-in lesson as a custom one, which has no neighbours in the course and stores no progress.
 fn lesson_target(source: &str) -> Result<Target, String> {
-    let (text, page) = if is_file(source) {
+    let (text, page) = if is_file_content(source) {
         (source.to_owned(), 0)
     } else {
         let (built_in, page) = lessons::link::open(source)?;
@@ -55,7 +55,7 @@ fn lesson_target(source: &str) -> Result<Target, String> {
 
 /// Reads a challenge file, or looks up a built-in challenge.
 fn challenge_target(source: &str) -> Result<Target, String> {
-    let challenge = if is_file(source) {
+    let challenge = if is_file_content(source) {
         Arc::new(Challenge::read(source).map_err(|error| error.to_string())?)
     } else {
         let link = format!("{}{source}", challenges::link::PREFIX);
@@ -81,17 +81,18 @@ fn cluster_scenario(host: &Host) -> Result<Scenario, String> {
 
 /// Returns the run to debug. The option `debugger` is empty, a rule, or the debugger's part of a share link.
 fn debugged_run(source: &str, host: &Host) -> Result<LinkContent, String> {
-    let mut content = LinkContent::of(scenarios::first());
-    if is_file(source) {
+    let mut content = LinkContent::from_built_in(scenarios::first());
+    if is_file_content(source) {
         let scenario = Scenario::from_toml(source).map_err(|error| error.to_string())?;
         content.scenario = Document::from(scenario).prolonged();
     } else if let Some(built_in) = scenarios::by_id(resolve_alias(source)) {
-        content = LinkContent::of(built_in);
+        content = LinkContent::from_built_in(built_in);
     } else if !source.is_empty() {
         return Err(unknown("scenario", source, scenarios::all().map(|built_in| built_in.id).collect::<Vec<_>>()));
     }
 
-    let paper = content.scenario.parsed().and_then(|scenario| scenario.protocol.paper()).ok_or(words::NO_PAPER)?;
+    let paper =
+        content.scenario.parsed().and_then(|scenario| scenario.protocol.paper()).ok_or(words::UNSUPPORTED_PROTOCOL)?;
     let start = host.option("start");
     if !start.is_empty() {
         let time = read_time(&start).map_err(|error| error.to_string())?;

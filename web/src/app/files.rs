@@ -10,8 +10,12 @@ use crate::model::{Action, Notice};
 use crate::source::file::{self, MAX_BYTES, MAX_RECORDS, Trace};
 use crate::words::{learn, notice};
 
-fn notice_action(text: String, bad: bool) -> Action {
-    Action::Notice(Some(Notice { text, bad, undo: false }))
+fn info_notice(text: String) -> Action {
+    Action::Notice(Some(Notice { text, bad: false, undo: false }))
+}
+
+fn error_notice(text: String) -> Action {
+    Action::Notice(Some(Notice { text, bad: true, undo: false }))
 }
 
 /// Identifies a file read by its sequence number and the number of the run shown at the time, so that stale results can
@@ -26,34 +30,34 @@ impl App {
     /// Reads a file that the user has supplied.
     pub(super) fn read_file(&mut self, context: &Context<Self>, file: File) {
         if self.model.run().is_live() {
-            return self.notify(notice::FILE_BESIDE_LIVE.into(), true);
+            return self.notify(notice::NO_FILES_WHILE_LIVE.into(), true);
         }
         if file.name().ends_with(".toml") {
-            let on = self.on.clone();
+            let on_action = self.on_action.clone();
             let is_learning = self.model.lesson().is_some();
             return spawn_local(async move {
-                let action = match js::files::text(&file, MAX_BYTES).await {
-                    Ok(text) => super::learn::opening(&file.name(), &text),
-                    Err(reason) => notice_action(notice::no_file(&file.name(), &reason), true),
+                let action = match js::files::read_text(&file, MAX_BYTES).await {
+                    Ok(text) => super::learn::open_file_action(&file.name(), &text),
+                    Err(reason) => error_notice(notice::unreadable_file(&file.name(), &reason)),
                 };
                 // A lesson file without pages may parse as a valid scenario, so warn the user.
                 let leaves_lesson = is_learning && matches!(action, Action::Open { .. });
-                on.emit(action);
+                on_action.emit(action);
                 if leaves_lesson {
-                    on.emit(notice_action(learn::no_pages(&file.name()), false));
+                    on_action.emit(info_notice(learn::no_pages(&file.name())));
                 }
             });
         }
-        self.notify(notice::reading(&file.name()), false);
+        self.notify(notice::opening_file(&file.name()), false);
         self.read_count = self.read_count.wrapping_add(1);
         let link = context.link().clone();
         let id = self.current_read_id();
         spawn_local(async move {
-            let trace = match js::files::text(&file, MAX_BYTES).await {
+            let trace = match js::files::read_text(&file, MAX_BYTES).await {
                 Ok(text) => Trace::read(file.name(), &text).await,
-                Err(reason) => Err(notice::no_file(&file.name(), &reason)),
+                Err(reason) => Err(notice::unreadable_file(&file.name(), &reason)),
             };
-            link.send_message(Message::Read(id, trace));
+            link.send_message(Message::FileRead(id, trace));
         });
     }
 
@@ -64,7 +68,7 @@ impl App {
         }
         let action = match trace {
             Ok(trace) => Action::Trace(trace),
-            Err(reason) => notice_action(reason, true),
+            Err(reason) => error_notice(reason),
         };
         self.dispatch(context, action);
     }
@@ -74,18 +78,19 @@ impl App {
     }
 
     /// Saves the run as a trace file.
-    pub(super) fn save(&self) {
-        let on = self.on.clone();
+    pub(super) fn save_trace(&self) {
+        let on_action = self.on_action.clone();
         let view = self.model.run().cursor.view.clone();
         let scenario = self.model.run().scenario.clone();
         let records = self.model.run().cursor.records(MAX_RECORDS);
         spawn_local(async move {
             let name = file::name(&view);
-            on.emit(match file::text(&view, scenario.text(), &records).await {
-                Ok(text) if js::files::save(&name, &text) => notice_action(notice::saved(&name), false),
-                Ok(_) => notice_action(notice::NOT_SAVED.into(), true),
-                Err(reason) => notice_action(reason, true),
-            });
+            let action = match file::text(&view, scenario.text(), &records).await {
+                Ok(text) if js::files::download_text(&name, &text) => info_notice(notice::trace_saved(&name)),
+                Ok(_) => error_notice(notice::NOT_SAVED.into()),
+                Err(reason) => error_notice(reason),
+            };
+            on_action.emit(action);
         });
     }
 }

@@ -3,10 +3,10 @@
 use yew::prelude::*;
 
 use super::App;
-use crate::home::{self, Controls};
+use crate::home::{self, ControlsProps};
 use crate::model::home::Home;
 use crate::parts::help;
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::parts::timeline::TimelineBar;
 use crate::words::regions;
 
@@ -16,7 +16,7 @@ impl App {
         let model = &self.model;
         let has_run = !home.view.nodes.is_empty();
         // Before the picture is measured, its nodes would appear in the wrong places.
-        let is_measured = self.ring_watch.is_some();
+        let is_measured = self.picture_watch.is_some();
         // `static/laboratory/start.js` shows the still image for as long as the page is starting.
         let is_starting = if has_run { !is_measured } else { model.player().is_computing() };
         let is_slowed = model.player().playback.speed.factor().is_some_and(|factor| factor < 1.0);
@@ -26,16 +26,16 @@ impl App {
             <div key="home" {class}>
                 <div class="top">
                     <shell-header page="home" link="run" offers="save-trace embed" note={model.player().note.clone()} />
-                    if let Some(container) = &self.help { { create_portal(part((), |()| help::signs()), container.clone()) } }
+                    if let Some(container) = &self.legend_container { { create_portal(memoized((), |()| help::symbol_legend()), container.clone()) } }
                 </div>
                 if has_run {
-                    <main ref={self.stage.clone()} class="home" data-testid="home">
-                        { part((home.view.clone(), is_slowed), home::pitch) }
-                        <div class="picture" ref={self.ring.clone()}>if is_measured { { home::picture(home, model.preferences.pace, self.ring_size, &self.on_home) } }</div>
+                    <main ref={self.stage_ref.clone()} class="home" data-testid="home">
+                        { memoized((home.view.clone(), is_slowed), home::render_headline) }
+                        <div class="picture" ref={self.picture_ref.clone()}>if is_measured { { home::render_picture(home, model.preferences.pace, self.picture_size, &self.on_home) } }</div>
                         <p class="narration" data-testid="narration">{ home.narration() }</p>
-                        { part(Controls { view: home.view.clone(), committed: home.committed, on: self.on.clone() }, home::controls) }
+                        { memoized(ControlsProps { view: home.view.clone(), committed: home.committed, on_action: self.on_action.clone() }, home::render_controls) }
                         { self.home_timeline(home) }
-                        { part((), |()| home::links()) }
+                        { memoized((), |()| home::render_links()) }
                     </main>
                 }
                 { self.notice() }
@@ -49,19 +49,19 @@ impl App {
         html! {
             <section class="time" aria-label={regions::TIMELINE}>
                 <TimelineBar
-                    second={None}
+                    second_run={None}
                     marks={cursor.marks.clone()}
                     hits={None}
                     protocol={home.view.protocol_name()}
                     time={cursor.time}
                     position={cursor.position}
-                    shown={home.span()}
-                    width={self.strip_width}
+                    time_window={home.span()}
+                    width={self.timeline_width}
                     playing={playback.playing}
                     following={None}
                     speed={playback.speed}
-                    strip={self.strip.clone()}
-                    on={self.on_home.clone()}
+                    strip={self.timeline_ref.clone()}
+                    on_action={self.on_home.clone()}
                 />
             </section>
         }

@@ -14,12 +14,12 @@ use crate::model::selection::Views;
 use crate::model::{Action, Notice};
 use crate::parts::glossary::Glossary;
 use crate::parts::learn::{ListProps, PageProps, list, page};
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::parts::{board, table};
 use crate::scene::layout::Size;
 use crate::words::{learn as words, regions};
 
-/// What the page shows of the lessons.
+/// The part of the lessons that the page shows.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum LessonLayout {
     /// No lesson is open.
@@ -31,9 +31,9 @@ pub(super) enum LessonLayout {
 }
 
 /// Returns the action that opens a TOML file, either as a lesson or as a plain scenario in the laboratory.
-pub(super) fn opening(name: &str, text: &str) -> Action {
+pub(super) fn open_file_action(name: &str, text: &str) -> Action {
     if quorumscope_figure::challenges::File::is_challenge(text) {
-        return super::challenge::opening(name, text);
+        return super::challenge::open_file_action(name, text);
     }
     // Only lessons have a `scenario` key, so it identifies a lesson file even if the pages are missing.
     let has_scenario_key =
@@ -53,7 +53,7 @@ impl App {
     pub(super) fn sync_lesson_layout(&mut self) -> bool {
         let current = match self.model.lesson() {
             None => LessonLayout::Closed,
-            Some(learning) if learning.listing => LessonLayout::List,
+            Some(state) if state.listing => LessonLayout::List,
             Some(_) => LessonLayout::Page,
         };
         let Some(previous) = self.last_lesson_layout.replace(current) else { return true };
@@ -70,71 +70,72 @@ impl App {
     }
 
     /// Renders the logs or the board of a lesson page in a drawing of `size`.
-    pub(super) fn lesson_table(&self, show: &PageDisplay, size: Size) -> Html {
+    pub(super) fn lesson_table(&self, display: &PageDisplay, size: Size) -> Html {
         let model = &self.model;
         let view = model.run().cursor.view.clone();
         // The stage has not been measured yet.
         if size.width < 1.0 || size.height < 1.0 {
             return Html::default();
         }
-        if show.below == Some(Panel::Board) {
-            return part((view, size, model.player().compared()), board::fitted);
+        if display.below == Some(Panel::Board) {
+            return memoized((view, size, model.player().compared()), board::fitted_board);
         }
         html! {
             <table::LogTable {view} time={model.run().cursor.time} pace={model.preferences.pace} width={size.width} height={Some(size.height)}
-                selection={model.player().selection} compared={model.player().compared()} on={self.on.clone()} />
+                selection={model.player().selection} compared={model.player().compared()} on_action={self.on_action.clone()} />
         }
     }
 
     /// Renders the whole page while a lesson is open.
-    pub(super) fn lesson_stage(&self, screen: &LessonScreen) -> Html {
+    pub(super) fn lesson_screen(&self, screen: &LessonScreen) -> Html {
         let model = &self.model;
         let viewport = self.viewport();
-        let learning = &screen.state;
-        let show = &learning.slide().show;
-        let inert = model.blank || learning.listing;
+        let state = &screen.state;
+        let display = &state.slide().show;
+        let inert = model.blank || state.listing;
         // The timeline would reveal the outcome, so it appears only after the answer. Small viewports omit it.
-        let has_timeline = show.timeline && viewport.has_two() && !viewport.is_narrow();
-        let shows_timeline = has_timeline && matches!(learning.phase, Phase::Answered(_));
-        let panels = viewport.panels(show);
+        let has_timeline = display.timeline && viewport.fits_two_views() && !viewport.is_narrow();
+        let is_answered = matches!(state.phase, Phase::Answered(_));
+        let shows_timeline = has_timeline && is_answered;
+        let panels = viewport.lesson_panels(display);
         let picture = match panels {
-            Panels::Table => self.lesson_table(show, self.ring_size),
-            Panels::Picture | Panels::Both => self.picture_of(model.run(), &self.on),
+            Panels::Table => self.lesson_table(display, self.picture_size),
+            Panels::Picture | Panels::Both => self.render_picture(model.run(), &self.on_action),
         };
         let class = classes!(
             "app",
             "learning",
-            viewport.names(),
+            viewport.class_names(),
             model.preferences.lecture.then_some("lecture"),
             model.player().playback.playing.then_some("playing"),
             has_timeline.then_some("timed"),
-            (!matches!(learning.phase, Phase::Answered(_))).then_some("undecided")
+            (!is_answered).then_some("undecided")
         );
         html! {
-            <div key="learning" {class} style={model.preferences.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
-                { self.top(false) }
+            <div key="learning" {class} style={self.lecture_zoom_style()} onclick={Callback::from(|event: MouseEvent| js::blur_clicked_control(&event))}>
+                { self.page_header(false) }
                 <section class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>
-                    { part(PageProps { learning: learning.clone(), playing: model.player().playback.playing, is_embedded: model.preferences.is_embedded, on: self.on.clone() }, page) }
+                    { memoized(PageProps { lesson_state: state.clone(), playing: model.player().playback.playing, is_embedded: model.preferences.is_embedded, on_action: self.on_action.clone() }, page) }
                 </section>
-                <main ref={self.stage.clone()} class="stage" {inert} aria-label={regions::STAGE}>
+                <main ref={self.stage_ref.clone()} class="stage" {inert} aria-label={regions::STAGE}>
                     <div class="ring-box">
-                        <div class="picture" inert={model.player().views != Views::Ring} ref={self.ring.clone()}>{ picture }</div>
+                        <div class="picture" inert={model.player().views != Views::Ring} ref={self.picture_ref.clone()}>{ picture }</div>
                         <div class="caption">
                             <p class="hint" aria-live="polite" data-testid="hint">{ model.player().step_caption().as_deref().or(screen.caption()).unwrap_or_default() }</p>
-                            if !learning.listing { { self.notice() } }
+                            if !state.listing { { self.notice() } }
                         </div>
                     </div>
-                    if panels == Panels::Both { { self.lesson_table(show, viewport.table_size(show, &model.run().cursor.view, self.stage_width)) } }
+                    if panels == Panels::Both { { self.lesson_table(display, viewport.table_size(display, &model.run().cursor.view, self.stage_width)) } }
                 </main>
-                if !learning.listing { { self.side_panel() } }
+                if !state.listing { { self.side_panel() } }
                 <footer class={classes!("time", shows_timeline.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
-                if learning.listing {
+                if state.listing {
                     <section class="lessons" inert={model.blank} aria-label={words::LESSONS}>
                         { self.notice() }
-                        { part(ListProps { open: learning.lesson.number, progress: model.preferences.progress.clone(), search: model.list.clone(), files: self.files.clone(), on: self.on.clone() }, list) }
+                        { memoized(ListProps { open_lesson: state.lesson.number, progress: model.preferences.progress.clone(), search: model.list.clone(), on_file: self.on_file.clone(), on_action: self.on_action.clone() }, list) }
                     </section>
                 }
-                if model.blank { { self.blank() } }
+                if model.blank { { self.blank_overlay() } }
                 <Glossary />
             </div>
         }
@@ -148,10 +149,10 @@ mod tests {
     #[test]
     fn lesson_without_pages_is_rejected() {
         let lesson = include_str!("../../figure/lessons/stale-read.toml");
-        assert!(matches!(opening("a.toml", lesson), Action::Learn(_)));
-        let (head, _) = lesson.split_once("[[page]]").expect("it has pages");
-        let Action::Notice(Some(notice)) = opening("a.toml", head) else { panic!("it opens") };
+        assert!(matches!(open_file_action("a.toml", lesson), Action::Learn(_)));
+        let (without_pages, _) = lesson.split_once("[[page]]").expect("it has pages");
+        let Action::Notice(Some(notice)) = open_file_action("a.toml", without_pages) else { panic!("it opens") };
         assert!(notice.text.ends_with("a lesson needs at least one [[page]]"), "{notice:?}");
-        assert!(matches!(opening("a.toml", crate::scenarios::first().toml), Action::Open { .. }));
+        assert!(matches!(open_file_action("a.toml", crate::scenarios::first().toml), Action::Open { .. }));
     }
 }

@@ -11,13 +11,13 @@ use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Run};
 use crate::parts::metrics;
 use crate::parts::pair::{self, AboutProps, DivergenceProps, MenuProps, TitleProps};
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::parts::timeline::SecondRun;
 use crate::scene::motion::Micros;
 use crate::words::{self as all_words, pair as words};
 
 /// Returns the action callback of each side.
-pub(super) fn receivers(link: &Scope<App>) -> [Callback<Action>; 2] {
+pub(super) fn side_callbacks(link: &Scope<App>) -> [Callback<Action>; 2] {
     Side::BOTH.map(|side| {
         let link = link.clone();
         let inspect = Action::Pair(PairAction::Inspect(side));
@@ -36,20 +36,20 @@ impl App {
         let Some(scenario) = model.run().scenario.parsed() else { return Html::default() };
         let before_unavailable = match model.player().before() {
             Some(_) => None,
-            None if model.player().pair().is_some() => Some(words::LEAVE_FIRST),
+            None if model.player().pair().is_some() => Some(words::KEEP_ONE_FIRST),
             None => Some(words::NO_ACTION),
         };
         let props = MenuProps {
             protocol: scenario.protocol,
             rules_off: scenario.rules_off.clone(),
             before_unavailable,
-            on: self.on.clone(),
+            on_action: self.on_action.clone(),
         };
-        part(props, pair::menu)
+        memoized(props, pair::menu)
     }
 
     /// Renders both runs, with their first divergence and their metrics below.
-    pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
+    pub(super) fn comparison_stage(&self, pair: &Pair) -> Html {
         let runs = pair.inspected.order(self.model.run(), &pair.other);
         let by_responses = pair.by_responses();
         let known_until = runs[0].cursor.known.min(runs[1].cursor.known);
@@ -59,26 +59,26 @@ impl App {
             None => Err(words::no_difference(by_responses, pair.has_responses(), known_until.0)),
         };
         let skipped_steps = runs.iter().map(|run| run.skipped.len()).sum();
-        let changes = words::changes(pair.setup.count(), by_responses, skipped_steps);
+        let changes = words::changes_summary(pair.setup.count(), by_responses, skipped_steps);
 
-        let on = self.on.clone();
+        let on_action = self.on_action.clone();
         let show_changes = Callback::from(move |_| {
-            on.emit(Action::Select(None));
-            on.emit(Action::Sheet(Some(Sheet::Inspector)));
+            on_action.emit(Action::Select(None));
+            on_action.emit(Action::Sheet(Some(Sheet::Inspector)));
         });
         html! {
             <>
-                <div class="sides">{ for Side::BOTH.map(|side| self.side(pair, side, runs[side.index()])) }</div>
+                <div class="sides">{ for Side::BOTH.map(|side| self.render_side(pair, side, runs[side.index()])) }</div>
                 <div class="beside">
-                    { part(DivergenceProps { difference, by_responses, on: self.on.clone() }, pair::divergence) }
-                    { part(metrics::Props { tallies: pair.tallies, protocols: runs.map(|run| run.cursor.view.protocol_name()) }, metrics::metrics) }
+                    { memoized(DivergenceProps { difference, by_responses, on_action: self.on_action.clone() }, pair::divergence) }
+                    { memoized(metrics::Props { tallies: pair.tallies, protocols: runs.map(|run| run.cursor.view.protocol_name()) }, metrics::metrics) }
                     <div class="caption">
                         { self.docked_menu() }{ self.note() }
                         if let Some(computing) = self.model.player().computing() {
-                            <p class="rules-of-pair">{ all_words::computing(&computing) }</p>
+                            <p class="rules-of-pair">{ all_words::computing_status(&computing) }</p>
                         } else {
                             <p class="rules-of-pair">
-                                { words::ACTIONS }{ " " }
+                                { words::ACTIONS_APPLY_TO_BOTH }{ " " }
                                 <button class="moment" data-testid="changes" onclick={show_changes}>{ changes }</button>
                             </p>
                         }
@@ -89,41 +89,42 @@ impl App {
         }
     }
 
-    fn side(&self, pair: &Pair, side: Side, run: &Run) -> Html {
+    fn render_side(&self, pair: &Pair, side: Side, run: &Run) -> Html {
         let inspected = side == pair.inspected;
         let views = self.model.shown_views();
-        let on = &self.sides[side.index()];
+        let on_action = &self.side_callbacks[side.index()];
         let violated = run.cursor.view.violations.iter().map(|violation| violation.property.clone()).collect();
-        let title = TitleProps { side, setup: pair.setup.clone(), inspected, violated, on: self.on.clone() };
+        let title =
+            TitleProps { side, setup: pair.setup.clone(), inspected, violated, on_action: self.on_action.clone() };
         let has_table = views == Views::Both;
         // Both pictures have one size, so the page measures one. The inspected side is always visible.
-        let picture_ref = if inspected { self.ring.clone() } else { NodeRef::default() };
+        let picture_ref = if inspected { self.picture_ref.clone() } else { NodeRef::default() };
         html! {
             <div class={classes!("side", inspected.then_some("inspected"), has_table.then_some("with-table"))} role="group"
-                aria-label={words::side(side, &pair.setup.titles[side.index()])} data-testid="side">
-                { part(title, pair::title) }
-                if views.has_picture() { <div class="picture" ref={picture_ref}>{ self.picture_of(run, on) }</div> }
-                if has_table || !views.has_picture() { { self.table_of(run, on) } }
+                aria-label={words::side_label(side, &pair.setup.titles[side.index()])} data-testid="side">
+                { memoized(title, pair::title) }
+                if views.has_picture() { <div class="picture" ref={picture_ref}>{ self.render_picture(run, on_action) }</div> }
+                if has_table || !views.has_picture() { { self.render_table(run, on_action) } }
             </div>
         }
     }
 
     /// Renders the inspector section that describes the comparison.
-    pub(super) fn about_pair(&self) -> Html {
+    pub(super) fn comparison_section(&self) -> Html {
         let (Some(pair), Some(runs)) = (self.model.player().pair(), self.model.player().both()) else {
             return Html::default();
         };
         let skipped = runs.map(|run| run.skipped.clone());
         let is_expanded = self.model.player().selection.is_none();
-        part(
+        memoized(
             AboutProps {
                 inspected: pair.inspected,
                 setup: pair.setup.clone(),
                 skipped,
                 is_expanded,
-                on: self.on.clone(),
+                on_action: self.on_action.clone(),
             },
-            pair::about,
+            pair::comparison_details,
         )
     }
 

@@ -10,7 +10,7 @@ use yew::prelude::*;
 use super::App;
 use crate::model::selection::Views;
 use crate::model::{Action, Player, Run};
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::parts::stage::Stage;
 use crate::parts::{board, lanes, menu, table};
 use crate::scene::sides::is_weakened;
@@ -23,13 +23,13 @@ const STAGE_MARGIN: f64 = 70.0;
 const MIN_HEIGHT_FOR_LOGS: f64 = 440.0;
 /// The maximum width of the table below the picture, in unscaled pixels. The style sheet centres and enlarges it.
 const MAX_TABLE_WIDTH: f64 = 880.0;
-/// With more seats than this, a projector needs a smaller font to keep names and logs outside the ring.
-const ROOMY_SEATS: usize = 5;
+/// With more nodes than this, a projector needs a smaller font to keep names and logs outside the ring.
+const MAX_UNCROWDED_NODES: usize = 5;
 const CROWDED_FONT_SIZE: f64 = 11.5;
 
 impl App {
     /// Returns the optional elements to show in the cluster picture.
-    fn details(&self) -> Details {
+    fn cluster_details(&self) -> Details {
         if self.model.is_projector() {
             // The writes are next to the nodes and in a list below them.
             let plain = Details { legend: false, disks: false, clients: false, ..Details::default() };
@@ -46,7 +46,7 @@ impl App {
         let is_paired = model.player().pair().is_some();
         let has_panel = model.player().sheet.is_some();
         // A small picture needs all its space for the nodes.
-        let is_roomy = model.preferences.has_two || (!is_paired && model.shown_views() != Views::Both);
+        let has_spare_space = model.preferences.has_two || (!is_paired && model.shown_views() != Views::Both);
         let is_cramped = model.preferences.lecture || (self.viewport().is_narrow() && has_panel);
 
         // Logs would take the place of the promises and accepted values of single-decree Paxos.
@@ -56,9 +56,9 @@ impl App {
         let fits_logs = model.shows_counterexample() || has_space_for_logs;
 
         Details {
-            legend: is_roomy && !model.shows_counterexample(),
+            legend: has_spare_space && !model.shows_counterexample(),
             client_ids: has_panel,
-            disks: is_roomy,
+            disks: has_spare_space,
             clients: !(model.preferences.lecture && is_paired),
             // Without the table, the logs are next to their nodes, as on the first screen.
             entries: fits_logs && model.shown_views() == Views::Ring,
@@ -68,11 +68,11 @@ impl App {
 
     /// Returns the optional elements for a lesson's page or a challenge.
     fn lesson_details(&self, display: &PageDisplay) -> Details {
-        let details = self.viewport().details(display);
+        let details = self.viewport().lesson_details(display);
         // A low phone cannot show a large ring, its clients and a challenge's moves at once.
         let is_crowded = self.viewport().is_phone()
             && !self.model.preferences.has_two
-            && self.model.run().cursor.view.nodes.len() > ROOMY_SEATS;
+            && self.model.run().cursor.view.nodes.len() > MAX_UNCROWDED_NODES;
         // The clients' messages must be drawn, because the player can act on them.
         let is_hard = self.model.game().is_some_and(|game| game.challenge.is_hard());
         Details {
@@ -84,36 +84,42 @@ impl App {
     }
 
     /// Renders a run's cluster picture or its sequence diagram (lanes).
-    pub(super) fn picture_of(&self, run: &Run, on: &Callback<Action>) -> Html {
-        if self.model.shown_views().has_lanes() { self.lanes_of(run, on) } else { self.cluster_of(run, on) }
+    pub(super) fn render_picture(&self, run: &Run, on_action: &Callback<Action>) -> Html {
+        if self.model.shown_views().has_lanes() {
+            self.render_lanes(run, on_action)
+        } else {
+            self.render_cluster(run, on_action)
+        }
     }
 
     /// The player whose selection and tool apply to `run`. `None` for the run of a pair that is not inspected.
-    fn controls_of(&self, run: &Run) -> Option<&Player> {
+    fn inspecting_player(&self, run: &Run) -> Option<&Player> {
         let player = self.model.player();
         core::ptr::eq(run, player.run()).then_some(player)
     }
 
-    fn cluster_of(&self, run: &Run, on: &Callback<Action>) -> Html {
+    fn render_cluster(&self, run: &Run, on_action: &Callback<Action>) -> Html {
         let Run { cursor, scenario, .. } = run;
-        let details = self.details();
-        let mut space = self.viewport().space(self.ring_size, details);
-        if self.model.is_projector() && cursor.view.nodes.len() > ROOMY_SEATS {
+        let details = self.cluster_details();
+        let mut space = self.viewport().cluster_space(self.picture_size, details);
+        if self.model.is_projector() && cursor.view.nodes.len() > MAX_UNCROWDED_NODES {
             space.font_size = CROWDED_FONT_SIZE;
         }
         let details = Details { stale_reads: !run.is_live() && scenario.parsed().is_some(), ..details };
         // A challenge has the layout of a lesson, but its nodes can be selected.
         let details = Details { controls: details.controls || self.model.game().is_some(), ..details };
-        let controls = self.controls_of(run);
-        let menu = if controls.is_some() { self.model.menu(!self.model.shows_selection()) } else { None };
-        let tool = controls.map(|player| player.tool.clone()).unwrap_or_default();
-        let can_undo = controls.is_some_and(Player::can_undo);
-        let can_redo = controls.is_some_and(Player::can_redo);
+        let inspecting_player = self.inspecting_player(run);
+        let menu = if inspecting_player.is_some() { self.model.menu(!self.model.shows_selection()) } else { None };
+        let tool = inspecting_player.map(|player| player.tool.clone()).unwrap_or_default();
+        let selection = inspecting_player.and_then(Player::drawn_selection);
+        let compared = inspecting_player.and_then(Player::compared);
+        let can_undo = inspecting_player.is_some_and(Player::can_undo);
+        let can_redo = inspecting_player.is_some_and(Player::can_redo);
         html! {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
                 {space} {details} {menu} weakened={scenario.parsed().is_some_and(is_weakened)}
-                time={cursor.time} linger={self.model.player().linger()} pace={self.model.preferences.pace} selection={controls.and_then(Player::drawn_selection)} compared={controls.and_then(Player::compared)} {tool}
-                offers={run.offered()} {can_undo} {can_redo} on={on.clone()} />
+                time={cursor.time} linger={self.model.player().linger()} pace={self.model.preferences.pace} {selection} {compared} {tool}
+                capabilities={run.offered()} {can_undo} {can_redo} on_action={on_action.clone()} />
         }
     }
 
@@ -124,59 +130,65 @@ impl App {
             return Html::default();
         }
         let Some(menu) = model.menu(!model.shows_selection()) else { return Html::default() };
-        part(menu::Props::new(menu, None, &model.run().cursor.view, &model.run().insight, &self.on), menu::menu)
+        memoized(
+            menu::Props::new(menu, None, &model.run().cursor.view, &model.run().insight, &self.on_action),
+            menu::menu,
+        )
     }
 
-    fn lanes_of(&self, run: &Run, on: &Callback<Action>) -> Html {
+    fn render_lanes(&self, run: &Run, on_action: &Callback<Action>) -> Html {
         let cursor = &run.cursor;
-        let controls = self.controls_of(run);
+        let inspecting_player = self.inspecting_player(run);
         let props = lanes::Props {
             view: cursor.view.clone(),
             lanes: cursor.lanes.clone(),
             chart: (self.model.shown_views() == Views::Round).then(|| cursor.chart.clone()),
             pace: self.model.preferences.pace,
-            large: self.model.preferences.lecture,
+            is_lecture: self.model.preferences.lecture,
             window: cursor.window,
             time: cursor.time,
-            size: self.ring_size,
-            losing: !cursor.recent.losses.is_empty(),
-            selection: controls.and_then(Player::drawn_selection),
-            compared: controls.and_then(Player::compared),
-            on: on.clone(),
+            size: self.picture_size,
+            has_recent_loss: !cursor.recent.losses.is_empty(),
+            selection: inspecting_player.and_then(Player::drawn_selection),
+            compared: inspecting_player.and_then(Player::compared),
+            on_action: on_action.clone(),
         };
-        part(props, lanes::lanes)
+        memoized(props, lanes::lanes)
     }
 
     /// Renders a run's board, or its logs if the log view is selected or the protocol has no board.
-    pub(super) fn table_of(&self, run: &Run, on: &Callback<Action>) -> Html {
+    pub(super) fn render_table(&self, run: &Run, on_action: &Callback<Action>) -> Html {
         let view = run.cursor.view.clone();
         let views = self.model.shown_views();
         let width = self.table_width();
-        let controls = self.controls_of(run);
-        let selection = controls.and_then(|player| player.selection);
-        let compared = controls.and_then(Player::compared);
-        let on = on.clone();
+        let inspecting_player = self.inspecting_player(run);
+        let selection = inspecting_player.and_then(|player| player.selection);
+        let compared = inspecting_player.and_then(Player::compared);
+        let on_action = on_action.clone();
         if views != Views::Log && view_model::board_kind(&view).is_some() {
-            let alone = views == Views::Board;
-            let tall = alone && self.viewport().has_two();
+            let is_only_view = views == Views::Board;
+            let fits_two_rows = is_only_view && self.viewport().fits_two_views();
             // Two rows of grids do not fit in half the stage, so scale down a single row instead.
-            let one_row = width_of_row(view.nodes.len()).min(width / MIN_BOARD_SCALE);
-            let width = if self.model.player().pair().is_some() { width.max(one_row) } else { width };
-            part(board::Props { view, width, alone, tall, selection, compared, on }, board::board)
+            let row_width = width_of_row(view.nodes.len()).min(width / MIN_BOARD_SCALE);
+            let width = if self.model.player().pair().is_some() { width.max(row_width) } else { width };
+            memoized(
+                board::Props { view, width, is_only_view, fits_two_rows, selection, compared, on_action },
+                board::board,
+            )
         } else {
-            let is_alone = views == Views::Log && self.model.player().pair().is_none();
+            let is_only_view = views == Views::Log && self.model.player().pair().is_none();
             // The cells grow to fill the stage, so enlarging them would only cost columns.
-            let width = if is_alone && !self.model.preferences.lecture { self.stage_width } else { width };
+            let width = if is_only_view && !self.model.preferences.lecture { self.stage_width } else { width };
             let available_height = (self.stage_height - STAGE_MARGIN) * width / self.stage_width;
-            let height = is_alone.then(|| available_height.max(logs::height(&view, width)));
-            html! { <table::LogTable {view} time={run.cursor.time} pace={self.model.preferences.pace} {width} {height} {selection} {compared} {on} /> }
+            let height = is_only_view.then(|| available_height.max(logs::height(&view, width)));
+            html! { <table::LogTable {view} time={run.cursor.time} pace={self.model.preferences.pace} {width} {height} {selection} {compared} {on_action} /> }
         }
     }
 
     /// Returns the width for logs and grids in unscaled pixels. They are enlarged in lecture mode and when they fill
     /// the stage.
     fn table_width(&self) -> f64 {
-        const ENLARGED: f64 = 1.45;
+        const ENLARGED_SCALE: f64 = 1.45;
         let preferences = &self.model.preferences;
         let is_phone = self.viewport().is_phone();
         if self.model.player().pair().is_some() {
@@ -189,7 +201,7 @@ impl App {
         } else if is_phone {
             self.stage_width
         } else {
-            self.stage_width / ENLARGED
+            self.stage_width / ENLARGED_SCALE
         }
     }
 }

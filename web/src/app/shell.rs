@@ -12,13 +12,13 @@ use crate::keys::{self, Command};
 use crate::model::cursor::instant;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model, Screen};
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::parts::{bar, extensions, help};
 use crate::words::regions;
 
 impl App {
     /// Renders the header and, if `has_tools` is set, the toolbar. Lessons have no toolbar.
-    pub(super) fn top(&self, has_tools: bool) -> Html {
+    pub(super) fn page_header(&self, has_tools: bool) -> Html {
         let model = &self.model;
         let (page, keys, link, offers) = match &model.screen {
             Screen::Challenge(_) => ("challenges", Some("challenge"), "page", "embed"),
@@ -39,7 +39,7 @@ impl App {
                     note={model.player().note.clone()} lecture={model.preferences.lecture.to_string()} blank={model.blank.to_string()} />
                 if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.run_title() }{ self.toolbox() }</section> }
                 else { { self.debugger_button() } }
-                if let Some(container) = &self.help { { create_portal(part((), |()| help::signs()), container.clone()) } }
+                if let Some(container) = &self.legend_container { { create_portal(memoized((), |()| help::symbol_legend()), container.clone()) } }
             </div>
         }
     }
@@ -54,37 +54,37 @@ impl App {
             is_live: model.run().is_live(),
             is_disconnected: model.run().is_disconnected(),
             list: model.list.clone(),
-            on: self.on.clone(),
+            on_action: self.on_action.clone(),
         };
-        part(props, bar::title)
+        memoized(props, bar::title)
     }
 
     /// Renders the tools in a row, or behind one button if space is short or a counterexample needs the attention.
     fn toolbox(&self) -> Html {
         let model = &self.model;
-        let is_menu = self.viewport().is_snug() || model.preferences.lecture || model.shows_counterexample();
+        let is_menu = self.viewport().needs_tool_menu() || model.preferences.lecture || model.shows_counterexample();
         let views = bar::ViewsProps {
             views: model.shown_views(),
-            has_two: model.laboratory.has_both(&model.preferences),
+            fits_two_views: model.laboratory.has_both(&model.preferences),
             board: model.player().board_kind(),
-            on: self.on.clone(),
+            on_action: self.on_action.clone(),
         };
         let panels = bar::PanelsProps {
-            open: model.player().sheet,
+            open_panel: model.player().sheet,
             is_editable: model.laboratory.is_editable() && !model.preferences.is_embedded,
             has_debugger: model.player().paper().is_some(),
-            on: self.on.clone(),
+            on_action: self.on_action.clone(),
         };
         // A counterexample and a comparison state their violations themselves.
         let has_alert =
             model.laboratory.has_failed_check() && !model.shows_counterexample() && model.player().pair().is_none();
         html! {
             <>
-                if has_alert { { part(self.on.clone(), bar::failed_check) } }
-                if is_menu { { part((), |()| bar::menu_button()) } }
+                if has_alert { { memoized(self.on_action.clone(), bar::failed_check_alert) } }
+                if is_menu { { memoized((), |()| bar::menu_button()) } }
                 <div id={bar::TOOLBOX} popover={is_menu.then_some("auto")}>
-                    { part(self.switches(), extensions::extension_switches) }
-                    { part(views, bar::views) }{ part(panels, bar::panels) }{ self.rules_button() }{ self.compare_button() }
+                    { memoized(self.switches(), extensions::extension_switches) }
+                    { memoized(views, bar::view_menu) }{ memoized(panels, bar::panel_buttons) }{ self.rules_button() }{ self.compare_button() }
                 </div>
             </>
         }
@@ -103,18 +103,18 @@ impl App {
         if name == "share" && self.model.home().is_some() {
             self.model.player_mut().playback.playing = false;
         }
-        match keys::command(name, value, &self.model) {
-            Some(Command::Do(action)) => self.dispatch(context, action),
+        match keys::resolve_command(name, value, &self.model) {
+            Some(Command::Dispatch(action)) => self.dispatch(context, action),
             Some(Command::Focus(selector, sheet)) => {
                 if sheet.is_some() {
                     self.dispatch(context, Action::Sheet(sheet));
                 }
                 self.pending_focus = Some(selector);
             }
-            Some(Command::Rules) => js::dialog::open(crate::parts::rules::LIST),
-            Some(Command::Help) => self.help = js::shell::legend_container(),
-            Some(Command::Embed) => open_snippets(&self.model),
-            Some(Command::Link { lecture }) => {
+            Some(Command::OpenRules) => js::dialog::open(crate::parts::rules::LIST_DIALOG),
+            Some(Command::ShowLegend) => self.legend_container = js::shell::legend_container(),
+            Some(Command::OpenEmbedPage) => open_embed_page(&self.model),
+            Some(Command::CopyLink { lecture }) => {
                 self.dispatch(context, Action::Note(value.into()));
                 self.dispatch(context, Action::Share { lecture });
             }
@@ -124,7 +124,7 @@ impl App {
 }
 
 /// Opens the page with the embed code of the challenge, the lesson or the run that is on the screen.
-fn open_snippets(model: &Model) {
+fn open_embed_page(model: &Model) {
     if let Some(game) = model.game() {
         let link = challenges::link::make(&game.challenge, &[]);
         return js::files::open_snippets(&[("challenge", link.trim_start_matches(challenges::link::PREFIX))]);

@@ -10,30 +10,31 @@ use crate::model::cursor::instant;
 use crate::model::insight::UnsentReason;
 use crate::model::selection::{Selection, Sheet};
 use crate::model::stepper::StepAction;
-use crate::parts::part::part;
+use crate::parts::part::memoized;
 use crate::parts::{inspector, stepper};
 use crate::words::{act, bar, inspect, stepper as words};
 
 impl App {
     /// The heading of the selected step.
     pub(super) fn step_title(&self) -> Option<String> {
-        self.model.player().stepper.step.as_ref().map(|step| words::title(step.node, &step.input.name))
+        self.model.player().stepper.step.as_ref().map(|step| words::step_title(step.node, &step.input.name))
     }
 
     /// Renders the debugger.
-    pub(super) fn stepper(&self) -> Html {
+    pub(super) fn stepper_panel(&self) -> Html {
         let model = &self.model;
         let state = &model.player().stepper;
         // The protocol is unknown until the run has opened.
         if model.run().cursor.view.nodes.is_empty() {
             return Html::default();
         }
-        let switch = if model.is_laboratory() { model.laboratory.step_switch().map(|(_, is_on)| is_on) } else { None };
-        let has_consequence = switch == Some(false) && model.run().has_arrived();
+        let is_rule_on =
+            if model.is_laboratory() { model.laboratory.step_switch().map(|(_, is_on)| is_on) } else { None };
+        let has_consequence = is_rule_on == Some(false) && model.run().has_arrived();
         let consequence = if has_consequence { Some(self.consequence_of_disabled_rule()) } else { None };
-        let (status, offer) = self.step_status();
+        let (status, status_button) = self.step_status();
         let context = match (&state.step, model.player().selection) {
-            (Some(_), _) => part(self.inspector_props(), inspector::causes),
+            (Some(_), _) => memoized(self.inspector_props(), inspector::causal_chain),
             (None, Some(Selection::Message(..) | Selection::Record(_))) => self.inspector(),
             (None, _) => inspector::latest_steps(&self.inspector_props()),
         };
@@ -44,15 +45,15 @@ impl App {
             row: state.row,
             moment: model.player().step_moment(),
             is_same_node: state.is_same_node,
-            switch,
+            is_rule_on,
             consequence,
             status: status.into(),
-            offer,
+            status_button,
             absent_rule: state.absent_rule,
             context,
-            on: self.on.clone(),
+            on_action: self.on_action.clone(),
         };
-        part(props, stepper::stepper)
+        memoized(props, stepper::stepper)
     }
 
     /// Describes the run's first violation. Also returns its time, unless the picture already shows a violation.
@@ -72,16 +73,16 @@ impl App {
             return (words::SEARCHING, Some((act::CANCEL, StepAction::Cancel)));
         }
         if !state.status.is_empty() {
-            let offer = state.earlier_hit.map(|id| (words::EARLIER_HIT, StepAction::Go(Selection::Record(id))));
-            return (&state.status, offer);
+            let status_button = state.earlier_hit.map(|id| (words::EARLIER_HIT, StepAction::Go(Selection::Record(id))));
+            return (&state.status, status_button);
         }
         if model.run().insight.unsent == Some(UnsentReason::Disk) && state.step.is_some() {
-            return (inspect::WAITS, None);
+            return (inspect::WAITING_FOR_DISK, None);
         }
         let is_ahead = state.step.as_ref().is_some_and(|step| model.run().cursor.position <= step.before);
         if is_ahead && model.player().step_moment().is_none() {
             let can_intervene = model.run().offers().messages && model.display().is_none();
-            return (words::ahead(can_intervene), None);
+            return (words::step_ahead_note(can_intervene), None);
         }
         (model.player().unhandled_message().unwrap_or_default(), None)
     }
@@ -95,7 +96,8 @@ impl App {
         }
         let is_open = model.player().sheet.is_some();
         let toggle = Action::Sheet(if is_open { None } else { Some(Sheet::Debugger) });
-        let button = stepper::button(&self.on, "open-debugger", bar::panel(Sheet::Debugger), Some(is_open), toggle);
+        let button =
+            stepper::button(&self.on_action, "open-debugger", bar::panel_title(Sheet::Debugger), Some(is_open), toggle);
         html! { <section class="lesson-tools" aria-label={bar::TOOLS}>{ button }</section> }
     }
 

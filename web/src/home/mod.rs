@@ -13,7 +13,7 @@ use crate::js;
 use crate::model::Action;
 use crate::model::home::{Fault, Home, HomeAction, PROTOCOLS};
 use crate::model::selection::{Selection, Tool};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::parts::stage::Stage;
 use crate::scene::layout::{Size, Space};
 use crate::scene::motion::{Micros, Pace};
@@ -22,7 +22,7 @@ use crate::source::Capabilities;
 use crate::words::home as words;
 
 /// The elements of the picture.
-fn details(pace: Pace) -> Details {
+fn picture_details(pace: Pace) -> Details {
     Details {
         disks: false,
         legend: false,
@@ -35,7 +35,7 @@ fn details(pace: Pace) -> Details {
 }
 
 /// The space for a picture of this size, with a font that scales with it.
-fn space(size: Size) -> Space {
+fn picture_space(size: Size) -> Space {
     const WIDTH_IN_EMS: f64 = 52.0;
     const HEIGHT_IN_EMS: f64 = 42.0;
     const MIN_FONT_PX: f64 = 11.5;
@@ -45,87 +45,88 @@ fn space(size: Size) -> Space {
     Space { size, reserved: (0.0, 0.0), font_size: fitting_font_size.clamp(MIN_FONT_PX, MAX_FONT_PX) }
 }
 
-/// Adapts `on` for the picture and the timeline: selecting a node crashes or restarts it, and the timeline only seeks.
-pub fn receiver(on: Callback<Action>) -> Callback<Action> {
+/// Adapts `on_action` for the picture and the timeline: selecting a node crashes or restarts it, and the timeline
+/// only seeks.
+pub fn picture_callback(on_action: Callback<Action>) -> Callback<Action> {
     Callback::from(move |action| {
         if let Action::Select(Some(Selection::Node(node))) = action {
-            on.emit(Action::Home(HomeAction::Inject(Fault::Toggle(node))));
+            on_action.emit(Action::Home(HomeAction::Inject(Fault::Toggle(node))));
         } else if matches!(action, Action::Seek(Micros(_))) {
-            on.emit(action);
+            on_action.emit(action);
         }
     })
 }
 
 /// Renders the cluster.
-pub fn picture(home: &Home, pace: Pace, size: Size, on: &Callback<Action>) -> Html {
+pub fn render_picture(home: &Home, pace: Pace, size: Size, on_action: &Callback<Action>) -> Html {
     let run = home.player.run();
     html! {
-        <Stage key={home.view.protocol_name().name()} view={home.view.clone()} recent={home.recent.clone()} insight={run.insight.clone()} space={space(size)}
-            details={details(pace)} weakened=false time={run.cursor.time} linger={home.player.linger()} {pace}
-            selection={None} tool={Tool::Select} offers={Capabilities::LIVE} can_undo=false can_redo=false on={on.clone()} />
+        <Stage key={home.view.protocol_name().name()} view={home.view.clone()} recent={home.recent.clone()} insight={run.insight.clone()} space={picture_space(size)}
+            details={picture_details(pace)} weakened=false time={run.cursor.time} linger={home.player.linger()} {pace}
+            selection={None} tool={Tool::Select} capabilities={Capabilities::LIVE} can_undo=false can_redo=false on_action={on_action.clone()} />
     }
 }
 
 /// Renders the headline.
-pub fn pitch((view, is_slowed): &(Shared<View>, bool)) -> Html {
-    let [first, second, third] = words::headline(view);
+pub fn render_headline((view, is_slowed): &(Shared<View>, bool)) -> Html {
+    let [first_line, second_line, third_line] = words::headline(view);
     html! {
         <div class="pitch">
-            <h1><span>{ first }</span>{ " " }<span>{ second }</span>{ " " }<span>{ third }</span></h1>
-            <p>{ words::pitch(view, *is_slowed) }</p>
+            <h1><span>{ first_line }</span>{ " " }<span>{ second_line }</span>{ " " }<span>{ third_line }</span></h1>
+            <p>{ words::subtitle(view, *is_slowed) }</p>
         </div>
     }
 }
 
-/// The props of [`controls`].
+/// The props of [`render_controls`].
 #[derive(PartialEq)]
-pub struct Controls {
+pub struct ControlsProps {
     /// The view at the cursor.
     pub view: Shared<View>,
     /// The number of committed writes.
     pub committed: u64,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders the fault buttons, the protocols and the score.
-pub fn controls(Controls { view, committed, on }: &Controls) -> Html {
-    let protocols = PROTOCOLS.iter().map(|(name, _)| {
+pub fn render_controls(ControlsProps { view, committed, on_action }: &ControlsProps) -> Html {
+    let protocol_buttons = PROTOCOLS.iter().map(|(name, _)| {
         html! {
             <button aria-pressed={(*name == view.protocol_name()).to_string()} data-testid={format!("protocol-{}", name.name())}
-                onclick={emits(on, Action::Home(HomeAction::Start(*name)))}>
+                onclick={click_handler(on_action, Action::Home(HomeAction::Start(*name)))}>
                 { name.presentation().title }
             </button>
         }
     });
     // A disabled button would lose the focus, so the buttons that cannot act right now only say so.
-    let button = |fault: Fault, test_id: &'static str, label: &str| {
+    let fault_button = |fault: Fault, test_id: &'static str, label: &str| {
         html! {
             <button class={(fault == Fault::CrashLeader).then_some("primary")} data-testid={test_id} aria-disabled={fault.commands(view).is_empty().to_string()}
-                onclick={emits(on, Action::Home(HomeAction::Inject(fault)))}>{ label }</button>
+                onclick={click_handler(on_action, Action::Home(HomeAction::Inject(fault)))}>{ label }</button>
         }
     };
     let has_byzantine = view.nodes.values().any(|node| node.is_byzantine);
     html! {
         <>
             <div class="faults">
-                { button(Fault::CrashLeader, "crash-leader", &words::crash_leader(view)) }
-                { button(Fault::TogglePartition, "cut-network", if view.cut.is_empty() { words::CUT } else { words::HEAL }) }
-                { button(Fault::RestartAll, "restart-all", words::RESTART) }
-                if view.is_bft() { { button(Fault::Lie, "lie", if has_byzantine { words::LIE_AGAIN } else { words::LIE }) } }
-                <p>{ if js::media("(hover: none)") { words::TAP } else { words::CLICK } }</p>
+                { fault_button(Fault::CrashLeader, "crash-leader", &words::crash_leader_label(view)) }
+                { fault_button(Fault::TogglePartition, "cut-network", if view.cut.is_empty() { words::CUT } else { words::HEAL }) }
+                { fault_button(Fault::RestartAll, "restart-all", words::RESTART) }
+                if view.is_bft() { { fault_button(Fault::Lie, "lie", if has_byzantine { words::MAKE_SECOND_BYZANTINE } else { words::MAKE_BYZANTINE }) } }
+                <p>{ if js::matches_media("(hover: none)") { words::TAP_HINT } else { words::CLICK_HINT } }</p>
             </div>
             <div class="status">
-                <div class="segments" role="group" aria-label={words::PROTOCOL}>{ for protocols }</div>
-                <p data-testid="score">{ words::score(*committed, view.violations.len()) }</p>
-                <p class="aloud" role="status">{ if view.presentation().rotates { String::new() } else { words::status(view) } }</p>
+                <div class="segments" role="group" aria-label={words::PROTOCOL}>{ for protocol_buttons }</div>
+                <p data-testid="score">{ words::score_line(*committed, view.violations.len()) }</p>
+                <p class="aloud" role="status">{ if view.presentation().rotates { String::new() } else { words::leader_status(view) } }</p>
             </div>
         </>
     }
 }
 
 /// Renders the links to the rest of the site.
-pub fn links() -> Html {
+pub fn render_links() -> Html {
     let links = words::LINKS
         .iter()
         .map(|(href, title, about)| html! { <a href={*href}><b>{ *title }</b><span>{ *about }</span></a> });

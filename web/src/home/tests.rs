@@ -12,7 +12,7 @@ use quorumscope_lab::presentation::view_model::{self, LogSlot};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::view::View;
 
-use super::{details, space};
+use super::{picture_details, picture_space};
 use crate::model::Action;
 use crate::model::home::{Fault, Home, HomeAction, MAX_AGE, PROTOCOLS};
 use crate::model::speed::Speed;
@@ -23,6 +23,7 @@ use crate::scene::motion::{Micros, Pace};
 use crate::{link, sweep};
 
 const FRAME_MS: f64 = 50.0;
+const PLAY_TIMEOUT_MS: f64 = 60_000.0;
 
 // Indices into `PROTOCOLS`.
 const RAFT: usize = 0;
@@ -31,11 +32,11 @@ const PBFT: usize = 2;
 const HOTSTUFF: usize = 3;
 
 /// The picture's size in windows of 1440×900, 1280×720 and 390×844.
-const PICTURES: [Size; 3] =
+const PICTURE_SIZES: [Size; 3] =
     [Size { width: 1022.0, height: 700.0 }, Size { width: 909.0, height: 520.0 }, Size { width: 390.0, height: 452.0 }];
 
 /// A page that shows the first screen with `PROTOCOLS[protocol]`.
-fn visit(protocol: usize) -> Page {
+fn open_home_page(protocol: usize) -> Page {
     let mut page = Page::empty();
     page.navigate("");
     if protocol != RAFT {
@@ -64,22 +65,22 @@ fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f64 {
         let Home { view, committed, .. } = page.home();
         let is_counted = matches!(committed.checked_sub(acknowledged_writes(view)), Some(0 | 1));
         assert!(is_counted || !view.violations.is_empty(), "{}: {committed} writes", view.name);
-        assert!(played_ms < 60_000.0, "{}: {}", page.home().view.name, page.home().narration());
+        assert!(played_ms < PLAY_TIMEOUT_MS, "{}: {}", page.home().view.name, page.home().narration());
     }
     played_ms
 }
 
-fn picture(page: &Page, size: Size) -> Vec<Shape> {
-    let details = details(Pace::Smooth);
+fn draw_picture(page: &Page, size: Size) -> Vec<Shape> {
+    let details = picture_details(Pace::Smooth);
     let view = &page.home().view;
-    let layout = Layout::scrollable(space(size), &details.cast(view));
+    let layout = Layout::scrollable(picture_space(size), &details.cast(view));
     let cluster = ClusterPicture::new(view, layout, details, false);
     [cluster.background(view, None), cluster.nodes(&Highlights::default())].concat()
 }
 
 #[test]
 fn write_commits_within_four_seconds() {
-    let mut page = visit(RAFT);
+    let mut page = open_home_page(RAFT);
     assert!(!page.home().view.messages.is_empty(), "the third write is in flight");
     assert_eq!(page.home().committed, 2, "the third write is in flight");
     assert!(play_until(&mut page, |page| page.home().committed == 3) < 4_000.0);
@@ -90,7 +91,7 @@ fn write_commits_within_four_seconds() {
 fn crashed_leader_is_replaced_within_eight_seconds() {
     let mut slowest_ms: f64 = 0.0;
     for click in (0..120).step_by(sweep::stride()) {
-        let mut page = visit(RAFT);
+        let mut page = open_home_page(RAFT);
         for _ in 0..click * 5 {
             page.run(Action::Frame(FRAME_MS));
         }
@@ -106,15 +107,15 @@ fn crashed_leader_is_replaced_within_eight_seconds() {
 #[test]
 fn every_protocol_commits_through_each_fault() {
     for protocol in 0..PROTOCOLS.len() {
-        let mut page = visit(protocol);
+        let mut page = open_home_page(protocol);
         for fault in [Fault::CrashLeader, Fault::RestartAll, Fault::TogglePartition, Fault::TogglePartition] {
             play_until(&mut page, |page| page.home().view.leader().is_some());
             page.inject(fault);
             let committed_before = page.home().committed;
             play_until(&mut page, |page| page.home().committed > committed_before);
             play_until(&mut page, |page| page.home().committed > committed_before + 1);
-            for size in PICTURES {
-                let shapes = picture(&page, size);
+            for size in PICTURE_SIZES {
+                let shapes = draw_picture(&page, size);
                 let view = &page.home().view;
                 let case = format!("{} after {fault:?} in {size:?}", view.name);
                 assert_eq!(faults(&shapes, size, &[]), [""; 0], "{case}");
@@ -140,14 +141,14 @@ fn count_logs(shapes: &[Shape]) -> usize {
 fn moving_labels_are_rarely_covered() {
     for protocol in (0..PROTOCOLS.len()).step_by(sweep::stride()) {
         for is_cut in [false, true] {
-            let mut page = visit(protocol);
+            let mut page = open_home_page(protocol);
             if is_cut {
                 page.inject(Fault::TogglePartition);
             }
-            let [wide, laptop, phone] = PICTURES;
+            let [wide, laptop, phone] = PICTURE_SIZES;
             let low_phone = Size { height: 340.0, ..phone };
-            let mut coverages =
-                [wide, laptop, phone, low_phone].map(|size| LabelCoverage::new(space(size), details(Pace::Smooth)));
+            let mut coverages = [wide, laptop, phone, low_phone]
+                .map(|size| LabelCoverage::new(picture_space(size), picture_details(Pace::Smooth)));
             for _ in 0..200 {
                 page.run(Action::Frame(100.0));
                 for coverage in &mut coverages {
@@ -166,7 +167,7 @@ fn two_leaders_and_their_resolution_are_narrated() {
     let narrates = |text: &'static str| move |page: &Page| page.home().narration().contains(text);
     // After 20 writes, the old leader needs a snapshot.
     for (protocol, writes) in [(RAFT, 1), (RAFT, 20), (PAXOS, 1), (PBFT, 1)] {
-        let mut page = visit(protocol);
+        let mut page = open_home_page(protocol);
         page.inject(Fault::TogglePartition);
         play_until(
             &mut page,
@@ -176,6 +177,8 @@ fn two_leaders_and_their_resolution_are_narrated() {
             let committed_before = page.home().committed;
             play_until(&mut page, |page| page.home().committed > committed_before);
         }
+
+        // Heal the partition.
         let had_two_leaders = narrates("both act as")(&page);
         page.inject(Fault::TogglePartition);
         if had_two_leaders {
@@ -190,8 +193,8 @@ fn two_leaders_and_their_resolution_are_narrated() {
 }
 
 #[test]
-fn minority_commits_nothing_and_says_why() {
-    let mut page = visit(RAFT);
+fn minority_commits_nothing_and_narration_explains() {
+    let mut page = open_home_page(RAFT);
     for node in 1..=3 {
         page.inject(Fault::Toggle(NodeId(node)));
     }
@@ -207,22 +210,26 @@ fn minority_commits_nothing_and_says_why() {
 #[test]
 fn old_run_is_replaced_with_its_faults() {
     for (protocol, fault) in [(RAFT, Fault::Toggle(NodeId(2))), (PAXOS, Fault::TogglePartition), (PBFT, Fault::Lie)] {
-        let faults = |view: &View| {
+        let fault_state = |view: &View| {
             let nodes: Vec<_> = view.nodes.values().map(|node| (node.liveness, node.is_byzantine)).collect();
             (nodes, view.cut.clone())
         };
-        let mut page = visit(protocol);
+        let mut page = open_home_page(protocol);
         page.inject(fault);
         assert_eq!(page.model.player().notice, None);
-        let injected_faults = faults(&page.home().view);
+        let injected_faults = fault_state(&page.home().view);
+
+        // Play until the run is due for replacement.
         page.run(Action::Speed(Speed::REAL));
         play_until(&mut page, |page| page.model.run().cursor.time >= MAX_AGE);
         let records = page.model.run().cursor.marks.records;
         assert!(page.home().committed > 50, "{} writes, {records} records", page.home().committed);
         assert!(records < 100_000, "{} writes, {records} records", page.home().committed);
+
+        // The next frame starts a new run with the same faults and speed.
         page.run(Action::Frame(FRAME_MS));
         assert!(page.model.run().cursor.marks.records < records / 5);
-        assert_eq!(faults(&page.home().view), injected_faults);
+        assert_eq!(fault_state(&page.home().view), injected_faults);
         assert_eq!(page.model.player().playback.speed, Speed::REAL);
         play_until(&mut page, |page| page.home().committed > 3);
     }
@@ -235,33 +242,35 @@ fn acknowledged_writes(view: &View) -> u64 {
 
 #[test]
 fn rewinding_restores_score_and_narration() {
-    let mut page = visit(RAFT);
+    let mut page = open_home_page(RAFT);
     let time = page.model.run().cursor.time;
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().committed > 3);
     page.inject(Fault::TogglePartition);
     play_until(&mut page, |page| page.home().narration().contains("stepped down"));
-    let furthest_place = page.model.run().cursor.place();
+    let furthest_position = page.model.run().cursor.place();
     page.run(Action::Seek(time - Micros(1.0)));
     assert!(page.home().view.cut.is_empty());
     assert_eq!(page.home().committed, 2);
     assert!(page.home().narration().contains("y=2 is committed"));
     page.run(Action::Seek(MAX_AGE));
-    assert_eq!(page.model.run().cursor.place(), furthest_place);
+    assert_eq!(page.model.run().cursor.place(), furthest_position);
 }
 
 #[test]
 fn link_and_laboratory_continue_the_run() {
     for protocol in 0..PROTOCOLS.len() {
-        let mut page = visit(protocol);
+        let mut page = open_home_page(protocol);
         for fault in [Fault::Toggle(NodeId(2)), Fault::Toggle(NodeId(3)), Fault::RestartAll, Fault::Lie] {
             page.run(Action::Frame(FRAME_MS));
             page.inject(fault);
         }
         play_until(&mut page, |page| page.home().committed > 3);
         assert_eq!(page.model.player().notice, None);
+
+        // Both a share link and the header's link continue from this view.
         let view = page.home().view.clone();
-        let link = link::share(&page.model, false).expect("the run has a scenario");
+        let link = link::make_share_fragment(&page.model, false).expect("the run has a scenario");
         let mut recipient = Page::open();
         recipient.navigate(&link);
         page.navigate("#laboratory");
@@ -281,7 +290,7 @@ fn link_and_laboratory_continue_the_run() {
 #[test]
 fn first_screen_resumes_only_its_own_run() {
     for (command, is_resumed) in [(Command::Crash(NodeId(2)), true), (Command::Pause(NodeId(2)), false)] {
-        let mut page = visit(PBFT);
+        let mut page = open_home_page(PBFT);
         page.navigate("#laboratory");
         page.run(Action::Act(command));
         let scenario = page.model.run().scenario.clone();
@@ -292,15 +301,17 @@ fn first_screen_resumes_only_its_own_run() {
 }
 
 #[test]
-fn one_liar_is_tolerated_and_two_are_not() {
-    assert_eq!(Fault::Lie.commands(&visit(RAFT).home().view), []);
+fn one_byzantine_node_is_tolerated_but_not_two() {
+    assert_eq!(Fault::Lie.commands(&open_home_page(RAFT).home().view), []);
     for protocol in [PBFT, HOTSTUFF] {
-        let mut page = visit(protocol);
+        let mut page = open_home_page(protocol);
         page.inject(Fault::Lie);
         assert!(page.home().narration().contains("now lies"));
         page.run(Action::Speed(Speed::NORMAL.faster().faster()));
         play_until(&mut page, |page| page.home().committed > 6);
         assert_eq!(page.home().view.violations, []);
+
+        // A second Byzantine node is more than four nodes tolerate.
         page.inject(Fault::Lie);
         assert_eq!(Fault::Lie.commands(&page.home().view), []);
         // Whether HotStuff forks depends on the order of its leaders.
@@ -331,7 +342,7 @@ fn clients_take_turns_until_each_has_finished() {
 #[test]
 fn opening_logs_hold_a_write_of_each_client() {
     for protocol in 0..PROTOCOLS.len() {
-        let page = visit(protocol);
+        let page = open_home_page(protocol);
         for (node, slots) in view_model::log_tails(&page.home().view, 3) {
             let labels: Vec<_> = slots.iter().filter_map(LogSlot::value).map(|value| value.label.as_str()).collect();
             assert!(labels.ends_with(&["x=1", "y=2"]), "{} {node}: {labels:?}", page.home().view.name);
@@ -342,14 +353,18 @@ fn opening_logs_hold_a_write_of_each_client() {
 /// `index.html` shows these pictures while the module loads. `BLESS=1` redraws them.
 #[test]
 fn still_images_are_up_to_date() {
-    for (file, size) in [("wide.svg", PICTURES[0]), ("phone.svg", PICTURES[2])] {
+    for (file, size) in [("wide.svg", PICTURE_SIZES[0]), ("phone.svg", PICTURE_SIZES[2])] {
         let options = FrameOptions {
             width: size.width,
             height: Some(size.height),
             theme: Theme::Auto,
             ..FrameOptions::default()
         };
-        let svg = still_image(picture(&visit(RAFT), size), &options, "A Raft cluster of five servers, and two clients");
+        let svg = still_image(
+            draw_picture(&open_home_page(RAFT), size),
+            &options,
+            "A Raft cluster of five servers, and two clients",
+        );
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("still").join(file);
         if std::env::var_os("BLESS").is_some() {
             std::fs::write(&path, &svg).expect(file);

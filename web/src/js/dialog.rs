@@ -2,7 +2,7 @@
 
 use wasm_bindgen::prelude::*;
 
-use super::find;
+use super::query_selector;
 
 #[wasm_bindgen]
 extern "C" {
@@ -21,7 +21,7 @@ extern "C" {
 pub fn open(selector: &str) {
     // This returns the focus to a visible control, to which the dialog can return it in turn.
     close_popovers();
-    if let Some(dialog) = find(selector) {
+    if let Some(dialog) = query_selector(selector) {
         // This fails only if the dialog is already open.
         let _ = dialog.unchecked_into::<Dialog>().show_modal();
     }
@@ -29,14 +29,14 @@ pub fn open(selector: &str) {
 
 /// Closes the dialog that matches `selector`.
 pub fn close(selector: &str) {
-    if let Some(dialog) = find(selector) {
+    if let Some(dialog) = query_selector(selector) {
         dialog.unchecked_into::<Dialog>().close();
     }
 }
 
 /// Closes the outermost open popover, and with it those inside it.
 pub fn close_popovers() {
-    if let Some(popover) = find(":popover-open") {
+    if let Some(popover) = query_selector(":popover-open") {
         popover.unchecked_into::<Popover>().hide_popover();
     }
 }

@@ -13,7 +13,7 @@
 use wasm_bindgen::prelude::*;
 use web_sys::Event;
 
-use super::{find, window};
+use super::{query_selector, window};
 
 #[wasm_bindgen]
 extern "C" {
@@ -37,23 +37,23 @@ extern "C" {
     fn reset(this: &Form);
 }
 
-fn field_named(name: &str) -> Option<Field> {
-    find(&format!("[data-testid={name}]")).map(JsCast::unchecked_into)
+fn find_field(name: &str) -> Option<Field> {
+    query_selector(&format!("[data-testid={name}]")).map(JsCast::unchecked_into)
 }
 
-fn target(event: &Event) -> Option<Field> {
+fn target_field(event: &Event) -> Option<Field> {
     event.target().map(JsCast::unchecked_into)
 }
 
 /// The current value of a field; empty if the field does not exist.
 #[must_use]
 pub fn value(name: &str) -> String {
-    field_named(name).map(|field| field.value()).unwrap_or_default()
+    find_field(name).map(|field| field.value()).unwrap_or_default()
 }
 
 /// Sets the value of a field without waiting for a render. An equal value leaves the caret and text composition alone.
 pub fn set_value(name: &str, value: &str) {
-    if let Some(field) = field_named(name)
+    if let Some(field) = find_field(name)
         && field.value() != value
     {
         field.set_value(value);
@@ -63,12 +63,12 @@ pub fn set_value(name: &str, value: &str) {
 /// The current value of the field that fired `event`.
 #[must_use]
 pub fn target_value(event: &Event) -> String {
-    target(event).map(|field| field.value()).unwrap_or_default()
+    target_field(event).map(|field| field.value()).unwrap_or_default()
 }
 
 /// Selects the text of the `<input>` that fired `event`, so that typing replaces it.
 pub fn select_target(event: &Event) {
-    if let Some(field) = target(event) {
+    if let Some(field) = target_field(event) {
         field.select();
     }
 }
@@ -76,7 +76,7 @@ pub fn select_target(event: &Event) {
 /// Whether the checkbox that fired `event` is checked.
 #[must_use]
 pub fn is_target_checked(event: &Event) -> bool {
-    target(event).is_some_and(|field| field.checked())
+    target_field(event).is_some_and(|field| field.checked())
 }
 
 /// The values of the checked inputs inside the element that matches `selector`.
@@ -88,11 +88,11 @@ pub fn checked_values(selector: &str) -> Vec<String> {
     (0..inputs.length()).filter_map(|index| Some(inputs.item(index)?.unchecked_into::<Field>().value())).collect()
 }
 
-/// Resets the form of the field that fired `event`, so that the field follows its `~defaultValue` again. An `accepted`
-/// text is the default until a render changes it.
-pub fn end_edit(event: &Event, accepted: Option<&str>) {
-    let Some(field) = target(event) else { return };
-    if let Some(text) = accepted {
+/// Resets the form of the field that fired `event`, so that the field follows its `~defaultValue` again. An
+/// `accepted_text` is the default until a render changes it.
+pub fn end_edit(event: &Event, accepted_text: Option<&str>) {
+    let Some(field) = target_field(event) else { return };
+    if let Some(text) = accepted_text {
         field.set_default_value(text);
     }
     if let Some(form) = field.form() {

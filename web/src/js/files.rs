@@ -24,7 +24,7 @@ pub fn watch_drops(callback: impl Fn(File) + 'static) {
 }
 
 /// The file chosen in the event's input field. Resets the field, so that the same file can be chosen again.
-pub fn chosen(event: &Event) -> Option<File> {
+pub fn take_chosen_file(event: &Event) -> Option<File> {
     let field = event.target()?.dyn_into::<HtmlInputElement>().ok()?;
     let file = field.files()?.get(0);
     field.set_value("");
@@ -35,7 +35,7 @@ pub fn chosen(event: &Event) -> Option<File> {
 ///
 /// # Errors
 /// The file is larger than `max_bytes`, or the browser cannot read it. The message is a clause for the user.
-pub async fn text(file: &File, max_bytes: f64) -> Result<String, String> {
+pub async fn read_text(file: &File, max_bytes: f64) -> Result<String, String> {
     if file.size() > max_bytes {
         return Err(format!("it is larger than {:.0} MB", max_bytes / 1e6));
     }
@@ -44,7 +44,7 @@ pub async fn text(file: &File, max_bytes: f64) -> Result<String, String> {
 }
 
 /// Offers a text as a download with this name. Returns false if the browser refuses.
-pub fn save(name: &str, text: &str) -> bool {
+pub fn download_text(name: &str, text: &str) -> bool {
     let parts = js_sys::Array::of1(&JsValue::from_str(text));
     let download = || {
         let url = Url::create_object_url_with_blob(&Blob::new_with_str_sequence(&parts).ok()?).ok()?;
@@ -63,10 +63,10 @@ pub fn open_snippets(options: &[(&str, &str)]) {
     for (name, value) in options {
         pairs.push(format!("{name}={}", String::from(js_sys::encode_uri_component(value))));
     }
-    let address = format!("snippets.html#{}", pairs.join("&"));
+    let url = format!("snippets.html#{}", pairs.join("&"));
     if let Some(window) = window() {
         // A browser that blocks the tab tells the user itself.
-        let _ = window.open_with_url(&address);
+        let _ = window.open_with_url(&url);
     }
 }
 
@@ -84,7 +84,7 @@ extern "C" {
 }
 
 /// Fetches a text file of this build, by its path relative to this module. Returns `None` if the request fails.
-pub async fn fetch(path: &str) -> Option<String> {
+pub async fn fetch_text(path: &str) -> Option<String> {
     let url = MODULE_URL.with(|base| Url::new_with_base(path, base)).ok()?;
     let response: Response = request(&url.href()).await.ok()?.unchecked_into();
     if response.ok() { response.body().await.ok()?.as_string() } else { None }

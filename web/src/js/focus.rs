@@ -10,13 +10,13 @@ use std::rc::Rc;
 use wasm_bindgen::JsCast as _;
 use web_sys::{Element, Event, HtmlElement, KeyboardEvent};
 
-use super::{active, leave_field, listen, window};
+use super::{active_element, blur_field, listen, window};
 
 /// Elements in one region with the same value of this attribute share a tab stop.
 const STOP_ATTRIBUTE: &str = "data-stop";
 
 /// The controls that can take over the focus from a removed element.
-const CONTROLS: &str = "button:enabled, input, select, summary, [tabindex='0']:not(.word)";
+const FOCUSABLE_CONTROLS: &str = "button:enabled, input, select, summary, [tabindex='0']:not(.word)";
 
 /// Tracks the keyboard focus.
 #[derive(Clone, Default)]
@@ -74,15 +74,15 @@ impl Focus {
 
     /// Blurs a `<select>` after a pointer selection, so that shortcuts reach the page again. A keyboard selection keeps
     /// the focus.
-    pub fn leave_list(&self) {
+    pub fn blur_select_after_click(&self) {
         if !self.0.borrow().is_keyboard_input {
-            leave_field(&["SELECT"]);
+            blur_field(&["SELECT"]);
         }
     }
 
     /// Restores the focus if a render removed the focused element.
     pub fn restore(&self) {
-        let is_lost = || active().is_none_or(|active| active.tag_name() == "BODY");
+        let is_lost = || active_element().is_none_or(|active| active.tag_name() == "BODY");
         if self.0.borrow().focus_path.is_empty() || !is_lost() {
             return;
         }
@@ -90,14 +90,15 @@ impl Focus {
         // If the element still exists, it lost the focus on purpose.
         if !focus_path[0].is_connected() {
             let remaining_ancestors = focus_path.iter().filter(|element| element.is_connected());
-            let control = remaining_ancestors.filter_map(|element| element.query_selector(CONTROLS).ok()?).next();
-            give(control);
+            let control =
+                remaining_ancestors.filter_map(|element| element.query_selector(FOCUSABLE_CONTROLS).ok()?).next();
+            focus_element(control);
         }
     }
 }
 
 /// Gives the focus to an element.
-pub(super) fn give(element: Option<Element>) {
+pub(super) fn focus_element(element: Option<Element>) {
     // An SVG element has the same method.
     if let Some(element) = element.map(Element::unchecked_into::<HtmlElement>) {
         // If the element cannot take the focus, the focus stays where it is.
@@ -106,7 +107,7 @@ pub(super) fn give(element: Option<Element>) {
 }
 
 /// All elements that share a tab stop.
-fn items() -> Vec<Element> {
+fn grouped_elements() -> Vec<Element> {
     let nodes = window().and_then(|window| window.document()?.query_selector_all(&format!("[{STOP_ATTRIBUTE}]")).ok());
     let Some(nodes) = nodes else { return Vec::new() };
     (0..nodes.length()).filter_map(|index| nodes.item(index)?.dyn_into().ok()).collect()
@@ -120,7 +121,7 @@ fn tab_stop(item: &Element) -> (Option<Element>, Option<String>) {
 /// Makes one element of each group reachable by Tab: the focused one, or else the first.
 fn update_tab_indexes(active: &Element) {
     let mut seen_stops = vec![tab_stop(active)];
-    for item in items() {
+    for item in grouped_elements() {
         let group = tab_stop(&item);
         let is_first = !seen_stops.contains(&group);
         if is_first {
@@ -135,9 +136,9 @@ fn update_tab_indexes(active: &Element) {
 /// Moves the focus to the next or previous element with the same tab stop.
 fn move_focus(from: &Element, forward: bool) {
     let group = tab_stop(from);
-    let mut group_items: Vec<Element> = items().into_iter().filter(|item| tab_stop(item) == group).collect();
+    let mut group_items: Vec<Element> = grouped_elements().into_iter().filter(|item| tab_stop(item) == group).collect();
     if !forward {
         group_items.reverse();
     }
-    give(group_items.into_iter().skip_while(|item| item != from).nth(1));
+    focus_element(group_items.into_iter().skip_while(|item| item != from).nth(1));
 }

@@ -27,11 +27,11 @@ pub fn remove_session(name: &str) {
 }
 
 /// Navigates to a URL, or reloads the page if that is the current URL.
-pub fn go(address: &str) {
-    if address == super::address() {
+pub fn navigate_or_reload(url: &str) {
+    if url == super::current_url() {
         super::reload();
     } else if let Some(window) = super::window() {
         // This fails only for an unparsable URL, and then the page stays unchanged.
-        let _ = window.location().set_href(address);
+        let _ = window.location().set_href(url);
     }
 }

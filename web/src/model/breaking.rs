@@ -179,7 +179,7 @@ impl Laboratory {
         match action {
             SearchAction::Switch(rule, is_on) => return self.player.switch_rule(rule, is_on),
             SearchAction::Find => {
-                let action = match *self.player.run().scenario.off() {
+                let action = match *self.player.run().scenario.disabled_rules() {
                     [rule] if WITH_SHORT_WITNESS.contains(&rule) => SearchAction::Witness(rule),
                     _ => SearchAction::Search,
                 };
@@ -221,7 +221,7 @@ impl Laboratory {
     }
 
     fn begin_search(&mut self) -> u32 {
-        let off = self.player.run().scenario.off().to_vec();
+        let off = self.player.run().scenario.disabled_rules().to_vec();
         self.player.playback.playing = false;
         self.breaking.search =
             Some(Search { off, runs: 0, phase: Phase::Trying, elapsed_ms: 0, run_number: self.player.run_number });
@@ -323,7 +323,7 @@ impl Laboratory {
         Some(PinnedViolation {
             scenario: run.scenario.clone(),
             found: counterexample,
-            blamed: run.scenario.off().to_vec(),
+            blamed: run.scenario.disabled_rules().to_vec(),
             origin: PinOrigin::Expected,
         })
     }
@@ -340,7 +340,7 @@ impl Laboratory {
     /// pinned run once it has opened, and follows its captions.
     pub(super) fn follow_search(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
         if let Some(search) = &self.breaking.search
-            && (search.run_number != self.player.run_number || search.off != self.player.run().scenario.off())
+            && (search.run_number != self.player.run_number || search.off != self.player.run().scenario.disabled_rules())
         {
             self.breaking.search = None;
         }

@@ -37,7 +37,7 @@ fn open_without(rule: Rule) -> Page {
     let opened = link::linked_run(&format!("#without={}", rule.name())).expect("it opens");
     let mut page = Page::open();
     page.run(Action::Open { scenario: opened.scenario, at: None });
-    assert_eq!(page.model.run().scenario.off(), [rule]);
+    assert_eq!(page.model.run().scenario.disabled_rules(), [rule]);
     page
 }
 
@@ -67,7 +67,7 @@ fn run_search(page: &mut Page, action: SearchAction, environment: SearchEnvironm
             }
         }
         if let Some(search) = page.model.laboratory.active_search() {
-            messages.push(words::rules::search(search));
+            messages.push(words::rules::search_status(search));
         }
     }
     messages
@@ -103,9 +103,9 @@ fn assert_plays_pinned_violation(page: &mut Page, rule: Rule) -> PinnedViolation
     let at = Micros::from(pin.found.at);
     assert!(page.model.player().playback.playing, "{name} plays towards its violation");
     assert!(page.model.run().cursor.time < at, "{name} plays towards its violation");
-    assert!(page.model.run().scenario.off().contains(&rule), "{name}");
+    assert!(page.model.run().scenario.disabled_rules().contains(&rule), "{name}");
     assert!(rule.kind() == RuleKind::Liveness || pin.found.property != property::LIVENESS, "{name}");
-    assert!(!words::rules::happens(&pin.found).contains("a simulator check"), "{name}: {pin:?}");
+    assert!(!words::rules::violation_summary(&pin.found).contains("a simulator check"), "{name}: {pin:?}");
     assert!(pin.found.captions.len() <= MAX_CAPTIONS, "{name}: {pin:?}");
     assert!(caption_times(&pin).is_sorted(), "{name}: {pin:?}");
     go_to_violation(page);
@@ -124,7 +124,7 @@ fn main_rules_show_small_counterexamples() {
         let mut page = open_without(rule);
         run_search(&mut page, SearchAction::Find, FAST_TIMERS);
         let pin = assert_plays_pinned_violation(&mut page, rule);
-        assert!(words::rules::origin(&pin).contains("hand-written"), "{name}");
+        assert!(words::rules::origin_description(&pin).contains("hand-written"), "{name}");
         for kind in [CaptionKind::Rule, CaptionKind::Violation, CaptionKind::Client] {
             assert_eq!(pin.found.captions.iter().filter(|caption| caption.kind == kind).count(), 1, "{name}: {kind:?}");
         }
@@ -193,7 +193,7 @@ fn search_finds_counterexample_or_reports_no_witness() {
         }
         let pin = assert_plays_pinned_violation(&mut page, rule);
         let is_witness = matches!(pin.origin, PinOrigin::Witness { .. });
-        assert_eq!(words::rules::origin(&pin).contains("witness"), is_witness, "{}", rule.name());
+        assert_eq!(words::rules::origin_description(&pin).contains("witness"), is_witness, "{}", rule.name());
     }
 }
 
@@ -207,7 +207,7 @@ fn search_reports_progress_and_pauses_at_last_caption() {
     assert!(messages.last().is_some_and(|last| last.contains("Shrinking")), "{messages:?}");
     let pin = page.model.laboratory.pin().expect("a run").clone();
     assert!(matches!(pin.origin, PinOrigin::Search { from, .. } if pin.scenario.steps().len() < from), "{pin:?}");
-    let detail = words::rules::detail(&pin.found, ProtocolName::Raft);
+    let detail = words::rules::violation_detail(&pin.found, ProtocolName::Raft);
     assert!(detail.contains(" leads term "), "{detail}");
     assert!(detail.contains(" in term "), "{detail}");
     assert!(pin.found.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
@@ -252,10 +252,10 @@ fn rule_toggle_is_undoable_and_shareable() {
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, false)));
     page.run(Action::Break(SearchAction::Switch(Rule::PbftQuorum, false)));
     assert_eq!(page.model.run().cursor.time, Micros(400_000.0));
-    let link = link::linked_run(&link::make(&page.model, false).expect("a link")).expect("it opens");
-    assert_eq!(link.scenario.off(), [Rule::UpToDateCheck, Rule::MajorityQuorum]);
+    let link = link::linked_run(&link::make_fragment(&page.model, false).expect("a link")).expect("it opens");
+    assert_eq!(link.scenario.disabled_rules(), [Rule::UpToDateCheck, Rule::MajorityQuorum]);
     page.run(Action::Undo);
-    assert_eq!(page.model.run().scenario.off(), [Rule::MajorityQuorum]);
+    assert_eq!(page.model.run().scenario.disabled_rules(), [Rule::MajorityQuorum]);
     page.run(Action::Redo);
     assert_eq!(page.model.run().scenario, link.scenario);
 }
@@ -271,7 +271,7 @@ fn rule_toggle_ends_witness_comparison() {
     assert_eq!(has_violation, [false, true]);
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
     assert!(page.model.player().pair().is_none());
-    assert!(page.model.run().scenario.off().is_empty());
+    assert!(page.model.run().scenario.disabled_rules().is_empty());
     assert!(page.model.run().goal.is_none());
     assert!(page.model.run().cursor.view.violations.is_empty());
 }
@@ -337,7 +337,7 @@ fn rule_link_selects_protocol_and_rejects_unknown_rule() {
     for (reason, expected) in
         [("no rule", "No rule. Go."), ("No rule.", "No rule. Go."), ("this one?", "This one? Go.")]
     {
-        assert_eq!(words::notice::and(reason, "Go."), expected);
+        assert_eq!(words::notice::with_fallback(reason, "Go."), expected);
     }
 }
 
@@ -346,7 +346,7 @@ fn shared_counterexample_pauses_at_violation() {
     let mut page = open_without(Rule::OneVotePerTerm);
     run_search(&mut page, SearchAction::Witness(Rule::OneVotePerTerm), SLOW_TIMERS);
     let counterexample = page.model.laboratory.pin().expect("a run").found.clone();
-    let link = link::make(&page.model, false).expect("a link");
+    let link = link::make_fragment(&page.model, false).expect("a link");
 
     let mut page = Page::open();
     page.navigate(&link);
@@ -408,7 +408,7 @@ fn shared_counterexample_pins_unrecorded_violation() {
         let counterexample = &page.model.laboratory.pin().expect(name).found;
         assert_eq!(counterexample.property.as_str(), violated_property);
         assert_eq!(counterexample.at, at);
-        assert_eq!(words::rules::detail(counterexample, ProtocolName::Raft), "");
+        assert_eq!(words::rules::violation_detail(counterexample, ProtocolName::Raft), "");
         assert!(!page.model.player().playback.playing, "{name}");
         assert_eq!(page.model.run().cursor.time, Micros::from(at), "{name}");
     }

@@ -227,7 +227,7 @@ impl ChallengeScreen {
         let attempt = match game.challenge.play(&moves) {
             Ok(attempt) => attempt,
             Err((_, reason)) => {
-                game.rejection = Some(words::rejected(&reason));
+                game.rejection = Some(words::move_rejected(&reason));
                 return Vec::new();
             }
         };
@@ -397,7 +397,7 @@ impl ChallengeScreen {
             return None;
         }
         if !view.failures.is_empty() {
-            return Some(crate::words::failures::sentences(&view.failures));
+            return Some(crate::words::failures::describe_all(&view.failures));
         }
         // The picture's banner already reports a violation.
         if !view.violations.is_empty() && self.game.attempt.turns.last()?.status == Status::Solved {
@@ -412,7 +412,7 @@ impl ChallengeScreen {
         let text = crate::words::captions::with_client_name(&latest.text);
         let is_election = |mark: &&Mark| mark.kind == MarkKind::Leader && start < mark.at && mark.at < latest.at;
         Some(match marks.marks.iter().rfind(is_election).and_then(|mark| mark.node) {
-            Some(winner) if !view.is_bft() => words::after_election(winner, view.era(), &text),
+            Some(winner) if !view.is_bft() => words::outcome_after_election(winner, view.era(), &text),
             Some(_) | None => text,
         })
     }

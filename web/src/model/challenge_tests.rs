@@ -48,7 +48,7 @@ fn turn_plays_to_its_end_before_it_is_judged() {
     assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(2)));
     assert_eq!(page.model.preferences.solved, "two-leaders");
     assert_eq!(
-        crate::link::make(&page.model, false).as_deref(),
+        crate::link::make_fragment(&page.model, false).as_deref(),
         Some("#challenge=two-leaders/partition.n1/timeout.n2")
     );
 }
@@ -89,7 +89,7 @@ fn watching_is_not_solving() {
     play_until_paused(&mut page);
     assert_eq!(game(&page).attempt.turns[page.challenge().finished_turns()].status, Status::Solved);
     assert_eq!(page.model.preferences.solved, "");
-    assert_eq!(crate::link::make(&page.model, false).as_deref(), Some("#challenge=two-leaders/timeout.n3"));
+    assert_eq!(crate::link::make_fragment(&page.model, false).as_deref(), Some("#challenge=two-leaders/timeout.n3"));
     send(&mut page, ChallengeAction::Undo);
     assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(3)));
 }

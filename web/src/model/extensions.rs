@@ -64,7 +64,7 @@ impl Laboratory {
         match Scenario::from_toml(&scenario.to_toml()) {
             Ok(scenario) => self.player.rerun(scenario.into()),
             Err(error) => {
-                self.player.report_error(words::rejected(words::NOT_SET, &error));
+                self.player.report_error(words::edit_rejected(words::NOT_SET, &error));
                 Vec::new()
             }
         }
@@ -109,7 +109,7 @@ mod tests {
         page.run(Action::Extension(Extension::PreVote, true));
         assert_eq!(term(&page), 1);
         assert!(!page.model.run().cursor.view.cut.is_empty());
-        let link = link::make(&page.model, false).expect("the run has a scenario");
+        let link = link::make_fragment(&page.model, false).expect("the run has a scenario");
         let shared = open(link::linked_run(&link).expect("it opens").scenario.text());
         assert_eq!(nodes_using(&shared, Extension::PreVote), Some(5));
         assert_eq!(nodes_using(&shared, Extension::CheckQuorum), Some(0));

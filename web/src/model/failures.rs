@@ -92,24 +92,24 @@ fn rejection(record: &Record, view: &View) -> Option<Failure> {
         Event::Raft(event) => rejected_vote(event, record.node?, view),
         Event::Paxos(event) => {
             let paxos::Event::Rejected(ballot, promised) = event else { return None };
-            let [predicate, reason] = words::ballot(*ballot, *promised);
+            let [predicate, reason] = words::ballot_rejection(*ballot, *promised);
             let sender = (record.node != Some(ballot.node)).then_some(Endpoint::Node(ballot.node));
             Some(Failure { sender, ..failure(&predicate, &reason) })
         }
         Event::Pbft(event) | Event::Opening(event) => {
             if let pbft::Event::NewViewRejected { reason, .. } = event {
-                return Some(failure(words::REJECTED_VIEW, words::new_view(*reason)));
+                return Some(failure(words::REJECTED_VIEW, words::new_view_rejection(*reason)));
             }
             let pbft::Event::PrePrepareRejected { reason, .. } = event else { return None };
-            Some(failure(words::REJECTED_PROPOSAL, words::pre_prepare(reason)))
+            Some(failure(words::REJECTED_PROPOSAL, words::pre_prepare_rejection(reason)))
         }
         Event::HotStuff(event) => {
             let hotstuff::Event::VoteRejected { reason, .. } = event else { return None };
-            Some(failure(words::REJECTED_PROPOSAL, words::block(reason)))
+            Some(failure(words::REJECTED_PROPOSAL, words::block_rejection(reason)))
         }
         Event::Rounds(event) => {
             let rounds::Event::LinkRejected { reason, .. } = event else { return None };
-            Some(failure(words::REJECTED_PROPOSAL, words::link(reason)))
+            Some(failure(words::REJECTED_PROPOSAL, words::batch_rejection(reason)))
         }
         Event::Hybrid(_) | Event::Evidence(_) | Event::Epoch(_) => None,
     }
@@ -135,7 +135,7 @@ fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Fail
         return None;
     }
     let last_entry = view.nodes.get(&voter)?.entry(index).filter(|entry| entry.term == last_term);
-    let text = words::vote(reason, candidate, &words::entry(index, last_term, last_entry.map(|entry| &**entry)));
+    let text = words::vote_rejection(reason, candidate, &words::entry_name(index, last_term, last_entry.map(|entry| &**entry)));
     let entry = (reason == VoteRejection::LogBehind && last_entry.is_some()).then_some(index);
     let predicate = if pre_vote { words::WOULD_VOTE_NO } else { words::VOTED_NO };
     Some(Failure { sender: Some(Endpoint::Node(candidate)), entry, ..failure(predicate, &text) })
@@ -167,7 +167,7 @@ fn stalled_election(record: &Record, view: &View, weakened: bool) -> Option<Fail
     if votes == 0 || !lacks_quorum {
         return None;
     }
-    Some(failure(words::NO_QUORUM, &words::votes(votes, voters.len())))
+    Some(failure(words::NO_QUORUM, &words::too_few_votes(votes, voters.len())))
 }
 
 fn stalled_request(operation: &OperationView, view: &View, weakened: bool) -> Option<Failure> {
@@ -180,14 +180,14 @@ fn stalled_request(operation: &OperationView, view: &View, weakened: bool) -> Op
         return Some(failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
     }
     if let Some(leader) = view.leader().filter(|leader| ring::is_cut(view, operation.to, *leader)) {
-        return Some(failure(words::NO_RESPONSE, &words::unreachable(leader)));
+        return Some(failure(words::NO_RESPONSE, &words::leader_unreachable(leader)));
     }
     let is_stuck = view.is_bft() && operation.replies.is_empty() && !has_traffic(view, operation.to);
     if !is_stuck {
         return None;
     }
     let request = view_model::request_status(operation).request;
-    Some(failure(words::NO_RESPONSE, &words::uncommitted(&request)))
+    Some(failure(words::NO_RESPONSE, &words::request_uncommitted(&request)))
 }
 
 /// Whether a message other than a heartbeat is in flight to or from `node`, or waits for a disk.

@@ -169,7 +169,7 @@ mod tests {
         for run in &papers::PAPER_RUNS {
             let page = open(run.scenario.id);
             assert_eq!(page.model.player().views.name(), run.view);
-            assert_eq!(link::make(&page.model, false), Some(format!("#scenario={}", run.scenario.id)));
+            assert_eq!(link::make_fragment(&page.model, false), Some(format!("#scenario={}", run.scenario.id)));
         }
     }
 

@@ -32,14 +32,14 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
         {
             return byzantine.text;
         }
-        return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
+        return words::property_violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
     }
     if view.nodes.is_empty() {
         return words::WAITING.into();
     }
     if let Some(stall) = view.explain_stall() {
         let restartable = down.filter(|down| !is_read_only && !view.tabs.contains(down.node));
-        return words::lacks(stall, restartable, device);
+        return words::no_progress(stall, restartable, device);
     }
     if offers.network && ring::groups(view).len() > 1 {
         return partition_hint(view);
@@ -50,7 +50,7 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
         return byzantine.text;
     }
     if is_read_only && let Some(leader) = leader {
-        return words::leader_watched(leader);
+        return words::read_only_leader(leader);
     }
     if let Some(hint) = leader.and_then(|leader| tab_hint(view, leader, down)) {
         return hint;
@@ -59,7 +59,7 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
         return byzantine_hint(view, down, has_requests, offers, device);
     }
     if members.is_joint() {
-        return words::joint(&members);
+        return words::joint_consensus(&members);
     }
 
     // A pre-vote does not count as an election while a leader exists, because its followers reject it.
@@ -78,10 +78,10 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
         }
         (None, Some(_)) => words::NO_LEADER.into(),
         (Some(leader), None) if members.voters == [leader] => words::only_voter(leader, device),
-        (Some(winner), _) if is_uncrowned(view, winner) => words::proposer(winner, device),
+        (Some(winner), _) if is_uncrowned(view, winner) => words::proposer_won_ballot(winner, device),
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
-        (Some(leader), None) if !has_requests => words::leader(leader, device),
-        (Some(leader), None) => words::leader_and_clients(leader, device),
+        (Some(leader), None) if !has_requests => words::leader_before_requests(leader, device),
+        (Some(leader), None) => words::leader_after_requests(leader, device),
     }
 }
 
@@ -150,13 +150,13 @@ fn byzantine_hint(
             words::down_and_spare(node, *spare, device)
         }
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
-        (Some(leader), None) if !has_requests => words::leader(leader, device),
+        (Some(leader), None) if !has_requests => words::leader_before_requests(leader, device),
         (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.is_byzantine) => {
             words::byzantine_leader(leader)
         }
         // Only a simulated node can be made Byzantine from the page.
-        (Some(leader), None) if !offers.past => words::leader_live(leader, device),
-        (Some(leader), None) => words::leader_and_byzantine(leader, device),
+        (Some(leader), None) if !offers.past => words::live_bft_leader(leader, device),
+        (Some(leader), None) => words::honest_bft_leader(leader, device),
     }
 }
 
@@ -169,7 +169,7 @@ fn leaderless_hint(view: &View) -> String {
     match (protocol.leaderless)(view) {
         Some(reason) => reason.into(),
         None if voters().any(is_behind) => words::epoch_begins(view.epoch),
-        None if protocol.rotates => words::IN_TURN.into(),
+        None if protocol.rotates => words::LEADER_ROTATION.into(),
         None => words::VIEW_CHANGE.into(),
     }
 }
@@ -179,7 +179,7 @@ fn pre_election_hint(view: &View, playing: bool, device: Device) -> String {
     let running = view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
     let first_timeout = running.filter_map(|(id, node)| Some((time_left(node)?, *id))).min();
     match first_timeout {
-        Some((_, node)) if !playing => words::first(node, device),
+        Some((_, node)) if !playing => words::before_first_election(node, device),
         Some(_) | None => words::ELECTION_SOON.into(),
     }
 }
@@ -205,7 +205,7 @@ mod tests {
         assert!(touch.ends_with("crash it.") && !touch.contains('('), "{touch}");
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
         assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("n1"));
-        assert_eq!(next(&view, true, Capabilities::RECORDED, Device::Keyboard), words::leader_watched(NodeId(2)));
+        assert_eq!(next(&view, true, Capabilities::RECORDED, Device::Keyboard), words::read_only_leader(NodeId(2)));
     }
 
     #[test]
@@ -247,7 +247,7 @@ mod tests {
                 view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
             }
             let hint_for = |view: &View| next(view, true, Capabilities::SIMULATION, Device::Keyboard);
-            let nobody_leads = if protocol == "hotstuff" { words::IN_TURN } else { words::VIEW_CHANGE };
+            let nobody_leads = if protocol == "hotstuff" { words::LEADER_ROTATION } else { words::VIEW_CHANGE };
             assert_eq!(hint_for(&view), nobody_leads);
             view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
             assert_eq!(hint_for(&view), nobody_leads, "one of four may be gone");
@@ -318,8 +318,8 @@ mod tests {
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
         assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("make it [[Byzantine]]"));
         let live = Capabilities { past: false, ..Capabilities::SIMULATION };
-        assert_eq!(next(&view, true, live, Device::Touch), words::leader_live(NodeId(1), Device::Touch));
-        assert_eq!(next(&view, true, Capabilities::LIVE, Device::Touch), words::leader_watched(NodeId(1)));
+        assert_eq!(next(&view, true, live, Device::Touch), words::live_bft_leader(NodeId(1), Device::Touch));
+        assert_eq!(next(&view, true, Capabilities::LIVE, Device::Touch), words::read_only_leader(NodeId(1)));
         let mut with_tab = view.clone();
         with_tab.tabs.roster.tabs.push((NodeId(1), String::new()));
         assert_eq!(next(&with_tab, true, live, Device::Touch), words::leader_in_tab(NodeId(1)));

@@ -165,7 +165,7 @@ fn explain_leader_change(
     let lookup = |id: RecordId| record_by_id(timeline, id);
     if let Some(change) = leader::explain_leader_change(records, lookup, view.protocol_name(), old_leader, new_leader) {
         insight.chain = change.causes;
-        let question = words::LEADER_CHANGED.into();
+        let question = words::LEADER_CHANGE_QUESTION.into();
         insight.why.push(Explained { question, answer: change.explanation, at: Some(change.at) });
     }
 }
@@ -201,22 +201,22 @@ fn explain_node(
         if let Some(record) = record
             && manual_crashes.iter().any(|(at, target)| is_requested_crash(record, *target, *at))
         {
-            answer.explanation.sentence = words::by_hand(node);
+            answer.explanation.sentence = words::crashed_by_user(node);
         }
         origin = Some(answer.record);
         let at = record.map(|record| record.at);
-        insight.why.push(Explained { question: words::role(view, node), answer: answer.explanation, at });
+        insight.why.push(Explained { question: words::role_question(view, node), answer: answer.explanation, at });
     }
 
     // The start of the epoch may be older than the search window, so find it through its mark.
     if let Some(record) = epochs.last() {
         origin.get_or_insert(record.id);
         let answer = explanation::explain(record, view.protocol_name(), lookup);
-        insight.why.push(Explained { question: words::voters(view), answer, at: Some(record.at) });
+        insight.why.push(Explained { question: words::voters_question(view), answer, at: Some(record.at) });
     }
 
     for record in find::latest_of_node(timeline, position, node, MAX_STEPS) {
-        let text = crate::words::stepper::title(node, &StepInput::of(timeline, record).name);
+        let text = crate::words::stepper::step_title(node, &StepInput::of(timeline, record).name);
         insight.steps.push(EventRow { id: record.id, at: record.at, text, headline: false });
     }
     origin
@@ -235,7 +235,7 @@ fn explain_entry(
     let Some(answer) = explain_commit(records(), view, node, index) else { return };
     let term = view.nodes.get(&node).and_then(|node| node.term_at(index));
     insight.support = term.map(|term| (index, support(records(), view, index, term)));
-    let question = words::committed(index, is_committed(view, node, index));
+    let question = words::commit_question(index, is_committed(view, node, index));
     insight.why.push(Explained { question, answer, at: None });
 }
 
@@ -244,7 +244,7 @@ fn explain_record(insight: &mut Insight, timeline: &Timeline, view: &View, posit
     let lookup = |id: RecordId| record_by_id(timeline, id);
     let Some(record) = lookup(id) else { return };
     insight.why.push(Explained {
-        question: words::HAPPENED.into(),
+        question: words::EVENT_QUESTION.into(),
         answer: explanation::explain(record, view.protocol_name(), lookup),
         at: Some(record.at),
     });
@@ -254,7 +254,7 @@ fn explain_record(insight: &mut Insight, timeline: &Timeline, view: &View, posit
         && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
         && let Some(answer) = explain_commit(newest_first(timeline, position, SEARCH_LIMIT), view, node, index)
     {
-        insight.why = vec![Explained { question: words::committed(index, true), answer, at: None }];
+        insight.why = vec![Explained { question: words::commit_question(index, true), answer, at: None }];
     }
 }
 

@@ -163,7 +163,7 @@ impl Laboratory {
             player.open_at_rule(&rule);
         }
         if link.other_engine {
-            player.report_error(notice::OTHER_ENGINE.into());
+            player.report_error(notice::OTHER_VERSION.into());
         }
         effects
     }

@@ -45,7 +45,7 @@ fn phase(page: &Page) -> Phase {
 
 /// The progress that the list shows for a lesson.
 fn progress_label(page: &Page, lesson: &lessons::Lesson) -> String {
-    words::learn::progress(&lesson::progress::results(&page.model.preferences.progress, lesson))
+    words::learn::progress_summary(&lesson::progress::results(&page.model.preferences.progress, lesson))
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn skip_takes_effect_although_the_run_is_still_opening() {
 #[test]
 fn leaving_lesson_keeps_cursor_and_drops_question() {
     let mut page = open("cut-off-leader", 3);
-    assert_eq!(link::make(&page.model, true).as_deref(), Some("#learn=cut-off-leader/4&lecture"));
+    assert_eq!(link::make_fragment(&page.model, true).as_deref(), Some("#learn=cut-off-leader/4&lecture"));
     learn(&mut page, LessonAction::Forward);
     watch(&mut page);
     let moment = page.model.run().cursor.place();

@@ -135,7 +135,7 @@ impl Model {
             MenuPage::Links => {
                 for other in view.nodes.keys().filter(|other| **other != id) {
                     let select = Action::Select(Some(Selection::Link(id, *other)));
-                    items.push(item("menu-link", &act::on_link(act::LINK, id, *other), select));
+                    items.push(item("menu-link", &act::link_action_label(act::LINK, id, *other), select));
                 }
             }
             MenuPage::Messages => {
@@ -144,7 +144,7 @@ impl Model {
                     view.messages.iter().filter(|(_, message)| message.from == endpoint || message.to == endpoint);
                 for ((record, copy), message) in messages.take(MAX_LISTED_MESSAGES) {
                     let select = Action::Select(Some(Selection::Message(*record, *copy)));
-                    items.push(item("menu-message", &act::message(message), select));
+                    items.push(item("menu-message", &act::message_label(message), select));
                 }
             }
             MenuPage::Attacks => {}
@@ -175,7 +175,7 @@ impl Model {
             items.push(item("menu-partition", act::PARTITION, Action::Tool(Tool::Partition(small_sort::set([id])))));
         }
         if offers.past && offers.crash && !view_model::attacks(view).is_empty() {
-            let label = if node.is_byzantine { act::LIE_OTHERWISE } else { act::LIE };
+            let label = if node.is_byzantine { act::CHANGE_ATTACK } else { act::MAKE_BYZANTINE };
             items.push(item("menu-attacks", label, Action::Menu(MenuPage::Attacks)));
         }
         if items.is_empty() {
@@ -230,9 +230,9 @@ impl Model {
         let toggle = |from, to| {
             let direction = Direction { from: Endpoint::Node(from), to: Endpoint::Node(to) };
             if is_cut(&self.run().cursor.view, from, to) {
-                command("menu-heal-link", &act::on_link(act::HEAL, from, to), Command::HealLink(direction))
+                command("menu-heal-link", &act::link_action_label(act::HEAL, from, to), Command::HealLink(direction))
             } else {
-                command("menu-cut", &act::on_link(act::CUT, from, to), Command::Cut(direction))
+                command("menu-cut", &act::link_action_label(act::CUT, from, to), Command::Cut(direction))
             }
         };
         vec![toggle(from, to), toggle(to, from)]

@@ -165,10 +165,10 @@ fn future_message_is_unsent_and_unexplained() {
 #[test]
 fn reopening_same_scenario_adds_no_undo_entry() {
     let mut page = Page::open();
-    page.run(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
+    page.run(Action::Open { scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario, at: None });
     assert!(!page.model.player().can_undo());
     page.run(Action::Act(Command::Crash(NodeId(1))));
-    page.run(Action::Open { scenario: crate::link::LinkContent::of(scenarios::first()).scenario, at: None });
+    page.run(Action::Open { scenario: crate::link::LinkContent::from_built_in(scenarios::first()).scenario, at: None });
     assert!(page.model.player().can_undo());
     page.run(Action::Undo);
     assert!(page.model.run().scenario.text().contains("crash"), "undo restores the manual crash");

@@ -56,7 +56,7 @@ impl Model {
             Target::Lesson(lesson, page) => self.show_lesson(lesson, page),
             Target::InvalidLesson(reason) => {
                 let effects = self.show_lessons(true);
-                self.player_mut().report_error(notice::and(&reason, words::learn::CHOOSE));
+                self.player_mut().report_error(notice::with_fallback(&reason, words::learn::CHOOSE_FROM_LIST));
                 effects
             }
             Target::Challenges => {
@@ -114,7 +114,7 @@ impl Model {
     }
 
     fn open_first_scenario(&mut self) -> Vec<Effect> {
-        self.enter_laboratory().open_link(LinkContent::of(scenarios::first()))
+        self.enter_laboratory().open_link(LinkContent::from_built_in(scenarios::first()))
     }
 
     /// Moves from another screen to the Laboratory: with the first screen's run, its own run, or the first scenario.
@@ -140,8 +140,8 @@ impl Model {
             Screen::Home(_) | Screen::ChallengeList(_) => self.show_laboratory(),
             Screen::Laboratory | Screen::Lesson(_) | Screen::Challenge(_) => Vec::new(),
         };
-        let outcome = if has_run { notice::GOES_ON } else { notice::FIRST_INSTEAD };
-        self.player_mut().report_error(notice::and(reason, outcome));
+        let outcome = if has_run { notice::RUN_STAYS_OPEN } else { notice::OTHER_RUN_OPENED };
+        self.player_mut().report_error(notice::with_fallback(reason, outcome));
         effects
     }
 
@@ -215,7 +215,7 @@ impl Model {
         let mut screen = ChallengeScreen::new(self.next_player(), challenge, attempt);
         let effects = screen.start();
         if let Some(reason) = problem {
-            screen.player.report_error(notice::and(&reason, words::challenge::STARTS_OVER));
+            screen.player.report_error(notice::with_fallback(&reason, words::challenge::STARTS_OVER));
         }
         self.screen = Screen::Challenge(screen);
         effects
@@ -224,7 +224,7 @@ impl Model {
     /// Shows the list of challenges, with the reason why one cannot open.
     fn reject_challenge(&mut self, reason: &str) {
         let mut player = self.next_player();
-        player.report_error(notice::and(reason, words::challenge::CHOOSE));
+        player.report_error(notice::with_fallback(reason, words::challenge::CHOOSE_FROM_LIST));
         self.screen = Screen::ChallengeList(player);
     }
 }

@@ -115,7 +115,7 @@ fn rejections_are_explained_outside_challenges() {
         let slide = &lesson.slides[number - 1];
         let mut page = Page::open();
         page.run(Action::Open { scenario: slide.scenario.clone().into(), at: Some(Micros::from(slide.until)) });
-        let text = failures::sentences(&page.model.run().cursor.view.failures);
+        let text = failures::describe_all(&page.model.run().cursor.view.failures);
         assert!(text.ends_with(reason), "{id}: {text}");
     }
 }

@@ -220,7 +220,7 @@ impl Player {
         let Runs::One(run) = &self.runs else { return };
         let is_passed = |at: Time| Micros::from(at) > before && Micros::from(at) <= run.cursor.time;
         if let Some((at, reason)) = run.skipped.iter().rfind(|(at, _)| is_passed(*at)) {
-            self.notice = Some(Notice { text: words::notice::skipped(*at, reason), bad: false, undo: false });
+            self.notice = Some(Notice { text: words::notice::step_skipped(*at, reason), bad: false, undo: false });
         }
     }
 

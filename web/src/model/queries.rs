@@ -64,7 +64,7 @@ impl Model {
         match &self.player().playback.opening {
             Some((name, _)) if view.nodes.is_empty() => name.clone(),
             Some(_) | None if self.preferences.has_class => view.name.clone(),
-            Some(_) | None => crate::words::live::with_tabs(&view.name, view.tabs.roster.tabs.len()),
+            Some(_) | None => crate::words::live::name_with_tab_count(&view.name, view.tabs.roster.tabs.len()),
         }
     }
 }

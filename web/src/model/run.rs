@@ -310,7 +310,7 @@ impl Run {
     /// Stores the source's current scenario, and caches the steps and subscriptions that the panels often read.
     pub(super) fn store_scenario(&mut self, scenario: Document) {
         self.steps = Shared::new(scenario.parsed().map(Scenario::step_summaries).unwrap_or_default());
-        self.subscribed = Shared::new(scenario.subscribed());
+        self.subscribed = Shared::new(scenario.subscribed_prefixes());
         self.guide = Guide::of(&scenario);
         self.scenario = scenario;
     }

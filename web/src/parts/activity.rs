@@ -1,4 +1,4 @@
-//! The lists below the picture of a cluster with browser tabs: the latest requests, and who rejected what.
+//! The lists below the picture of a cluster with browser tabs: the latest requests, and the latest rejections.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, TimeDelta};
@@ -6,7 +6,7 @@ use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{OperationView, Rejection, View};
 use yew::prelude::*;
 
-use super::forms::{latest_operations, outcome_mark};
+use super::forms::{latest_operations, outcome_style};
 use crate::shared::Shared;
 use crate::words::live as words;
 
@@ -20,40 +20,41 @@ const MAX_REJECTIONS: usize = 3;
 const REJECTION_LIFETIME: TimeDelta = TimeDelta::from_secs(60);
 
 /// The latest requests, with their senders' names and their outcomes.
-pub fn requests(view: &Shared<View>) -> Html {
-    let card = |(client, operation): (ClientId, &OperationView)| {
+pub fn request_list(view: &Shared<View>) -> Html {
+    let request_card = |(client, operation): (ClientId, &OperationView)| {
         let status = view_model::request_status(operation);
-        let (class, mark) = outcome_mark(status.glyph);
+        let (class, symbol) = outcome_style(status.glyph);
         html! {
             <li {class}>
                 <b>{ view.tabs.name(Endpoint::Client(client)).unwrap_or(words::PRESENTER) }</b>
                 <code>{ status.request }</code>
-                <span><i aria-hidden="true">{ mark }</i>{ status.state }</span>
+                <span><i aria-hidden="true">{ symbol }</i>{ status.state }</span>
             </li>
         }
     };
-    let latest = latest_operations(view)
+    let latest_requests = latest_operations(view)
         .into_iter()
         .filter(|(_, request)| !request.operation.opens_session())
         .take(MAX_REQUESTS);
-    html! { <ul class="requests" aria-label={words::REQUESTS} data-testid="requests">{ for latest.map(card) }</ul> }
+    html! { <ul class="requests" aria-label={words::REQUESTS} data-testid="requests">{ for latest_requests.map(request_card) }</ul> }
 }
 
 /// The recent rejections, from the records of honest nodes and their clients.
-pub fn rejections(view: &Shared<View>) -> Html {
+pub fn rejection_table(view: &Shared<View>) -> Html {
     let with_names = |text: &str| view.tabs.with_names(text, str::to_owned);
     let row = |rejection: &Rejection| {
         let (subject, reason) = rejection.describe(&view.tabs);
         html! {
             <tr>
                 <th scope="row">{ subject }</th>
-                <td>{ with_names(&words::rejecters(&rejection.by)) }</td>
+                <td>{ with_names(&words::endpoint_list(&rejection.by)) }</td>
                 <td>{ reason }</td>
             </tr>
         }
     };
-    let recent = view.tabs.rejections.iter().rev().filter(|rejection| view.at - rejection.at < REJECTION_LIFETIME);
-    let rows: Vec<Html> = recent.take(MAX_REJECTIONS).map(row).collect();
+    let recent_rejections =
+        view.tabs.rejections.iter().rev().filter(|rejection| view.at - rejection.at < REJECTION_LIFETIME);
+    let rows: Vec<Html> = recent_rejections.take(MAX_REJECTIONS).map(row).collect();
     html! {
         if !rows.is_empty() {
             <table class="rejections" data-testid="rejections">

@@ -13,24 +13,29 @@ use crate::model::insight::AttackState;
 use crate::words::act;
 
 /// Renders the attacks that a node can perform. `state` has its current attacks.
-pub fn attacks(id: NodeId, state: Option<&AttackState>, view: &View, on: &Callback<Action>) -> Html {
+pub fn attack_form(id: NodeId, state: Option<&AttackState>, view: &View, on_action: &Callback<Action>) -> Html {
     if view.member_status(id) == MemberStatus::Standby {
-        return html! { <div class="attack-form quiet" data-testid="no-lies">{ act::LIE_NO_VOTE }</div> };
+        return html! { <div class="attack-form quiet" data-testid="no-lies">{ act::ATTACK_NEEDS_VOTER }</div> };
     }
-    let liars = view_model::byzantine_voters(view);
-    let accomplices: Vec<NodeId> =
-        liars.iter().flat_map(|liars| liars.nodes.iter().copied()).filter(|other| *other != id).collect();
+    let byzantine_voters = view_model::byzantine_voters(view);
+    let other_byzantine_nodes: Vec<NodeId> =
+        byzantine_voters.iter().flat_map(|voters| voters.nodes.iter().copied()).filter(|other| *other != id).collect();
     let start_attack = |nodes: Vec<NodeId>, name: &'static str| {
-        let on = on.clone();
+        let on_action = on_action.clone();
         let victims = view_model::victims(view, name, &nodes);
         Callback::from(move |_: MouseEvent| {
-            let checked = js::field::checked_values(&format!("[data-victims={name}]"));
-            let against = victims.iter().filter(|victim| checked.contains(&victim.to_string())).copied().collect();
-            on.emit(Action::Act(Command::Byzantine { nodes: nodes.clone(), attacks: vec![name.into()], against }));
+            let checked_values = js::field::checked_values(&format!("[data-victims={name}]"));
+            let against =
+                victims.iter().filter(|victim| checked_values.contains(&victim.to_string())).copied().collect();
+            on_action.emit(Action::Act(Command::Byzantine {
+                nodes: nodes.clone(),
+                attacks: vec![name.into()],
+                against,
+            }));
         })
     };
     let attack_row = |(name, description): (&'static str, &'static str)| {
-        let coalition: Vec<NodeId> = accomplices.iter().copied().chain([id]).collect();
+        let coalition: Vec<NodeId> = other_byzantine_nodes.iter().copied().chain([id]).collect();
         let is_active = state.is_some_and(|state| state.attacks.iter().any(|attack| attack == name));
         let description_id = format!("trick-{name}");
         let victims = view_model::victims(view, name, &[id]);
@@ -40,12 +45,12 @@ pub fn attacks(id: NodeId, state: Option<&AttackState>, view: &View, on: &Callba
                 <button onclick={start_attack(vec![id], name)} data-testid={format!("lie-{name}")}
                     aria-pressed={is_active.to_string()} aria-describedby={description_id.clone()}>{ name }</button>
                 <span id={description_id.clone()}>{ description }</span>
-                if !accomplices.is_empty() {
+                if !other_byzantine_nodes.is_empty() {
                     <button class="together" onclick={start_attack(coalition, name)} data-testid={format!("together-{name}")}
-                        aria-label={act::together_in(name, &accomplices)} aria-describedby={description_id}>{ act::together(&accomplices) }</button>
+                        aria-label={act::collude_accessible_label(name, &other_byzantine_nodes)} aria-describedby={description_id}>{ act::collude_label(&other_byzantine_nodes) }</button>
                 }
                 if !victims.is_empty() {
-                    <span class="victims" role="group" aria-label={act::against(name)} data-victims={name}>
+                    <span class="victims" role="group" aria-label={act::target_list_label(name)} data-victims={name}>
                         { act::AGAINST }{ for victims.iter().map(victim_checkbox) }
                     </span>
                 }
@@ -54,9 +59,9 @@ pub fn attacks(id: NodeId, state: Option<&AttackState>, view: &View, on: &Callba
     };
     html! {
         <div class="attack-form" data-testid="attack-form">
-            if let Some(liars) = &liars { <p class={classes!("quiet", liars.too_many.then_some("bad"))} data-testid="liars">{ &liars.text }</p> }
+            if let Some(byzantine_voters) = &byzantine_voters { <p class={classes!("quiet", byzantine_voters.too_many.then_some("bad"))} data-testid="liars">{ &byzantine_voters.text }</p> }
             <ul>{ for view_model::attacks(view).into_iter().map(attack_row) }</ul>
-            <p class="quiet">{ act::LIE_HINT }</p>
+            <p class="quiet">{ act::ATTACK_HINT }</p>
         </div>
     }
 }

@@ -3,13 +3,13 @@
 use yew::prelude::*;
 
 use super::icons::{Icon, glyph};
-use super::part::part;
+use super::part::memoized;
 use super::picker;
 use crate::document::Document;
 use crate::js;
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Notice};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::words::bar as texts;
 
 /// The ID of the element that holds the tools. In a small window it is a popover, which each tool closes.
@@ -30,7 +30,7 @@ pub struct TitleProps {
     /// The scenario list's filter text and highlighted index.
     pub list: Option<(String, usize)>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders the scenario picker, or the name of the live cluster.
@@ -44,7 +44,7 @@ pub fn title(props: &TitleProps) -> Html {
                     if !props.name.is_empty() { <b>{ &props.name }</b> }
                 </span>
             } else {
-                { part(picker::Props { label: texts::SCENARIO, name: props.name.clone(), list: props.list.clone(), on: props.on.clone() }, picker::picker) }
+                { memoized(picker::Props { label: texts::SCENARIO, name: props.name.clone(), list: props.list.clone(), on_action: props.on_action.clone() }, picker::picker) }
             }
         </>
     }
@@ -56,45 +56,45 @@ pub struct ViewsProps {
     /// The views on the stage.
     pub views: Views,
     /// Whether two views fit on the stage.
-    pub has_two: bool,
+    pub fits_two_views: bool,
     /// The name of the run's board, if it has one.
     pub board: Option<&'static str>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders the button "View" and its menu.
-pub fn views(props: &ViewsProps) -> Html {
-    let view = |views: Views, text: &'static str| {
+pub fn view_menu(props: &ViewsProps) -> Html {
+    let view_button = |views: Views, text: &'static str| {
         let is_pressed = props.views == views || (props.views.has_lanes() && views.has_lanes());
         let target = if views.has_lanes() { Views::lanes(props.board.is_some()) } else { views };
         html! {
             <button aria-pressed={is_pressed.to_string()} data-testid={format!("views-{}", views.name())}
-                onclick={closing_menus(&props.on, Action::Views(target))}>{ text }</button>
+                onclick={close_menus_and_dispatch(&props.on_action, Action::Views(target))}>{ text }</button>
         }
     };
     html! {
         <>
             <button class="tool" popovertarget="views" data-testid="views">{ glyph(Icon::Eye) }{ texts::VIEW }</button>
             <div id="views" popover="auto" role="group" aria-label={texts::VIEW}>
-                if props.has_two { { view(Views::Both, texts::BOTH) } }
-                { view(Views::Ring, texts::RING) }{ view(Views::Lanes, texts::LANES) }{ view(Views::Log, texts::LOG) }
-                if let Some(name) = props.board { { view(Views::Board, name) } }
+                if props.fits_two_views { { view_button(Views::Both, texts::RING_AND_TABLE) } }
+                { view_button(Views::Ring, texts::RING) }{ view_button(Views::Lanes, texts::LANES) }{ view_button(Views::Log, texts::LOG) }
+                if let Some(name) = props.board { { view_button(Views::Board, name) } }
             </div>
         </>
     }
 }
 
 /// Returns a click handler that closes the toolbar's menus and dispatches `action`.
-pub(super) fn closing_menus(on: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
-    emits(on, action).reform(|event| {
+pub(super) fn close_menus_and_dispatch(on_action: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
+    click_handler(on_action, action).reform(|event| {
         js::dialog::close_popovers();
         event
     })
 }
 
 /// Renders a toolbar button.
-pub fn tool(icon: Icon, label: &'static str, test_id: &'static str, onclick: Callback<MouseEvent>) -> Html {
+pub fn tool_button(icon: Icon, label: &'static str, test_id: &'static str, onclick: Callback<MouseEvent>) -> Html {
     html! { <button class="tool" data-testid={test_id} {onclick}>{ glyph(icon) }{ label }</button> }
 }
 
@@ -104,8 +104,8 @@ pub fn menu_button() -> Html {
 }
 
 /// Renders the alert that leads to the failed checks.
-pub fn failed_check(on: &Callback<Action>) -> Html {
-    let onclick = emits(on, Action::Sheet(Some(Sheet::Inspector)));
+pub fn failed_check_alert(on_action: &Callback<Action>) -> Html {
+    let onclick = click_handler(on_action, Action::Sheet(Some(Sheet::Inspector)));
     html! { <button class="tool danger" data-testid="failed-check" {onclick}>{ texts::FAILED_CHECK }</button> }
 }
 
@@ -113,53 +113,57 @@ pub fn failed_check(on: &Callback<Action>) -> Html {
 #[derive(PartialEq)]
 pub struct PanelsProps {
     /// The content of the side panel.
-    pub open: Option<Sheet>,
+    pub open_panel: Option<Sheet>,
     /// Whether the run has a scenario that the user may edit.
     pub is_editable: bool,
     /// Whether the protocol reports the rules of its paper.
     pub has_debugger: bool,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders the buttons that open and close the side panel.
-pub fn panels(props: &PanelsProps) -> Html {
-    let button = |panel: Sheet, icon: Icon| {
-        let is_open = props.open == Some(panel);
+pub fn panel_buttons(props: &PanelsProps) -> Html {
+    let panel_button = |panel: Sheet, icon: Icon| {
+        let is_open = props.open_panel == Some(panel);
         let target = if is_open { None } else { Some(panel) };
         html! {
             <button class="tool" aria-expanded={is_open.to_string()} data-testid={format!("open-{}", <&str>::from(panel))}
-                onclick={closing_menus(&props.on, Action::Sheet(target))}>{ glyph(icon) }{ texts::panel(panel) }</button>
+                onclick={close_menus_and_dispatch(&props.on_action, Action::Sheet(target))}>{ glyph(icon) }{ texts::panel_title(panel) }</button>
         }
     };
     html! {
         <>
-            { button(Sheet::About, Icon::Book) }{ button(Sheet::Inspector, Icon::Lens) }{ button(Sheet::Events, Icon::Facts) }
-            if props.has_debugger { { button(Sheet::Debugger, Icon::Step) } }
-            if props.is_editable { { button(Sheet::Editor, Icon::Pencil) } }
+            { panel_button(Sheet::About, Icon::Book) }{ panel_button(Sheet::Inspector, Icon::Lens) }{ panel_button(Sheet::Events, Icon::Facts) }
+            if props.has_debugger { { panel_button(Sheet::Debugger, Icon::Step) } }
+            if props.is_editable { { panel_button(Sheet::Editor, Icon::Pencil) } }
         </>
     }
 }
 
 /// Renders the field for entering a seed or advancing to the next one.
-pub(super) fn seed_field(scenario: &Document, reseed: &Callback<Option<u64>>, on: &Callback<Action>) -> Html {
+pub(super) fn seed_field(scenario: &Document, on_reseed: &Callback<Option<u64>>, on_action: &Callback<Action>) -> Html {
     let Some(seed) = scenario.parsed().map(|scenario| scenario.seed) else { return Html::default() };
     let on_next = {
-        let reseed = reseed.clone();
-        Callback::from(move |_: MouseEvent| reseed.emit(None))
+        let on_reseed = on_reseed.clone();
+        Callback::from(move |_: MouseEvent| on_reseed.emit(None))
     };
     let on_change = {
-        let reseed = reseed.clone();
-        let on = on.clone();
+        let on_reseed = on_reseed.clone();
+        let on_action = on_action.clone();
         Callback::from(move |event: Event| {
             // An invalid seed leaves the run as it is.
             if let Ok(seed) = js::field::target_value(&event).trim().parse::<u64>()
                 && seed < SEED_LIMIT
             {
                 js::field::end_edit(&event, Some(&seed.to_string()));
-                reseed.emit(Some(seed));
+                on_reseed.emit(Some(seed));
             } else {
-                on.emit(Action::Notice(Some(Notice { text: texts::NO_SEED.into(), bad: true, undo: false })));
+                on_action.emit(Action::Notice(Some(Notice {
+                    text: texts::INVALID_SEED.into(),
+                    bad: true,
+                    undo: false,
+                })));
             }
         })
     };

@@ -5,7 +5,7 @@ use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, resting};
+use super::canvas::{canvas, memoized_canvas};
 use super::table::view_box;
 use crate::model::Action;
 use crate::model::selection::Selection;
@@ -21,32 +21,32 @@ pub struct Props {
     /// The available width in unscaled pixels.
     pub width: f64,
     /// Whether the board is the only view on the stage.
-    pub alone: bool,
+    pub is_only_view: bool,
     /// Whether two rows of grids fit.
-    pub tall: bool,
+    pub fits_two_rows: bool,
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The votes that the debugger's selected rule has read.
     pub compared: Option<Compared>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The board, if the protocol has one.
 pub fn board(props: &Props) -> Html {
-    let Props { view, width, alone, tall, selection, compared, on } = props;
-    let Some((shapes, height)) = draw::board::draw(view, *width, *tall, *selection, compared.as_ref()) else {
+    let Props { view, width, is_only_view, fits_two_rows, selection, compared, on_action } = props;
+    let Some((shapes, height)) = draw::board::draw(view, *width, *fits_two_rows, *selection, compared.as_ref()) else {
         return Html::default();
     };
     html! {
-        <div class={classes!("board", alone.then_some("alone"))} role="group" aria-label={regions::BOARD} tabindex="0" data-testid="board">
-            <svg viewBox={view_box(Size { width: *width, height })} role="group">{ resting(shapes, on) }</svg>
+        <div class={classes!("board", is_only_view.then_some("alone"))} role="group" aria-label={regions::BOARD} tabindex="0" data-testid="board">
+            <svg viewBox={view_box(Size { width: *width, height })} role="group">{ memoized_canvas(shapes, on_action) }</svg>
         </div>
     }
 }
 
 /// The board of a lesson, scaled to fill `size`.
-pub fn fitted((view, size, compared): &(Shared<View>, Size, Option<Compared>)) -> Html {
+pub fn fitted_board((view, size, compared): &(Shared<View>, Size, Option<Compared>)) -> Html {
     html! {
         <div class="board" role="group" aria-label={regions::BOARD} data-testid="board">
             <svg viewBox={view_box(*size)} role="group">{ canvas(&draw::board::within(view, *size, compared.as_ref()), &Callback::noop()) }</svg>

@@ -1,7 +1,7 @@
 //! Converts a list of shapes to SVG elements.
 //!
 //! Colours become design tokens in presentation attributes, so any style sheet rule overrides them. Wrap a static list
-//! in a `part` so that it is not rebuilt on every frame.
+//! in `memoized` so that it is not rebuilt on every frame.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use yew::html::{onclick, onkeydown};
 use yew::prelude::*;
 use yew::virtual_dom::{AttributeOrProperty, Attributes, VTag};
 
-use super::part::{keyed_part, part};
+use super::part::{memoized, memoized_with_key};
 use crate::model::Action;
 use crate::scene::geometry::FixedDecimal;
 
@@ -44,59 +44,60 @@ static COMMON_ATTRIBUTES: [&str; 25] = [
     "aria-hidden",
 ];
 
-/// Renders the shapes as an SVG group. `on` receives the selection made by a click or a key press.
-pub fn canvas(shapes: &[Shape], on: &Callback<Selection>) -> Html {
-    group(list(shapes, on))
+/// Renders the shapes as an SVG group. `on_select` receives the selection made by a click or a key press.
+pub fn canvas(shapes: &[Shape], on_select: &Callback<Selection>) -> Html {
+    svg_group(render_shapes(shapes, on_select))
 }
 
-fn group(elements: Html) -> Html {
+fn svg_group(elements: Html) -> Html {
     html! { <g fill="none" stroke-linecap="round" stroke-linejoin="round">{ elements }</g> }
 }
 
 /// Adapts an action callback to dispatch `Action::Select`.
-pub fn selects(on: &Callback<Action>) -> Callback<Selection> {
-    on.reform(|selection| Action::Select(Some(selection)))
+pub fn selection_callback(on_action: &Callback<Action>) -> Callback<Selection> {
+    on_action.reform(|selection| Action::Select(Some(selection)))
 }
 
-fn list(shapes: &[Shape], on: &Callback<Selection>) -> Html {
-    shapes.iter().map(|shape| element(shape, on)).collect()
+fn render_shapes(shapes: &[Shape], on_select: &Callback<Selection>) -> Html {
+    shapes.iter().map(|shape| render_shape(shape, on_select)).collect()
 }
 
-fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
-    let (mut values, mut other_attributes) = (vec![None; COMMON_ATTRIBUTES.len()], Vec::new());
-    let mut set =
+fn render_shape(shape: &Shape, on_select: &Callback<Selection>) -> Html {
+    let mut common_values = vec![None; COMMON_ATTRIBUTES.len()];
+    let mut other_attributes = Vec::new();
+    let mut set_attribute =
         |name: &'static str, value: AttrValue| match COMMON_ATTRIBUTES.iter().position(|common| *common == name) {
-            Some(index) => values[index] = Some(AttributeOrProperty::Attribute(value)),
+            Some(index) => common_values[index] = Some(AttributeOrProperty::Attribute(value)),
             None => other_attributes.push((name, value)),
         };
 
-    let mut tag = VTag::new(shape.element(&mut |name, value| set(name, value.into())));
+    let mut tag = VTag::new(shape.element(&mut |name, value| set_attribute(name, value.into())));
     if let Some((name, value)) = shape.motion.attribute() {
-        set(name, value.into());
+        set_attribute(name, value.into());
     }
     for (name, paint) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
-        if let Some((ink, _)) = paint {
-            set(name, ink.token().into());
+        if let Some((colour, _)) = paint {
+            set_attribute(name, colour.token().into());
         }
     }
 
     if let Some(hooks) = &shape.hooks {
         tag.key = hooks.key.as_deref().map(Into::into);
         for (name, value) in &hooks.attributes {
-            set(name, AttrValue::Rc(value.as_str().into()));
+            set_attribute(name, AttrValue::Rc(value.as_str().into()));
         }
         if !hooks.class.is_empty() {
-            set("class", AttrValue::Rc(hooks.class.as_str().into()));
+            set_attribute("class", AttrValue::Rc(hooks.class.as_str().into()));
         }
         if let Some(test_id) = &hooks.test {
-            set("data-testid", AttrValue::Rc(test_id.as_str().into()));
+            set_attribute("data-testid", AttrValue::Rc(test_id.as_str().into()));
         }
 
         if let Some(selection) = hooks.selects {
-            tag.add_listener(Rc::new(onclick::Wrapper::new(on.reform(move |_| selection))));
+            tag.add_listener(Rc::new(onclick::Wrapper::new(on_select.reform(move |_| selection))));
         }
         if let Some(selection) = hooks.button {
-            tag.add_listener(Rc::new(onkeydown::Wrapper::new(select_on_key(selection, on.clone()))));
+            tag.add_listener(Rc::new(onkeydown::Wrapper::new(select_on_key(selection, on_select.clone()))));
         }
         if let Some(title) = &hooks.title {
             tag.add_child(html! { <title>{ title.clone() }</title> });
@@ -104,26 +105,29 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
     }
 
     match &shape.geometry {
-        Geometry::Group { shapes, .. } if shape.motion == Motion::Rest => tag.add_child(list(shapes, on)),
-        // An animated group moves on every frame, but its children rarely change, so memoize them.
-        Geometry::Group { shapes, .. } => {
-            tag.add_child(part((shapes.clone(), on.clone()), |(shapes, on)| list(shapes, on)))
+        Geometry::Group { shapes, .. } if shape.motion == Motion::Rest => {
+            tag.add_child(render_shapes(shapes, on_select))
         }
+        // An animated group moves on every frame, but its children rarely change, so memoize them.
+        Geometry::Group { shapes, .. } => tag
+            .add_child(memoized((shapes.clone(), on_select.clone()), |(shapes, on_select)| {
+                render_shapes(shapes, on_select)
+            })),
         Geometry::Text(_, text, font) => {
             if font.halo {
-                set("stroke", BACKGROUND.token().into());
-                set("stroke-width", "3.5".into());
-                set("paint-order", "stroke".into());
+                set_attribute("stroke", BACKGROUND.token().into());
+                set_attribute("stroke-width", "3.5".into());
+                set_attribute("paint-order", "stroke".into());
             }
             if font.mono {
-                set("style", "font-family:var(--mono)".into());
+                set_attribute("style", "font-family:var(--mono)".into());
             }
             tag.add_child(text.clone().into());
         }
         Geometry::Circle(..) | Geometry::Rect(..) | Geometry::Path(_) => {}
     }
 
-    tag.set_attributes(Attributes::Dynamic { keys: &COMMON_ATTRIBUTES, values: values.into() });
+    tag.set_attributes(Attributes::Dynamic { keys: &COMMON_ATTRIBUTES, values: common_values.into() });
     for (name, value) in other_attributes {
         tag.add_attribute(name, value);
     }
@@ -131,11 +135,11 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
 }
 
 /// Makes Enter and Space select, as they press a button.
-fn select_on_key(selection: Selection, on: Callback<Selection>) -> Callback<KeyboardEvent> {
+fn select_on_key(selection: Selection, on_select: Callback<Selection>) -> Callback<KeyboardEvent> {
     Callback::from(move |event: KeyboardEvent| {
         if event.key() == "Enter" || event.key() == " " {
             event.prevent_default();
-            on.emit(selection);
+            on_select.emit(selection);
         }
     })
 }
@@ -152,22 +156,22 @@ pub fn px(value: f64) -> String {
 }
 
 /// Like [`canvas`], but memoizes each shape so that unchanged ones are not rebuilt.
-pub fn resting(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
-    group(shapes.into_iter().map(|shape| memoized(shape, on, false)).collect())
+pub fn memoized_canvas(shapes: Vec<Shape>, on_action: &Callback<Action>) -> Html {
+    svg_group(shapes.into_iter().map(|shape| memoized_shape(shape, on_action, false)).collect())
 }
 
-/// Like `resting`, but a click on a node toggles it in the partition being selected.
-pub fn choosing(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
-    group(shapes.into_iter().map(|shape| memoized(shape, on, true)).collect())
+/// Like `memoized_canvas`, but a click on a node toggles it in the partition being selected.
+pub fn partition_canvas(shapes: Vec<Shape>, on_action: &Callback<Action>) -> Html {
+    svg_group(shapes.into_iter().map(|shape| memoized_shape(shape, on_action, true)).collect())
 }
 
-fn memoized(shape: Shape, on: &Callback<Action>, is_choosing: bool) -> Html {
+fn memoized_shape(shape: Shape, on_action: &Callback<Action>, is_choosing: bool) -> Html {
     let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
-    keyed_part(key, (shape, on.clone(), is_choosing), |&(ref shape, ref on, is_choosing)| {
-        let on = on.reform(move |selection| match selection {
+    memoized_with_key(key, (shape, on_action.clone(), is_choosing), |&(ref shape, ref on_action, is_choosing)| {
+        let on_select = on_action.reform(move |selection| match selection {
             Selection::Node(node) if is_choosing => Action::Choose(node),
-            other => Action::Select(Some(other)),
+            selection => Action::Select(Some(selection)),
         });
-        element(shape, &on)
+        render_shape(shape, &on_select)
     })
 }

@@ -4,47 +4,47 @@
 
 use yew::prelude::*;
 
-use super::emits;
+use super::click_handler;
 use crate::model::Action;
 use crate::model::breaking::SearchAction;
 use crate::source::captions::{Caption, CaptionKind};
 use crate::words::{captions as words, marks};
 
-/// Renders `captions`, of which the cursor has reached the first `reached`. A click on a caption moves the cursor to
-/// it.
-pub fn captions(captions: &[Caption], reached: usize, on: &Callback<Action>) -> Html {
+/// Renders `captions`, of which the cursor has reached the first `reached_count`. A click on a caption moves the cursor
+/// to it.
+pub fn caption_list(captions: &[Caption], reached_count: usize, on_action: &Callback<Action>) -> Html {
     // Several captions may share the current time.
-    let current_time = captions.iter().take(reached).next_back().map(|caption| caption.at);
+    let current_time = captions.iter().take(reached_count).next_back().map(|caption| caption.at);
     let item = |(index, caption): (usize, &Caption)| {
         let is_current = Some(caption.at) == current_time;
-        let is_past = index < reached;
-        let onclick = emits(on, Action::Break(SearchAction::Caption(index)));
+        let is_past = index < reached_count;
+        let onclick = click_handler(on_action, Action::Break(SearchAction::Caption(index)));
         html! {
             <li><button class={classes!(is_past.then_some("past"))} aria-current={is_current.then_some("step")}
-                data-kind={kind(caption)} title={marks::clock(caption.at.0 as f64)} data-testid="caption" {onclick}>
-                <i>{ index + 1 }</i><span>{ text(caption) }</span>
+                data-kind={kind_name(caption)} title={marks::format_micros(caption.at.0 as f64)} data-testid="caption" {onclick}>
+                <i>{ index + 1 }</i><span>{ caption_text(caption) }</span>
             </button></li>
         }
     };
-    let current = captions.iter().filter(|caption| Some(caption.at) == current_time);
+    let current_captions = captions.iter().filter(|caption| Some(caption.at) == current_time);
     html! {
         <div class="captions">
-            <ol aria-label={words::LIST}>{ for captions.iter().enumerate().map(item) }</ol>
+            <ol aria-label={words::LIST_LABEL}>{ for captions.iter().enumerate().map(item) }</ol>
             <div class="current" aria-live="polite" data-testid="current-caption">
-                if current_time.is_none() { <p>{ words::NOT_YET }</p> }
-                { for current.map(|caption| html! { <p data-kind={kind(caption)}>{ text(caption) }</p> }) }
+                if current_time.is_none() { <p>{ words::BEFORE_FIRST_CAPTION }</p> }
+                { for current_captions.map(|caption| html! { <p data-kind={kind_name(caption)}>{ caption_text(caption) }</p> }) }
             </div>
         </div>
     }
 }
 
-fn text(caption: &Caption) -> Html {
-    let label = words::label(caption.kind);
+fn caption_text(caption: &Caption) -> Html {
+    let label = words::kind_label(caption.kind);
     html! { <>if !label.is_empty() { <b>{ label }</b>{ " " } }{ &caption.text }</> }
 }
 
 /// The name of a caption's kind in the style sheet.
-fn kind(caption: &Caption) -> &'static str {
+fn kind_name(caption: &Caption) -> &'static str {
     match caption.kind {
         CaptionKind::Context => "context",
         CaptionKind::Rule => "rule",

@@ -6,8 +6,8 @@ use quorumscope_core::types::NodeId;
 use quorumscope_figure::challenges::{self, Challenge, Move, MoveKind, Status, Turn, link};
 use yew::prelude::*;
 
-use super::emits;
-use super::glossary::explained;
+use super::click_handler;
+use super::glossary::with_tooltips;
 use crate::js;
 use crate::model::Action;
 use crate::model::challenge::{ChallengeAction, Game, is_solved};
@@ -20,58 +20,63 @@ pub struct PanelProps {
     /// The open challenge.
     pub game: Game,
     /// The number of moves whose turn has played to its end.
-    pub finished: usize,
+    pub finished_turns: usize,
     /// The selected nodes, sorted.
     pub selected: Vec<NodeId>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 impl PanelProps {
-    fn send(&self, action: ChallengeAction) -> Callback<MouseEvent> {
-        emits(&self.on, Action::Challenge(action))
+    fn on_click(&self, action: ChallengeAction) -> Callback<MouseEvent> {
+        click_handler(&self.on_action, Action::Challenge(action))
     }
 
-    /// The judgement of the last turn that has played to its end.
-    fn turn(&self) -> &Turn {
-        self.game.attempt.turns.get(self.finished).unwrap_or(self.game.attempt.last())
+    /// Whether the file's solution is playing in place of the player's own attempt.
+    fn is_watching_solution(&self) -> bool {
+        self.game.own.is_some()
+    }
+
+    /// The result of the last turn that has played to its end.
+    fn last_finished_turn(&self) -> &Turn {
+        self.game.attempt.turns.get(self.finished_turns).unwrap_or(self.game.attempt.last())
     }
 }
 
 /// Renders `text` with its glossary terms, and keeps a command such as `x = 1` on one line.
-fn prose(text: &str) -> Html {
-    explained(&text.replace(" = ", "\u{a0}=\u{a0}"))
+fn render_prose(text: &str) -> Html {
+    with_tooltips(&text.replace(" = ", "\u{a0}=\u{a0}"))
 }
 
 /// Renders the open challenge: its task, goals, moves, hints and result.
 pub fn panel(props: &PanelProps) -> Html {
-    let Game { challenge, attempt, hints, own, .. } = &props.game;
+    let Game { challenge, attempt, hints, .. } = &props.game;
     let file = &challenge.file;
-    let status = props.turn().status;
+    let status = props.last_finished_turn().status;
     let state = match status {
-        Status::Open if props.finished < attempt.moves.len() => "playing",
+        Status::Open if props.finished_turns < attempt.moves.len() => "playing",
         Status::Open => "open",
-        Status::Solved if own.is_some() => "watched",
+        Status::Solved if props.is_watching_solution() => "watched",
         Status::Solved => "solved",
         Status::Broken(_) | Status::OutOfMoves => "failed",
     };
     let mut history = Vec::new();
-    for (index, played_move) in attempt.moves.iter().enumerate().take(props.finished + 1) {
+    for (index, played_move) in attempt.moves.iter().enumerate().take(props.finished_turns + 1) {
         if challenge.counts(played_move) {
             let label = &attempt.turns[index + 1].label;
-            history.push(html! { <li aria-current={(index == props.finished).then_some("step")}>{ label }</li> });
+            history.push(html! { <li aria-current={(index == props.finished_turns).then_some("step")}>{ label }</li> });
         }
     }
     html! {
         <div class="page challenge" data-testid="challenge" data-challenge={challenge.id()} data-state={state} data-moves={attempt.moves.len().to_string()}>
             <div class="place">
-                <p>{ words::place(challenge.index, challenge.scenario.protocol.presentation().title) }</p>
-                <a href={link::LIST} data-testid="all-challenges">{ words::ALL }</a>
+                <p>{ words::breadcrumb(challenge.index, challenge.scenario.protocol.presentation().title) }</p>
+                <a href={link::LIST} data-testid="all-challenges">{ words::ALL_CHALLENGES }</a>
             </div>
             <h1>{ &file.name }</h1>
-            { for file.task.text.split("\n\n").map(|text| html! { <p class="idea">{ prose(text) }</p> }) }
-            { goals(props) }
-            if status == Status::Open && own.is_none() {
+            { for file.task.text.split("\n\n").map(|text| html! { <p class="idea">{ render_prose(text) }</p> }) }
+            { goal_list(props) }
+            if status == Status::Open && !props.is_watching_solution() {
                 { move_buttons(props) }
                 if challenge.is_hard() { <p class="how">{ words::HOW_TO_PLAY }</p> }
             }
@@ -82,19 +87,19 @@ pub fn panel(props: &PanelProps) -> Html {
             }
             if *hints > 0 && status != Status::Solved {
                 <ol class="hints" aria-label={words::HINTS} data-testid="hints">
-                    { for file.hints.iter().take(*hints).map(|hint| html! { <li tabindex="-1">{ prose(&hint.text) }</li> }) }
+                    { for file.hints.iter().take(*hints).map(|hint| html! { <li tabindex="-1">{ render_prose(&hint.text) }</li> }) }
                 </ol>
             }
-            { result(props) }
+            { result_section(props) }
             { attempt_buttons(props) }
         </div>
     }
 }
 
-fn goals(props: &PanelProps) -> Html {
+fn goal_list(props: &PanelProps) -> Html {
     let file = &props.game.challenge.file;
-    let turn = props.turn();
-    let [reached, open, kept, broken] = words::STATES;
+    let turn = props.last_finished_turn();
+    let [reached, open, kept, broken] = words::GOAL_STATES;
     let mut items = Vec::new();
     for (index, goal) in file.goals.iter().enumerate() {
         let (class, label) = if index < turn.reached { ("reached", reached) } else { ("open", open) };
@@ -119,7 +124,7 @@ fn condition_item(
     html! {
         <li {class}>
             <i aria-hidden="true">{ symbol }</i>
-            <span><span class={prefix_class}>{ prefix }</span>{ prose(statement) }</span>
+            <span><span class={prefix_class}>{ prefix }</span>{ render_prose(statement) }</span>
         </li>
     }
 }
@@ -128,13 +133,13 @@ fn condition_item(
 /// explains what it needs. A hard challenge has its moves on nodes, links and messages only in the picture.
 fn move_buttons(props: &PanelProps) -> Html {
     let Game { challenge, attempt, rejection, .. } = &props.game;
-    let node = |node: NodeId| {
+    let node_button = |node: NodeId| {
         html! {
             <button aria-pressed={props.selected.contains(&node).to_string()} data-testid={format!("select-{node}")}
-                onclick={emits(&props.on, Action::Choose(node))}>{ node.to_string() }</button>
+                onclick={click_handler(&props.on_action, Action::Choose(node))}>{ node.to_string() }</button>
         }
     };
-    let button = |(index, kind): (usize, &MoveKind)| {
+    let move_button = |(index, kind): (usize, &MoveKind)| {
         let takes_nodes = *kind.select.end() > 0;
         let has_target = takes_nodes || kind.takes_message() || kind.by.is_some();
         if challenge.is_hard() && has_target {
@@ -148,7 +153,7 @@ fn move_buttons(props: &PanelProps) -> Html {
         };
         let labelled_move = if is_ready { next_move.clone() } else { Move::new(index, Vec::new()) };
         html! {
-            <button class={is_ready.then_some("ready")} data-testid={format!("move-{}", kind.id.text)} onclick={props.send(ChallengeAction::Move(next_move))}>
+            <button class={is_ready.then_some("ready")} data-testid={format!("move-{}", kind.id.text)} onclick={props.on_click(ChallengeAction::Move(next_move))}>
                 { challenge.label(&labelled_move) }
                 if let Some(uses_left) = challenge.uses_left(&attempt.moves, index) { { " " }<small>{ words::uses_left(uses_left) }</small> }
             </button>
@@ -156,55 +161,58 @@ fn move_buttons(props: &PanelProps) -> Html {
     };
     let score = challenge.score(&attempt.moves);
     let limit = challenge.file.limit;
-    let budget = match challenge.file.par {
-        Some(par) => words::score(score, limit, par),
+    let moves_left_text = match challenge.file.par {
+        Some(par) => words::moves_and_par(score, limit, par),
         None => words::moves_left(limit.saturating_sub(score)),
     };
     html! {
         <div class={classes!("deck", challenge.is_hard().then_some("hard"))}>
             <div class="nodes" role="group" aria-label={words::NODES}>
-                { for challenge.selectable().into_iter().map(node) }
-                <span data-testid="moves-left">{ budget }</span>
+                { for challenge.selectable().into_iter().map(node_button) }
+                <span data-testid="moves-left">{ moves_left_text }</span>
             </div>
-            <div class="moves" role="group" aria-label={words::MOVES}>{ for challenge.file.moves.iter().enumerate().map(button) }</div>
+            <div class="moves" role="group" aria-label={words::MOVES}>{ for challenge.file.moves.iter().enumerate().map(move_button) }</div>
             <p class="rejection" role="status" data-testid="rejection">{ rejection.clone().unwrap_or_default() }</p>
         </div>
     }
 }
 
-fn result(props: &PanelProps) -> Html {
-    let Game { challenge, attempt, own, .. } = &props.game;
+fn result_section(props: &PanelProps) -> Html {
+    let Game { challenge, attempt, .. } = &props.game;
     let file = &challenge.file;
-    let turn = props.turn();
+    let turn = props.last_finished_turn();
     let problem = match turn.status {
         Status::Open => return Html::default(),
         Status::Solved => None,
-        Status::Broken(index) => file.keep.get(index).map(|condition| words::broken(&condition.statement)),
+        Status::Broken(index) => file.keep.get(index).map(|condition| words::condition_broken(&condition.statement)),
         Status::OutOfMoves => file.goals.get(turn.reached).map(|goal| words::out_of_moves(&goal.statement)),
     };
     if let Some(problem) = problem {
         return html! {
             <div class="result failed" tabindex="-1" data-testid="result">
-                <h2>{ words::FAILED }</h2><p>{ prose(&problem) }{ " " }{ words::TRY_AGAIN }</p>
+                <h2>{ words::FAILED }</h2><p>{ render_prose(&problem) }{ " " }{ words::TRY_AGAIN }</p>
             </div>
         };
     }
 
-    let heading: String =
-        if own.is_some() { words::WATCHED.into() } else { words::solved(challenge.score(&attempt.moves), file.par) };
+    let heading: String = if props.is_watching_solution() {
+        words::SOLUTION_SHOWN.into()
+    } else {
+        words::solved_heading(challenge.score(&attempt.moves), file.par)
+    };
     let next = challenge.index.and_then(|index| challenges::nth(index + 1));
     let open_in_laboratory =
         Action::Open { scenario: attempt.scenario.clone().into(), at: Some(Micros::from(turn.end)) };
     html! {
         <div class="result" tabindex="-1" data-testid="result">
             <h2>{ heading }</h2>
-            <p>{ prose(&file.explanation.text) }if !file.source.is_empty() { { " " }<cite>{ &file.source }</cite> }</p>
+            <p>{ render_prose(&file.explanation.text) }if !file.source.is_empty() { { " " }<cite>{ &file.source }</cite> }</p>
             <div class="onward">
-                if own.is_none() {
+                if !props.is_watching_solution() {
                     if let Some(next) = next { <a href={link::make(&next, &[])} data-testid="next-challenge">{ words::NEXT }</a> }
-                    <button data-testid="copy-solution" onclick={emits(&props.on, Action::Share { lecture: false })}>{ words::COPY }</button>
+                    <button data-testid="copy-solution" onclick={click_handler(&props.on_action, Action::Share { lecture: false })}>{ words::COPY_SOLUTION_LINK }</button>
                 }
-                <button class="plain" data-testid="to-laboratory" onclick={emits(&props.on, open_in_laboratory)}>{ learn::LEAVE }</button>
+                <button class="plain" data-testid="to-laboratory" onclick={click_handler(&props.on_action, open_in_laboratory)}>{ learn::OPEN_IN_LABORATORY }</button>
             </div>
         </div>
     }
@@ -212,20 +220,20 @@ fn result(props: &PanelProps) -> Html {
 
 /// Renders undo, start over, hint and solution. They use `aria-disabled`, so that they keep the keyboard focus.
 fn attempt_buttons(props: &PanelProps) -> Html {
-    let Game { challenge, attempt, hints, own, .. } = &props.game;
+    let Game { challenge, attempt, hints, .. } = &props.game;
     let hint_count = challenge.file.hints.len();
     let button = |id: &'static str, text: String, is_disabled: bool, action| {
-        html! { <button data-testid={id} aria-disabled={is_disabled.to_string()} onclick={props.send(action)}>{ text }</button> }
+        html! { <button data-testid={id} aria-disabled={is_disabled.to_string()} onclick={props.on_click(action)}>{ text }</button> }
     };
     html! {
         <div class="ways">
-            if own.is_some() {
+            if props.is_watching_solution() {
                 { button("stop-watching", words::STOP_WATCHING.into(), false, ChallengeAction::Undo) }
             } else {
                 { button("undo-move", words::UNDO.into(), attempt.moves.is_empty(), ChallengeAction::Undo) }
                 { button("start-over", words::RESTART.into(), attempt.moves.is_empty(), ChallengeAction::Restart) }
-                if hint_count > 0 && props.turn().status != Status::Solved {
-                    { button("next-hint", words::hint(*hints, hint_count), *hints == hint_count, ChallengeAction::Hint) }
+                if hint_count > 0 && props.last_finished_turn().status != Status::Solved {
+                    { button("next-hint", words::hint_button_label(*hints, hint_count), *hints == hint_count, ChallengeAction::Hint) }
                 }
             }
             if !challenge.solution.is_empty() { { button("watch-solution", words::WATCH.into(), false, ChallengeAction::Watch) } }
@@ -239,7 +247,7 @@ pub struct ListProps {
     /// The ids of the solved challenges, separated by spaces.
     pub solved: String,
     /// Callback for files that the user opens.
-    pub files: Callback<web_sys::File>,
+    pub on_file: Callback<web_sys::File>,
 }
 
 /// Renders all built-in challenges, and marks the solved ones.
@@ -249,25 +257,25 @@ pub fn list(props: &ListProps) -> Html {
             <li><a href={link::make(&challenge, &[])} data-testid={challenge.id().map(|id| format!("challenge-{id}"))}>
                 <i>{ number }</i><b>{ &challenge.file.name }</b><span>{ &challenge.file.about }</span>
                 <small>{ challenge.scenario.protocol.presentation().title }
-                    if let Some(par) = challenge.file.par { { " · " }<em>{ words::hard(par) }</em> }
+                    if let Some(par) = challenge.file.par { { " · " }<em>{ words::hard_badge(par) }</em> }
                     if is_solved(&props.solved, &challenge) { { " · " }<em class="done">{ words::SOLVED }</em> }
                 </small>
             </a></li>
         }
     };
     let solved = challenges::all().filter(|challenge| is_solved(&props.solved, challenge)).count();
-    let files = props.files.clone();
+    let on_file = props.on_file.clone();
     let on_file_chosen = Callback::from(move |event: Event| {
-        if let Some(file) = js::files::chosen(&event) {
-            files.emit(file);
+        if let Some(file) = js::files::take_chosen_file(&event) {
+            on_file.emit(file);
         }
     });
     html! {
         <>
             <div class="place"><h1>{ words::CHALLENGES }</h1>
-                <p data-testid="solved-count">{ words::progress(solved, challenges::BUILT_IN.len()) }</p>
+                <p data-testid="solved-count">{ words::solved_count(solved, challenges::BUILT_IN.len()) }</p>
             </div>
-            <p>{ words::INVITATION }</p>
+            <p>{ words::INTRODUCTION }</p>
             <ol>{ for (1..).zip(challenges::all()).map(card) }</ol>
             <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".toml" data-testid="open-file" onchange={on_file_chosen} /></label>
             <p><a href="docs/how-to/challenges.html">{ words::HOW_TO_WRITE }</a></p>
@@ -276,18 +284,18 @@ pub fn list(props: &ListProps) -> Html {
 }
 
 /// Renders the card in the list of lessons that leads to the challenges.
-pub fn card() -> Html {
+pub fn challenges_card() -> Html {
     html! {
         <li><a href={link::LIST} data-testid="to-challenges">
-            <i aria-hidden="true">{ "→" }</i><b>{ words::CHALLENGES }</b><span>{ words::INVITATION }</span>
+            <i aria-hidden="true">{ "→" }</i><b>{ words::CHALLENGES }</b><span>{ words::INTRODUCTION }</span>
         </a></li>
     }
 }
 
 /// Renders the link from the end of the built-in lesson `lesson` to its challenge, if it has one.
-pub fn after_lesson(lesson: Option<&str>) -> Html {
+pub fn link_after_lesson(lesson: Option<&str>) -> Html {
     let Some(challenge) = lesson.and_then(challenges::after_lesson) else { return Html::default() };
     html! {
-        <a class="to-challenge" href={link::make(&challenge, &[])} data-testid="to-challenge">{ words::from_lesson(&challenge.file.name) }</a>
+        <a class="to-challenge" href={link::make(&challenge, &[])} data-testid="to-challenge">{ words::link_from_lesson(&challenge.file.name) }</a>
     }
 }

@@ -19,7 +19,7 @@ pub struct Props {
 #[function_component]
 pub fn ConnectPage(props: &Props) -> Html {
     let is_invalid = use_state(|| false);
-    let join = {
+    let on_submit = {
         let is_invalid = is_invalid.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
@@ -27,24 +27,24 @@ pub fn ConnectPage(props: &Props) -> Html {
             let link = pasted(&text);
             is_invalid.set(link.is_none());
             if let Some(link) = link {
-                js::tab::go(link);
+                js::tab::navigate_or_reload(link);
             }
         })
     };
     html! {
         <main class="door" data-testid="door">
             <h2>{ words::TITLE }</h2>
-            <p>{ words::WHAT }</p>
+            <p>{ words::INTRODUCTION }</p>
             if !props.problem.is_empty() && !*is_invalid { <p class="problem bad" role="alert" data-testid="notice">{ &props.problem }</p> }
             <ol>
-                <li><b>{ words::START }</b><code>{ words::COMMAND }</code><p class="quiet">{ words::OR_RUN }</p></li>
+                <li><b>{ words::START }</b><code>{ words::COMMAND }</code><p class="quiet">{ words::START_ALTERNATIVE }</p></li>
                 <li><label for={LINK_FIELD}>{ words::PASTE }</label>
-                    <form onsubmit={join}>
-                        <input id={LINK_FIELD} data-testid={LINK_FIELD} placeholder={words::EXAMPLE} autocomplete="off" spellcheck="false" aria-invalid={is_invalid.to_string()} />
+                    <form onsubmit={on_submit}>
+                        <input id={LINK_FIELD} data-testid={LINK_FIELD} placeholder={words::LINK_PLACEHOLDER} autocomplete="off" spellcheck="false" aria-invalid={is_invalid.to_string()} />
                         <button class="primary" data-testid="join">{ words::JOIN }</button>
                     </form>
-                    if *is_invalid { <p class="problem" role="alert">{ words::NO_LINK }</p> }
-                    <p class="quiet">{ words::TOKEN }</p>
+                    if *is_invalid { <p class="problem" role="alert">{ words::INVALID_LINK }</p> }
+                    <p class="quiet">{ words::TOKEN_NOTE }</p>
                 </li>
             </ol>
             <p class="onward"><a href="docs/how-to/operating.html#watch-it-on-the-page">{ words::OWN_NODES }</a><a href="./#laboratory">{ words::SIMULATE }</a></p>

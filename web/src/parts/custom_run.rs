@@ -9,7 +9,7 @@ use yew::prelude::*;
 
 use crate::js::field;
 use crate::model::Action;
-use crate::words::own as words;
+use crate::words::custom_run as words;
 
 /// The settings of a new run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,11 +22,11 @@ struct RunSettings {
 }
 
 /// The test IDs of the `<select>` elements.
-const PROTOCOL: &str = "own-protocol";
-const MACHINE: &str = "own-machine";
-const PROFILE: &str = "own-profile";
-const VOTERS: &str = "own-voters";
-const SPARE: &str = "own-spare";
+const PROTOCOL_FIELD: &str = "own-protocol";
+const MACHINE_FIELD: &str = "own-machine";
+const PROFILE_FIELD: &str = "own-profile";
+const VOTERS_FIELD: &str = "own-voters";
+const SPARE_FIELD: &str = "own-spare";
 
 /// The maximum number of voters. Larger clusters need a scenario file.
 const MAX_VOTERS: u32 = 9;
@@ -44,9 +44,9 @@ fn default_size(protocol: ProtocolName) -> (u32, u32) {
 }
 
 impl RunSettings {
-    /// The scenario. Raft is that of the paper. The WAN profile also gets slow links, and a client with a longer
-    /// timeout.
-    fn toml(self) -> String {
+    /// Returns the scenario as TOML. Raft runs without extensions, as in the paper. The WAN profile also gets slow
+    /// links, and a client with a longer timeout.
+    fn to_toml(self) -> String {
         let Self { protocol, machine, profile, voters, spare } = self;
         let profile_tables = match profile {
             _ if !has_profiles(protocol) => String::new(),
@@ -60,7 +60,7 @@ impl RunSettings {
         format!(
             "name = \"{}\"\nabout = \"{}\"\nprotocol = \"{}\"\nmachine = \"{}\"\nnodes = {}\nvoters = {voters}\nuntil = \"600s\"\n{profile_tables}{extensions}",
             words::NAME,
-            words::TEXT,
+            words::DESCRIPTION,
             protocol.name(),
             machine.name(),
             voters + spare,
@@ -72,14 +72,14 @@ impl RunSettings {
 #[derive(Properties, PartialEq)]
 pub struct Props {
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The form for a new run.
 #[component]
 pub fn CustomRunForm(props: &Props) -> Html {
     let protocol = use_state(|| ProtocolName::Raft);
-    let chosen_protocol = || ProtocolName::named(&field::value(PROTOCOL)).unwrap_or(ProtocolName::Raft);
+    let chosen_protocol = || ProtocolName::named(&field::value(PROTOCOL_FIELD)).unwrap_or(ProtocolName::Raft);
     let select_field = |label: &'static str, name: &'static str, options: Vec<String>, default: String| {
         // Each protocol has its own lists, so the key resets them when it changes.
         html! {
@@ -88,28 +88,28 @@ pub fn CustomRunForm(props: &Props) -> Html {
             </select></label>
         }
     };
-    let numbers = |from: u32, to: u32| (from..=to).map(|number| number.to_string()).collect();
+    let number_options = |from: u32, to: u32| (from..=to).map(|number| number.to_string()).collect();
     let on_protocol_change = {
         let protocol = protocol.clone();
         Callback::from(move |_: Event| protocol.set(chosen_protocol()))
     };
     let on_submit = {
-        let on = props.on.clone();
+        let on_action = props.on_action.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
             let protocol = chosen_protocol();
-            let number = |name, default| field::value(name).parse().unwrap_or(default);
-            let machine = field::value(MACHINE);
-            let profile = field::value(PROFILE);
+            let read_number = |name, default| field::value(name).parse().unwrap_or(default);
+            let machine = field::value(MACHINE_FIELD);
+            let profile = field::value(PROFILE_FIELD);
             let (voters, spare) = default_size(protocol);
             let settings = RunSettings {
                 protocol,
                 machine: MachineKind::ALL.into_iter().find(|kind| kind.name() == machine).unwrap_or_default(),
                 profile: Profile::ALL.into_iter().find(|kind| kind.name() == profile).unwrap_or_default(),
-                voters: number(VOTERS, voters),
-                spare: number(SPARE, spare),
+                voters: read_number(VOTERS_FIELD, voters),
+                spare: read_number(SPARE_FIELD, spare),
             };
-            on.emit(Action::Open { scenario: settings.toml().as_str().into(), at: None });
+            on_action.emit(Action::Open { scenario: settings.to_toml().as_str().into(), at: None });
         })
     };
     let machines = MachineKind::ALL.map(|kind| kind.name().to_owned()).to_vec();
@@ -118,13 +118,13 @@ pub fn CustomRunForm(props: &Props) -> Html {
     html! {
         <details class="own"><summary data-testid="own-run">{ words::TITLE }</summary>
             <form onsubmit={on_submit}>
-                <label><span>{ words::PROTOCOL }</span><select data-testid={PROTOCOL} onchange={on_protocol_change}>
+                <label><span>{ words::PROTOCOL }</span><select data-testid={PROTOCOL_FIELD} onchange={on_protocol_change}>
                     { for ProtocolName::ALL.into_iter().map(|name| html! { <option value={name.name()} selected={name == *protocol}>{ name.presentation().title }</option> }) }
                 </select></label>
-                { select_field(words::MACHINE, MACHINE, machines, "kv".into()) }
-                if has_profiles(*protocol) { { select_field(words::PROFILE, PROFILE, profiles, "lan".into()) } }
-                { select_field(words::VOTERS, VOTERS, numbers(1, MAX_VOTERS), voters.to_string()) }
-                { select_field(words::SPARE, SPARE, numbers(0, MAX_SPARE), spare.to_string()) }
+                { select_field(words::MACHINE, MACHINE_FIELD, machines, "kv".into()) }
+                if has_profiles(*protocol) { { select_field(words::PROFILE, PROFILE_FIELD, profiles, "lan".into()) } }
+                { select_field(words::VOTERS, VOTERS_FIELD, number_options(1, MAX_VOTERS), voters.to_string()) }
+                { select_field(words::SPARE, SPARE_FIELD, number_options(0, MAX_SPARE), spare.to_string()) }
                 <button class="primary" type="submit" data-testid="own-start">{ words::START }</button>
             </form>
         </details>
@@ -143,7 +143,7 @@ mod tests {
                 for profile in Profile::ALL {
                     for (voters, spare) in [(1, 0), default_size(protocol), (MAX_VOTERS, MAX_SPARE)] {
                         let settings = RunSettings { protocol, machine, profile, voters, spare };
-                        let scenario = Scenario::from_toml(&settings.toml()).expect("it can be read");
+                        let scenario = Scenario::from_toml(&settings.to_toml()).expect("it can be read");
                         assert_eq!((scenario.protocol, scenario.machine.kind), (protocol, machine));
                         let raft = &scenario.settings.raft.config;
                         assert!(protocol != ProtocolName::Raft || !(raft.pre_vote || raft.check_quorum));

@@ -4,12 +4,12 @@ use quorumscope_core::types::NodeId;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 
-use super::glossary::explained;
-use super::part::part;
+use super::glossary::with_tooltips;
+use super::part::memoized;
 use crate::model::Action;
 use crate::model::debugger::{Column, tracking_leader};
 use crate::model::selection::Selection;
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::scene::ring::hue_in;
 use crate::shared::Shared;
 use crate::words::debugger as words;
@@ -22,22 +22,22 @@ pub struct NodesProps {
     /// The selected node.
     pub selected: Option<NodeId>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders one row of state for each node.
-pub fn nodes(NodesProps { view, selected, on }: &NodesProps) -> Html {
+pub fn node_table(NodesProps { view, selected, on_action }: &NodesProps) -> Html {
     let columns = Column::of_table(view);
     let leader = tracking_leader(view, *selected);
-    let row = |(id, node): (&NodeId, &NodeView)| {
+    let node_row = |(id, node): (&NodeId, &NodeView)| {
         let is_down = !matches!(node.liveness, Liveness::Up | Liveness::Paused);
-        let select = emits(on, Action::Select(Some(Selection::Node(*id))));
+        let on_select = click_handler(on_action, Action::Select(Some(Selection::Node(*id))));
         let notes = view.notes(node);
         html! {
             <tbody class={classes!(is_down.then_some("down"), (*selected == Some(*id)).then_some("selected"))}>
                 <tr data-testid={format!("state-{id}")}>
-                    <th scope="row"><button class="plain" onclick={select}>{ id.to_string() }</button></th>
-                    { for columns.iter().map(|column| html! { <td>{ value(*column, view, *id, leader) }</td> }) }
+                    <th scope="row"><button class="plain" onclick={on_select}>{ id.to_string() }</button></th>
+                    { for columns.iter().map(|column| html! { <td>{ variable_value(*column, view, *id, leader) }</td> }) }
                 </tr>
                 if !notes.is_empty() { <tr class="notes"><td></td><td colspan={columns.len().to_string()}>{ notes.join(", ") }</td></tr> }
             </tbody>
@@ -47,21 +47,22 @@ pub fn nodes(NodesProps { view, selected, on }: &NodesProps) -> Html {
         <details class="nodes" data-testid="all-nodes">
             <summary>{ words::NODES }</summary>
             <table aria-label={words::NODES} data-testid="node-table">
-                { part((columns, view.era()), headings) }
-                { for view.nodes.iter().map(row) }
+                { memoized((columns, view.era()), column_headings) }
+                { for view.nodes.iter().map(node_row) }
             </table>
-            if columns.contains(&Column::Next) { <p class="quiet">{ words::tracked_by(leader) }</p> }
+            if columns.contains(&Column::Next) { <p class="quiet">{ words::progress_owner_note(leader) }</p> }
         </details>
     }
 }
 
-fn headings((columns, era): &(&'static [Column], &'static str)) -> Html {
-    let heading = |column: &Column| html! { <th scope="col">{ explained(&words::column(*column, era)) }</th> };
+fn column_headings((columns, era): &(&'static [Column], &'static str)) -> Html {
+    let heading =
+        |column: &Column| html! { <th scope="col">{ with_tooltips(&words::column_heading(*column, era)) }</th> };
     html! { <thead><tr><th scope="col">{ words::NODE }</th>{ for columns.iter().map(heading) }</tr></thead> }
 }
 
 /// Renders one variable of a node. A term has its colour.
-pub(super) fn value(column: Column, view: &View, id: NodeId, leader: Option<NodeId>) -> Html {
+pub(super) fn variable_value(column: Column, view: &View, id: NodeId, leader: Option<NodeId>) -> Html {
     match (column.value(view, id, leader), view.nodes.get(&id)) {
         (Some(term), Some(node)) if column == Column::Term => {
             html! { <b class="hued" data-hue={hue_in(view, node.status.term).to_string()}>{ term }</b> }

@@ -6,13 +6,13 @@ use std::rc::Rc;
 
 use yew::prelude::*;
 
-use super::part::part;
+use super::part::memoized;
 use crate::document::Document;
 use crate::js;
 use crate::model::Action;
 use crate::model::editor::sliders::{Slider, sliders};
 use crate::model::editor::{EditAction, TextStatus};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::words::editor as words;
 
 /// The props of the editor.
@@ -27,17 +27,17 @@ pub struct Props {
     /// The name of another scenario whose unapplied text is kept.
     pub set_aside: Option<String>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders the editor.
 pub fn editor(props: &Props) -> Html {
     let button = |text: &'static str, test_id: &'static str, action: EditAction| {
-        html! { <button data-testid={test_id} onclick={emits(&props.on, Action::Edit(action))}>{ text }</button> }
+        html! { <button data-testid={test_id} onclick={click_handler(&props.on_action, Action::Edit(action))}>{ text }</button> }
     };
     let error = if let TextStatus::Invalid(error) = &props.status { Some(error) } else { None };
-    let line = error.and_then(|error| error.line);
-    let message = error.map(|error| words::sentence(&error.message));
+    let error_line = error.and_then(|error| error.line);
+    let message = error.map(|error| words::with_full_stop(&error.message));
     let status_text = match props.status {
         TextStatus::Applied => words::APPLIED,
         TextStatus::Unapplied => words::UNAPPLIED,
@@ -45,12 +45,12 @@ pub fn editor(props: &Props) -> Html {
     };
     html! {
         <>
-            { part((props.scenario.clone(), props.on.clone()), slider_list) }
-            <scenario-editor label={words::TEXT} text={AttrValue::from(Rc::clone(&props.text))} line={line.map(|line| line.to_string())} error={message.clone()} />
+            { memoized((props.scenario.clone(), props.on_action.clone()), slider_list) }
+            <scenario-editor label={words::TEXT_FIELD_LABEL} text={AttrValue::from(Rc::clone(&props.text))} line={error_line.map(|error_line| error_line.to_string())} error={message.clone()} />
             <div class={classes!("text-status", error.is_some().then_some("invalid"))}>
                 <p role="status" data-testid="text-status">
-                    if let Some(line) = line { <button class="moment" data-command="show-error" data-testid="show-error">{ words::line(line) }</button>{ ". " } }
-                    if let Some(message) = message { <span class={classes!(line.is_some().then_some("at-line"))}>{ message }{ " " }</span> }
+                    if let Some(error_line) = error_line { <button class="moment" data-command="show-error" data-testid="show-error">{ words::error_line_label(error_line) }</button>{ ". " } }
+                    if let Some(message) = message { <span class={classes!(error_line.is_some().then_some("at-line"))}>{ message }{ " " }</span> }
                     { status_text }
                 </p>
                 if props.status == TextStatus::Unapplied { { button(words::APPLY, "apply-text", EditAction::Apply) } }
@@ -58,23 +58,23 @@ pub fn editor(props: &Props) -> Html {
                 <a href="docs/reference/scenarios.html" target="_blank">{ words::REFERENCE }</a>
             </div>
             if let Some(name) = &props.set_aside {
-                <div class="text-status"><p>{ words::set_aside(name) }</p>{ button(words::RESTORE, "restore-text", EditAction::Restore) }</div>
+                <div class="text-status"><p>{ words::text_kept_note(name) }</p>{ button(words::RESTORE, "restore-text", EditAction::Restore) }</div>
             }
         </>
     }
 }
 
-fn slider_list((scenario, on): &(Document, Callback<Action>)) -> Html {
+fn slider_list((scenario, on_action): &(Document, Callback<Action>)) -> Html {
     let sliders = scenario.parsed().map(sliders).unwrap_or_default();
-    html! { <div class="sliders">{ for sliders.into_iter().map(|slider| slider_field(slider, on)) }</div> }
+    html! { <div class="sliders">{ for sliders.into_iter().map(|slider| slider_field(slider, on_action)) }</div> }
 }
 
-fn slider_field(slider: Slider, on: &Callback<Action>) -> Html {
-    let label = words::slider(&slider);
-    let value = words::value(&slider);
+fn slider_field(slider: Slider, on_action: &Callback<Action>) -> Html {
+    let label = words::slider_label(&slider);
+    let value = words::slider_value(&slider);
     let position = slider.position();
     let last_position = slider.stops.len() - 1;
-    let on_input = on.reform(move |event: InputEvent| {
+    let on_input = on_action.reform(move |event: InputEvent| {
         let index = js::field::target_value(&event).parse::<usize>().ok();
         let stop = index.and_then(|index| slider.stops.get(index));
         Action::Edit(EditAction::Slide(slider.setting, stop.copied().unwrap_or(slider.value)))
@@ -83,7 +83,7 @@ fn slider_field(slider: Slider, on: &Callback<Action>) -> Html {
         <label key={label}>
             <span>{ label }</span>
             <input type="range" min="0" max={last_position.to_string()} value={position.to_string()} aria-label={label} aria-valuetext={value.clone()} data-arrows=""
-                oninput={on_input} onchange={on.reform(|_: Event| Action::Edit(EditAction::Release))} />
+                oninput={on_input} onchange={on_action.reform(|_: Event| Action::Edit(EditAction::Release))} />
             <b>{ value }</b>
         </label>
     }

@@ -8,14 +8,14 @@ use core::cmp::Ordering;
 use web_sys::Element;
 use yew::prelude::*;
 
-use super::part::{keyed_part, part};
+use super::part::{memoized, memoized_with_key};
 use crate::js;
 use crate::model::Action;
 use crate::model::debugger::DebugAction;
 use crate::model::event_list::{ListView, ListedEvent};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::words::debugger as words;
-use crate::words::inspector::at as clock;
+use crate::words::inspector::format_time;
 
 /// The selector of the search field.
 pub const SEARCH_FIELD: &str = "#event-search";
@@ -39,14 +39,14 @@ pub struct Props {
     /// Whether playback is running.
     pub playing: bool,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The search field and the list.
 pub struct Events {
     scroller: NodeRef,
     /// The list at the last render. `None` if the search has changed since.
-    previous: Option<ListView>,
+    previous_list: Option<ListView>,
 }
 
 impl Component for Events {
@@ -55,7 +55,7 @@ impl Component for Events {
     type Properties = Props;
 
     fn create(_: &Context<Self>) -> Self {
-        Self { scroller: NodeRef::default(), previous: None }
+        Self { scroller: NodeRef::default(), previous_list: None }
     }
 
     fn update(&mut self, context: &Context<Self>, (): ()) -> bool {
@@ -65,31 +65,31 @@ impl Component for Events {
 
     fn changed(&mut self, context: &Context<Self>, old: &Props) -> bool {
         if context.props().filter != old.filter || context.props().has_messages != old.has_messages {
-            self.previous = None;
+            self.previous_list = None;
         }
         true
     }
 
     fn view(&self, context: &Context<Self>) -> Html {
-        let Props { filter, has_messages, list, on, .. } = context.props();
-        let item = |(row, event): (usize, &ListedEvent)| {
-            let state = ((row + 1).cmp(&list.passed), list.selected == Some(row));
-            keyed_part(Some(event.position.into()), (event.clone(), state, on.clone()), event_row)
+        let Props { filter, has_messages, list, on_action, .. } = context.props();
+        let render_row = |(row, event): (usize, &ListedEvent)| {
+            let state = RowState { order: (row + 1).cmp(&list.passed), is_selected: list.selected == Some(row) };
+            memoized_with_key(Some(event.position.into()), (event.clone(), state, on_action.clone()), event_row)
         };
         let selected_event = match list.selected {
             Some(row) if row >= list.first => list.rows.get(row - list.first),
             _ => None,
         };
-        let active = selected_event.map(row_id);
+        let active_row_id = selected_event.map(row_id);
         let padding_top = list.first.min(list.total) * ROW_HEIGHT;
         let style = format!("--row:{ROW_HEIGHT}px;height:{}px;padding-top:{padding_top}px", list.total * ROW_HEIGHT);
         html! {
             <section class="events">
-                { part((filter.clone(), *has_messages, on.clone()), search) }
-                <p class="quiet" data-testid="event-count">{ words::count(list, *has_messages) }</p>
-                <div ref={self.scroller.clone()} role="listbox" tabindex="0" aria-label={words::EVENTS} aria-activedescendant={active}
-                    data-testid="event-list" onscroll={context.link().callback(|_| ())} onkeydown={key_handler(on, true)}>
-                    <ol role="none" {style}>{ for (list.first..).zip(list.rows.iter()).map(item) }</ol>
+                { memoized((filter.clone(), *has_messages, on_action.clone()), search_form) }
+                <p class="quiet" data-testid="event-count">{ words::event_count(list, *has_messages) }</p>
+                <div ref={self.scroller.clone()} role="listbox" tabindex="0" aria-label={words::EVENTS} aria-activedescendant={active_row_id}
+                    data-testid="event-list" onscroll={context.link().callback(|_| ())} onkeydown={key_handler(on_action, true)}>
+                    <ol role="none" {style}>{ for (list.first..).zip(list.rows.iter()).map(render_row) }</ol>
                 </div>
             </section>
         }
@@ -97,58 +97,58 @@ impl Component for Events {
 
     fn rendered(&mut self, context: &Context<Self>, _first: bool) {
         let props = context.props();
-        self.follow(props);
+        self.scroll_to_current_row(props);
         self.request_visible_rows(props);
-        self.previous = Some(props.list.clone());
+        self.previous_list = Some(props.list.clone());
         // During playback, each frame indexes a chunk.
         if props.list.unindexed > 0 && !props.playing {
-            let on = props.on.clone();
-            js::after(0, move || on.emit(Action::Debug(DebugAction::Index)));
+            let on_action = props.on_action.clone();
+            js::set_timeout(0, move || on_action.emit(Action::Debug(DebugAction::Index)));
         }
     }
 }
 
 impl Events {
     /// Keeps the current row in view, unless the user has scrolled away from it during playback.
-    fn follow(&self, Props { list, playing, .. }: &Props) {
+    fn scroll_to_current_row(&self, Props { list, playing, .. }: &Props) {
         let Some(scroller) = self.scroller.cast::<Element>() else { return };
-        let pixels = |rows: usize| i32::try_from(rows * ROW_HEIGHT).unwrap_or(i32::MAX);
-        let max_offset = (scroller.client_height() - pixels(1)).max(0);
-        let offset = |row: usize| pixels(row) - scroller.scroll_top();
-        if let Some(previous) = &self.previous {
+        let rows_to_px = |rows: usize| i32::try_from(rows * ROW_HEIGHT).unwrap_or(i32::MAX);
+        let max_offset = (scroller.client_height() - rows_to_px(1)).max(0);
+        let offset_px = |row: usize| rows_to_px(row) - scroller.scroll_top();
+        if let Some(previous_list) = &self.previous_list {
             // If the list has shrunk, the browser may have scrolled it up to its new end.
             let last_row = list.total.saturating_sub(1);
-            let previous_offset = offset(previous.current.min(last_row));
-            let was_in_view = (-pixels(1)..=max_offset + pixels(1)).contains(&previous_offset);
+            let previous_offset = offset_px(previous_list.current.min(last_row));
+            let was_in_view = (-rows_to_px(1)..=max_offset + rows_to_px(1)).contains(&previous_offset);
 
-            let removed_rows = list.removed.saturating_sub(previous.removed);
+            let removed_rows = list.removed.saturating_sub(previous_list.removed);
             if removed_rows > 0 {
-                scroller.set_scroll_top(scroller.scroll_top() - pixels(removed_rows));
+                scroller.set_scroll_top(scroller.scroll_top() - rows_to_px(removed_rows));
             }
-            let is_new_selection = list.selected.is_some() && previous.selected.is_none();
-            let has_moved = list.current + removed_rows != previous.current || is_new_selection;
+            let is_new_selection = list.selected.is_some() && previous_list.selected.is_none();
+            let has_moved = list.current + removed_rows != previous_list.current || is_new_selection;
             if !has_moved || (*playing && !was_in_view) {
                 return;
             }
         }
-        if !(0..=max_offset).contains(&offset(list.current)) {
-            scroller.set_scroll_top(pixels(list.current) - max_offset / 2);
+        if !(0..=max_offset).contains(&offset_px(list.current)) {
+            scroller.set_scroll_top(rows_to_px(list.current) - max_offset / 2);
         }
     }
 
     fn request_visible_rows(&self, props: &Props) {
         let Some(scroller) = self.scroller.cast::<Element>() else { return };
         let top_row = usize::try_from(scroller.scroll_top()).unwrap_or(0) / ROW_HEIGHT;
-        let first = (top_row / OVERSCAN).saturating_sub(1) * OVERSCAN;
-        if first != props.list.first {
-            props.on.emit(Action::Debug(DebugAction::Scroll(first)));
+        let first_row = (top_row / OVERSCAN).saturating_sub(1) * OVERSCAN;
+        if first_row != props.list.first {
+            props.on_action.emit(Action::Debug(DebugAction::Scroll(first_row)));
         }
     }
 }
 
 /// Handles the keys that select events, in the list or else in the search field.
-fn key_handler(on: &Callback<Action>, in_list: bool) -> Callback<KeyboardEvent> {
-    let on = on.clone();
+fn key_handler(on_action: &Callback<Action>, in_list: bool) -> Callback<KeyboardEvent> {
+    let on_action = on_action.clone();
     Callback::from(move |event: KeyboardEvent| {
         let rows = match event.key().as_str() {
             _ if event.is_composing() => return,
@@ -162,18 +162,19 @@ fn key_handler(on: &Callback<Action>, in_list: bool) -> Callback<KeyboardEvent> 
             _ => return,
         };
         event.prevent_default();
-        on.emit(Action::Debug(DebugAction::Move(rows)));
+        on_action.emit(Action::Debug(DebugAction::Move(rows)));
     })
 }
 
-fn search((filter, has_messages, on): &(String, bool, Callback<Action>)) -> Html {
-    let on_input = on.reform(|event: InputEvent| Action::Debug(DebugAction::Filter(js::field::target_value(&event))));
+fn search_form((filter, has_messages, on_action): &(String, bool, Callback<Action>)) -> Html {
+    let on_input =
+        on_action.reform(|event: InputEvent| Action::Debug(DebugAction::Filter(js::field::target_value(&event))));
     let on_toggle =
-        on.reform(|event: Event| Action::Debug(DebugAction::Messages(js::field::is_target_checked(&event))));
+        on_action.reform(|event: Event| Action::Debug(DebugAction::Messages(js::field::is_target_checked(&event))));
     html! {
         <div class="filter" role="search">
-            <input id="event-search" type="text" aria-label={words::FILTER} placeholder={words::EXAMPLE} autocomplete="off" maxlength="80"
-                value={filter.clone()} oninput={on_input} onkeydown={key_handler(on, false)} data-testid="event-filter" />
+            <input id="event-search" type="text" aria-label={words::FILTER} placeholder={words::SEARCH_PLACEHOLDER} autocomplete="off" maxlength="80"
+                value={filter.clone()} oninput={on_input} onkeydown={key_handler(on_action, false)} data-testid="event-filter" />
             <label><input type="checkbox" data-keys="" checked={*has_messages} onchange={on_toggle} data-testid="event-messages" />{ words::MESSAGES }</label>
         </div>
     }
@@ -183,10 +184,15 @@ fn row_id(event: &ListedEvent) -> String {
     format!("event-{}", event.position)
 }
 
-/// A row's order relative to the latest event before the cursor, and whether the row is selected.
-type RowState = (Ordering, bool);
+#[derive(PartialEq)]
+struct RowState {
+    /// The row's order relative to the latest event before the cursor.
+    order: Ordering,
+    is_selected: bool,
+}
 
-fn event_row((event, (order, is_selected), on): &(ListedEvent, RowState, Callback<Action>)) -> Html {
+fn event_row((event, state, on_action): &(ListedEvent, RowState, Callback<Action>)) -> Html {
+    let RowState { order, is_selected } = state;
     let class = classes!(
         "event",
         event.is_headline.then_some("headline"),
@@ -195,8 +201,8 @@ fn event_row((event, (order, is_selected), on): &(ListedEvent, RowState, Callbac
         order.is_gt().then_some("ahead"),
     );
     html! {
-        <li {class} id={row_id(event)} role="option" aria-selected={is_selected.to_string()} onclick={emits(on, Action::Debug(DebugAction::Go(event.position)))}>
-            <time>{ clock(event.at) }</time><span>{ &event.text }</span>
+        <li {class} id={row_id(event)} role="option" aria-selected={is_selected.to_string()} onclick={click_handler(on_action, Action::Debug(DebugAction::Go(event.position)))}>
+            <time>{ format_time(event.at) }</time><span>{ &event.text }</span>
         </li>
     }
 }

@@ -2,21 +2,21 @@
 
 use yew::prelude::*;
 
-use super::emits;
+use super::click_handler;
 use super::rules::Switches;
 use crate::model::Action;
 use crate::model::extensions::Extension;
 use crate::words::rules as words;
 
 /// Renders both switches, or nothing if the run is not a Raft scenario.
-pub fn extension_switches(Switches { scenario, movable, on }: &Switches) -> Html {
+pub fn extension_switches(Switches { scenario, is_editable, on_action }: &Switches) -> Html {
     let switch = |extension: Extension, test_id: &'static str, (label, title): (&'static str, &'static str)| {
         let scenario = scenario.parsed()?;
         let enabled_nodes = extension.nodes_using(scenario)?;
         let is_on = enabled_nodes > 0;
         Some(html! {
-            <button class="rule extension" role="switch" aria-checked={is_on.to_string()} disabled={!movable} {title} data-testid={test_id}
-                onclick={emits(on, Action::Extension(extension, !is_on))}><i></i>{ words::extension(label, enabled_nodes, scenario.nodes.len()) }</button>
+            <button class="rule extension" role="switch" aria-checked={is_on.to_string()} disabled={!is_editable} {title} data-testid={test_id}
+                onclick={click_handler(on_action, Action::Extension(extension, !is_on))}><i></i>{ words::extension_label(label, enabled_nodes, scenario.nodes.len()) }</button>
         })
     };
     html! {

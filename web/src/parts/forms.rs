@@ -33,9 +33,9 @@ pub struct ClientsProps {
     /// Operations that wait for a client to send them.
     pub pending: Vec<String>,
     /// The source's capabilities.
-    pub offers: Capabilities,
+    pub capabilities: Capabilities,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// At most this many operations are listed.
@@ -50,12 +50,12 @@ pub fn clients(props: &ClientsProps) -> Html {
     html! {
         <section class="clients">
             <h2>{ inspect::CLIENTS }</h2>
-            if operations.is_empty() && props.pending.is_empty() { <p class="quiet">{ if props.offers.propose { inspect::NO_OPERATIONS } else { inspect::NONE_RECORDED } }</p> }
+            if operations.is_empty() && props.pending.is_empty() { <p class="quiet">{ if props.capabilities.propose { inspect::NO_OPERATIONS } else { inspect::NONE_RECORDED } }</p> }
             <ul>{ for props.pending.iter().rev().map(|text| html! {
-                <li class="waits" data-testid="operation"><i aria-label={words::WAITS}>{ "…" }</i><b>{ text }</b><span>{ words::WAITS }</span></li>
+                <li class="waits" data-testid="operation"><i aria-label={words::PENDING}>{ "…" }</i><b>{ text }</b><span>{ words::PENDING }</span></li>
             }) }{ for operations.into_iter().map(|(id, operation)| operation_row(id, operation, props)) }</ul>
-            if props.offers.propose {
-                <RequestForms key={props.machine.name()} to={props.to} {protocol} machine={props.machine} reads={props.offers.reads} on={props.on.clone()} />
+            if props.capabilities.propose {
+                <RequestForms key={props.machine.name()} to={props.to} {protocol} machine={props.machine} supports_reads={props.capabilities.reads} on_action={props.on_action.clone()} />
             }
             if !sessions.is_empty() {
                 <details><summary data-testid="sessions">{ words::SESSIONS }</summary>
@@ -77,8 +77,8 @@ pub(super) fn latest_operations(view: &View) -> Vec<(ClientId, &OperationView)> 
 }
 
 /// The CSS class and the symbol of an operation's outcome.
-pub(super) fn outcome_mark(sign: Option<Glyph>) -> (&'static str, &'static str) {
-    match sign {
+pub(super) fn outcome_style(glyph: Option<Glyph>) -> (&'static str, &'static str) {
+    match glyph {
         Some(Glyph::Plus) => ("ok", "✓"),
         Some(Glyph::Minus) => ("bad", "✕"),
         Some(Glyph::Question) => ("unknown", "?"),
@@ -88,29 +88,29 @@ pub(super) fn outcome_mark(sign: Option<Glyph>) -> (&'static str, &'static str) 
 
 fn operation_row(client: ClientId, operation: &OperationView, props: &ClientsProps) -> Html {
     let machine = props.machine;
-    let (mut sign, verdict) = view_model::operation(operation);
+    let (mut glyph, verdict) = view_model::operation(operation);
     let is_rejected = operation.completion.as_ref().is_some_and(|(_, _, result)| result.is_rejection());
     if is_rejected {
-        sign = Some(Glyph::Minus);
+        glyph = Some(Glyph::Minus);
     }
-    let (class, mark) = outcome_mark(sign);
+    let (class, symbol) = outcome_style(glyph);
     let sender = props.view.tabs.name(Endpoint::Client(client)).map(|name| format!("{name}: "));
     let outcome = match &operation.completion {
         Some((completed_at, _, result)) => {
             // The outcome of a command with an early response is known only after that response, so show no duration.
             let duration =
                 if is_early_response_settled(operation) { TimeDelta(0) } else { *completed_at - operation.invoked_at };
-            let text = result_text(operation, sign, verdict, machine, result);
-            words::outcome(&text, duration) + &words::attempts(operation.attempts)
+            let text = result_text(operation, glyph, verdict, machine, result);
+            words::outcome_with_latency(&text, duration) + &words::attempts_suffix(operation.attempts)
         }
         None => match operation.replies.iter().max_by_key(|reply| reply.equal) {
-            None => format!("{} · {}{}", words::WAITS, operation.to, words::attempts(operation.attempts)),
-            Some(reply) => words::unconfirmed(verdict, reply.by, reply.equal, reply.needed),
+            None => format!("{} · {}{}", words::PENDING, operation.to, words::attempts_suffix(operation.attempts)),
+            Some(reply) => words::unconfirmed_status(verdict, reply.by, reply.equal, reply.needed),
         },
     };
     html! {
         <li {class} key={format!("{client}/{}", operation.number.0)} data-testid="operation">
-            <i aria-label={verdict}>{ mark }</i><b>{ sender }{ operation.operation.to_string() }</b><span>{ outcome }</span>
+            <i aria-label={verdict}>{ symbol }</i><b>{ sender }{ operation.operation.to_string() }</b><span>{ outcome }</span>
         </li>
     }
 }
@@ -119,13 +119,13 @@ fn operation_row(client: ClientId, operation: &OperationView, props: &ClientsPro
 /// successes, and early responses with a known outcome, show the verdict.
 fn result_text(
     operation: &OperationView,
-    sign: Option<Glyph>,
+    glyph: Option<Glyph>,
     verdict: &str,
     machine: MachineKind,
     result: &OperationResult,
 ) -> String {
     let is_plain_write = machine != MachineKind::Workflow && !operation.operation.is_read();
-    if is_early_response_settled(operation) || (is_plain_write && sign == Some(Glyph::Plus)) {
+    if is_early_response_settled(operation) || (is_plain_write && glyph == Some(Glyph::Plus)) {
         verdict.into()
     } else {
         result.to_string()
@@ -143,7 +143,7 @@ const COMMAND_FIELD: &str = "propose-command";
 const NAME_FIELD: &str = "read-name";
 
 /// The kinds of read that bypass the log, each with the test ID and the label of its button.
-const READS: [(ReadConsistency, &str, &str); 3] = [
+const READ_BUTTONS: [(ReadConsistency, &str, &str); 3] = [
     (ReadConsistency::Index, "read-index", act::READ_INDEX),
     (ReadConsistency::Lease, "read-lease", act::READ_LEASE),
     (ReadConsistency::Stale, "read-stale", act::READ_STALE),
@@ -184,8 +184,8 @@ struct RequestProps {
     to: Option<NodeId>,
     protocol: ProtocolName,
     machine: MachineKind,
-    reads: bool,
-    on: Callback<Action>,
+    supports_reads: bool,
+    on_action: Callback<Action>,
 }
 
 /// The forms for proposals and for reads that bypass the log. The key-value machine has fields for a key and a value.
@@ -193,7 +193,7 @@ struct RequestProps {
 #[component]
 fn RequestForms(props: &RequestProps) -> Html {
     const DEFAULT_READ: RequestKind = RequestKind::Read(ReadConsistency::Index);
-    let &RequestProps { to, protocol, machine, reads, .. } = props;
+    let &RequestProps { to, protocol, machine, supports_reads, .. } = props;
     // The errors are only displayed. They can lag behind the fields, so `send` parses the fields again.
     let errors = use_state(|| [None, None]);
     let [command_error, read_error] = (*errors).clone();
@@ -201,7 +201,7 @@ fn RequestForms(props: &RequestProps) -> Html {
         errors.set([RequestKind::Command, DEFAULT_READ].map(|kind| parse_fields(machine, kind).err()));
     });
 
-    let on = props.on.clone();
+    let on_action = props.on_action.clone();
     let send = Callback::from(move |kind: RequestKind| {
         let Ok(request) = parse_fields(machine, kind) else { return };
         let encoded = request.encode();
@@ -210,16 +210,16 @@ fn RequestForms(props: &RequestProps) -> Html {
         } else {
             Command::Propose { to, operation: encoded }
         };
-        on.emit(Action::Act(command));
+        on_action.emit(Action::Act(command));
     });
-    let submit = |kind: RequestKind| {
+    let submit_handler = |kind: RequestKind| {
         send.reform(move |event: SubmitEvent| {
             event.prevent_default();
             kind
         })
     };
 
-    let input = |name: &'static str, label: &'static str, initial: &'static str, max_length: &'static str| {
+    let text_field = |name: &'static str, label: &'static str, initial: &'static str, max_length: &'static str| {
         // The keyboard shortcut focuses the first field by this ID.
         let id = matches!(name, KEY_FIELD | COMMAND_FIELD).then_some(KEY_FIELD);
         html! { <input {id} data-testid={name} aria-label={label} placeholder={label} ~defaultValue={initial} oninput={&validate} maxlength={max_length} autocomplete="off" spellcheck="false" /> }
@@ -229,25 +229,25 @@ fn RequestForms(props: &RequestProps) -> Html {
     let button = |kind: RequestKind, test_id: &'static str, label: &'static str, disabled: Option<&'static str>| {
         html! { <button data-testid={test_id} type="button" aria-disabled={disabled} onclick={send.reform(move |_| kind)}>{ label }</button> }
     };
-    let read_buttons: Html = READS
+    let read_buttons: Html = READ_BUTTONS
         .into_iter()
         .filter(|(consistency, ..)| protocol.reads(*consistency))
         .map(|(consistency, test_id, label)| button(RequestKind::Read(consistency), test_id, label, read_disabled))
         .collect();
 
-    let routing = to.map_or_else(|| protocol.presentation().request_routing.to_owned(), act::to);
+    let routing = to.map_or_else(|| protocol.presentation().request_routing.to_owned(), act::target_node_hint);
     let hint = html! { <p class="quiet">{ command_error.unwrap_or(routing) }</p> };
     if machine == MachineKind::Kv {
         return html! {
-            <form class="propose" onsubmit={submit(RequestKind::Command)} aria-label={inspect::PROPOSE}>
-                { input(KEY_FIELD, act::KEY, "x", "24") }
+            <form class="propose" onsubmit={submit_handler(RequestKind::Command)} aria-label={inspect::PROPOSE}>
+                { text_field(KEY_FIELD, act::KEY, "x", "24") }
                 <span aria-hidden="true">{ "=" }</span>
-                { input(VALUE_FIELD, act::VALUE, "1", "48") }
+                { text_field(VALUE_FIELD, act::VALUE, "1", "48") }
                 <button class="primary" data-testid="propose-set" type="submit" aria-disabled={command_disabled}>{ act::SET }</button>
                 { button(RequestKind::Get, "propose-get", act::GET, command_disabled) }
                 { button(RequestKind::Delete, "propose-delete", act::DELETE, command_disabled) }
                 { hint }
-                if reads {
+                if supports_reads {
                     <details><summary data-testid="read-modes">{ act::READS }</summary><p class="reads">{ read_buttons }</p></details>
                 }
             </form>
@@ -255,14 +255,14 @@ fn RequestForms(props: &RequestProps) -> Html {
     }
     html! {
         <>
-            <form class="propose order" onsubmit={submit(RequestKind::Command)} aria-label={inspect::PROPOSE}>
-                { input(COMMAND_FIELD, act::COMMAND, act::example(machine), "120") }
-                <button class="primary" data-testid="propose-order" type="submit" aria-disabled={command_disabled}>{ act::ORDER }</button>
+            <form class="propose order" onsubmit={submit_handler(RequestKind::Command)} aria-label={inspect::PROPOSE}>
+                { text_field(COMMAND_FIELD, act::COMMAND, act::example_command(machine), "120") }
+                <button class="primary" data-testid="propose-order" type="submit" aria-disabled={command_disabled}>{ act::SEND_COMMAND }</button>
                 { hint }
             </form>
-            if reads {
-                <details><summary data-testid="read-modes">{ act::READS }</summary><form class="propose order" onsubmit={submit(DEFAULT_READ)} aria-label={act::READS}>
-                    <p class="reads">{ input(NAME_FIELD, act::NAME, act::example_name(machine), "48") }{ read_buttons }</p>
+            if supports_reads {
+                <details><summary data-testid="read-modes">{ act::READS }</summary><form class="propose order" onsubmit={submit_handler(DEFAULT_READ)} aria-label={act::READS}>
+                    <p class="reads">{ text_field(NAME_FIELD, act::NAME, act::example_name(machine), "48") }{ read_buttons }</p>
                     if let Some(error) = read_error { <p class="quiet">{ error }</p> }
                 </form></details>
             }
@@ -282,37 +282,37 @@ pub struct ChecksProps {
     /// Whether the run is still being computed. No checks are shown then.
     pub computing: bool,
     /// The source's capabilities. A live cluster is not checked.
-    pub offers: Capabilities,
+    pub capabilities: Capabilities,
 }
 
 /// The properties that are checked after every event, and the scenario's expectations.
 pub fn checks(props: &ChecksProps) -> Html {
-    if !props.offers.past {
-        return html! { <section class="checks"><p class="quiet">{ words::LIVE }</p></section> };
+    if !props.capabilities.past {
+        return html! { <section class="checks"><p class="quiet">{ words::LIVE_NOT_CHECKED }</p></section> };
     }
     if props.computing {
         return html! { <section class="checks" data-testid="checks"><h2>{ inspect::CHECKS }</h2><p class="quiet">{ words::COMPUTING }</p></section> };
     }
-    let violation_of =
+    let find_violation =
         |name: &str| props.view.violations.iter().find(|violation| is_same_property(&violation.property, name));
     // Without edge replicas, the edge state property cannot fail, so omit it.
     let has_edges = !props.view.members().edges.is_empty();
-    let is_checked = |name: &&&str| has_edges || **name != EDGE_STATE;
+    let is_checked = |name: &str| has_edges || name != EDGE_STATE;
     let properties = props.view.checked_properties();
 
     // Show only the first violation of each property, which is the most informative.
     let mut other_violations: Vec<&Violation> = Vec::new();
     for violation in &props.view.violations {
-        let is_listed = other_violations.iter().any(|other| other.property == violation.property);
+        let is_listed = other_violations.iter().any(|listed| listed.property == violation.property);
         if !is_listed && !properties.iter().any(|name| is_same_property(&violation.property, name)) {
             other_violations.push(violation);
         }
     }
 
-    let failed = properties.iter().filter_map(|name| Some((*name, violation_of(name)?)));
+    let failed = properties.iter().filter_map(|name| Some((*name, find_violation(name)?)));
     let failed = failed.chain(other_violations.into_iter().map(|violation| (violation.property.as_str(), violation)));
     let passed: Vec<&str> =
-        properties.iter().filter(|name| is_checked(name) && violation_of(name).is_none()).copied().collect();
+        properties.iter().filter(|name| is_checked(name) && find_violation(name).is_none()).copied().collect();
     html! {
         <section class="checks" data-testid="checks">
             <h2>{ inspect::CHECKS }</h2>
@@ -322,7 +322,7 @@ pub fn checks(props: &ChecksProps) -> Html {
                 }) }
             </ul>
             if !passed.is_empty() {
-                <details><summary>{ words::passed(passed.len()) }</summary><p class="quiet">{ passed.join(", ") }</p></details>
+                <details><summary>{ words::passed_heading(passed.len()) }</summary><p class="quiet">{ passed.join(", ") }</p></details>
             }
             if !props.expectations.is_empty() {
                 <h2>{ inspect::EXPECTED }</h2>
@@ -335,28 +335,28 @@ pub fn checks(props: &ChecksProps) -> Html {
 /// Renders an expectation with its `verdict` at the cursor.
 fn expectation_row(expectation: &Expectation, verdict: Option<bool>, view: &View) -> Html {
     let is_undecided = expectation.held.is_none() && expectation.settled.is_some_and(|at| at <= view.at);
-    let (class, mark) = match verdict {
+    let (class, symbol) = match verdict {
         Some(true) => ("ok", "✓"),
         Some(false) => ("bad", "✕"),
         None if is_undecided => ("waits", "?"),
         None => ("waits", "…"),
     };
     html! {
-        <li {class}><i>{ mark }</i><b>{ &expectation.text }</b>
+        <li {class}><i>{ symbol }</i><b>{ &expectation.text }</b>
             if verdict == Some(false) || is_undecided { <span>{ &expectation.detail }</span> }
-            else if verdict.is_none() { <span>{ words::OPEN }</span> }
+            else if verdict.is_none() { <span>{ words::UNDECIDED }</span> }
         </li>
     }
 }
 
 /// Whether two spellings name one property: case, blanks and hyphens do not matter.
-fn is_same_property(one: &str, other: &str) -> bool {
-    let letters = |text: &str| -> String {
+fn is_same_property(first: &str, second: &str) -> bool {
+    let normalize = |text: &str| -> String {
         text.chars().filter(char::is_ascii_alphabetic).map(|letter| letter.to_ascii_lowercase()).collect()
     };
-    let one = letters(one);
-    let other = letters(other);
-    one == other || one.ends_with(&other)
+    let first = normalize(first);
+    let second = normalize(second);
+    first == second || first.ends_with(&second)
 }
 
 #[cfg(test)]
@@ -365,10 +365,10 @@ mod tests {
 
     #[test]
     fn result_text_omits_zero_duration() {
-        assert_eq!(words::outcome("done", TimeDelta(0)), "done");
-        assert_eq!(words::outcome("done", TimeDelta(31_000)), "done after 31 ms");
+        assert_eq!(words::outcome_with_latency("done", TimeDelta(0)), "done");
+        assert_eq!(words::outcome_with_latency("done", TimeDelta(31_000)), "done after 31 ms");
         assert_eq!(
-            words::outcome("key not stored on that node", TimeDelta(48_000)),
+            words::outcome_with_latency("key not stored on that node", TimeDelta(48_000)),
             "key not stored on that node, after 48 ms"
         );
     }

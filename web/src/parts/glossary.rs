@@ -1,8 +1,8 @@
 //! Tooltips for glossary terms.
 //!
-//! [`explained`] underlines the marked terms in a text. A single tooltip for the whole page shows a term's definition
-//! on hover, focus or tap. It is hoverable, persists until the user leaves it, and closes with Escape (WCAG 2.2,
-//! 1.4.13). Assistive technology reads the definitions from a hidden list.
+//! [`with_tooltips`] underlines the marked terms in a text. A single tooltip for the whole page shows a term's
+//! definition on hover, focus or tap. It is hoverable, persists until the user leaves it, and closes with Escape
+//! (WCAG 2.2, 1.4.13). Assistive technology reads the definitions from a hidden list.
 
 use quorumscope_figure::glossary::{self, Segment, WORDS};
 use yew::prelude::*;
@@ -13,31 +13,31 @@ use crate::js::{self, TermEvent};
 const HOVER_DELAY_MS: i32 = 350;
 
 /// Renders a text with keyboard-accessible tooltips on its marked terms.
-pub fn explained(text: &str) -> Html {
-    let segment = |segment: Segment| match segment {
+pub fn with_tooltips(text: &str) -> Html {
+    let render_segment = |segment: Segment| match segment {
         Segment::Plain(text) => html! { { text.to_owned() } },
-        Segment::Term(form, word) => html! {
-            <span class="word" tabindex="0" role="button" data-keys="" data-stop="words" data-word={word.to_string()} aria-describedby={id(word)}>{ form.to_owned() }</span>
+        Segment::Term(form, term_index) => html! {
+            <span class="word" tabindex="0" role="button" data-keys="" data-stop="words" data-word={term_index.to_string()} aria-describedby={definition_id(term_index)}>{ form.to_owned() }</span>
         },
     };
-    glossary::segments(text).into_iter().map(segment).collect()
+    glossary::segments(text).into_iter().map(render_segment).collect()
 }
 
 /// The id of the element from which assistive technology reads a term's definition.
-fn id(word: usize) -> String {
-    format!("word-{word}")
+fn definition_id(term_index: usize) -> String {
+    format!("word-{term_index}")
 }
 
 /// The glossary index and the definition's id for the number drawn in a node: its term, view or ballot.
-pub fn number(era: &str) -> (String, String) {
-    let word = glossary::index(era).unwrap_or_default();
-    (word.to_string(), id(word))
+pub fn era_tooltip_ids(era: &str) -> (String, String) {
+    let term_index = glossary::index(era).unwrap_or_default();
+    (term_index.to_string(), definition_id(term_index))
 }
 
 /// The glossary tooltip component.
 #[derive(Default)]
 pub struct Glossary {
-    open: Option<TermEvent>,
+    open_tooltip: Option<TermEvent>,
     /// The hover target that is waiting for its delay to expire.
     pending_hover: Option<TermEvent>,
     /// An interaction counter, so that a later interaction cancels a pending hover timer.
@@ -55,10 +55,12 @@ pub enum Message {
 impl Glossary {
     /// Starts the delay after which a hover opens or closes the tooltip.
     fn on_hover(&mut self, context: &Context<Self>, hover: TermEvent) {
-        let is_ignored = match self.open {
+        let is_ignored = match self.open_tooltip {
             // A tooltip opened by focus or tap stays open when the pointer moves elsewhere.
-            Some(open) => !open.is_hover && (hover.word.is_none() || hover.word == open.word),
-            None => hover.word.is_none(),
+            Some(open_tooltip) => {
+                !open_tooltip.is_hover && (hover.term_index.is_none() || hover.term_index == open_tooltip.term_index)
+            }
+            None => hover.term_index.is_none(),
         };
         if is_ignored {
             return;
@@ -66,14 +68,14 @@ impl Glossary {
         self.pending_hover = Some(hover);
         let link = context.link().clone();
         let interaction_number = self.interaction_number;
-        js::after(HOVER_DELAY_MS, move || link.send_message(Message::HoverElapsed(interaction_number)));
+        js::set_timeout(HOVER_DELAY_MS, move || link.send_message(Message::HoverElapsed(interaction_number)));
     }
 
     /// Opens the tooltip of the event's term, or closes it if there is no term. Returns whether that is a change.
-    fn apply(&mut self, event: TermEvent) -> bool {
-        let open = if event.word.is_some() { Some(event) } else { None };
-        let has_changed = open != self.open;
-        self.open = open;
+    fn show_tooltip(&mut self, event: TermEvent) -> bool {
+        let open_tooltip = if event.term_index.is_some() { Some(event) } else { None };
+        let has_changed = open_tooltip != self.open_tooltip;
+        self.open_tooltip = open_tooltip;
         has_changed
     }
 }
@@ -91,7 +93,7 @@ impl Component for Glossary {
         match message {
             Message::HoverElapsed(interaction_number) if interaction_number == self.interaction_number => {
                 match self.pending_hover.take() {
-                    Some(hover) => self.apply(hover),
+                    Some(hover) => self.show_tooltip(hover),
                     None => false,
                 }
             }
@@ -100,7 +102,7 @@ impl Component for Glossary {
                 self.interaction_number = self.interaction_number.wrapping_add(1);
                 let Some(event) = event else { return false };
                 if !event.is_hover {
-                    return self.apply(event);
+                    return self.show_tooltip(event);
                 }
                 self.on_hover(context, event);
                 false
@@ -109,12 +111,12 @@ impl Component for Glossary {
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {
-        let open = self.open.and_then(|open| Some((open, WORDS.get(open.word?)?)));
+        let definition = self.open_tooltip.and_then(|open_tooltip| WORDS.get(open_tooltip.term_index?));
         html! {
             <>
-                <dl hidden=true>{ for WORDS.iter().enumerate().map(|(word, (_, text))| html! { <dd id={id(word)}>{ *text }</dd> }) }</dl>
-                if let Some((open, (name, text))) = open {
-                    <div class={classes!("tip", open.above.then_some("above"))} role="tooltip" data-testid="tip" style={format!("--x:{:.0}px;--y:{:.0}px", open.x, open.y)}>
+                <dl hidden=true>{ for WORDS.iter().enumerate().map(|(term_index, (_, text))| html! { <dd id={definition_id(term_index)}>{ *text }</dd> }) }</dl>
+                if let (Some(open_tooltip), Some((name, text))) = (self.open_tooltip, definition) {
+                    <div class={classes!("tip", open_tooltip.is_above.then_some("above"))} role="tooltip" data-testid="tip" style={format!("--x:{:.0}px;--y:{:.0}px", open_tooltip.x, open_tooltip.y)}>
                         <b>{ *name }</b>{ " " }{ *text }
                     </div>
                 }

@@ -2,7 +2,7 @@
 
 use yew::prelude::*;
 
-use super::emits;
+use super::click_handler;
 use crate::document::Document;
 use crate::link;
 use crate::model::guide::GuideAction;
@@ -11,22 +11,23 @@ use crate::scenarios::papers::{PAPER_RUNS, PaperRun, Stage};
 use crate::words::guide as words;
 
 /// Renders the stages and the current caption, if the open run is from a paper.
-pub fn stages(model: &Model, on: &Callback<Action>) -> Html {
+pub fn stage_bar(model: &Model, on_action: &Callback<Action>) -> Html {
     let Some(run) = model.laboratory.paper_run() else { return Html::default() };
     let stages = model.laboratory.stages();
-    let current = model.laboratory.current_stage();
-    let button = |(index, stage): (usize, &'static Stage)| {
+    let current_stage = model.laboratory.current_stage();
+    let stage_button = |(index, stage): (usize, &'static Stage)| {
         let is_past = stage.time() <= model.run().cursor.time;
-        let is_current = current == Some(index);
+        let is_current = current_stage == Some(index);
         html! {
             <button class={classes!(is_past.then_some("past"))} aria-current={is_current.then_some("step")}
-                onclick={emits(on, Action::Guide(GuideAction::Show(index)))}>{ stage.label }</button>
+                onclick={click_handler(on_action, Action::Guide(GuideAction::Show(index)))}>{ stage.label }</button>
         }
     };
-    let restore = on.reform(|_| Action::Open { scenario: Document::from(run.scenario.toml).prolonged(), at: None });
-    let caption = match current {
+    let on_restore =
+        on_action.reform(|_| Action::Open { scenario: Document::from(run.scenario.toml).prolonged(), at: None });
+    let caption = match current_stage {
         Some(index) => stages[index].text.into(),
-        None if stages.is_empty() => words::EDITED.into(),
+        None if stages.is_empty() => words::RUN_EDITED.into(),
         // The picture has its own caption.
         None if model.shown_views().has_picture() => String::new(),
         None => {
@@ -35,25 +36,25 @@ pub fn stages(model: &Model, on: &Callback<Action>) -> Html {
     };
     html! {
         <section class="guide" aria-label={words::STAGES} data-testid="guide">
-            <div class="stages">{ for stages.iter().enumerate().map(button) }</div>
+            <div class="stages">{ for stages.iter().enumerate().map(stage_button) }</div>
             <small>{ run.sections }{ " · " }{ run.key }</small>
             <p aria-live={if model.player().playback.playing { "off" } else { "polite" }} data-testid="stage-caption">{ caption }</p>
-            if let Some(index) = current.filter(|index| stages[*index].rule.is_some()) {
-                <button class="primary" data-testid="explain-stage" onclick={emits(on, Action::Guide(GuideAction::Explain(index)))}>{ words::EXPLAIN }</button>
+            if let Some(index) = current_stage.filter(|index| stages[*index].rule.is_some()) {
+                <button class="primary" data-testid="explain-stage" onclick={click_handler(on_action, Action::Guide(GuideAction::Explain(index)))}>{ words::EXPLAIN }</button>
             }
-            if stages.is_empty() { <button data-testid="restore-figure" onclick={restore}>{ words::RESTORE }</button> }
+            if stages.is_empty() { <button data-testid="restore-figure" onclick={on_restore}>{ words::RESTORE }</button> }
         </section>
     }
 }
 
 /// Renders a link to each of the papers' runs.
-pub fn list() -> Html {
-    let item = |run: &PaperRun| html! { <a href={link::to_scenario(run.scenario.id)}>{ run.scenario.title }</a> };
+pub fn paper_run_list() -> Html {
+    let item = |run: &PaperRun| html! { <a href={link::scenario_fragment(run.scenario.id)}>{ run.scenario.title }</a> };
     html! {
         <>
-            <h2>{ words::RUNS }</h2>
-            <p>{ words::INVITATION }</p>
-            <nav class="paper-runs" aria-label={words::RUNS}>{ for PAPER_RUNS.iter().map(item) }</nav>
+            <h2>{ words::RUNS_HEADING }</h2>
+            <p>{ words::INTRODUCTION }</p>
+            <nav class="paper-runs" aria-label={words::RUNS_HEADING}>{ for PAPER_RUNS.iter().map(item) }</nav>
         </>
     }
 }

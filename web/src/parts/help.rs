@@ -9,16 +9,16 @@ use crate::scene::geometry::Point;
 use crate::words::help as words;
 
 /// Renders the legend of symbols and message kinds.
-pub fn signs() -> Html {
+pub fn symbol_legend() -> Html {
     let message_row = |kind: MessageKind| {
         let icon = legend_icon(&[sample(kind, Point::default(), 1.0)]);
         html! { <div><dt>{ icon }</dt><dd>{ kind.help() }</dd></div> }
     };
     html! {
         <>
-            <h3>{ words::SIGNS_TITLE }</h3>
+            <h3>{ words::SYMBOLS_TITLE }</h3>
             <dl class="signs">
-                { for words::SIGNS.iter().map(|(sign, meaning)| html! { <div key={*sign}><dt>{ *sign }</dt><dd>{ *meaning }</dd></div> }) }
+                { for words::SYMBOLS.iter().map(|(symbol, meaning)| html! { <div key={*symbol}><dt>{ *symbol }</dt><dd>{ *meaning }</dd></div> }) }
             </dl>
             <h3>{ words::MESSAGES_TITLE }</h3>
             <dl class="signs messages" data-testid="help-messages">

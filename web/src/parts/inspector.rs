@@ -16,15 +16,15 @@ use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 
 use super::debugger;
-use super::glossary::explained;
+use super::glossary::with_tooltips;
 use super::icons::{Icon, glyph};
-use super::members::actions_of_member;
+use super::members::membership_actions;
 use crate::model::Action;
 use crate::model::debugger::Column;
 use crate::model::insight::{AttackState, Explained, Insight, UnsentReason};
 use crate::model::selection::Selection;
 use crate::model::stepper::StepAction;
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::scene::ring::{self, hue_in, is_cut};
 use crate::shared::Shared;
 use crate::source::Capabilities;
@@ -40,7 +40,7 @@ pub struct Props {
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The source's capabilities.
-    pub offers: Capabilities,
+    pub capabilities: Capabilities,
     /// The kind of replicated state machine.
     pub machine: MachineKind,
     /// The names that edges subscribe to in this run.
@@ -48,36 +48,36 @@ pub struct Props {
     /// The switches for the rules that the explanations mention.
     pub switches: super::rules::Switches,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
-/// Draws the selection and the answers.
+/// Renders the selection with its explanations.
 pub fn inspector(props: &Props) -> Html {
-    let about = match props.selection {
+    let details = match props.selection {
         Some(Selection::Node(node)) => node_details(node, props),
         Some(Selection::Link(from, to)) => link_details(from, to, props),
         Some(Selection::Message(id, copy)) => message_details(id, copy, props),
         Some(Selection::Entry(node, index)) => entry_details(node, index, props),
         Some(Selection::Client(client)) => {
-            html! { <><h2>{ words::inspector::client(client) }{ close_button(props) }</h2>{ why(props) }</> }
+            html! { <><h2>{ words::inspector::client_title(client) }{ close_button(props) }</h2>{ explanations(props) }</> }
         }
         Some(Selection::Record(_)) => {
-            html! { <><h2>{ words::inspector::EVENT }{ close_button(props) }</h2>{ why(props) }</> }
+            html! { <><h2>{ words::inspector::EVENT }{ close_button(props) }</h2>{ explanations(props) }</> }
         }
-        None => html! { <><p class="quiet invite">{ inspect::NOTHING }</p>{ why(props) }</> },
+        None => html! { <><p class="quiet invite">{ inspect::NO_SELECTION }</p>{ explanations(props) }</> },
     };
-    html! { <><section class="about" aria-live="off">{ about }</section>{ causes(props) }</> }
+    html! { <><section class="about" aria-live="off">{ details }</section>{ causal_chain(props) }</> }
 }
 
 /// Renders the chain of events that led to the selection.
-pub fn causes(props: &Props) -> Html {
+pub fn causal_chain(props: &Props) -> Html {
     let chain = &props.insight.chain;
     if chain.is_empty() {
         return Html::default();
     }
     html! {
         <details class="chain">
-            <summary>{ words::inspector::chain(chain.len()) }</summary>
+            <summary>{ words::inspector::chain_heading(chain.len()) }</summary>
             <ol>{ for chain.iter().map(|link| {
                 event_button(link.at, &link.explanation.sentence, Action::Select(Some(Selection::Record(link.id))), props)
             }) }</ol>
@@ -101,34 +101,35 @@ pub fn latest_steps(props: &Props) -> Html {
 }
 
 /// The answers to "why?". They come right after a node's state, and before all other data.
-fn why(props: &Props) -> Html {
-    let answer = |why: &Explained| {
+fn explanations(props: &Props) -> Html {
+    let section = |explained: &Explained| {
+        let answer = &explained.answer;
         html! {
             <section class="why" data-testid="why">
-                <h2>{ &why.question }</h2>
-                <p>{ &why.answer.sentence }</p>
-                if !why.answer.principle.is_empty() { <p class="quiet">{ explained(why.answer.principle) }</p> }
-                <p class="cite">{ why.answer.paper }if let Some(at) = why.at { <time>{ words::inspector::then(at) }</time> }</p>
-                <div>{ props.switches.beside(&why.answer.rules) }</div>
+                <h2>{ &explained.question }</h2>
+                <p>{ &answer.sentence }</p>
+                if !answer.principle.is_empty() { <p class="quiet">{ with_tooltips(answer.principle) }</p> }
+                <p class="cite">{ answer.paper }if let Some(at) = explained.at { <time>{ words::inspector::event_time(at) }</time> }</p>
+                <div>{ props.switches.render_named(&answer.rules) }</div>
             </section>
         }
     };
-    props.insight.why.iter().map(answer).collect()
+    props.insight.why.iter().map(section).collect()
 }
 
 fn event_button(at: Time, text: &str, action: Action, props: &Props) -> Html {
-    html! { <li><button class="event" onclick={emits(&props.on, action)}><time>{ words::inspector::at(at) }</time><span>{ text }</span></button></li> }
+    html! { <li><button class="event" onclick={click_handler(&props.on_action, action)}><time>{ words::inspector::format_time(at) }</time><span>{ text }</span></button></li> }
 }
 
 fn close_button(props: &Props) -> Html {
     html! {
         <button class="square small" title={inspect::CLOSE} aria-label={inspect::CLOSE}
-            onclick={emits(&props.on, Action::Select(None))}>{ glyph(Icon::Close) }</button>
+            onclick={click_handler(&props.on_action, Action::Select(None))}>{ glyph(Icon::Close) }</button>
     }
 }
 
-fn row(name: &str, value: impl Into<Html>) -> Html {
-    html! { <><dt>{ explained(name) }</dt><dd>{ value.into() }</dd></> }
+fn definition_row(name: &str, value: impl Into<Html>) -> Html {
+    html! { <><dt>{ with_tooltips(name) }</dt><dd>{ value.into() }</dd></> }
 }
 
 fn node_details(id: NodeId, props: &Props) -> Html {
@@ -136,7 +137,7 @@ fn node_details(id: NodeId, props: &Props) -> Html {
     let status = &node.status;
     let is_up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
     let durable_log = node.durable.0.min(node.last_index().0);
-    let silent_since = if is_up && !props.offers.past { props.insight.silent_since } else { None };
+    let silent_since = if is_up && !props.capabilities.past { props.insight.silent_since } else { None };
     let members = props.view.members_at(node);
     let cluster_members = props.view.members();
     let rounds = props.insight.rounds.as_ref();
@@ -145,44 +146,44 @@ fn node_details(id: NodeId, props: &Props) -> Html {
 
     html! {
         <>
-            <h2>{ words::inspector::node(id) }{ close_button(props) }</h2>
+            <h2>{ words::inspector::node_title(id) }{ close_button(props) }</h2>
             if let Some(at) = silent_since {
-                <p class="note" data-testid="silent">{ words::inspector::silent(id, at) }</p>
+                <p class="note" data-testid="silent">{ words::inspector::stale_node_warning(id, at) }</p>
             }
             <dl class="node-state" data-testid="node-state">{ for Column::of_node(&props.view).iter().map(|column| html! {
-                <div>{ row(&words::debugger::column(*column, props.view.era()), debugger::value(*column, &props.view, id, None)) }</div>
+                <div>{ definition_row(&words::debugger::column_heading(*column, props.view.era()), debugger::variable_value(*column, &props.view, id, None)) }</div>
             }) }</dl>
-            if !status.progress.is_empty() { { progress(id, node, props) } }
-            { why(props) }{ latest_steps(props) }
+            if !status.progress.is_empty() { { progress_table(id, node, props) } }
+            { explanations(props) }{ latest_steps(props) }
             <dl class="values">
-                if let Some(lies) = &props.insight.lies { { row(inspect::LIES, attack_rows(lies, props)) } }
-                if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
-                if let Some(threat) = view_model::threat(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
-                if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { row(inspect::EPOCH, words::inspector::epoch(node.epoch(), props.view.epoch, is_up)) } }
-                { row(inspect::PART, view_model::member_status_label(props.view.member_status_in(id, &cluster_members))) }
-                { row(inspect::MEMBERS, view_model::members(&members)) }
-                if let Some(rounds) = rounds { { row(inspect::ROUND, words::inspector::rounds(rounds, props.view.at)) } }
-                if let Some(conflict) = conflict { { row(inspect::DIFFERS, html! { <span class="bad" data-testid="differs">{ conflict.text }</span> }) } }
-                { row(inspect::LOG, words::inspector::log(node.log.len() as u64, node.base.index, status.commit, is_up)) }
+                if let Some(attack_state) = &props.insight.lies { { definition_row(inspect::ATTACKS, attack_rows(attack_state, props)) } }
+                if let Some(verdict) = verdict { { definition_row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::format_time(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
+                if let Some(threat) = view_model::threat(&props.view, node) { { definition_row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
+                if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { definition_row(inspect::EPOCH, words::inspector::epoch_status(node.epoch(), props.view.epoch, is_up)) } }
+                { definition_row(inspect::MEMBERSHIP, view_model::member_status_label(props.view.member_status_in(id, &cluster_members))) }
+                { definition_row(inspect::MEMBERS, view_model::members(&members)) }
+                if let Some(rounds) = rounds { { definition_row(inspect::HEARTBEAT, words::inspector::heartbeat_status(rounds, props.view.at)) } }
+                if let Some(conflict) = conflict { { definition_row(inspect::CONFLICT, html! { <span class="bad" data-testid="differs">{ conflict.text }</span> }) } }
+                { definition_row(inspect::LOG, words::inspector::log_summary(node.log.len() as u64, node.base.index, status.commit, is_up)) }
                 if let Some(edge) = cluster_members.edge(id) {
-                    { row(inspect::HOLDS, subscriptions(edge, &props.subscribed)) }
-                    { row(inspect::LEFT_OUT, elided_commands(node)) }
+                    { definition_row(inspect::SUBSCRIPTIONS, subscriptions_text(edge, &props.subscribed)) }
+                    { definition_row(inspect::OMITTED, elided_commands_text(node)) }
                 }
                 if let Some(snapshot) = &node.snapshot {
-                    { row(inspect::SNAPSHOT, words::inspector::snapshot(snapshot.index)) }
+                    { definition_row(inspect::SNAPSHOT, words::inspector::snapshot_summary(snapshot.index)) }
                 }
-                if let Some(timer) = status.timer { { row(view_model::timer_label(timer.kind), words::inspector::timer(&timer)) } }
-                { row(inspect::DISK, disk(node, durable_log)) }
-                if node.incarnation.0 > 1 { { row(inspect::RESTARTS, (node.incarnation.0 - 1).to_string()) } }
+                if let Some(timer) = status.timer { { definition_row(view_model::timer_label(timer.kind), words::inspector::timer_duration(&timer)) } }
+                { definition_row(inspect::DISK, disk_status(node, durable_log)) }
+                if node.incarnation.0 > 1 { { definition_row(inspect::RESTARTS, (node.incarnation.0 - 1).to_string()) } }
             </dl>
-            if let Some((through, rows)) = &props.insight.state { { state(*through, rows) } }
-            if props.offers.members { { actions_of_member(id, &props.view, supports_edges(props), &props.on) } }
+            if let Some((applied_index, rows)) = &props.insight.state { { state_machine_section(*applied_index, rows) } }
+            if props.capabilities.members { { membership_actions(id, &props.view, supports_edges(props), &props.on_action) } }
         </>
     }
 }
 
 /// Describes a Byzantine node's current attacks and when they began.
-fn attack_rows(lies: &AttackState, props: &Props) -> Html {
+fn attack_rows(attack_state: &AttackState, props: &Props) -> Html {
     let catalogue = view_model::attacks(&props.view);
     let description = |command: &String| {
         let name = Attack::from_command(command).map(Attack::name);
@@ -193,39 +194,41 @@ fn attack_rows(lies: &AttackState, props: &Props) -> Html {
     };
     html! {
         <span data-testid="lies">
-            <b>{ words::inspector::since(lies.since, lies.at) }</b>
-            { for lies.attacks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ description(name) }</span> }) }
-            <span class="quiet">{ words::inspector::against(&view_model::targeted(&props.view, &lies.attacks, &lies.against)) }</span>
+            <b>{ words::inspector::attack_period(attack_state.since, attack_state.at) }</b>
+            { for attack_state.attacks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ description(name) }</span> }) }
+            <span class="quiet">{ words::inspector::attack_targets(&view_model::targeted(&props.view, &attack_state.attacks, &attack_state.against)) }</span>
         </span>
     }
 }
 
 /// Whether edges are available. They need a simulation, and a state machine with parts to subscribe to.
 fn supports_edges(props: &Props) -> bool {
-    props.offers.past && props.machine != MachineKind::Cluster && props.view.protocol_name().supports(Feature::Edges)
+    props.capabilities.past
+        && props.machine != MachineKind::Cluster
+        && props.view.protocol_name().supports(Feature::Edges)
 }
 
 /// An edge's subscriptions. The configuration has only range numbers, so the names come from the subscription requests.
-fn subscriptions(edge: &Edge, subscribed: &[String]) -> String {
+fn subscriptions_text(edge: &Edge, subscribed: &[String]) -> String {
     let is_held = |name: &&str| edge.ranges.binary_search(&range_of(name)).is_ok();
     let names: Vec<&str> = subscribed.iter().map(String::as_str).filter(is_held).collect();
-    words::inspector::holds(&names, edge.ranges.len().saturating_sub(names.len()))
+    words::inspector::subscription_list(&names, edge.ranges.len().saturating_sub(names.len()))
 }
 
 /// Says how many commands in an edge's log have no body.
-fn elided_commands(node: &NodeView) -> String {
+fn elided_commands_text(node: &NodeView) -> String {
     let count = |kind| node.log.iter().filter(|entry| entry.kind == kind).count();
     let elided = count(EntryKind::Elided);
-    words::inspector::left_out(elided, elided + count(EntryKind::Command))
+    words::inspector::omitted_commands(elided, elided + count(EntryKind::Command))
 }
 
 /// Renders the leader's replication progress for each follower: matchIndex, nextIndex, mode and last response.
-fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
+fn progress_table(id: NodeId, node: &NodeView, props: &Props) -> Html {
     let members = props.view.members_at(node);
     let last_response = |peer: &Progress| {
         let rounds = props.insight.rounds.as_ref()?;
-        let (_, _, at) = rounds.acked.iter().find(|(other, ..)| *other == peer.node)?;
-        Some(words::inspector::ago(props.view.at - *at))
+        let (_, _, at) = rounds.acked.iter().find(|(responder, ..)| *responder == peer.node)?;
+        Some(words::inspector::format_elapsed(props.view.at - *at))
     };
     // An observer gets committed entries at its own pace. All other peers get every entry that the window allows.
     let unsent_entries = |peer: &Progress| {
@@ -234,10 +237,10 @@ fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
     };
     html! {
         <table class="progress" aria-label={inspect::PROGRESS} data-testid="progress">
-            <thead><tr><th>{ words::inspector::PEER }</th><th>{ words::inspector::NEXT }</th><th>{ words::inspector::MATCH }</th><th>{ words::inspector::HEARD }</th></tr></thead>
+            <thead><tr><th>{ words::inspector::PEER }</th><th>{ words::inspector::NEXT }</th><th>{ words::inspector::MATCH }</th><th>{ words::inspector::LAST_REPLY }</th></tr></thead>
             <tbody>{ for node.status.progress.iter().filter(|peer| peer.node != id).map(|peer| html! {
                 <tr key={peer.node.0} data-testid={format!("progress-{}", peer.node)}>
-                    <th scope="row">{ peer.node.to_string() }<span>{ words::inspector::feeds(peer, unsent_entries(peer)) }</span></th>
+                    <th scope="row">{ peer.node.to_string() }<span>{ words::inspector::replication_mode(peer, unsent_entries(peer)) }</span></th>
                     <td>{ peer.next.0 }</td><td>{ peer.matched.0 }</td><td>{ last_response(peer) }</td>
                 </tr>
             }) }</tbody>
@@ -246,29 +249,29 @@ fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
 }
 
 /// The contents of a node's state machine.
-fn state(through: LogIndex, rows: &[(String, String)]) -> Html {
+fn state_machine_section(applied_index: LogIndex, rows: &[(String, String)]) -> Html {
     html! {
-        <details data-testid="state"><summary>{ words::inspector::state(through) }</summary>
+        <details data-testid="state"><summary>{ words::inspector::state_heading(applied_index) }</summary>
             if rows.is_empty() { <p class="quiet">{ inspect::EMPTY }</p> }
             <dl class="values">{ for rows.iter().map(|(name, value)| html! { <><dt>{ name }</dt><dd>{ value }</dd></> }) }</dl>
         </details>
     }
 }
 
-fn disk(node: &NodeView, durable: u64) -> String {
+fn disk_status(node: &NodeView, durable: u64) -> String {
     if node.writing.is_empty() {
-        words::inspector::synced(durable)
+        words::inspector::disk_synced(durable)
     } else {
-        words::inspector::writing(node.writing.len(), durable, node.waiting.len())
+        words::inspector::disk_writing(node.writing.len(), durable, node.waiting.len())
     }
 }
 
 fn link_details(from: NodeId, to: NodeId, props: &Props) -> Html {
-    let cut = is_cut(&props.view, from, to);
+    let is_link_cut = is_cut(&props.view, from, to);
     html! {
         <>
-            <h2>{ words::inspector::link_title(from, to) }{ close_button(props) }</h2>{ why(props) }
-            <p class="quiet">{ if cut { words::inspector::LINK_CUT } else { words::inspector::LINK_OPEN } }</p>
+            <h2>{ words::inspector::link_title(from, to) }{ close_button(props) }</h2>{ explanations(props) }
+            <p class="quiet">{ if is_link_cut { words::inspector::LINK_CUT } else { words::inspector::LINK_OPEN } }</p>
         </>
     }
 }
@@ -276,24 +279,24 @@ fn link_details(from: NodeId, to: NodeId, props: &Props) -> Html {
 fn message_details(id: RecordId, copy: u32, props: &Props) -> Html {
     let Some(message) = props.view.messages.get(&(id, copy)) else {
         let text = match props.insight.unsent {
-            Some(UnsentReason::Until(at)) => inspect::unsent(at),
-            Some(UnsentReason::Disk) => inspect::WAITS.into(),
+            Some(UnsentReason::Until(at)) => inspect::not_sent_until(at),
+            Some(UnsentReason::Disk) => inspect::WAITING_FOR_DISK.into(),
             None => inspect::ARRIVED.into(),
         };
-        return html! { <><h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ why(props) }<p class="quiet" data-testid="not-on-its-way">{ text }</p></> };
+        return html! { <><h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ explanations(props) }<p class="quiet" data-testid="not-on-its-way">{ text }</p></> };
     };
     let display = view_model::message(&message.content);
     html! {
         <>
-            <h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ why(props) }
+            <h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ explanations(props) }
             <p class="title">{ display.name }</p>
             <dl class="values">
-                { row(inspect::FROM, message.from.to_string()) }
-                { row(inspect::TO, message.to.to_string()) }
-                { for display.fields.into_iter().map(|(name, value)| row(name, value)) }
-                { row(inspect::LEFT, words::inspector::at(message.departed)) }
-                if message.held { { row(inspect::ARRIVES, inspect::HELD) } }
-                else if let Some(arrives) = message.arrives { { row(inspect::ARRIVES, words::inspector::at(arrives)) } }
+                { definition_row(inspect::FROM, message.from.to_string()) }
+                { definition_row(inspect::TO, message.to.to_string()) }
+                { for display.fields.into_iter().map(|(name, value)| definition_row(name, value)) }
+                { definition_row(inspect::SENT, words::inspector::format_time(message.departed)) }
+                if message.held { { definition_row(inspect::ARRIVES, inspect::HELD) } }
+                else if let Some(arrives) = message.arrives { { definition_row(inspect::ARRIVES, words::inspector::format_time(arrives)) } }
             </dl>
         </>
     }
@@ -302,26 +305,26 @@ fn message_details(id: RecordId, copy: u32, props: &Props) -> Html {
 fn entry_details(node: NodeId, index: LogIndex, props: &Props) -> Html {
     let view = &props.view;
     let Some(entry) = view.nodes.get(&node).and_then(|node| node.entry(index)) else {
-        return html! { <><h2>{ words::inspector::entry(index, node) }{ close_button(props) }</h2>{ why(props) }<p class="quiet">{ words::inspector::NO_ENTRY }</p></> };
+        return html! { <><h2>{ words::inspector::entry_title(index, node) }{ close_button(props) }</h2>{ explanations(props) }<p class="quiet">{ words::inspector::NO_ENTRY }</p></> };
     };
-    let holders = |condition: &dyn Fn(&NodeView) -> bool| {
+    let nodes_with_entry = |condition: &dyn Fn(&NodeView) -> bool| {
         let names: Vec<String> = view
             .nodes
             .iter()
-            .filter(|(_, other)| other.term_at(index) == Some(entry.term) && condition(other))
+            .filter(|(_, peer_view)| peer_view.term_at(index) == Some(entry.term) && condition(peer_view))
             .map(|(id, _)| id.to_string())
             .collect();
         if names.is_empty() { inspect::NOBODY.to_owned() } else { names.join(" ") }
     };
     html! {
         <>
-            <h2>{ words::inspector::entry(index, node) }{ close_button(props) }</h2>{ why(props) }
+            <h2>{ words::inspector::entry_title(index, node) }{ close_button(props) }</h2>{ explanations(props) }
             <p class="title">{ view_model::entry(entry.borrowed()).text }</p>
             <dl class="values">
-                { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
-                { row(inspect::ON, holders(&|_| true)) }
-                { row(inspect::DURABLE_ON, holders(&|other| other.durable >= index)) }
-                { row(inspect::COMMITTED_ON, holders(&|other| other.status.commit >= index)) }
+                { definition_row(&words::inspector::era_label(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
+                { definition_row(inspect::STORED_ON, nodes_with_entry(&|_| true)) }
+                { definition_row(inspect::DURABLE_ON, nodes_with_entry(&|peer_view| peer_view.durable >= index)) }
+                { definition_row(inspect::COMMITTED_ON, nodes_with_entry(&|peer_view| peer_view.status.commit >= index)) }
             </dl>
         </>
     }
@@ -334,8 +337,9 @@ mod tests {
     #[test]
     fn edge_lists_named_ranges_and_counts_rest() {
         let edge = Edge::new(NodeId(4), [range_of("cart"), range_of("user")]);
-        let names =
-            |names: &[&str]| subscriptions(&edge, &names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
+        let names = |names: &[&str]| {
+            subscriptions_text(&edge, &names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>())
+        };
         assert_eq!(names(&["cart", "other", "user"]), "cart, user");
         assert_eq!(names(&["cart"]), "cart, 1 range");
         assert_eq!(names(&[]), "2 ranges");

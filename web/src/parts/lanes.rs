@@ -2,23 +2,23 @@
 //!
 //! Only the cursor layer is rebuilt on every frame. The arrow keys move between messages.
 
-use quorumscope_figure::draw::{lanes as in_time, names, round, wording};
+use quorumscope_figure::draw::{lanes as time_diagram, names, round, wording};
 use quorumscope_lab::presentation::chart::Chart;
 use quorumscope_lab::presentation::lanes::{Flight, Lanes};
 use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, resting, selects};
+use super::canvas::{canvas, memoized_canvas, selection_callback};
 use super::icons::{Icon, glyph};
-use super::part::part;
+use super::part::memoized;
 use super::stage::{LegendProps, legend};
 use super::table::view_box;
 use super::timeline::gesture_axis;
 use crate::model::Action;
 use crate::model::selection::{Selection, Views};
 use crate::model::zoom::{Gesture, ZoomAction};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::scene::lanes::{LanesLayout, neighbour};
 use crate::scene::layout::Size;
 use crate::scene::motion::{Micros, Pace};
@@ -44,19 +44,19 @@ pub struct Props {
     /// The size of the stage.
     pub size: Size,
     /// Whether to enlarge the diagram for lecture mode.
-    pub large: bool,
+    pub is_lecture: bool,
     /// Whether a message was lost recently.
-    pub losing: bool,
+    pub has_recent_loss: bool,
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The entries and votes that the debugger's selected rule reads.
     pub compared: Option<Compared>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The scale factor in lecture mode, and for a round on a large stage.
-const ENLARGED: f64 = 1.2;
+const ENLARGED_SCALE: f64 = 1.2;
 /// The minimum size of a large stage.
 const LARGE_STAGE: Size = Size { width: 760.0, height: 420.0 };
 /// The width of the buttons beside a round's title.
@@ -89,15 +89,16 @@ impl Props {
         event.prevent_default();
         let selected_key = self.selected_flight().map(|flight| flight.key);
         if let Some((id, copy)) = neighbour(&self.flights(), selected_key, self.time, forward) {
-            self.on.emit(Action::Select(Some(Selection::Message(id, copy))));
+            self.on_action.emit(Action::Select(Some(Selection::Message(id, copy))));
         }
     }
 }
 
 /// The size of the drawing on a stage, in its own pixels, and the width of the buttons beside a round's title.
-pub fn drawing(stage: Size, by_phase: bool, large: bool) -> (Size, f64) {
-    let has_room = by_phase && stage.width >= LARGE_STAGE.width && stage.height >= LARGE_STAGE.height;
-    let scale = if has_room || (large && stage.width >= MIN_WIDTH_TO_ENLARGE) { ENLARGED } else { 1.0 };
+pub fn drawing_size(stage: Size, is_by_phase: bool, is_lecture: bool) -> (Size, f64) {
+    let is_large_round = is_by_phase && stage.width >= LARGE_STAGE.width && stage.height >= LARGE_STAGE.height;
+    let scale =
+        if is_large_round || (is_lecture && stage.width >= MIN_WIDTH_TO_ENLARGE) { ENLARGED_SCALE } else { 1.0 };
     let size = Size { width: stage.width / scale, height: stage.height / scale };
     // On a phone the buttons are above the picture.
     (size, if size.width < MIN_WIDTH_FOR_TOOLS { 0.0 } else { TOOLS_WIDTH / scale })
@@ -105,73 +106,80 @@ pub fn drawing(stage: Size, by_phase: bool, large: bool) -> (Size, f64) {
 
 /// The whole diagram.
 pub fn lanes(props: &Props) -> Html {
-    let Props { chart, size, on, .. } = props;
-    let (size, tools_width) = drawing(*size, chart.is_some(), props.large);
+    let Props { chart, size, on_action, .. } = props;
+    let (size, tools_width) = drawing_size(*size, chart.is_some(), props.is_lecture);
     let on_key_down = {
         let props = props.clone();
         Callback::from(move |event: KeyboardEvent| props.on_key(&event))
     };
-    let (picture, other_view, text, title) = match chart {
+    let (picture, other_view, label, title) = match chart {
         Some(chart) => {
-            (by_phase(props, chart, size, tools_width), Views::Lanes, words::REAL_TIME, words::REAL_TIME_MEANS)
+            (phase_diagram(props, chart, size, tools_width), Views::Lanes, words::REAL_TIME, words::REAL_TIME_TOOLTIP)
         }
-        None => (in_real_time(props, size), Views::Round, words::BY_PHASE, words::BY_PHASE_MEANS),
+        None => (real_time_diagram(props, size), Views::Round, words::BY_PHASE, words::BY_PHASE_TOOLTIP),
     };
     html! {
         <div class="ring">
             <svg class="lanes" viewBox={view_box(size)} role="group" tabindex="0" aria-label={regions::LANES} data-testid="lanes" data-gesture={chart.is_none().then_some("lanes-gesture")} onkeydown={on_key_down}>
-                <rect class="ground" width="100%" height="100%" fill="transparent" onclick={emits(on, Action::Select(None))} />
+                <rect class="ground" width="100%" height="100%" fill="transparent" onclick={click_handler(on_action, Action::Select(None))} />
                 { picture }
             </svg>
-            if chart.is_none() { { part(LegendProps { view: props.view.clone(), losing: props.losing, ring: false }, legend) } }
+            if chart.is_none() { { memoized(LegendProps { view: props.view.clone(), has_recent_loss: props.has_recent_loss, is_ring: false }, legend) } }
             <div class="tools">
                 if chart.is_none() {
-                    { zoom_button(Icon::Plus, words::NARROWER, Gesture::IN, "lanes-narrower", on) }
-                    { zoom_button(Icon::Minus, words::WIDER, Gesture::OUT, "lanes-wider", on) }
+                    { zoom_button(Icon::Plus, words::ZOOM_IN, Gesture::IN, "lanes-narrower", on_action) }
+                    { zoom_button(Icon::Minus, words::ZOOM_OUT, Gesture::OUT, "lanes-wider", on_action) }
                 }
-                <button class="axis" {title} data-testid="lanes-axis" onclick={emits(on, Action::Views(other_view))}>{ text }</button>
+                <button class="axis" {title} data-testid="lanes-axis" onclick={click_handler(on_action, Action::Views(other_view))}>{ label }</button>
             </div>
             <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.selected_flight().map(wording::flight) }</p>
         </div>
     }
 }
 
-fn in_real_time(Props { view, lanes, window, time, selection, on, .. }: &Props, size: Size) -> Html {
+fn real_time_diagram(Props { view, lanes, window, time, selection, on_action, .. }: &Props, size: Size) -> Html {
     let layout = LanesLayout::new(size, view, *window);
     let (start, end) = *window;
     let axis = gesture_axis(layout.x(start), layout.x(end));
-    let static_layer =
-        part((lanes.clone(), layout.clone(), *selection, on.clone()), |(lanes, layout, selection, on)| {
-            canvas(&in_time::static_layer(lanes, layout, *selection), &selects(on))
-        });
-    let cursor = canvas(&in_time::cursor(&layout, *time), &Callback::noop());
-    let names =
-        part((view.clone(), layout, selection.and_then(Selection::node), on.clone()), |(view, layout, node, on)| {
-            resting(names::names(view, layout, *node), on)
-        });
+    let static_layer = memoized(
+        (lanes.clone(), layout.clone(), *selection, on_action.clone()),
+        |(lanes, layout, selection, on_action)| {
+            canvas(&time_diagram::static_layer(lanes, layout, *selection), &selection_callback(on_action))
+        },
+    );
+    let cursor = canvas(&time_diagram::cursor(&layout, *time), &Callback::noop());
+    let names = memoized(
+        (view.clone(), layout, selection.and_then(Selection::node), on_action.clone()),
+        |(view, layout, node, on_action)| memoized_canvas(names::names(view, layout, *node), on_action),
+    );
     html! { <g>{ axis }{ static_layer }{ cursor }{ names }</g> }
 }
 
-fn by_phase(
-    Props { view, time, pace, selection, compared, on, .. }: &Props,
+fn phase_diagram(
+    Props { view, time, pace, selection, compared, on_action, .. }: &Props,
     chart: &Shared<Chart>,
     size: Size,
     tools_width: f64,
 ) -> Html {
-    let steps = RoundLayout::new(size, tools_width, view, chart, *time);
-    let mut overlay = round::filled(chart, &steps, *time, *pace);
+    let layout = RoundLayout::new(size, tools_width, view, chart, *time);
+    let mut overlay = round::filled(chart, &layout, *time, *pace);
     if let Some(compared) = compared {
-        overlay.append(&mut round::counted_votes(chart, &steps, compared));
+        overlay.append(&mut round::counted_votes(chart, &layout, compared));
     }
-    let filled = canvas(&overlay, &Callback::noop());
-    let static_layer = part((chart.clone(), steps.clone(), *selection, on.clone()), |(chart, steps, selection, on)| {
-        canvas(&round::static_layer(chart, steps, *selection), &selects(on))
-    });
-    let state_layer =
-        part((view.clone(), chart.clone(), steps, *selection, on.clone()), |(view, chart, steps, selection, on)| {
-            resting(round::state_layer(view, chart, steps, *selection), on)
-        });
-    html! { <g class="round">{ static_layer }{ filled }{ state_layer }</g> }
+    let overlay_layer = canvas(&overlay, &Callback::noop());
+    let static_layer = memoized(
+        (chart.clone(), layout.clone(), *selection, on_action.clone()),
+        |(chart, layout, selection, on_action)| {
+            canvas(&round::static_layer(chart, layout, *selection), &selection_callback(on_action))
+        },
+    );
+    let state_layer = memoized(
+        (view.clone(), chart.clone(), layout, *selection, on_action.clone()),
+        |(view, chart, layout, selection, on_action)| {
+            memoized_canvas(round::state_layer(view, chart, layout, *selection), on_action)
+        },
+    );
+    html! { <g class="round">{ static_layer }{ overlay_layer }{ state_layer }</g> }
 }
 
 fn zoom_button(
@@ -179,8 +187,8 @@ fn zoom_button(
     title: &'static str,
     gesture: Gesture,
     test_id: &'static str,
-    on: &Callback<Action>,
+    on_action: &Callback<Action>,
 ) -> Html {
-    let click = emits(on, Action::Zoom(ZoomAction::Lanes(gesture)));
+    let click = click_handler(on_action, Action::Zoom(ZoomAction::Lanes(gesture)));
     html! { <button class="square" {title} aria-label={title} data-testid={test_id} onclick={click}>{ glyph(icon) }</button> }
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use yew::prelude::*;
 
-use super::glossary::explained;
-use super::part::part;
-use super::{emits, picker};
+use super::glossary::with_tooltips;
+use super::part::memoized;
+use super::{click_handler, picker};
 use crate::js;
 use crate::lessons::{self, Lesson};
 use crate::model::Action;
@@ -21,13 +21,13 @@ const MAX_SHORT_CHOICE: usize = 8;
 #[derive(PartialEq)]
 pub struct PageProps {
     /// The learner's position in the lesson.
-    pub learning: LessonState,
+    pub lesson_state: LessonState,
     /// Whether the run plays.
     pub playing: bool,
     /// Whether the lesson is embedded, and so has no list to return to.
     pub is_embedded: bool,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Keeps a command such as `x = 1` on one line.
@@ -37,11 +37,11 @@ fn with_unbroken_commands(text: &str) -> String {
 
 /// Renders the open page: its explanation, its question and the run's answer.
 pub fn page(props: &PageProps) -> Html {
-    let PageProps { learning, on, .. } = props;
-    let LessonState { lesson, page, chosen, phase, .. } = learning;
-    let texts = learning.words();
-    let send = |action: LessonAction| emits(on, Action::Learn(action));
-    let choice = |(index, statement): (usize, &String)| {
+    let PageProps { lesson_state, on_action, .. } = props;
+    let LessonState { lesson, page, chosen, phase, .. } = lesson_state;
+    let texts = lesson_state.words();
+    let on_click = |action: LessonAction| click_handler(on_action, Action::Learn(action));
+    let choice_button = |(index, statement): (usize, &String)| {
         let class = match phase {
             Phase::Answered(answer) if *answer == Some(index) => Some("ok"),
             Phase::Answered(_) if *chosen == Some(index) => Some("bad"),
@@ -49,15 +49,15 @@ pub fn page(props: &PageProps) -> Html {
         };
         html! {
             <button {class} aria-pressed={(*chosen == Some(index)).to_string()} aria-disabled={(*phase != Phase::Asked).to_string()}
-                data-testid={format!("choice-{index}")} onclick={send(LessonAction::Predict(index))}>{ with_unbroken_commands(statement) }</button>
+                data-testid={format!("choice-{index}")} onclick={on_click(LessonAction::Predict(index))}>{ with_unbroken_commands(statement) }</button>
         }
     };
     let question_label = quorumscope_figure::glossary::plain(&texts.question.text);
     let open_search = {
-        let on = on.clone();
+        let on_action = on_action.clone();
         Callback::from(move |_: MouseEvent| {
-            on.emit(Action::List(Some((String::new(), 0))));
-            on.emit(Action::Learn(LessonAction::List(true)));
+            on_action.emit(Action::List(Some((String::new(), 0))));
+            on_action.emit(Action::Learn(LessonAction::List(true)));
         })
     };
     let has_short_choices = texts.choices.iter().all(|choice| choice.statement.len() <= MAX_SHORT_CHOICE);
@@ -73,55 +73,55 @@ pub fn page(props: &PageProps) -> Html {
     html! {
         <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-link={lessons::link::make(lesson, *page)} data-phase={state}>
             <div class="place">
-                <p>{ words::place(lesson.number, page + 1, lesson.slides.len()) }</p>
+                <p>{ words::breadcrumb(lesson.number, page + 1, lesson.slides.len()) }</p>
                 <button class="plain" data-testid="search-lessons" onclick={open_search}>{ words::SEARCH }</button>
-                <button class="plain" id="all-lessons" data-testid="all-lessons" onclick={send(LessonAction::List(true))}>{ words::LESSONS }</button>
+                <button class="plain" id="all-lessons" data-testid="all-lessons" onclick={on_click(LessonAction::List(true))}>{ words::LESSONS }</button>
             </div>
             <h1>{ &lesson.file.name }</h1>
             <div aria-live="polite">
-                { for texts.text.text.split("\n\n").map(|text| html! { <p class="idea">{ explained(&with_unbroken_commands(text)) }</p> }) }
-                <p class="ask">{ explained(&with_unbroken_commands(&texts.question.text)) }</p>
+                { for texts.text.text.split("\n\n").map(|text| html! { <p class="idea">{ with_tooltips(&with_unbroken_commands(text)) }</p> }) }
+                <p class="ask">{ with_tooltips(&with_unbroken_commands(&texts.question.text)) }</p>
             </div>
             <div class={classes!("choices", has_short_choices.then_some("in-a-row"))} role="group" aria-label={question_label}>
-                { for texts.choices.iter().map(|choice| &choice.statement).enumerate().map(choice) }
+                { for texts.choices.iter().map(|choice| &choice.statement).enumerate().map(choice_button) }
             </div>
             <div aria-live="polite" data-testid="outcome">
                 if let Phase::Answered(answer) = *phase {
                     <p class="verdict"><b>{ with_unbroken_commands(&texts.verdict(*chosen, answer)) }</b>
-                        if answer.is_some() { { " " }{ explained(&with_unbroken_commands(&texts.explanation.text)) } }
+                        if answer.is_some() { { " " }{ with_tooltips(&with_unbroken_commands(&texts.explanation.text)) } }
                         if !texts.source.is_empty() { { " " }<cite>{ &texts.source }</cite> }
                     </p>
                 }
             </div>
-            if is_finished { { super::challenge::after_lesson(lesson.id()) } }
+            if is_finished { { super::challenge::link_after_lesson(lesson.id()) } }
             if !is_first_question { { navigation(props) } }
         </div>
     }
 }
 
 /// Renders the navigation buttons: back, forward and open in the laboratory.
-fn navigation(PageProps { learning, playing, is_embedded, on }: &PageProps) -> Html {
-    let send = |action: LessonAction| emits(on, Action::Learn(action));
-    let forward_label = match learning.phase {
+fn navigation(PageProps { lesson_state, playing, is_embedded, on_action }: &PageProps) -> Html {
+    let on_click = |action: LessonAction| click_handler(on_action, Action::Learn(action));
+    let forward_label = match lesson_state.phase {
         Phase::Asked => words::WATCH,
         Phase::Running => words::SKIP,
-        Phase::Answered(_) if learning.page + 1 < learning.lesson.slides.len() => words::NEXT,
-        Phase::Answered(_) if learning.following().is_some() => words::NEXT_LESSON,
+        Phase::Answered(_) if lesson_state.page + 1 < lesson_state.lesson.slides.len() => words::NEXT,
+        Phase::Answered(_) if lesson_state.following().is_some() => words::NEXT_LESSON,
         Phase::Answered(_) if *is_embedded => crate::words::challenge::RESTART,
         Phase::Answered(_) => words::LESSONS,
     };
-    let (back_label, action) = match learning.phase {
+    let (back_label, back_action) = match lesson_state.phase {
         Phase::Asked => (words::BACK, Action::Learn(LessonAction::Back)),
         Phase::Running => (if *playing { words::PAUSE } else { words::PLAY }, Action::TogglePlay),
         Phase::Answered(_) => (words::AGAIN, Action::Learn(LessonAction::Back)),
     };
-    let is_first = learning.phase == Phase::Asked && learning.page == 0 && learning.lesson.number.is_none();
-    let is_answered = matches!(learning.phase, Phase::Answered(_));
+    let is_first = lesson_state.phase == Phase::Asked && lesson_state.page == 0 && lesson_state.lesson.number.is_none();
+    let is_answered = matches!(lesson_state.phase, Phase::Answered(_));
     html! {
         <div class="ways">
-            <button data-testid="back" disabled={is_first} onclick={emits(on, action)}>{ back_label }</button>
-            <button class="plain" data-testid="to-laboratory" onclick={send(LessonAction::Leave)}>{ words::LEAVE }</button>
-            <button id="turn" class={is_answered.then_some("primary")} data-testid="turn" onclick={send(LessonAction::Forward)}>{ forward_label }</button>
+            <button data-testid="back" disabled={is_first} onclick={click_handler(on_action, back_action)}>{ back_label }</button>
+            <button class="plain" data-testid="to-laboratory" onclick={on_click(LessonAction::Leave)}>{ words::OPEN_IN_LABORATORY }</button>
+            <button id="turn" class={is_answered.then_some("primary")} data-testid="turn" onclick={on_click(LessonAction::Forward)}>{ forward_label }</button>
         </div>
     }
 }
@@ -130,50 +130,50 @@ fn navigation(PageProps { learning, playing, is_embedded, on }: &PageProps) -> H
 #[derive(PartialEq)]
 pub struct ListProps {
     /// The number of the open lesson.
-    pub open: Option<usize>,
+    pub open_lesson: Option<usize>,
     /// The learner's progress in each lesson.
     pub progress: String,
     /// The search text and the highlighted result, while the search is open.
     pub search: Option<(String, usize)>,
     /// Callback for files that the user opens.
-    pub files: Callback<web_sys::File>,
+    pub on_file: Callback<web_sys::File>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// All lessons, with the learner's progress.
 pub fn list(props: &ListProps) -> Html {
-    let card = |lesson: Arc<Lesson>| {
+    let lesson_card = |lesson: Arc<Lesson>| {
         let results = progress::results(&props.progress, &lesson);
         let is_done = results.iter().all(|result| *result == PageResult::Correct);
         let page = lesson::resume_page(&props.progress, &lesson);
-        let open = emits(&props.on, Action::Learn(LessonAction::Open(Arc::clone(&lesson), page)));
+        let open = click_handler(&props.on_action, Action::Learn(LessonAction::Open(Arc::clone(&lesson), page)));
         html! {
-            <li><button aria-current={(lesson.number == props.open).then_some("true")} data-testid={lesson.id().map(|id| format!("lesson-{id}"))} onclick={open}>
+            <li><button aria-current={(lesson.number == props.open_lesson).then_some("true")} data-testid={lesson.id().map(|id| format!("lesson-{id}"))} onclick={open}>
                 <i>{ lesson.number.unwrap_or_default() }</i><b>{ &lesson.file.name }</b><span>{ &lesson.file.about }</span>
-                <small class={is_done.then_some("done")}>{ words::progress(&results) }</small>
+                <small class={is_done.then_some("done")}>{ words::progress_summary(&results) }</small>
             </button></li>
         }
     };
-    let files = props.files.clone();
+    let on_file = props.on_file.clone();
     let on_file_chosen = Callback::from(move |event: Event| {
-        if let Some(file) = js::files::chosen(&event) {
-            files.emit(file);
+        if let Some(file) = js::files::take_chosen_file(&event) {
+            on_file.emit(file);
         }
     });
     html! {
         <>
             <div class="place"><h1>{ words::LESSONS }</h1>
-                <button id="close-lessons" onclick={emits(&props.on, Action::Learn(LessonAction::List(false)))}>{ words::CLOSE }</button>
+                <button id="close-lessons" onclick={click_handler(&props.on_action, Action::Learn(LessonAction::List(false)))}>{ words::CLOSE }</button>
             </div>
-            <p>{ words::INVITATION }</p>
-            { part(picker::Props { label: words::SEARCH, name: String::new(), list: props.search.clone(), on: props.on.clone() }, picker::picker) }
+            <p>{ words::INTRODUCTION }</p>
+            { memoized(picker::Props { label: words::SEARCH, name: String::new(), list: props.search.clone(), on_action: props.on_action.clone() }, picker::picker) }
             <ol>
-                { for lessons::all().map(card) }
-                { super::challenge::card() }
-                <li><a href="map.html#lesson=declared-dead"><i aria-hidden="true">{ "→" }</i><b>{ words::MAP }</b><span>{ words::MAP_ABOUT }</span></a></li>
+                { for lessons::all().map(lesson_card) }
+                { super::challenge::challenges_card() }
+                <li><a href="map.html#lesson=declared-dead"><i aria-hidden="true">{ "→" }</i><b>{ words::MAP }</b><span>{ words::MAP_DESCRIPTION }</span></a></li>
             </ol>
-            { super::guide::list() }
+            { super::guide::paper_run_list() }
             <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".toml" data-testid="open-file" onchange={on_file_chosen} /></label>
             <p><a href="docs/how-to/teaching.html#write-a-lesson">{ words::HOW_TO_WRITE }</a></p>
         </>

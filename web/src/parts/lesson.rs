@@ -5,12 +5,12 @@ use yew::prelude::*;
 
 use super::bar as bar_part;
 use super::custom_run::CustomRunForm;
-use super::glossary::explained;
-use super::steps::{steps, with_moments};
+use super::glossary::with_tooltips;
+use super::steps::{step_list, with_time_links};
 use crate::document::Document;
 use crate::js;
 use crate::model::{Action, Computing};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::scenarios;
 use crate::shared::Shared;
 use crate::words::{self as all_words, bar, lesson as words};
@@ -21,11 +21,11 @@ pub struct Props {
     /// The name of the run.
     pub name: String,
     /// What to try, if the cluster is live.
-    pub live: Option<Vec<&'static str>>,
+    pub live_suggestions: Option<Vec<&'static str>>,
     /// The name of the trace file, if the run comes from one.
     pub file: Option<String>,
     /// Callback for files that the user opens.
-    pub files: Callback<web_sys::File>,
+    pub on_file: Callback<web_sys::File>,
     /// The run that is being computed.
     pub computing: Option<Computing>,
     /// The scenario as TOML; empty for a live cluster.
@@ -33,50 +33,50 @@ pub struct Props {
     /// The time and the sentence of each of the scenario's steps.
     pub steps: Shared<Vec<StepSummary>>,
     /// Callback that reruns the scenario with the given seed, or with the next seed if `None`.
-    pub reseed: Callback<Option<u64>>,
+    pub on_reseed: Callback<Option<u64>>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders the panel.
-pub fn lesson(props: &Props) -> Html {
-    if let Some(suggestions) = &props.live {
+pub fn about_panel(props: &Props) -> Html {
+    if let Some(suggestions) = &props.live_suggestions {
         return html! {
             <>
                 <h2>{ words::LIVE }</h2><h3>{ &props.name }</h3>
-                <p>{ explained(words::LIVE_TEXT) }</p><p class="note">{ bar::LIVE_NOTE }</p>
+                <p>{ with_tooltips(words::LIVE_TEXT) }</p><p class="note">{ bar::LIVE_NOTE }</p>
                 // `static/laboratory/presenter.js` renders this element.
                 <tab-room />
-                { suggestion_list(suggestions, &props.on) }
+                { suggestion_list(suggestions, &props.on_action) }
             </>
         };
     }
-    let about = match &props.computing {
+    let description_html = match &props.computing {
         Some(computing) => {
             html! {
                 <>
                     <h2>{ words::SCENARIO }</h2><h3>{ words::COMPUTING }</h3>
-                    <p data-testid="computing">{ all_words::computing(computing) }</p>
+                    <p data-testid="computing">{ all_words::computing_status(computing) }</p>
                 </>
             }
         }
-        None => about(props),
+        None => run_description(props),
     };
     // The field stays while a new seed is computed, so that it keeps the focus.
-    let seed = match &props.file {
-        Some(file) => recorded(file, props),
-        None => bar_part::seed_field(&props.scenario, &props.reseed, &props.on),
+    let seed_or_file_note = match &props.file {
+        Some(file) => trace_file_note(file, props),
+        None => bar_part::seed_field(&props.scenario, &props.on_reseed, &props.on_action),
     };
-    html! { <>{ seed }<div>{ about }</div><CustomRunForm on={props.on.clone()} />{ open_file(props) }</> }
+    html! { <>{ seed_or_file_note }<div>{ description_html }</div><CustomRunForm on_action={props.on_action.clone()} />{ file_input(props) }</> }
 }
 
 /// Renders the file input for traces, which can also be dropped anywhere. `laboratory/start.js` sends other files to
 /// `analysis.html`.
-fn open_file(props: &Props) -> Html {
-    let files = props.files.clone();
+fn file_input(props: &Props) -> Html {
+    let on_file = props.on_file.clone();
     let on_file_chosen = Callback::from(move |event: Event| {
-        if let Some(file) = js::files::chosen(&event) {
-            files.emit(file);
+        if let Some(file) = js::files::take_chosen_file(&event) {
+            on_file.emit(file);
         }
     });
     html! {
@@ -85,37 +85,37 @@ fn open_file(props: &Props) -> Html {
 }
 
 /// Says that a run comes from a file, and offers to run its scenario again.
-fn recorded(file: &str, props: &Props) -> Html {
-    let run_again = emits(&props.on, Action::RunAgain);
+fn trace_file_note(file: &str, props: &Props) -> Html {
+    let run_again = click_handler(&props.on_action, Action::RunAgain);
     html! {
-        <div class="note" data-testid="recorded"><p>{ words::recorded(file) }</p>
+        <div class="note" data-testid="recorded"><p>{ words::read_only_note(file) }</p>
             if !props.scenario.is_empty() { <button data-testid="run-again" onclick={run_again}>{ words::RUN_AGAIN }</button> }
         </div>
     }
 }
 
 /// The description of the shown run.
-fn about(props: &Props) -> Html {
+fn run_description(props: &Props) -> Html {
     match scenarios::by_name(&props.name) {
         Some(built_in) => html! {
             <>
-                <h2>{ words::scenario(built_in.protocol()) }</h2><h3>{ built_in.title }</h3>
-                <p>{ with_moments(&description(&props.scenario, built_in.toml), &props.on) }</p>
-                { suggestion_list(built_in.tries, &props.on) }{ steps(&props.steps, &props.on) }
+                <h2>{ words::scenario_heading(built_in.protocol()) }</h2><h3>{ built_in.title }</h3>
+                <p>{ with_time_links(&description(&props.scenario, built_in.toml), &props.on_action) }</p>
+                { suggestion_list(built_in.tries, &props.on_action) }{ step_list(&props.steps, &props.on_action) }
             </>
         },
         None => html! {
             <>
                 <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>
-                <p>{ explained(props.scenario.about()) }</p>
-                if props.file.is_none() && props.scenario.about().is_empty() { <p>{ words::OWN }</p> }
-                { suggestion_list(&words::OWN_TRIES, &props.on) }{ steps(&props.steps, &props.on) }
+                <p>{ with_tooltips(props.scenario.about()) }</p>
+                if props.file.is_none() && props.scenario.about().is_empty() { <p>{ words::CUSTOM_RUN_DESCRIPTION }</p> }
+                { suggestion_list(&words::CUSTOM_RUN_SUGGESTIONS, &props.on_action) }{ step_list(&props.steps, &props.on_action) }
             </>
         },
     }
 }
 
-/// The description of `scenario`. One from an older link has none, and gets that of the built-in scenario.
+/// The description of `scenario`. A scenario from an older link has none, so the built-in one's is used.
 fn description(scenario: &Document, built_in_toml: &'static str) -> String {
     if scenario.about().is_empty() {
         Document::from(built_in_toml).about().to_owned()
@@ -124,11 +124,11 @@ fn description(scenario: &Document, built_in_toml: &'static str) -> String {
     }
 }
 
-fn suggestion_list(suggestions: &[&'static str], on: &Callback<Action>) -> Html {
-    let item = |text: &&'static str| html! { <li key={*text}><span>{ with_moments(text, on) }</span></li> };
+fn suggestion_list(suggestions: &[&'static str], on_action: &Callback<Action>) -> Html {
+    let item = |text: &&'static str| html! { <li key={*text}><span>{ with_time_links(text, on_action) }</span></li> };
     html! {
         <section class="tries">
-            <h2>{ words::TRY }</h2>
+            <h2>{ words::SUGGESTIONS_HEADING }</h2>
             <ol>{ for suggestions.iter().map(item) }</ol>
         </section>
     }

@@ -2,15 +2,17 @@
 
 use yew::prelude::*;
 
-use super::emits;
+use super::click_handler;
 use crate::model::Action;
 use crate::model::live::{LiveStatus, Pacing};
 use crate::words::live as words;
 
 /// Renders the line.
-pub fn live_status((status, on): &(LiveStatus, Callback<Action>)) -> Html {
+pub fn live_status((status, on_action): &(LiveStatus, Callback<Action>)) -> Html {
     let (speed, episode) = match &status.playback {
-        Some(Pacing::SlowMotion(episode)) => (words::SLOW_MOTION, Some(words::episode(episode, status.protocol))),
+        Some(Pacing::SlowMotion(episode)) => {
+            (words::SLOW_MOTION, Some(words::episode_summary(episode, status.protocol)))
+        }
         Some(Pacing::CatchingUp) => (words::CATCHING_UP, None),
         Some(Pacing::RealTime) => (words::REAL_TIME, None),
         None => (words::RECORDING, None),
@@ -23,7 +25,7 @@ pub fn live_status((status, on): &(LiveStatus, Callback<Action>)) -> Html {
                 if status.is_sampling { <small data-testid="sampling">{ words::SAMPLING }</small> }
             </p>
             if let Some(is_writing) = status.demo_client {
-                <button data-testid="demo-client" onclick={emits(on, Action::ToggleDemoClient)}>
+                <button data-testid="demo-client" onclick={click_handler(on_action, Action::ToggleDemoClient)}>
                     { if is_writing { words::STOP_WRITES } else { words::START_WRITES } }
                 </button>
             }

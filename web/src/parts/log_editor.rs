@@ -3,7 +3,7 @@
 use quorumscope_core::types::Term;
 use yew::prelude::*;
 
-use super::emits;
+use super::click_handler;
 use super::icons::{Icon, glyph};
 use crate::js;
 use crate::model::Action;
@@ -12,24 +12,24 @@ use crate::model::editor::logs::{LogDraft, LogEdit, LogField, LogRow};
 use crate::scene::ring::hue;
 use crate::words::{act, log_editor as words};
 
-fn action(edit: LogEdit) -> Action {
+fn log_edit_action(edit: LogEdit) -> Action {
     Action::Edit(EditAction::Logs(edit))
 }
 
 /// Renders the button that opens the editor.
-pub fn opener(on: &Callback<Action>) -> Html {
-    html! { <button class="edit-logs" onclick={emits(on, action(LogEdit::Open))}>{ glyph(Icon::Pencil) }{ words::OPEN }</button> }
+pub fn open_button(on_action: &Callback<Action>) -> Html {
+    html! { <button class="edit-logs" onclick={click_handler(on_action, log_edit_action(LogEdit::Open))}>{ glyph(Icon::Pencil) }{ words::OPEN }</button> }
 }
 
 /// Renders the editor.
-pub fn editor(draft: &LogDraft, can_undo: bool, on: &Callback<Action>) -> Html {
+pub fn editor(draft: &LogDraft, can_undo: bool, on_action: &Callback<Action>) -> Html {
     let columns = draft.rows.iter().map(|row| row.entries.len()).max().unwrap_or_default() + 1;
     let default_term = draft.highest_term().to_string();
     let is_valid = draft.error.is_none();
     // An invalid draft is not in the undo history. Reading the logs again returns to the last valid state.
-    let undo = if is_valid { Action::Undo } else { action(LogEdit::Open) };
+    let undo_action = if is_valid { Action::Undo } else { log_edit_action(LogEdit::Open) };
     let status = match draft.error.as_deref() {
-        Some(reason) => words::impossible(reason),
+        Some(reason) => words::impossible_state(reason),
         None => words::HELP.into(),
     };
     html! {
@@ -39,41 +39,44 @@ pub fn editor(draft: &LogDraft, can_undo: bool, on: &Callback<Action>) -> Html {
                     <b></b><span>{ words::TERM }</span><span>{ words::VOTE }</span>
                     { for (1..=columns).map(|index| html! { <span>{ index }</span> }) }
                 </div>
-                { for draft.rows.iter().enumerate().map(|(row_index, row)| node_row(row_index, row, &default_term, on)) }
+                { for draft.rows.iter().enumerate().map(|(row_index, row)| node_row(row_index, row, &default_term, on_action)) }
             </div>
             <p role="status" class={classes!((!is_valid).then_some("invalid"))}>{ status }</p>
-            <button disabled={is_valid && !can_undo} onclick={emits(on, undo)}>{ act::UNDO }</button>
-            <button class="primary" onclick={emits(on, action(LogEdit::Close))}>{ if is_valid { words::DONE } else { words::DISCARD } }</button>
+            <button disabled={is_valid && !can_undo} onclick={click_handler(on_action, undo_action)}>{ act::UNDO }</button>
+            <button class="primary" onclick={click_handler(on_action, log_edit_action(LogEdit::Close))}>{ if is_valid { words::DONE } else { words::DISCARD } }</button>
         </section>
     }
 }
 
-fn node_row(row_index: usize, row: &LogRow, default_term: &str, on: &Callback<Action>) -> Html {
+fn node_row(row_index: usize, row: &LogRow, default_term: &str, on_action: &Callback<Action>) -> Html {
     let node = row.node;
-    let input = |field: LogField, text: &str| {
+    let text_field = |field: LogField, text: &str| {
         let (column, name, placeholder, term_hue) = match field {
             LogField::Term => (0, words::TERM.into(), default_term, None),
             LogField::Vote => (1, words::VOTE.into(), "–", None),
-            LogField::Entry(offset) => (offset + 2, words::entry(offset + 1), "", text.parse().ok().map(Term).map(hue)),
+            LogField::Entry(offset) => {
+                (offset + 2, words::entry_label(offset + 1), "", text.parse().ok().map(Term).map(hue))
+            }
         };
         html! {
-            <input id={field_id(row_index, column)} aria-label={words::control(node, &name)} inputmode="numeric" autocomplete="off" maxlength="120"
+            <input id={field_id(row_index, column)} aria-label={words::control_label(node, &name)} inputmode="numeric" autocomplete="off" maxlength="120"
                 value={text.to_owned()} placeholder={placeholder.to_owned()} data-hue={term_hue.map(|hue| hue.to_string())} style={format!("--letters:{}", text.len())}
-                oninput={on.reform(move |event: InputEvent| action(LogEdit::Type(node, field, js::field::target_value(&event))))}
-                onfocusin={|event: FocusEvent| js::field::select_target(&event)} onfocusout={on.reform(move |_| action(LogEdit::Leave(node)))}
+                oninput={on_action.reform(move |event: InputEvent| log_edit_action(LogEdit::Type(node, field, js::field::target_value(&event))))}
+                onfocusin={|event: FocusEvent| js::field::select_target(&event)} onfocusout={on_action.reform(move |_| log_edit_action(LogEdit::Leave(node)))}
                 onkeydown={move |event: KeyboardEvent| move_focus_vertically(&event, row_index, column)} />
         }
     };
-    let button = |sign: &'static str, name: &str, edit: LogEdit| {
-        let name = words::control(node, name);
-        html! { <button class="square" title={name.clone()} aria-label={name} onclick={emits(on, action(edit))}>{ sign }</button> }
+    let button = |symbol: &'static str, name: &str, edit: LogEdit| {
+        let name = words::control_label(node, name);
+        html! { <button class="square" title={name.clone()} aria-label={name} onclick={click_handler(on_action, log_edit_action(edit))}>{ symbol }</button> }
     };
     // The keys keep the focus in the last field when typing in it adds another.
-    let entry = |(offset, text): (usize, &str)| html! { <key={offset}>{ input(LogField::Entry(offset), text) }</> };
+    let entry_field =
+        |(offset, text): (usize, &str)| html! { <key={offset}>{ text_field(LogField::Entry(offset), text) }</> };
     html! {
         <div>
-            <b>{ node.to_string() }</b>{ input(LogField::Term, &row.term) }{ input(LogField::Vote, &row.vote) }
-            <>{ for row.entries.iter().map(String::as_str).chain([""]).enumerate().map(entry) }</>
+            <b>{ node.to_string() }</b>{ text_field(LogField::Term, &row.term) }{ text_field(LogField::Vote, &row.vote) }
+            <>{ for row.entries.iter().map(String::as_str).chain([""]).enumerate().map(entry_field) }</>
             <div>{ button("−", words::REMOVE, LogEdit::Remove(node)) }{ button("+", words::APPEND, LogEdit::Append(node)) }</div>
         </div>
     }
@@ -92,7 +95,7 @@ fn move_focus_vertically(event: &KeyboardEvent, row: usize, column: usize) {
     };
     event.prevent_default();
     let mut selectors = (0..=column).rev().map(|column| format!("#{}", field_id(row, column)));
-    if let Some(selector) = selectors.find(|selector| js::exists(selector)) {
+    if let Some(selector) = selectors.find(|selector| js::element_exists(selector)) {
         js::focus(&selector);
     }
 }

@@ -17,7 +17,7 @@ use yew::prelude::*;
 
 use crate::js::field;
 use crate::model::{Action, Notice};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::shared::Shared;
 use crate::words::act;
 
@@ -37,11 +37,11 @@ impl MemberEdit {
 
     fn label(self, mechanism: ChangeMechanism) -> &'static str {
         match (self, mechanism) {
-            (Self::Add, _) => act::ADD,
-            (Self::Observe, _) => act::OBSERVE,
+            (Self::Add, _) => act::ADD_LEARNER,
+            (Self::Observe, _) => act::ADD_OBSERVER,
             (Self::Demote, _) => act::DEMOTE,
-            (Self::Promote, ChangeMechanism::ByEpochs) => act::GIVE_VOTE,
-            (Self::Remove, ChangeMechanism::ByEpochs) => act::TAKE_VOTE,
+            (Self::Promote, ChangeMechanism::ByEpochs) => act::ADD_VOTER,
+            (Self::Remove, ChangeMechanism::ByEpochs) => act::REMOVE_VOTER,
             (Self::Promote, ChangeMechanism::ByLog) => act::PROMOTE,
             (Self::Remove, ChangeMechanism::ByLog) => act::REMOVE,
         }
@@ -75,7 +75,7 @@ impl MemberEdit {
 
 /// Combines these edits into one change.
 fn combine_edits(edits: &LiteMap<NodeId, MemberEdit>) -> MembershipChange {
-    let nodes_with = |edit| edits.iter().filter(|(_, other)| **other == edit).map(|(node, _)| *node).collect();
+    let nodes_with = |edit| edits.iter().filter(|(_, node_edit)| **node_edit == edit).map(|(node, _)| *node).collect();
     MembershipChange {
         add: nodes_with(MemberEdit::Add),
         promote: nodes_with(MemberEdit::Promote),
@@ -102,10 +102,10 @@ fn leaves_no_voter(view: &View, edits: &LiteMap<NodeId, MemberEdit>) -> bool {
 
 /// Renders a node's membership actions, and on the leader the form for batch changes. `can_subscribe` says whether the
 /// node can be added as an edge.
-pub fn actions_of_member(id: NodeId, view: &Shared<View>, can_subscribe: bool, on: &Callback<Action>) -> Html {
+pub fn membership_actions(id: NodeId, view: &Shared<View>, can_subscribe: bool, on_action: &Callback<Action>) -> Html {
     let mechanism = view.change_mechanism();
     let Some(leader) = change_recipient(view) else {
-        let reason = if mechanism == ChangeMechanism::ByEpochs { act::NOBODY_TO_ASK } else { act::NO_LEADER };
+        let reason = if mechanism == ChangeMechanism::ByEpochs { act::NO_HONEST_VOTER } else { act::NO_LEADER };
         return html! { <p class="quiet">{ reason }</p> };
     };
     let status = view.member_status(id);
@@ -113,14 +113,14 @@ pub fn actions_of_member(id: NodeId, view: &Shared<View>, can_subscribe: bool, o
         let mut edits = LiteMap::new();
         edits.insert(id, edit);
         let command = Command::Reconfigure { node: leader, change: combine_edits(&edits) };
-        let click = emits(on, Action::Act(command));
-        html! { <button data-testid={edit.name()} onclick={click}>{ edit.label(mechanism) }</button> }
+        let on_click = click_handler(on_action, Action::Act(command));
+        html! { <button data-testid={edit.name()} onclick={on_click}>{ edit.label(mechanism) }</button> }
     };
     html! {
         <>
             <div class="actions">{ for MemberEdit::ALL.into_iter().filter(|edit| edit.applies_to(status, view.protocol_name())).map(button) }</div>
-            if can_subscribe && status == MemberStatus::Spare { { subscription(id, leader, on) } }
-            if id == leader || mechanism == ChangeMechanism::ByEpochs { { form(leader, view, on) } }
+            if can_subscribe && status == MemberStatus::Spare { { subscription_form(id, leader, on_action) } }
+            if id == leader || mechanism == ChangeMechanism::ByEpochs { { batch_change_form(leader, view, on_action) } }
         </>
     }
 }
@@ -139,46 +139,46 @@ fn change_recipient(view: &View) -> Option<NodeId> {
 }
 
 /// The distinct range names in a list of keys. Keys with the same text before the first `/` are one range.
-fn ranges(text: &str) -> Vec<String> {
+fn parse_range_names(text: &str) -> Vec<String> {
     let names = text.split([' ', ',']).filter_map(|key| key.split('/').next()).filter(|name| !name.is_empty());
     small_sort::distinct(names.map(str::to_owned))
 }
 
 /// The form that adds a node as an edge, with the keys that it should hold.
-fn subscription(id: NodeId, leader: NodeId, on: &Callback<Action>) -> Html {
+fn subscription_form(id: NodeId, leader: NodeId, on_action: &Callback<Action>) -> Html {
     const KEYS_FIELD: &str = "subscribe-keys";
-    let on = on.clone();
-    let submit = Callback::from(move |event: SubmitEvent| {
+    let on_action = on_action.clone();
+    let on_submit = Callback::from(move |event: SubmitEvent| {
         event.prevent_default();
-        let keys = ranges(&field::value(KEYS_FIELD));
+        let keys = parse_range_names(&field::value(KEYS_FIELD));
         if !keys.is_empty() {
-            on.emit(Action::Act(Command::Subscribe { node: leader, edges: vec![id], keys }));
+            on_action.emit(Action::Act(Command::Subscribe { node: leader, edges: vec![id], keys }));
         }
     });
     html! {
-        <form class="subscribe" key={id.0} onsubmit={submit}>
+        <form class="subscribe" key={id.0} onsubmit={on_submit}>
             <input data-testid={KEYS_FIELD} aria-label={act::KEYS} placeholder={act::KEYS_EXAMPLE} maxlength="96" required=true autocomplete="off" spellcheck="false" />
-            <button data-testid="subscribe" type="submit">{ act::SUBSCRIBE }</button>
+            <button data-testid="subscribe" type="submit">{ act::ADD_EDGE }</button>
             <p class="quiet">{ act::KEYS_HINT }</p>
         </form>
     }
 }
 
 /// Renders the form for several changes in one step. Adding and removing voters together is a joint change.
-fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
+fn batch_change_form(leader: NodeId, view: &Shared<View>, on_action: &Callback<Action>) -> Html {
     let members = view.members();
     let mechanism = view.change_mechanism();
     let (title, submit_label, hint) = match mechanism {
-        ChangeMechanism::ByEpochs => (act::CHANGE_VOTERS, act::ASK_AS_OPERATOR, Some(act::EPOCH_HINT)),
+        ChangeMechanism::ByEpochs => (act::CHANGE_VOTERS, act::SEND_AS_OPERATOR, Some(act::EPOCH_HINT)),
         ChangeMechanism::ByLog => (act::CHANGE_MEMBERS, act::PROPOSE_CHANGE, None),
     };
     let field_id = |node: NodeId| format!("wanted-{node}");
-    let row = |node: NodeId| {
+    let node_row = |node: NodeId| {
         let status = view.member_status_in(node, &members);
         html! {
             <label key={node.0}><b>{ node.to_string() }</b><span>{ view_model::member_status_label(status) }</span>
                 <select data-testid={field_id(node)}>
-                    <option key="" value="" selected=true>{ act::STAYS }</option>
+                    <option key="" value="" selected=true>{ act::NO_CHANGE }</option>
                     { for MemberEdit::ALL.into_iter().filter(|edit| edit.applies_to(status, view.protocol_name())).map(|edit| html! {
                         <option key={edit.name()} value={edit.name()}>{ edit.label(mechanism) }</option>
                     }) }
@@ -186,8 +186,8 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
             </label>
         }
     };
-    let submit = {
-        let on = on.clone();
+    let on_submit = {
+        let on_action = on_action.clone();
         let view = view.clone();
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
@@ -199,24 +199,32 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
 
             if leaves_no_voter(&view, &edits) {
                 // Keep the choices, so that the user can correct them.
-                on.emit(Action::Notice(Some(Notice { text: act::NOBODY_VOTES.into(), bad: true, undo: false })));
+                on_action.emit(Action::Notice(Some(Notice {
+                    text: act::NO_VOTERS_LEFT.into(),
+                    bad: true,
+                    undo: false,
+                })));
                 return;
             }
             if edits.is_empty() {
-                on.emit(Action::Notice(Some(Notice { text: act::NOTHING_CHOSEN.into(), bad: true, undo: false })));
+                on_action.emit(Action::Notice(Some(Notice {
+                    text: act::NOTHING_CHOSEN.into(),
+                    bad: true,
+                    undo: false,
+                })));
                 return;
             }
             for node in view.nodes.keys() {
                 field::set_value(&field_id(*node), "");
             }
-            on.emit(Action::Act(Command::Reconfigure { node: leader, change: combine_edits(&edits) }));
+            on_action.emit(Action::Act(Command::Reconfigure { node: leader, change: combine_edits(&edits) }));
         })
     };
     html! {
         <details class="members"><summary data-testid="change-members">{ title }</summary>
             if let Some(hint) = hint { <p class="quiet">{ hint }</p> }
-            <form onsubmit={submit}>
-                { for view.nodes.keys().map(|node| row(*node)) }
+            <form onsubmit={on_submit}>
+                { for view.nodes.keys().map(|node| node_row(*node)) }
                 <button class="primary" type="submit" data-testid="ask-change">{ submit_label }</button>
             </form>
         </details>
@@ -235,12 +243,13 @@ mod tests {
         {
             edits.insert(NodeId(node), edit);
         }
-        let only = |node| vec![NodeId(node)];
-        let add = only(3);
-        let promote = only(2);
-        let remove = only(1);
-        let observe = only(4);
-        let expected = MembershipChange { add, promote, remove, observe, ..MembershipChange::default() };
+        let expected = MembershipChange {
+            add: vec![NodeId(3)],
+            promote: vec![NodeId(2)],
+            remove: vec![NodeId(1)],
+            observe: vec![NodeId(4)],
+            ..MembershipChange::default()
+        };
         assert_eq!(combine_edits(&edits), expected);
     }
 
@@ -263,8 +272,8 @@ mod tests {
 
     #[test]
     fn key_list_parses_to_distinct_ranges() {
-        assert_eq!(ranges(" cart/2, user  cart"), ["cart", "user"]);
-        assert!(ranges(" ,/ ").is_empty());
+        assert_eq!(parse_range_names(" cart/2, user  cart"), ["cart", "user"]);
+        assert!(parse_range_names(" ,/ ").is_empty());
     }
 
     #[test]

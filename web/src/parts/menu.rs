@@ -8,12 +8,12 @@ use quorumscope_figure::shape::{Bounds, font};
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::attacks::attacks;
+use super::attacks::attack_form;
 use super::canvas::px;
 use crate::model::Action;
 use crate::model::insight::Insight;
 use crate::model::menu::{Menu, MenuItem, MenuPage};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::scene::layout::Size;
 use crate::scene::menu::{Surroundings, grid_sizes};
 use crate::shared::Shared;
@@ -31,8 +31,8 @@ pub struct Props {
     menu: Menu,
     surroundings: Option<Surroundings>,
     /// The inputs of the attack form. The other pages omit them, so that an event does not render them again.
-    form: Option<(Shared<View>, Shared<Insight>)>,
-    on: Callback<Action>,
+    attack_form_inputs: Option<(Shared<View>, Shared<Insight>)>,
+    on_action: Callback<Action>,
 }
 
 impl Props {
@@ -43,15 +43,15 @@ impl Props {
         surroundings: Option<Surroundings>,
         view: &Shared<View>,
         insight: &Shared<Insight>,
-        on: &Callback<Action>,
+        on_action: &Callback<Action>,
     ) -> Self {
-        let form = (menu.page == MenuPage::Attacks).then(|| (view.clone(), insight.clone()));
-        Self { menu, surroundings, form, on: on.clone() }
+        let attack_form_inputs = (menu.page == MenuPage::Attacks).then(|| (view.clone(), insight.clone()));
+        Self { menu, surroundings, attack_form_inputs, on_action: on_action.clone() }
     }
 }
 
 /// Renders the menu.
-pub fn menu(Props { menu, surroundings, form, on }: &Props) -> Html {
+pub fn menu(Props { menu, surroundings, attack_form_inputs, on_action }: &Props) -> Html {
     let has_no_messages = menu.page == MenuPage::Messages && menu.items.len() == 1;
     let width = button_width(&menu.items);
     let mut style = format!("--button:{}px", px(width));
@@ -59,25 +59,26 @@ pub fn menu(Props { menu, surroundings, form, on }: &Props) -> Html {
         // The note that there are no messages takes the place of a button.
         let cell_count = if has_no_messages { menu.items.len() + 1 } else { menu.items.len() };
         let grids = grid_sizes(cell_count, width);
-        let Bounds { from, to } = surroundings.place(if form.is_some() { &FORM_SIZES } else { &grids });
+        let Bounds { from, to } =
+            surroundings.place_menu(if attack_form_inputs.is_some() { &FORM_SIZES } else { &grids });
         for (name, value) in [("left", from.x), ("top", from.y), ("width", to.x - from.x), ("height", to.y - from.y)] {
             style.extend([";", name, ":", &px(value), "px"]);
         }
     }
     let button = |(index, item): (usize, &MenuItem)| {
         // The run adds and removes items. The key keeps a focused button from turning into an unrelated action.
-        let occurrence = menu.items[..index].iter().filter(|other| identity(other) == identity(item)).count();
-        html! { <button key={format!("{}/{occurrence}", identity(item))} data-testid={item.id} onclick={emits(on, item.action.clone())}>{ &item.label }</button> }
+        let occurrence = menu.items[..index].iter().filter(|other| button_key(other) == button_key(item)).count();
+        html! { <button key={format!("{}/{occurrence}", button_key(item))} data-testid={item.id} onclick={click_handler(on_action, item.action.clone())}>{ &item.label }</button> }
     };
     html! {
         <div class={classes!("action-menu", surroundings.is_none().then_some("docked"))} {style} role="group"
-            aria-label={act::menu(menu.subject)} data-testid="action-menu">
+            aria-label={act::menu_label(menu.subject)} data-testid="action-menu">
             // The key resets the scroll position and the focus for each page.
             <div key={menu.page as usize}>
                 <>{ for menu.items.iter().enumerate().map(button) }</>
                 if has_no_messages { <p class="quiet">{ act::NO_MESSAGES }</p> }
-                if let Some(((view, insight), node)) = form.as_ref().zip(menu.subject.node()) {
-                    { attacks(node, insight.lies.as_ref(), view, on) }
+                if let Some(((view, insight), node)) = attack_form_inputs.as_ref().zip(menu.subject.node()) {
+                    { attack_form(node, insight.lies.as_ref(), view, on_action) }
                 }
             </div>
         </div>
@@ -85,7 +86,7 @@ pub fn menu(Props { menu, surroundings, form, on }: &Props) -> Html {
 }
 
 /// Identifies an item's button. An action and its opposite share one, which keeps the focus.
-fn identity(item: &MenuItem) -> &'static str {
+fn button_key(item: &MenuItem) -> &'static str {
     match item.id {
         "menu-restart" => "menu-crash",
         "menu-heal-link" => "menu-cut",
@@ -100,14 +101,14 @@ fn button_width(items: &[MenuItem]) -> f64 {
     const MIN_WIDTH: f64 = 68.0;
     const MAX_WIDTH: f64 = 260.0;
     let font = font(FOREGROUND, FONT_SIZE);
-    let mut widest: f64 = 0.0;
+    let mut widest_label: f64 = 0.0;
     for MenuItem { label, .. } in items {
-        let mut narrowest = font.width(label);
+        let mut narrowest_wrap = font.width(label);
         for (index, _) in label.match_indices(' ') {
-            let (first, second) = label.split_at(index);
-            narrowest = narrowest.min(font.width(first).max(font.width(second)));
+            let (first_line, second_line) = label.split_at(index);
+            narrowest_wrap = narrowest_wrap.min(font.width(first_line).max(font.width(second_line)));
         }
-        widest = widest.max(narrowest);
+        widest_label = widest_label.max(narrowest_wrap);
     }
-    (widest + PADDING).ceil().clamp(MIN_WIDTH, MAX_WIDTH)
+    (widest_label + PADDING).ceil().clamp(MIN_WIDTH, MAX_WIDTH)
 }

@@ -5,7 +5,7 @@
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
 
-use super::pair::badge;
+use super::pair::side_badge;
 use crate::model::pair::{Side, Tally, Traffic};
 use crate::words::pair as words;
 
@@ -37,71 +37,76 @@ struct BarPart {
 }
 
 impl Cell {
-    fn plain(value: u64, text: String, note: String) -> Self {
+    fn without_parts(value: u64, text: String, note: String) -> Self {
         Self { value, text, note, parts: Vec::new() }
     }
 }
 
-fn per_command(tally: &Tally, protocol: ProtocolName) -> Cell {
+fn messages_per_command_cell(tally: &Tally, protocol: ProtocolName) -> Cell {
     let Some(tenths) = tally.tenths_per_command(tally.replication()) else {
-        return Cell::plain(0, words::NO_VALUE.into(), words::NO_COMMANDS.into());
+        return Cell::without_parts(0, words::NO_VALUE.into(), words::NO_COMMANDS.into());
     };
     let part = |((traffic, kind), name): ((Traffic, &'static str), &str)| {
         let count = tally.sent(traffic);
         let tenths = tally.tenths_per_command(count).unwrap_or_default();
-        BarPart { kind, count, label: format!("{} {name}", words::tenths(tenths)) }
+        BarPart { kind, count, label: format!("{} {name}", words::format_tenths(tenths)) }
     };
     let kinds = Traffic::REPLICATION.into_iter().zip(["proposal", "vote", "commit"]);
-    let parts = kinds.zip(words::phases(protocol)).map(part).collect();
-    Cell { parts, ..Cell::plain(tenths, words::tenths(tenths), String::new()) }
+    let parts = kinds.zip(words::phase_names(protocol)).map(part).collect();
+    Cell { parts, ..Cell::without_parts(tenths, words::format_tenths(tenths), String::new()) }
 }
 
-fn all_messages(tally: &Tally) -> Cell {
+fn all_messages_cell(tally: &Tally) -> Cell {
     let counts = [
         ("replication", tally.replication()),
         ("election", tally.sent(Traffic::Election)),
         ("heartbeat", tally.sent(Traffic::Heartbeat)),
         ("other", tally.sent(Traffic::Other)),
     ];
-    let part = |((kind, count), name)| BarPart { kind, count, label: format!("{} {name}", words::count(count)) };
-    let parts = counts.into_iter().zip(words::PURPOSES).map(part).collect();
-    Cell { parts, ..Cell::plain(tally.total(), words::count(tally.total()), String::new()) }
+    let part = |((kind, count), name)| BarPart { kind, count, label: format!("{} {name}", words::format_count(count)) };
+    let parts = counts.into_iter().zip(words::MESSAGE_CATEGORIES).map(part).collect();
+    Cell { parts, ..Cell::without_parts(tally.total(), words::format_count(tally.total()), String::new()) }
 }
 
-fn latency(tally: &Tally) -> Cell {
-    let (median, note) = words::latency(tally.latency, tally.committed);
-    Cell::plain(tally.latency.unwrap_or_default().0, median, note)
+fn latency_cell(tally: &Tally) -> Cell {
+    let (median, note) = words::format_latency(tally.latency, tally.committed);
+    Cell::without_parts(tally.latency.unwrap_or_default().0, median, note)
 }
 
 /// Renders the metrics of both runs.
 pub fn metrics(Props { tallies, protocols }: &Props) -> Html {
     let columns = Side::BOTH.map(|side| {
         let tally = &tallies[side.index()];
-        let bytes = Cell::plain(tally.bytes, words::count(tally.bytes), String::new());
-        [per_command(tally, protocols[side.index()]), all_messages(tally), bytes, latency(tally)]
+        let bytes = Cell::without_parts(tally.bytes, words::format_count(tally.bytes), String::new());
+        [
+            messages_per_command_cell(tally, protocols[side.index()]),
+            all_messages_cell(tally),
+            bytes,
+            latency_cell(tally),
+        ]
     });
     let row = |(index, (name, meaning)): (usize, (&'static str, &'static str))| {
-        let a = &columns[0][index];
-        let b = &columns[1][index];
+        let cell_a = &columns[0][index];
+        let cell_b = &columns[1][index];
         // Draw bars only if both runs have a value to compare.
-        let scale = (a.value > 0 && b.value > 0).then_some(a.value.max(b.value));
-        html! { <tr>{ cell(Side::A, a, scale) }<th scope="row" title={meaning}>{ name }</th>{ cell(Side::B, b, scale) }</tr> }
+        let full_bar_value = (cell_a.value > 0 && cell_b.value > 0).then_some(cell_a.value.max(cell_b.value));
+        html! { <tr>{ render_cell(Side::A, cell_a, full_bar_value) }<th scope="row" title={meaning}>{ name }</th>{ render_cell(Side::B, cell_b, full_bar_value) }</tr> }
     };
     html! {
         <table class="figures" aria-label={words::METRICS} data-testid="figures">
-            <thead><tr><th scope="col">{ badge(Side::A) }</th><td>{ words::UP_TO_CURSOR }</td><th scope="col">{ badge(Side::B) }</th></tr></thead>
-            <tbody>{ for words::MEASURES.into_iter().enumerate().map(row) }</tbody>
+            <thead><tr><th scope="col">{ side_badge(Side::A) }</th><td>{ words::UP_TO_CURSOR }</td><th scope="col">{ side_badge(Side::B) }</th></tr></thead>
+            <tbody>{ for words::METRIC_DEFINITIONS.into_iter().enumerate().map(row) }</tbody>
         </table>
     }
 }
 
-/// Renders one value with its bar. `scale` is the value of a full bar; `None` draws no bar.
-fn cell(side: Side, Cell { value, text, note, parts }: &Cell, scale: Option<u64>) -> Html {
+/// Renders one value with its bar. `full_bar_value` is the value of a full bar; `None` draws no bar.
+fn render_cell(side: Side, Cell { value, text, note, parts }: &Cell, full_bar_value: Option<u64>) -> Html {
     let parts = || parts.iter().filter(|part| part.count > 0);
-    let percent = scale.map_or(0, |scale| (value * 100).div_ceil(scale));
+    let percent = full_bar_value.map_or(0, |full_bar_value| (value * 100).div_ceil(full_bar_value));
     let width = format!("width:{percent}%");
     html! {
-        <td data-side={words::letter(side)}>
+        <td data-side={words::side_letter(side)}>
             <p>
                 <b>{ text }</b>
                 if !note.is_empty() { <small>{ note }</small> }

@@ -47,6 +47,6 @@ use yew::{Callback, MouseEvent};
 use crate::model::Action;
 
 /// A click handler that sends one action.
-pub fn emits(on: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
-    on.reform(move |_| action.clone())
+pub fn click_handler(on_action: &Callback<Action>, action: Action) -> Callback<MouseEvent> {
+    on_action.reform(move |_| action.clone())
 }

@@ -7,22 +7,22 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
 
-use super::emits;
+use super::click_handler;
 use super::icons::{Icon, glyph};
 use crate::model::Action;
 use crate::model::pair::{CompareWith, Difference, PairAction, ScenarioChange, ScenarioDiff, Side};
 use crate::shared::Shared;
 use crate::words::captions::with_client_name;
-use crate::words::marks::clock;
+use crate::words::marks::format_micros;
 use crate::words::{notice, pair as words, rules};
 
-fn emits_pair_action(on: &Callback<Action>, action: PairAction) -> Callback<MouseEvent> {
-    emits(on, Action::Pair(action))
+fn pair_click_handler(on_action: &Callback<Action>, action: PairAction) -> Callback<MouseEvent> {
+    click_handler(on_action, Action::Pair(action))
 }
 
 /// Renders the letter that identifies a side throughout the page.
-pub fn badge(side: Side) -> Html {
-    html! { <b class="letter-of" data-side={words::letter(side)}>{ words::letter(side) }</b> }
+pub fn side_badge(side: Side) -> Html {
+    html! { <b class="letter-of" data-side={words::side_letter(side)}>{ words::side_letter(side) }</b> }
 }
 
 /// The props of the menu.
@@ -35,38 +35,40 @@ pub struct MenuProps {
     /// The reason why comparing with the run before the last action is unavailable, if it is.
     pub before_unavailable: Option<&'static str>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The button "Compare" and its menu. The browser opens and closes the menu, and moves the focus.
 pub fn menu(props: &MenuProps) -> Html {
-    let offer = |counterpart: CompareWith, test_id: String, text: &'static str, disabled: bool| {
-        let on_click = super::bar::closing_menus(&props.on, Action::Pair(PairAction::Open(counterpart)));
+    let compare_button = |counterpart: CompareWith, test_id: String, text: &'static str, disabled: bool| {
+        let on_click =
+            super::bar::close_menus_and_dispatch(&props.on_action, Action::Pair(PairAction::Open(counterpart)));
         html! { <button data-testid={format!("compare-{test_id}")} {disabled} onclick={on_click}>{ text }</button> }
     };
     let rule_buttons = |is_listed: &dyn Fn(&Rule) -> bool| -> Html {
         let listed_rules = Rule::ALL.into_iter().filter(|rule| props.protocol.has(*rule)).filter(is_listed);
         let button = |rule: Rule| {
             let (sentence, _) = rules::description(rule);
-            offer(CompareWith::Rule(rule), rule.name().into(), sentence, false)
+            compare_button(CompareWith::Rule(rule), rule.name().into(), sentence, false)
         };
         listed_rules.map(button).collect()
     };
-    let of_kind = |kind: RuleKind| rule_buttons(&|rule| rule.kind() == kind && !props.rules_off.contains(rule));
-    let others = ProtocolName::ALL.into_iter().filter(|other| *other != props.protocol);
+    let enabled_rule_buttons =
+        |kind: RuleKind| rule_buttons(&|rule| rule.kind() == kind && !props.rules_off.contains(rule));
+    let other_protocols = ProtocolName::ALL.into_iter().filter(|other| *other != props.protocol);
     html! {
         <span class="comparing">
             <button class="tool" popovertarget="compare" title={words::MENU} aria-label={words::COMPARE} data-testid="compare">{ glyph(Icon::Compare) }<span>{ words::COMPARE }</span></button>
             <section id="compare" popover="auto" aria-label={words::MENU}>
                 <h2>{ words::MENU }</h2>
-                <div>{ offer(CompareWith::Before, "before".into(), words::BEFORE, props.before_unavailable.is_some()) }</div>
+                <div>{ compare_button(CompareWith::Before, "before".into(), words::BEFORE, props.before_unavailable.is_some()) }</div>
                 if let Some(reason) = props.before_unavailable { <p class="quiet">{ reason }</p> }
                 <h3>{ words::PROTOCOL }</h3>
-                <div>{ for others.map(|other| offer(CompareWith::Protocol(other), other.name().into(), other.presentation().title, false)) }</div>
+                <div>{ for other_protocols.map(|other| compare_button(CompareWith::Protocol(other), other.name().into(), other.presentation().title, false)) }</div>
                 <h3>{ words::RULE }</h3>
                 <div class="of-rules">{ rule_buttons(&|rule| props.rules_off.contains(rule)) }</div>
                 { for [RuleKind::Safety, RuleKind::Liveness].map(|kind| html! {
-                    <details><summary>{ words::rules_of(kind) }</summary><div class="of-rules">{ of_kind(kind) }</div></details>
+                    <details><summary>{ words::rule_kind_heading(kind) }</summary><div class="of-rules">{ enabled_rule_buttons(kind) }</div></details>
                 }) }
             </section>
         </span>
@@ -85,19 +87,19 @@ pub struct TitleProps {
     /// The properties that this run has violated up to the cursor.
     pub violated: Vec<String>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The line above a side's picture.
-pub fn title(TitleProps { side, setup, inspected, violated, on }: &TitleProps) -> Html {
+pub fn title(TitleProps { side, setup, inspected, violated, on_action }: &TitleProps) -> Html {
     let title = &setup.titles[side.index()];
     let violated = small_sort::distinct(violated.iter().map(String::as_str));
     html! {
         <div class="side-title">
-            <button class="plain named" aria-pressed={inspected.to_string()} title={words::inspect(*side, title)} data-testid="side-title" onclick={emits_pair_action(on, PairAction::Inspect(*side))}>{ badge(*side) }<span>{ title }</span></button>
-            if violated.is_empty() { <span class="verdict" title={words::SAFE} data-testid="side-safe"><i aria-hidden="true">{ "✓" }</i><span>{ words::SAFE }</span></span> }
-            else { <span class="verdict broken" data-testid="side-broken"><i aria-hidden="true">{ "✕" }</i><span>{ words::broken(&violated) }</span></span> }
-            <button class="keep" title={words::keep(*side)} aria-label={words::keep(*side)} data-testid="keep" onclick={emits_pair_action(on, PairAction::Keep(*side))}>{ words::KEEP }</button>
+            <button class="plain named" aria-pressed={inspected.to_string()} title={words::inspect_tooltip(*side, title)} data-testid="side-title" onclick={pair_click_handler(on_action, PairAction::Inspect(*side))}>{ side_badge(*side) }<span>{ title }</span></button>
+            if violated.is_empty() { <span class="verdict" title={words::NO_VIOLATIONS} data-testid="side-safe"><i aria-hidden="true">{ "✓" }</i><span>{ words::NO_VIOLATIONS }</span></span> }
+            else { <span class="verdict broken" data-testid="side-broken"><i aria-hidden="true">{ "✕" }</i><span>{ words::violation_list(&violated) }</span></span> }
+            <button class="keep" title={words::keep_tooltip(*side)} aria-label={words::keep_tooltip(*side)} data-testid="keep" onclick={pair_click_handler(on_action, PairAction::Keep(*side))}>{ words::KEEP }</button>
         </div>
     }
 }
@@ -110,24 +112,24 @@ pub struct DivergenceProps {
     /// Whether the runs are compared by what their clients see.
     pub by_responses: bool,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The first difference: one sentence for each side, and between them the button that goes there.
 pub fn divergence(props: &DivergenceProps) -> Html {
-    let (name, meaning) = words::difference(props.by_responses);
+    let (name, meaning) = words::difference_definition(props.by_responses);
     let difference = match &props.difference {
         Ok(difference) => difference,
         Err(message) => return html! { <p class="parting none" data-testid="no-difference">{ message }</p> },
     };
     let sentence = |side: Side| {
-        html! { <p data-testid="difference">{ badge(side) }<span>{ with_client_name(&difference.sentences[side.index()]) }</span></p> }
+        html! { <p data-testid="difference">{ side_badge(side) }<span>{ with_client_name(&difference.sentences[side.index()]) }</span></p> }
     };
     html! {
         <div class="parting">
             { sentence(Side::A) }
-            <button title={meaning} data-testid="to-difference" onclick={emits_pair_action(&props.on, PairAction::ToDifference)}>
-                <span>{ name }</span><b><i aria-hidden="true">{ "≠" }</i>{ clock(difference.at.0 as f64) }</b>
+            <button title={meaning} data-testid="to-difference" onclick={pair_click_handler(&props.on_action, PairAction::ToDifference)}>
+                <span>{ name }</span><b><i aria-hidden="true">{ "≠" }</i>{ format_micros(difference.at.0 as f64) }</b>
             </button>
             { sentence(Side::B) }
         </div>
@@ -146,43 +148,43 @@ pub struct AboutProps {
     /// Whether to show the full section, because nothing is selected.
     pub is_expanded: bool,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders the side selector, the differences between the scenarios, and the definitions of the metrics.
-pub fn about(AboutProps { inspected, setup, skipped, is_expanded, on }: &AboutProps) -> Html {
-    let change = |ScenarioChange { text, reason }: &ScenarioChange| {
+pub fn comparison_details(AboutProps { inspected, setup, skipped, is_expanded, on_action }: &AboutProps) -> Html {
+    let change_item = |ScenarioChange { text, reason }: &ScenarioChange| {
         html! { <li>{ text }if let Some(reason) = reason { <small>{ reason }</small> }</li> }
     };
-    let side = |side: Side| {
-        let only = &setup.only[side.index()];
+    let side_section = |side: Side| {
+        let own_changes = &setup.only[side.index()];
         let skipped = &skipped[side.index()];
-        let tolerance = setup.tolerance.as_ref().map(|both| &both[side.index()]);
+        let tolerance = setup.tolerance.as_ref().map(|tolerances| &tolerances[side.index()]);
         html! {
             <>
-                <p class="of-side">{ badge(side) }{ &setup.titles[side.index()] }</p>
+                <p class="of-side">{ side_badge(side) }{ &setup.titles[side.index()] }</p>
                 if let Some(tolerance) = tolerance { <p>{ tolerance }</p> }
-                if !only.is_empty() { <p>{ words::only_in(side) }</p><ul>{ for only.iter().map(change) }</ul> }
-                { for skipped.iter().map(|(at, reason)| html! { <p class="skipped">{ notice::skipped(*at, reason) }</p> }) }
+                if !own_changes.is_empty() { <p>{ words::only_in_heading(side) }</p><ul>{ for own_changes.iter().map(change_item) }</ul> }
+                { for skipped.iter().map(|(at, reason)| html! { <p class="skipped">{ notice::step_skipped(*at, reason) }</p> }) }
             </>
         }
     };
-    let (name, meaning) = words::difference(setup.tolerance.is_some());
+    let (name, meaning) = words::difference_definition(setup.tolerance.is_some());
     html! {
         <section class="of-pair" data-testid="about-pair">
             if *is_expanded {
-                <details open=true><summary>{ words::SETUP }</summary>
-                    { for Side::BOTH.map(side) }
-                    if setup.tolerance.is_some() { <p class="rest">{ words::TRANSLATED }</p> }
-                    else if setup.count() == 0 { <p class="rest">{ words::SAME_SETUP }</p> }
+                <details open=true><summary>{ words::DIFFERENCES_HEADING }</summary>
+                    { for Side::BOTH.map(side_section) }
+                    if setup.tolerance.is_some() { <p class="rest">{ words::SHARED_SETTINGS }</p> }
+                    else if setup.count() == 0 { <p class="rest">{ words::SAME_SCENARIOS }</p> }
                 </details>
-                <details><summary>{ words::COUNTED }</summary>
-                    <dl>{ for words::MEASURES.into_iter().chain([(name, meaning)]).map(|(name, meaning)| html! { <><dt>{ name }</dt><dd>{ meaning }</dd></> }) }</dl>
+                <details><summary>{ words::DEFINITIONS_HEADING }</summary>
+                    <dl>{ for words::METRIC_DEFINITIONS.into_iter().chain([(name, meaning)]).map(|(name, meaning)| html! { <><dt>{ name }</dt><dd>{ meaning }</dd></> }) }</dl>
                 </details>
             }
             <div class="which" role="group" aria-label={words::INSPECTED}><span aria-hidden="true">{ words::INSPECTED }</span>
                 { for Side::BOTH.map(|side| html! {
-                    <button aria-pressed={(side == *inspected).to_string()} aria-label={words::side(side, &setup.titles[side.index()])} onclick={emits_pair_action(on, PairAction::Inspect(side))}>{ badge(side) }</button>
+                    <button aria-pressed={(side == *inspected).to_string()} aria-label={words::side_label(side, &setup.titles[side.index()])} onclick={pair_click_handler(on_action, PairAction::Inspect(side))}>{ side_badge(side) }</button>
                 }) }
             </div>
         </section>

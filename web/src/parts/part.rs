@@ -10,29 +10,30 @@ use std::rc::Rc;
 use yew::prelude::*;
 use yew::virtual_dom::{Key, VChild};
 
-/// Renders `props` with `draw`, and again only if they differ from the previous props at this position in the tree.
-pub fn part<P: PartialEq + 'static>(props: P, draw: fn(&P) -> Html) -> Html {
-    keyed_part(None, props, draw)
+/// Renders `props` with `render`, and again only if they differ from the previous props at this position in the tree.
+pub fn memoized<P: PartialEq + 'static>(props: P, render: fn(&P) -> Html) -> Html {
+    memoized_with_key(None, props, render)
 }
 
-/// A [`part`] that keeps its elements when it changes its place in a list.
-pub fn keyed_part<P: PartialEq + 'static>(key: Option<Key>, props: P, draw: fn(&P) -> Html) -> Html {
-    VChild::<Part>::new(Props { part: Drawn(Rc::new((props, draw))) }, key).into()
+/// Like [`memoized`], but keeps the elements when their position in a list changes.
+pub fn memoized_with_key<P: PartialEq + 'static>(key: Option<Key>, props: P, render: fn(&P) -> Html) -> Html {
+    VChild::<Part>::new(Props { content: Content { renderer: Rc::new((props, render)) } }, key).into()
 }
 
-trait Draw {
-    fn draw(&self) -> Html;
-    fn is_same(&self, other: &dyn Draw) -> bool;
+/// Props with their render function, with the type of the props erased.
+trait Render {
+    fn render(&self) -> Html;
+    fn has_same_props(&self, other: &dyn Render) -> bool;
     fn as_any(&self) -> &dyn Any;
 }
 
-impl<P: PartialEq + 'static> Draw for (P, fn(&P) -> Html) {
-    fn draw(&self) -> Html {
-        let (props, draw) = self;
-        draw(props)
+impl<P: PartialEq + 'static> Render for (P, fn(&P) -> Html) {
+    fn render(&self) -> Html {
+        let (props, render) = self;
+        render(props)
     }
 
-    fn is_same(&self, other: &dyn Draw) -> bool {
+    fn has_same_props(&self, other: &dyn Render) -> bool {
         let (props, _) = self;
         other.as_any().downcast_ref::<Self>().is_some_and(|(other_props, _)| props == other_props)
     }
@@ -43,36 +44,39 @@ impl<P: PartialEq + 'static> Draw for (P, fn(&P) -> Html) {
 }
 
 #[derive(Clone)]
-struct Drawn(Rc<dyn Draw>);
+struct Content {
+    renderer: Rc<dyn Render>,
+}
 
-impl PartialEq for Drawn {
+impl PartialEq for Content {
     fn eq(&self, other: &Self) -> bool {
-        self.0.is_same(&*other.0)
+        self.renderer.has_same_props(&*other.renderer)
     }
 }
 
 #[derive(Properties, PartialEq)]
 struct Props {
-    part: Drawn,
+    content: Content,
 }
 
 #[component]
 fn Part(props: &Props) -> Html {
-    props.part.0.draw()
+    props.content.renderer.render()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn drawn<P: PartialEq + 'static>(props: P) -> Drawn {
-        Drawn(Rc::new((props, (|_| Html::default()) as fn(&P) -> Html)))
+    fn content_with<P: PartialEq + 'static>(props: P) -> Content {
+        let render: fn(&P) -> Html = |_| Html::default();
+        Content { renderer: Rc::new((props, render)) }
     }
 
     #[test]
     fn parts_compare_by_props() {
-        assert!(drawn(7) == drawn(7));
-        assert!(drawn(7) != drawn(8));
-        assert!(drawn(7_u8) != drawn(7_u16));
+        assert!(content_with(7) == content_with(7));
+        assert!(content_with(7) != content_with(8));
+        assert!(content_with(7_u8) != content_with(7_u16));
     }
 }

@@ -16,7 +16,7 @@ use crate::search::{Hit, Target, search};
 use crate::words::bar as texts;
 use crate::{lessons, scenarios};
 
-const FIELD: &str = "scenario";
+const SEARCH_FIELD: &str = "scenario";
 
 /// The props of the picker.
 #[derive(PartialEq)]
@@ -28,7 +28,7 @@ pub struct Props {
     /// The filter text and the highlighted index. `None` while the list is closed.
     pub list: Option<(String, usize)>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The state that the event handlers of one render share.
@@ -36,7 +36,7 @@ struct Handlers {
     name: String,
     /// [`Props::list`], with the changes since the render. Several keys can arrive before the next one.
     list: RefCell<Option<(String, usize)>>,
-    on: Callback<Action>,
+    on_action: Callback<Action>,
 }
 
 impl Handlers {
@@ -45,9 +45,9 @@ impl Handlers {
     }
 
     fn set_list(&self, list: Option<(String, usize)>) {
-        js::field::set_value(FIELD, list.as_ref().map_or(&self.name, |(query, _)| query));
+        js::field::set_value(SEARCH_FIELD, list.as_ref().map_or(&self.name, |(query, _)| query));
         self.list.replace(list.clone());
-        self.on.emit(Action::List(list));
+        self.on_action.emit(Action::List(list));
     }
 
     /// Opens a result. The choice is complete, so the keys return to the page, where Space plays the run.
@@ -55,17 +55,17 @@ impl Handlers {
         self.set_list(None);
         match target {
             Target::Scenario(built_in) => {
-                self.on.emit(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
+                self.on_action.emit(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
             }
-            Target::Link(address) => {
+            Target::Link(url) => {
                 // The address does not change if its page is already open behind the list of lessons.
-                if address.starts_with(lessons::link::PREFIX) {
-                    self.on.emit(Action::Learn(LessonAction::List(false)));
+                if url.starts_with(lessons::link::PREFIX) {
+                    self.on_action.emit(Action::Learn(LessonAction::List(false)));
                 }
-                js::shell::go_to(address);
+                js::shell::navigate(url);
             }
         }
-        js::leave_field(&["INPUT"]);
+        js::blur_field(&["INPUT"]);
     }
 
     fn on_key(&self, event: &KeyboardEvent) {
@@ -76,11 +76,11 @@ impl Handlers {
         let is_open = self.is_open();
         let (query, highlighted) = self.list.borrow().clone().unwrap_or_default();
         let hits = search(&query);
-        let last = hits.len().saturating_sub(1);
+        let last_index = hits.len().saturating_sub(1);
         let next_highlight = match key.as_str() {
-            "ArrowDown" if is_open && highlighted < last => highlighted + 1,
+            "ArrowDown" if is_open && highlighted < last_index => highlighted + 1,
             "ArrowDown" => 0,
-            "ArrowUp" if is_open => highlighted.checked_sub(1).unwrap_or(last),
+            "ArrowUp" if is_open => highlighted.checked_sub(1).unwrap_or(last_index),
             "Enter" if is_open => {
                 if let Some(hit) = hits.get(highlighted) {
                     self.choose(&hit.target);
@@ -96,14 +96,17 @@ impl Handlers {
 
 /// The field with the name of the run, and below it the list while it is open.
 pub fn picker(props: &Props) -> Html {
-    let handlers =
-        Rc::new(Handlers { name: props.name.clone(), list: RefCell::new(props.list.clone()), on: props.on.clone() });
+    let handlers = Rc::new(Handlers {
+        name: props.name.clone(),
+        list: RefCell::new(props.list.clone()),
+        on_action: props.on_action.clone(),
+    });
     let (query, highlighted) = props.list.clone().unwrap_or_default();
     let is_open = props.list.is_some();
     let hits = if is_open { search(&query) } else { Vec::new() };
     let on_input = {
         let handlers = Rc::clone(&handlers);
-        Callback::from(move |_: InputEvent| handlers.set_list(Some((js::field::value(FIELD), 0))))
+        Callback::from(move |_: InputEvent| handlers.set_list(Some((js::field::value(SEARCH_FIELD), 0))))
     };
     let on_click = {
         let handlers = Rc::clone(&handlers);
@@ -125,14 +128,14 @@ pub fn picker(props: &Props) -> Html {
         let handlers = Rc::clone(&handlers);
         Callback::from(move |event: KeyboardEvent| handlers.on_key(&event))
     };
-    let running = scenarios::by_name(&props.name).map(|built_in| built_in.id);
-    let option = |index: usize| {
+    let running_id = scenarios::by_name(&props.name).map(|built_in| built_in.id);
+    let render_option = |index: usize| {
         let handlers = Rc::clone(&handlers);
         let hit = &hits[index];
         let target = hit.target.clone();
-        let choose = Callback::from(move |_: MouseEvent| handlers.choose(&target));
+        let on_choose = Callback::from(move |_: MouseEvent| handlers.choose(&target));
         html! {
-            <div role="option" id={hit.id()} aria-selected={(index == highlighted).to_string()} onclick={choose}>
+            <div role="option" id={hit.id()} aria-selected={(index == highlighted).to_string()} onclick={on_choose}>
                 { &hit.title }
             </div>
         }
@@ -141,13 +144,13 @@ pub fn picker(props: &Props) -> Html {
     let mut groups = hits.chunk_by(|left, right| left.group == right.group).map(|group_hits| {
         let name = group_hits[0].group;
         html! {
-            <div role="group" aria-label={name}><p aria-hidden="true">{ name }</p>{ for indexes.by_ref().take(group_hits.len()).map(option) }</div>
+            <div role="group" aria-label={name}><p aria-hidden="true">{ name }</p>{ for indexes.by_ref().take(group_hits.len()).map(render_option) }</div>
         }
     });
     html! {
         <div class="pick scenario"><label for="scenario">{ props.label }</label>
             <input id="scenario" role="combobox" aria-expanded={is_open.to_string()} aria-controls="scenarios" aria-autocomplete="list" autocomplete="off" spellcheck="false"
-                aria-activedescendant={hits.get(highlighted).map(Hit::id)} data-testid={FIELD} data-running={running}
+                aria-activedescendant={hits.get(highlighted).map(Hit::id)} data-testid={SEARCH_FIELD} data-running={running_id}
                 placeholder={texts::SEARCH} value={if is_open { query.clone() } else { props.name.clone() }} oninput={on_input} onclick={on_click} onfocusout={on_focus_out} onkeydown={on_key_down} />
             if is_open {
                 // Keep the focus in the field; otherwise the list would close before the click arrives.

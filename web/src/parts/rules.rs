@@ -2,11 +2,12 @@
 //!
 //! The status bar shows the disabled rules, the progress of the counterexample search, and the pinned counterexample.
 
+use quorumscope_core::internal::small_sort;
 use quorumscope_core::rules::{Rule, RuleKind};
 use yew::prelude::*;
 
-use super::captions::captions;
-use super::emits;
+use super::captions::caption_list;
+use super::click_handler;
 use super::icons::{Icon, glyph};
 use crate::document::Document;
 use crate::js;
@@ -18,7 +19,7 @@ use crate::source::captions::CaptionKind;
 use crate::words::{inspect, rules as words};
 
 /// The selector of the list's dialog.
-pub const LIST: &str = "#rules";
+pub const LIST_DIALOG: &str = "#rules";
 
 /// The switches of the open run.
 #[derive(Clone, PartialEq)]
@@ -26,34 +27,35 @@ pub struct Switches {
     /// The scenario, which has the protocol and the rules that are off.
     pub scenario: Document,
     /// Whether the switches are enabled. They are read-only for a trace file.
-    pub movable: bool,
+    pub is_editable: bool,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 impl Switches {
-    fn has(&self, rule: Rule) -> bool {
+    fn protocol_has_rule(&self, rule: Rule) -> bool {
         self.scenario.parsed().is_some_and(|scenario| scenario.protocol.has(rule))
     }
 
-    fn button(&self, text: &'static str, name: &'static str, action: SearchAction) -> Html {
+    fn search_button(&self, text: &'static str, test_id: &'static str, action: SearchAction) -> Html {
         let class = matches!(action, SearchAction::Find | SearchAction::Caption(_)).then_some("primary");
-        html! { <button {class} data-testid={name} onclick={emits(&self.on, Action::Break(action))}>{ text }</button> }
+        html! { <button {class} data-testid={test_id} onclick={click_handler(&self.on_action, Action::Break(action))}>{ text }</button> }
     }
 
     /// Renders a rule's switch and description, followed by its citation if `with_citation`.
-    fn switch(&self, rule: Rule, with_citation: bool) -> Html {
-        let (is_on, (sentence, section)) = (!self.scenario.off().contains(&rule), words::description(rule));
-        let onclick = emits(&self.on, Action::Break(SearchAction::Switch(rule, !is_on)));
+    fn render_switch(&self, rule: Rule, with_citation: bool) -> Html {
+        let is_on = !self.scenario.disabled_rules().contains(&rule);
+        let (sentence, citation) = words::description(rule);
+        let onclick = click_handler(&self.on_action, Action::Break(SearchAction::Switch(rule, !is_on)));
         let is_unused = matches!(rule, Rule::CheckQuorum | Rule::VoteLease)
             && self.scenario.parsed().and_then(|scenario| Extension::CheckQuorum.nodes_using(scenario)) == Some(0);
         html! {
-            <button key={rule.name()} class="rule" role="switch" aria-checked={is_on.to_string()} disabled={!self.movable} data-rule={rule.name()} title={rule.name()} {onclick}>
+            <button key={rule.name()} class="rule" role="switch" aria-checked={is_on.to_string()} disabled={!self.is_editable} data-rule={rule.name()} title={rule.name()} {onclick}>
                 <i></i>
                 <span>
                     if !is_on { <b aria-hidden="true">{ words::OFF }</b>{ " " } }
                     { sentence }
-                    if with_citation && !section.is_empty() { { " " }<cite>{ section }</cite> }
+                    if with_citation && !citation.is_empty() { { " " }<cite>{ citation }</cite> }
                     if rule.kind() == RuleKind::Liveness { { " " }<em>{ words::LIVENESS }</em> }
                     if is_unused { { " " }<em>{ words::NEEDS_CHECK_QUORUM }</em> }
                 </span>
@@ -62,65 +64,69 @@ impl Switches {
     }
 
     /// The switches of the rules that an explanation names.
-    pub fn beside(&self, names: &[&str]) -> Html {
-        let rules = names.iter().filter_map(|name| Rule::named(name)).filter(|rule| self.movable && self.has(*rule));
-        quorumscope_core::internal::small_sort::distinct(rules)
-            .into_iter()
-            .map(|rule| self.switch(rule, false))
-            .collect()
+    pub fn render_named(&self, names: &[&str]) -> Html {
+        let rules = names
+            .iter()
+            .filter_map(|name| Rule::named(name))
+            .filter(|rule| self.is_editable && self.protocol_has_rule(*rule));
+        small_sort::distinct(rules).into_iter().map(|rule| self.render_switch(rule, false)).collect()
     }
 }
 
 /// The list of the protocol's rules. The browser keeps the dialog closed until `js::dialog::open`.
-pub fn list(switches: &Switches) -> Html {
-    if !switches.movable {
+pub fn list_dialog(switches: &Switches) -> Html {
+    if !switches.is_editable {
         return Html::default();
     }
     let Some(scenario) = switches.scenario.parsed() else { return Html::default() };
 
-    let main: Vec<Rule> = words::main(scenario.protocol).collect();
+    let main_rules: Vec<Rule> = words::main_rules(scenario.protocol).collect();
     let other_rules = |rules: &[words::RuleText]| -> Vec<Rule> {
-        rules.iter().map(|text| text.0).filter(|rule| switches.has(*rule) && !main.contains(rule)).collect()
+        rules
+            .iter()
+            .map(|(rule, ..)| *rule)
+            .filter(|rule| switches.protocol_has_rule(*rule) && !main_rules.contains(rule))
+            .collect()
     };
     let topics: Vec<_> = words::TOPICS.iter().map(|(topic, rules)| (*topic, other_rules(rules))).collect();
     let folded_rules = || topics.iter().flat_map(|(_, rules)| rules);
     let folded_off_count = folded_rules().filter(|rule| scenario.rules_off.contains(rule)).count();
-    let summary = words::more(folded_rules().count(), folded_off_count);
+    let summary = words::folded_rules_label(folded_rules().count(), folded_off_count);
 
     let group = |topic: &'static str, rules: &[Rule]| {
-        html! { <div role="group" aria-label={topic}><h3>{ topic }</h3><div>{ for rules.iter().map(|rule| switches.switch(*rule, true)) }</div></div> }
+        html! { <div role="group" aria-label={topic}><h3>{ topic }</h3><div>{ for rules.iter().map(|rule| switches.render_switch(*rule, true)) }</div></div> }
     };
-    let find = switches.on.reform(|_: MouseEvent| {
-        js::dialog::close(LIST);
+    let on_find = switches.on_action.reform(|_: MouseEvent| {
+        js::dialog::close(LIST_DIALOG);
         Action::Break(SearchAction::Find)
     });
-    let close = Callback::from(|_: MouseEvent| js::dialog::close(LIST));
+    let on_close = Callback::from(|_: MouseEvent| js::dialog::close(LIST_DIALOG));
     // The content fills the dialog, so only a click on the backdrop reaches the dialog's close handler.
     let stop_propagation = Callback::from(|event: MouseEvent| event.stop_propagation());
     html! {
-        <dialog id="rules" aria-labelledby="rules-title" onclick={close.clone()}><div onclick={stop_propagation}>
+        <dialog id="rules" aria-labelledby="rules-title" onclick={on_close.clone()}><div onclick={stop_propagation}>
             <div class="head">
-                <h2 id="rules-title">{ words::title(scenario.protocol) }</h2>
-                <button class="square" aria-label={inspect::CLOSE} data-testid="close-rules" onclick={close}>{ glyph(Icon::Close) }</button>
+                <h2 id="rules-title">{ words::list_title(scenario.protocol) }</h2>
+                <button class="square" aria-label={inspect::CLOSE} data-testid="close-rules" onclick={on_close}>{ glyph(Icon::Close) }</button>
                 <p>{ words::INTRODUCTION }</p>
             </div>
             <div class="topics">
-                { group(words::MAIN_HEADING, &main) }
+                { group(words::MAIN_HEADING, &main_rules) }
                 <details><summary data-testid="more-rules">{ summary }</summary>
                     { for topics.iter().filter(|(_, rules)| !rules.is_empty()).map(|(topic, rules)| group(topic, rules)) }
                 </details>
             </div>
             <div class="foot">
-                if !scenario.rules_off.is_empty() { <b>{ words::off(scenario.rules_off.len()) }</b> }
-                <button class="primary" data-testid="find-from-list" onclick={find}>{ words::FIND }</button>
+                if !scenario.rules_off.is_empty() { <b>{ words::disabled_count_label(scenario.rules_off.len()) }</b> }
+                <button class="primary" data-testid="find-from-list" onclick={on_find}>{ words::FIND }</button>
             </div>
         </div></dialog>
     }
 }
 
-/// The props of the strip.
+/// The props of the status bar.
 #[derive(PartialEq)]
-pub struct StripProps {
+pub struct StatusBarProps {
     /// The switches.
     pub switches: Switches,
     /// The search.
@@ -128,66 +134,68 @@ pub struct StripProps {
     /// The violation of the open run.
     pub pin: Option<PinnedViolation>,
     /// The number of the pin's captions that the cursor has reached.
-    pub reached: usize,
+    pub reached_captions: usize,
 }
 
 /// Renders the status bar below the stage. It is empty while all rules are enabled and there is no search or pin.
-pub fn strip(props: &StripProps) -> Html {
-    let StripProps { switches, search, pin, reached } = props;
-    let off = switches.scenario.off();
-    if off.is_empty() && search.is_none() && pin.is_none() {
+pub fn status_bar(props: &StatusBarProps) -> Html {
+    let StatusBarProps { switches, search, pin, reached_captions } = props;
+    let disabled_rules = switches.scenario.disabled_rules();
+    if disabled_rules.is_empty() && search.is_none() && pin.is_none() {
         return Html::default();
     }
 
     let is_busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
     let pin = if search.is_none() { pin.as_ref() } else { None };
-    let witness =
-        pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
+    let rule_with_witness = match pin {
+        Some(pin) if matches!(pin.origin, PinOrigin::Search { .. }) => witnessed(&pin.blamed),
+        Some(_) | None => None,
+    };
     let is_witness = pin.is_some_and(|pin| matches!(pin.origin, PinOrigin::Witness { runs: 0 }));
     let is_violated = pin.is_some_and(|pin| {
-        pin.found.captions.iter().take(*reached).any(|caption| caption.kind == CaptionKind::Violation)
+        pin.found.captions.iter().take(*reached_captions).any(|caption| caption.kind == CaptionKind::Violation)
     });
 
     // One button changes its function, so that it keeps the keyboard focus from the search to the last caption.
     let main_button = match pin {
-        _ if is_busy => switches.button(words::CANCEL, "cancel-search", SearchAction::Cancel),
-        Some(pin) if *reached == pin.found.captions.len() => {
-            switches.button(words::REPLAY, "replay", SearchAction::Replay)
+        _ if is_busy => switches.search_button(words::CANCEL, "cancel-search", SearchAction::Cancel),
+        Some(pin) if *reached_captions == pin.found.captions.len() => {
+            switches.search_button(words::REPLAY, "replay", SearchAction::Replay)
         }
-        Some(_) => switches.button(words::NEXT, "next-caption", SearchAction::Caption(*reached)),
-        None => switches.button(words::FIND, "find", SearchAction::Find),
+        Some(_) => switches.search_button(words::NEXT, "next-caption", SearchAction::Caption(*reached_captions)),
+        None => switches.search_button(words::FIND, "find", SearchAction::Find),
     };
     let other_buttons = html! {
         <>
-            if let Some(rule) = pin.map_or(off, |pin| &pin.blamed).first() {
-                <button data-testid="compare-rule" onclick={emits(&switches.on, Action::Pair(PairAction::Open(CompareWith::Rule(*rule))))}>{ words::COMPARE }</button>
+            if let Some(rule) = pin.map_or(disabled_rules, |pin| &pin.blamed).first() {
+                <button data-testid="compare-rule" onclick={click_handler(&switches.on_action, Action::Pair(PairAction::Open(CompareWith::Rule(*rule))))}>{ words::COMPARE }</button>
             }
-            if let Some(rule) = witness {
-                <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(SearchAction::Witness(rule)))}>{ words::WITNESS }</button>
+            if let Some(rule) = rule_with_witness {
+                <button title={words::WITNESS_TOOLTIP} data-testid="play-witness" onclick={click_handler(&switches.on_action, Action::Break(SearchAction::Witness(rule)))}>{ words::WITNESS }</button>
             }
             if is_witness {
-                <button title={words::SEARCH_TITLE} data-testid="search-runs" onclick={emits(&switches.on, Action::Break(SearchAction::Search))}>{ words::SEARCH }</button>
+                <button title={words::SEARCH_TOOLTIP} data-testid="search-runs" onclick={click_handler(&switches.on_action, Action::Break(SearchAction::Search))}>{ words::SEARCH }</button>
             }
         </>
     };
     html! {
-        <section class={classes!("breaking", pin.map(|_| "pinned"), is_violated.then_some("reached"))} aria-label={words::REGION} data-testid="breaking">
+        <section class={classes!("breaking", pin.map(|_| "pinned"), is_violated.then_some("reached"))} aria-label={words::STATUS_BAR_LABEL} data-testid="breaking">
             <div class="told">
                 <div role="status" aria-busy={is_busy.to_string()}>
-                    if let Some(pin) = pin { { pinned(pin) } }
-                    if let Some(search) = search { <p class={classes!("searching", is_busy.then_some("busy"))} data-testid="search-state">{ words::search(search) }</p> }
+                    if let Some(pin) = pin { { pin_headline(pin) } }
+                    if let Some(search) = search { <p class={classes!("searching", is_busy.then_some("busy"))} data-testid="search-state">{ words::search_status(search) }</p> }
                 </div>
-                if let Some(pin) = pin { { captions(&pin.found.captions, *reached, &switches.on) } }
-                <div class="rules-off" data-testid="rule-off">{ for off.iter().map(|rule| switches.switch(*rule, true)) }</div>
+                if let Some(pin) = pin { { caption_list(&pin.found.captions, *reached_captions, &switches.on_action) } }
+                <div class="rules-off" data-testid="rule-off">{ for disabled_rules.iter().map(|rule| switches.render_switch(*rule, true)) }</div>
             </div>
-            if switches.movable {
+            if switches.is_editable {
                 <div class="doing">
                     { main_button }
                     if let Some(pin) = pin {
-                        <details><summary data-testid="pin-origin">{ words::ORIGIN }</summary><div><p class="origin">{ words::origin(pin) }</p>{ other_buttons }</div></details>
+                        <details><summary data-testid="pin-origin">{ words::OTHER_RUNS }</summary><div><p class="origin">{ words::origin_description(pin) }</p>{ other_buttons }</div></details>
                     } else if !is_busy { { other_buttons } }
                     if search.is_some() && !is_busy {
-                        <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Break(SearchAction::Cancel))}>{ glyph(Icon::Close) }</button>
+                        <button class="square" aria-label={inspect::CLOSE} onclick={click_handler(&switches.on_action, Action::Break(SearchAction::Cancel))}>{ glyph(Icon::Close) }</button>
                     }
                 </div>
             }
@@ -195,7 +203,7 @@ pub fn strip(props: &StripProps) -> Html {
     }
 }
 
-fn pinned(pin: &PinnedViolation) -> Html {
+fn pin_headline(pin: &PinnedViolation) -> Html {
     let origin = match pin.origin {
         PinOrigin::Search { .. } => "search",
         PinOrigin::Witness { .. } => "witness",
@@ -203,7 +211,7 @@ fn pinned(pin: &PinnedViolation) -> Html {
     };
     html! {
         <div data-testid="pin" data-origin={origin}>
-            <p><strong title={words::happens(&pin.found)}>{ words::headline(&pin.found) }</strong></p>
+            <p><strong title={words::violation_summary(&pin.found)}>{ words::headline(&pin.found) }</strong></p>
         </div>
     }
 }

@@ -18,18 +18,18 @@ use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, choosing, legend_icon, px, resting, selects};
-use super::glossary::{self, explained};
+use super::canvas::{canvas, legend_icon, memoized_canvas, partition_canvas, px, selection_callback};
+use super::glossary::{self, with_tooltips};
 use super::icons::{Icon, glyph};
 use super::menu;
-use super::part::part;
+use super::part::memoized;
 use crate::js;
 use crate::model::cursor::Recent;
 use crate::model::insight::Insight;
 use crate::model::menu::Menu;
 use crate::model::selection::{Selection, Tool};
 use crate::model::{Action, hint};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::scene::geometry::{Point, inside};
 use crate::scene::glide::{LayoutInputs, Transition};
 use crate::scene::glyph::cross;
@@ -73,13 +73,13 @@ pub struct Props {
     /// The tool for clicks.
     pub tool: Tool,
     /// The source's capabilities.
-    pub offers: Capabilities,
+    pub capabilities: Capabilities,
     /// Whether there is a command to undo.
     pub can_undo: bool,
     /// Whether there is a command to redo.
     pub can_redo: bool,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The ring with everything on it.
@@ -103,62 +103,63 @@ pub fn Stage(props: &Props) -> Html {
 
     let is_frame_requested = use_mut_ref(bool::default);
     if transition.borrow().is_moving() && !is_frame_requested.replace(true) {
-        js::next_frame(move |_| {
+        js::request_animation_frame(move |_| {
             is_frame_requested.replace(false);
             redraw.force_update();
         });
     }
 
     // Memoize the callbacks so that child parts see equal props and skip rendering.
-    let callbacks = use_memo((props.on.clone(), details.controls), |(on, controls)| {
-        let on = if *controls { on.clone() } else { Callback::noop() };
-        (selects(&on), on)
+    let callbacks = use_memo((props.on_action.clone(), details.controls), |(on_action, controls)| {
+        let on_action = if *controls { on_action.clone() } else { Callback::noop() };
+        (selection_callback(&on_action), on_action)
     });
-    let (select, on) = &*callbacks;
-    let choosing = matches!(tool, Tool::Partition(_));
-    let (on_down, on_move, on_up) = lasso_handlers(&lasso, choosing, &cluster, on);
-    let deselect = if choosing { None } else { Some(emits(on, Action::Select(None))) };
+    let (on_select, on_action) = &*callbacks;
+    let is_choosing = matches!(tool, Tool::Partition(_));
+    let (on_down, on_move, on_up) = lasso_handlers(&lasso, is_choosing, &cluster, on_action);
+    let deselect = if is_choosing { None } else { Some(click_handler(on_action, Action::Select(None))) };
 
     let static_props = || StaticLayerProps {
         view: view.clone(),
         cluster: cluster.clone(),
         selection: *selection,
         tool: tool.clone(),
-        on: on.clone(),
+        on_action: on_action.clone(),
     };
 
     let size = cluster.layout.space.size;
-    let scrolls = size.height > space.size.height;
-    let style = scrolls.then(|| format!("width:{}px;height:{}px", px(size.width), px(size.height)));
+    let is_scrollable = size.height > space.size.height;
+    let style = is_scrollable.then(|| format!("width:{}px;height:{}px", px(size.width), px(size.height)));
     let notice = match &props.compared {
         Some(compared) => cluster.compared_tags(view, compared),
         None => Vec::from_iter(commit_notice(props, &cluster)),
     };
-    let traffic = traffic(props, &cluster, &notice);
-    let menu = action_menu(props, &cluster, &traffic, scrolls.then_some(&scroller));
+    let traffic = traffic_layers(props, &cluster, &notice);
+    let menu = action_menu(props, &cluster, &traffic, is_scrollable.then_some(&scroller));
+    let overlay = Vec::from_iter(copy_markers(props, &cluster).into_iter().chain(notice));
     let class = classes!(
         "ring",
         "cluster",
-        choosing.then_some("choosing"),
-        scrolls.then_some("scrolls"),
+        is_choosing.then_some("choosing"),
+        is_scrollable.then_some("scrolls"),
         (!details.controls).then_some("inert")
     );
     html! {
-        <div ref={scroller} {class} {onscroll} tabindex={scrolls.then_some("0")}>
+        <div ref={scroller} {class} {onscroll} tabindex={is_scrollable.then_some("0")}>
             <svg {style} viewBox={format!("0 0 {:.0} {:.0}", size.width, size.height)} aria-label={regions::RING} role="group"
                 data-testid="ring" onpointerdown={on_down} onpointermove={on_move} onpointerup={on_up}>
                 <rect class="ground" width={px(size.width)} height={px(size.height)} onclick={deselect} />
-                { part(static_props(), ground) }
-                { canvas(&traffic, select) }
-                { part(static_props(), nodes) }
-                { canvas(&Vec::from_iter(copies(props, &cluster).into_iter().chain(notice)), select) }
+                { memoized(static_props(), background_layer) }
+                { canvas(&traffic, on_select) }
+                { memoized(static_props(), node_layer) }
+                { canvas(&overlay, on_select) }
                 if !lasso.is_empty() {
-                    <polygon class="lasso" points={lasso.iter().map(|p| format!("{:.0},{:.0} ", p.x, p.y)).collect::<String>()} />
+                    <polygon class="lasso" points={lasso.iter().map(|point| format!("{:.0},{:.0} ", point.x, point.y)).collect::<String>()} />
                 }
             </svg>
             { menu.unwrap_or_default() }
-            if details.legend { { part((view.clone(), !props.recent.losses.is_empty(), cluster.clone()), ring_legend) } }
-            if details.controls && details.tools { { part(tools_props(props), tools) } }
+            if details.legend { { memoized((view.clone(), !props.recent.losses.is_empty(), cluster.clone()), ring_legend) } }
+            if details.controls && details.tools { { memoized(tools_props(props), tool_buttons) } }
         </div>
     }
 }
@@ -167,7 +168,7 @@ pub fn Stage(props: &Props) -> Html {
 fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scroller: Option<&NodeRef>) -> Option<Html> {
     /// The width of a thin scroll bar, in pixels.
     const SCROLL_BAR: f64 = 10.0;
-    let Props { view, insight, space, on, .. } = props;
+    let Props { view, insight, space, on_action, .. } = props;
     let menu = props.menu.clone()?;
     let mut visible = Bounds::new(Point::default(), space.size.width, space.size.height);
     if let Some(element) = scroller.and_then(NodeRef::cast::<web_sys::Element>) {
@@ -183,7 +184,7 @@ fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scrol
     if cluster.details.entries {
         surroundings.shapes.extend_from_slice(cluster.routes.labels());
     }
-    Some(part(menu::Props::new(menu, Some(surroundings), view, insight, on), menu::menu))
+    Some(memoized(menu::Props::new(menu, Some(surroundings), view, insight, on_action), menu::menu))
 }
 
 type PointerHandler = Callback<PointerEvent>;
@@ -197,14 +198,14 @@ const MAX_CLICK_POINTS: usize = 8;
 /// The handlers of the lasso, which chooses the nodes that it encloses.
 fn lasso_handlers(
     lasso: &UseStateHandle<Vec<Point>>,
-    choosing: bool,
+    is_choosing: bool,
     cluster: &Shared<ClusterPicture>,
-    on: &Callback<Action>,
+    on_action: &Callback<Action>,
 ) -> (PointerHandler, PointerHandler, PointerHandler) {
     let on_down = {
         let lasso = lasso.clone();
         Callback::from(move |event: PointerEvent| {
-            if choosing && let Some(point) = js::pointer_in(&event, DRAWING) {
+            if is_choosing && let Some(point) = js::pointer_position_in(&event, DRAWING) {
                 lasso.set(vec![point]);
             }
         })
@@ -213,7 +214,7 @@ fn lasso_handlers(
         let lasso = lasso.clone();
         Callback::from(move |event: PointerEvent| {
             if !lasso.is_empty()
-                && let Some(point) = js::pointer_in(&event, DRAWING)
+                && let Some(point) = js::pointer_position_in(&event, DRAWING)
             {
                 let mut points = (*lasso).clone();
                 points.push(point);
@@ -224,14 +225,13 @@ fn lasso_handlers(
     let on_up = {
         let lasso = lasso.clone();
         let cluster = cluster.clone();
-        let on = on.clone();
+        let on_action = on_action.clone();
         Callback::from(move |_: PointerEvent| {
-            let enclosed: BTreeSet<NodeId> = small_sort::set(
-                cluster.layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node),
-            );
+            let nodes_inside = cluster.layout.nodes().filter(|(_, position)| inside(&lasso, *position));
+            let enclosed: BTreeSet<NodeId> = small_sort::set(nodes_inside.map(|(node, _)| node));
             // A short drag is a click on a node, which chooses it by itself.
             if lasso.len() > MAX_CLICK_POINTS && !enclosed.is_empty() {
-                on.emit(Action::Tool(Tool::Partition(enclosed)));
+                on_action.emit(Action::Tool(Tool::Partition(enclosed)));
             }
             lasso.set(Vec::new());
         })
@@ -245,32 +245,35 @@ struct StaticLayerProps {
     cluster: Shared<ClusterPicture>,
     selection: Option<Selection>,
     tool: Tool,
-    on: Callback<Action>,
+    on_action: Callback<Action>,
 }
 
-fn ground(props: &StaticLayerProps) -> Html {
-    resting(props.cluster.background(&props.view, props.selection), &props.on)
+fn background_layer(props: &StaticLayerProps) -> Html {
+    memoized_canvas(props.cluster.background(&props.view, props.selection), &props.on_action)
 }
 
-fn nodes(StaticLayerProps { cluster, view, selection, tool, on, .. }: &StaticLayerProps) -> Html {
-    let shapes =
-        |chosen| cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::number(view.era())) });
+fn node_layer(StaticLayerProps { cluster, view, selection, tool, on_action, .. }: &StaticLayerProps) -> Html {
+    let shapes = |chosen| {
+        cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::era_tooltip_ids(view.era())) })
+    };
     match tool {
-        Tool::Partition(chosen) => choosing(shapes(chosen.iter().copied().collect()), on),
-        Tool::Select => resting(shapes(Vec::new()), on),
+        Tool::Partition(chosen) => partition_canvas(shapes(chosen.iter().copied().collect()), on_action),
+        Tool::Select => memoized_canvas(shapes(Vec::new()), on_action),
     }
 }
 
 /// Draws the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
-fn traffic(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) -> [Shape; 4] {
+fn traffic_layers(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) -> [Shape; 4] {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
-    let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
+    let frame =
+        TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
     let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.by, strength));
     let highlights = match &props.compared {
         Some(compared) => cluster.compared_nodes(compared),
         None => Vec::from_iter(quorum),
     };
-    let layers = [highlights, cluster.timers(view, *time), cluster.losses(now), cluster.messages(view, now, overlay)];
+    let layers =
+        [highlights, cluster.timers(view, *time), cluster.losses(frame), cluster.messages(view, frame, overlay)];
     layers.map(Shape::group)
 }
 
@@ -284,7 +287,7 @@ fn fading_commit(Props { recent, time, linger, details, .. }: &Props) -> Option<
 }
 
 /// Marks the copies of the selected entry, or else of the entry that has just been committed.
-fn copies(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
+fn copy_markers(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
     if !props.details.disks || props.compared.is_some() {
         return None;
     }
@@ -305,7 +308,7 @@ fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
         .values()
         .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
     let caption = match entry {
-        Some(entry) if details.entries => words::committed(&view_model::entry(entry.borrowed()).label),
+        Some(entry) if details.entries => words::commit_notice(&view_model::entry(entry.borrowed()).label),
         Some(_) | None => view.decided_caption(index),
     };
     cluster.commit([&caption, &recent.support.words], &recent.support.by, strength)
@@ -314,55 +317,59 @@ fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
 #[derive(PartialEq)]
 pub(super) struct LegendProps {
     pub(super) view: Shared<View>,
-    pub(super) losing: bool,
+    pub(super) has_recent_loss: bool,
     /// Whether the legend is for the ring, whose nodes also show timers and threat levels.
-    pub(super) ring: bool,
+    pub(super) is_ring: bool,
 }
 
 /// Explains what is on the stage now, and nothing else.
 pub(super) fn legend(props: &LegendProps) -> Html {
-    legend_of(props, Details::default(), &[])
+    render_legend(props, Details::default(), &[])
 }
 
-fn ring_legend((view, losing, cluster): &(Shared<View>, bool, Shared<ClusterPicture>)) -> Html {
-    legend_of(
-        &LegendProps { view: view.clone(), losing: *losing, ring: true },
+fn ring_legend((view, has_recent_loss, cluster): &(Shared<View>, bool, Shared<ClusterPicture>)) -> Html {
+    render_legend(
+        &LegendProps { view: view.clone(), has_recent_loss: *has_recent_loss, is_ring: true },
         cluster.details,
         &cluster.message_symbols(),
     )
 }
 
-fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details, kinds: &[MessageKind]) -> Html {
+fn render_legend(
+    LegendProps { view, has_recent_loss, is_ring }: &LegendProps,
+    details: Details,
+    kinds: &[MessageKind],
+) -> Html {
     /// The most terms in the legend. Further terms are identified by their numbers alone.
     const MAX_TERMS: usize = 4;
     let terms = table::legend_terms(view, if details.terms { MAX_TERMS } else { 0 });
     let symbol = |kind: &MessageKind| (message::sample(*kind, Point::default(), 1.0), wording::kind(view, *kind));
     let mut symbols: Vec<_> = kinds.iter().map(symbol).collect();
-    if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
+    if *is_ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         symbols.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }
-    if *ring && view.nodes.values().any(|node| view_model::threat(view, node).is_some()) {
+    if *is_ring && view.nodes.values().any(|node| view_model::threat(view, node).is_some()) {
         symbols.push((Shape::placed(Point::default(), 1.5, node::meter(2)), words::THREAT));
     }
-    if *ring && !view.tabs.roster.tabs.is_empty() {
+    if *is_ring && !view.tabs.roster.tabs.is_empty() {
         symbols.push((Shape::group(node::browser_tab()), crate::words::live::TAB));
     }
-    if *ring && view.messages.values().any(|message| message.held) {
+    if *is_ring && view.messages.values().any(|message| message.held) {
         symbols.push((Shape::circle(Point::default(), 11.0, stroke(FOREGROUND, 3.5).dashed(4.0, 7.0)), words::HELD));
     }
     if !view.convicted.is_empty() {
         symbols.push((Shape::group(node::seal()), words::CONVICTED));
     }
-    if *losing {
+    if *has_recent_loss {
         symbols.push((Shape::path(cross(Point::default(), 7.5), stroke(BAD, 4.0)), words::LOST));
     }
 
     html! {
         <ul class="legend" aria-label={words::LEGEND}>
             { for terms.iter().map(|term| html! {
-                <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ words::term(view, *term) }</li>
+                <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ words::term_name(view, *term) }</li>
             }) }
-            { for symbols.into_iter().map(|(shape, words)| html! { <li>{ legend_icon(&[shape]) }{ words }</li> }) }
+            { for symbols.into_iter().map(|(shape, label)| html! { <li>{ legend_icon(&[shape]) }{ label }</li> }) }
         </ul>
     }
 }
@@ -370,50 +377,50 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details,
 #[derive(PartialEq)]
 struct ToolsProps {
     tool: Tool,
-    nodes: usize,
+    node_count: usize,
     is_cut: bool,
-    offers: Capabilities,
+    capabilities: Capabilities,
     can_undo: bool,
     can_redo: bool,
-    on: Callback<Action>,
+    on_action: Callback<Action>,
 }
 
-fn tools_props(Props { view, tool, offers, can_undo, can_redo, on, .. }: &Props) -> ToolsProps {
-    let nodes = view.nodes.len();
+fn tools_props(Props { view, tool, capabilities, can_undo, can_redo, on_action, .. }: &Props) -> ToolsProps {
+    let node_count = view.nodes.len();
     let is_cut = !view.cut.is_empty();
     ToolsProps {
         tool: tool.clone(),
-        nodes,
+        node_count,
         is_cut,
-        offers: *offers,
+        capabilities: *capabilities,
         can_undo: *can_undo,
         can_redo: *can_redo,
-        on: on.clone(),
+        on_action: on_action.clone(),
     }
 }
 
 /// The tools that act on the whole run. Each appears only while it applies.
-fn tools(props: &ToolsProps) -> Html {
-    let send = |action: Action| emits(&props.on, action);
+fn tool_buttons(props: &ToolsProps) -> Html {
+    let on_click = |action: Action| click_handler(&props.on_action, action);
     if let Tool::Partition(chosen) = &props.tool {
         return html! {
             <div class="tools deciding">
-                <button class="primary" data-testid="split" disabled={chosen.is_empty() || chosen.len() >= props.nodes} onclick={send(Action::Split)}>
-                    { words::split(chosen) }
+                <button class="primary" data-testid="split" disabled={chosen.is_empty() || chosen.len() >= props.node_count} onclick={on_click(Action::Split)}>
+                    { words::partition_button_label(chosen) }
                 </button>
-                <button data-testid="cancel" onclick={send(Action::Tool(Tool::Select))}>{ act::CANCEL }</button>
+                <button data-testid="cancel" onclick={on_click(Action::Tool(Tool::Select))}>{ act::CANCEL }</button>
             </div>
         };
     }
     html! {
         <div class="tools">
-            if props.offers.network && props.is_cut {
-                <button data-testid="heal" onclick={send(Action::Act(Command::Heal))}>{ act::HEAL }</button>
+            if props.capabilities.network && props.is_cut {
+                <button data-testid="heal" onclick={on_click(Action::Act(Command::Heal))}>{ act::HEAL }</button>
             }
             // A disabled button is invisible but keeps its space, so that the other does not move under the pointer.
-            if props.offers.past && (props.can_undo || props.can_redo) {
-                <button class="square" title={act::UNDO} aria-label={act::UNDO} data-testid="undo" disabled={!props.can_undo} onclick={send(Action::Undo)}>{ glyph(Icon::Undo) }</button>
-                <button class="square" title={act::REDO} aria-label={act::REDO} data-testid="redo" disabled={!props.can_redo} onclick={send(Action::Redo)}>{ glyph(Icon::Redo) }</button>
+            if props.capabilities.past && (props.can_undo || props.can_redo) {
+                <button class="square" title={act::UNDO} aria-label={act::UNDO} data-testid="undo" disabled={!props.can_undo} onclick={on_click(Action::Undo)}>{ glyph(Icon::Undo) }</button>
+                <button class="square" title={act::REDO} aria-label={act::REDO} data-testid="redo" disabled={!props.can_redo} onclick={on_click(Action::Redo)}>{ glyph(Icon::Redo) }</button>
             }
         </div>
     }
@@ -427,21 +434,21 @@ pub struct HintProps {
     /// Whether playback is running.
     pub playing: bool,
     /// Whether the user is selecting the nodes of a partition.
-    pub choosing: bool,
+    pub is_choosing: bool,
     /// The source's capabilities.
-    pub offers: Capabilities,
+    pub capabilities: Capabilities,
     /// A text that replaces the hint.
-    pub instead: Option<String>,
+    pub replacement: Option<String>,
 }
 
 /// One line that says what to try next.
 pub fn hint_line(props: &HintProps) -> Html {
-    let device = if js::media("(hover: none)") { hints::Device::Touch } else { hints::Device::Keyboard };
-    let text = match &props.instead {
-        Some(instead) => instead.clone(),
-        None if props.choosing => act::PARTITION_HINT.to_owned(),
-        None => hint::next(&props.view, props.playing, props.offers, device),
+    let device = if js::matches_media("(hover: none)") { hints::Device::Touch } else { hints::Device::Keyboard };
+    let text = match &props.replacement {
+        Some(replacement) => replacement.clone(),
+        None if props.is_choosing => act::PARTITION_HINT.to_owned(),
+        None => hint::next(&props.view, props.playing, props.capabilities, device),
     };
     let text = props.view.tabs.with_names(&text, quorumscope_figure::glossary::literal);
-    html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> }
+    html! { <p class="hint" data-testid="hint">{ with_tooltips(&text) }</p> }
 }

@@ -11,13 +11,13 @@ use crate::document::Document;
 use crate::js;
 use crate::model::Action;
 use crate::model::editor::EditAction;
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::scene::motion::Micros;
 use crate::scene::ruler::Ruler;
-use crate::scene::step_lane::{Handle, dragged, handles};
+use crate::scene::step_lane::{Handle, place_handles, time_after_drag};
 use crate::shared::Shared;
 use crate::words::editor as words;
-use crate::words::inspector::at as clock;
+use crate::words::inspector::format_time;
 
 /// The props of the lane.
 #[derive(Properties, PartialEq)]
@@ -31,7 +31,7 @@ pub struct Props {
     /// The scale of the timeline.
     pub ruler: Ruler,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// A drag in progress.
@@ -44,8 +44,8 @@ struct Drag {
     new_time: Option<Time>,
 }
 
-const LANE: &str = ".step-lane";
-const HANDLE: &str = ".step-handle";
+const LANE_SELECTOR: &str = ".step-lane";
+const HANDLE_SELECTOR: &str = ".step-handle";
 /// A pointer that moves fewer pixels than this is a tap.
 const DRAG_THRESHOLD: f64 = 4.0;
 /// An arrow key moves a step by this many microseconds, and ten times as far with Shift.
@@ -59,7 +59,7 @@ pub fn StepLane(props: &Props) -> Html {
     let redraw = use_force_update();
     // A step that passes another one changes its index, and with it its element.
     use_effect_with(props.selected, |_| {
-        if js::exists(".step-handle:focus") {
+        if js::element_exists(".step-handle:focus") {
             js::focus(".step-handle.selected");
         }
     });
@@ -68,46 +68,49 @@ pub fn StepLane(props: &Props) -> Html {
         let drag = drag.clone();
         let redraw = redraw.clone();
         Callback::from(move |event: PointerEvent| {
-            let Some(current) = *drag.borrow() else { return };
-            let Some(point) = js::pointer_in(&event, LANE) else { return };
-            let distance = point.x - current.start_x;
-            if current.new_time.is_some() || distance.abs() >= DRAG_THRESHOLD {
-                drag.replace(Some(Drag { new_time: Some(dragged(current.handle.at, distance, &ruler)), ..current }));
+            let Some(current_drag) = *drag.borrow() else { return };
+            let Some(point) = js::pointer_position_in(&event, LANE_SELECTOR) else { return };
+            let distance = point.x - current_drag.start_x;
+            if current_drag.new_time.is_some() || distance.abs() >= DRAG_THRESHOLD {
+                drag.replace(Some(Drag {
+                    new_time: Some(time_after_drag(current_drag.handle.at, distance, &ruler)),
+                    ..current_drag
+                }));
                 redraw.force_update();
             }
         })
     };
     let on_end = {
         let drag = drag.clone();
-        let on = props.on.clone();
+        let on_action = props.on_action.clone();
         Callback::from(move |event: PointerEvent| {
             if let Some(Drag { handle, new_time: Some(to), .. }) = drag.take() {
                 if event.type_() == "pointerup" {
-                    on.emit(Action::Edit(EditAction::MoveStep(handle.index, to)));
+                    on_action.emit(Action::Edit(EditAction::MoveStep(handle.index, to)));
                 }
                 redraw.force_update();
             }
         })
     };
-    let start = {
+    let on_drag_start = {
         let drag = drag.clone();
         Callback::from(move |new_drag: Drag| *drag.borrow_mut() = Some(new_drag))
     };
 
-    let mut placed = handles(props.steps.iter().map(|step| step.at), &ruler);
-    let current = *drag.borrow();
-    if let Some(Drag { handle, new_time: Some(at), .. }) = current
-        && let Some(dragged_handle) = placed.iter_mut().find(|dragged_handle| dragged_handle.index == handle.index)
+    let mut handles = place_handles(props.steps.iter().map(|step| step.at), &ruler);
+    let current_drag = *drag.borrow();
+    if let Some(Drag { handle, new_time: Some(at), .. }) = current_drag
+        && let Some(dragged_handle) = handles.iter_mut().find(|candidate| candidate.index == handle.index)
     {
         *dragged_handle = Handle { at, x: ruler.x(Micros::from(at)), ..*dragged_handle };
     }
-    let hidden_count = props.steps.len() - placed.len();
+    let hidden_count = props.steps.len() - handles.len();
     html! {
         <div class="step-lane" role="group" aria-label={words::STEPS} onpointermove={on_move} onpointerup={on_end.clone()} onpointercancel={on_end}>
-            <div>{ for placed.iter().map(|placed| handle(*placed, &start, props)) }</div>
-            if let Some(selected) = placed.iter().find(|placed| Some(placed.index) == props.selected) { { card(*selected, props) } }
+            <div>{ for handles.iter().map(|handle| render_handle(*handle, &on_drag_start, props)) }</div>
+            if let Some(selected) = handles.iter().find(|handle| Some(handle.index) == props.selected) { { step_card(*selected, props) } }
             if props.steps.is_empty() { <p class="quiet">{ words::NO_STEPS }</p> }
-            if hidden_count > 0 { <span class="more" title={words::HIDDEN_STEPS}>{ words::hidden_steps(hidden_count) }</span> }
+            if hidden_count > 0 { <span class="more" title={words::HIDDEN_STEPS}>{ words::hidden_steps_badge(hidden_count) }</span> }
         </div>
     }
 }
@@ -117,23 +120,23 @@ fn is_timed(index: usize, props: &Props) -> bool {
     props.scenario.steps().get(index).is_some_and(|step| step.wait.is_none())
 }
 
-fn handle(handle: Handle, start: &Callback<Drag>, props: &Props) -> Html {
+fn render_handle(handle: Handle, on_drag_start: &Callback<Drag>, props: &Props) -> Html {
     let Handle { index, at, x, width, row } = handle;
     let is_timed = is_timed(index, props);
     let sentence = props.steps[index].sentence.clone();
     let on_down = {
-        let start = start.clone();
-        let on = props.on.clone();
+        let on_drag_start = on_drag_start.clone();
+        let on_action = props.on_action.clone();
         Callback::from(move |event: PointerEvent| {
-            if is_timed && let Some(point) = js::pointer_in(&event, LANE) {
-                js::capture(&event, HANDLE);
-                start.emit(Drag { handle, start_x: point.x, new_time: None });
+            if is_timed && let Some(point) = js::pointer_position_in(&event, LANE_SELECTOR) {
+                js::capture_pointer(&event, HANDLE_SELECTOR);
+                on_drag_start.emit(Drag { handle, start_x: point.x, new_time: None });
             }
-            on.emit(Action::Edit(EditAction::SelectStep(index)));
+            on_action.emit(Action::Edit(EditAction::SelectStep(index)));
         })
     };
     let on_key = {
-        let on = props.on.clone();
+        let on_action = props.on_action.clone();
         Callback::from(move |event: KeyboardEvent| {
             let distance = if event.shift_key() { 10 * KEY_STEP_MICROS } else { KEY_STEP_MICROS };
             let action = match event.key().as_str() {
@@ -143,27 +146,27 @@ fn handle(handle: Handle, start: &Callback<Drag>, props: &Props) -> Html {
                 _ => return,
             };
             event.prevent_default();
-            on.emit(Action::Edit(action));
+            on_action.emit(Action::Edit(action));
         })
     };
-    let on_focus = props.on.reform(move |_: FocusEvent| Action::Edit(EditAction::SelectStep(index)));
+    let on_focus = props.on_action.reform(move |_: FocusEvent| Action::Edit(EditAction::SelectStep(index)));
     let class = classes!("step-handle", (props.selected == Some(index)).then_some("selected"));
     let until = props.scenario.parsed().map_or(at, |scenario| scenario.until);
     html! {
         <div key={index} {class} style={format!("--row:{row};left:{x:.0}px;max-width:{width:.0}px")} title={sentence.clone()} data-testid="step"
             role="slider" tabindex="0" aria-label={sentence.clone()} aria-readonly={(!is_timed).to_string()} aria-valuemin="0"
-            aria-valuemax={(until.0 / 1_000).to_string()} aria-valuenow={(at.0 / 1_000).to_string()} aria-valuetext={clock(at)}
+            aria-valuemax={(until.0 / 1_000).to_string()} aria-valuenow={(at.0 / 1_000).to_string()} aria-valuetext={format_time(at)}
             onpointerdown={on_down} onkeydown={on_key} onfocus={on_focus}>{ handle.label(&sentence) }</div>
     }
 }
 
-fn card(Handle { index, at, x, .. }: Handle, props: &Props) -> Html {
-    let hint = if is_timed(index, props) { words::MOVE_HINT } else { words::WAITS };
+fn step_card(Handle { index, at, x, .. }: Handle, props: &Props) -> Html {
+    let hint = if is_timed(index, props) { words::MOVE_HINT } else { words::CONDITIONAL_STEP_HINT };
     // Tab goes from step to step, each of which has the Delete key.
     html! {
         <div class="step-card" style={format!("--x:{x:.0}px")} data-testid="step-card">
-            <p><time>{ clock(at) }</time>{ &props.steps[index].sentence }<span class="quiet">{ hint }</span></p>
-            <button class="danger" tabindex="-1" data-testid="delete-step" onclick={emits(&props.on, Action::Edit(EditAction::DeleteStep(index)))}>{ words::DELETE }<kbd aria-hidden="true">{ "Del" }</kbd></button>
+            <p><time>{ format_time(at) }</time>{ &props.steps[index].sentence }<span class="quiet">{ hint }</span></p>
+            <button class="danger" tabindex="-1" data-testid="delete-step" onclick={click_handler(&props.on_action, Action::Edit(EditAction::DeleteStep(index)))}>{ words::DELETE }<kbd aria-hidden="true">{ "Del" }</kbd></button>
         </div>
     }
 }

@@ -8,8 +8,8 @@ use quorumscope_lab::protocols::ProtocolName;
 use yew::prelude::*;
 use yew::virtual_dom::VTag;
 
-use super::emits;
-use super::glossary::explained;
+use super::click_handler;
+use super::glossary::with_tooltips;
 use crate::link;
 use crate::model::Action;
 use crate::model::selection::Selection;
@@ -38,40 +38,40 @@ pub struct Props {
     /// Whether stepping stays with one node.
     pub is_same_node: bool,
     /// Whether the selected rule's switch is on; `None` if the user cannot toggle it.
-    pub switch: Option<bool>,
+    pub is_rule_on: Option<bool>,
     /// If that switch is off, the consequence and the time of its violation.
     pub consequence: Option<(String, Option<Time>)>,
     /// A sentence above the rules.
     pub status: String,
     /// The button that follows the sentence.
-    pub offer: Option<(&'static str, StepAction)>,
+    pub status_button: Option<(&'static str, StepAction)>,
     /// A rule that this run never evaluates, for which to offer one of the papers' runs.
     pub absent_rule: Option<&'static str>,
     /// Context that the inspector renders: a step's causes, a node's steps, or a message without a step.
     pub context: Html,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// Renders a button. `is_pressed` makes it a toggle.
 pub fn button(
-    on: &Callback<Action>,
+    on_action: &Callback<Action>,
     test_id: &'static str,
     text: &str,
     is_pressed: Option<bool>,
     action: Action,
 ) -> Html {
     let pressed = is_pressed.map(|is_pressed| is_pressed.to_string());
-    html! { <button data-testid={test_id} aria-pressed={pressed} onclick={emits(on, action)}>{ text }</button> }
+    html! { <button data-testid={test_id} aria-pressed={pressed} onclick={click_handler(on_action, action)}>{ text }</button> }
 }
 
 impl Props {
     fn button(&self, test_id: &'static str, text: &str, action: StepAction) -> Html {
-        button(&self.on, test_id, text, None, Action::Step(action))
+        button(&self.on_action, test_id, text, None, Action::Step(action))
     }
 
     fn toggle(&self, test_id: &'static str, text: &str, is_pressed: bool, action: StepAction) -> Html {
-        button(&self.on, test_id, text, Some(is_pressed), Action::Step(action))
+        button(&self.on_action, test_id, text, Some(is_pressed), Action::Step(action))
     }
 }
 
@@ -107,9 +107,9 @@ pub fn stepper(props: &Props) -> Html {
         tabs.push(Tab::State);
     }
     let open_tab = if tabs.contains(&props.tab) { props.tab } else { Tab::Rules };
-    let tab = |tab: Tab| props.toggle("step-tab", words::tab(tab), tab == open_tab, StepAction::Tab(tab));
+    let tab_button = |tab: Tab| props.toggle("step-tab", words::tab_name(tab), tab == open_tab, StepAction::Tab(tab));
 
-    let mut tab_buttons: Vec<Html> = tabs.into_iter().map(tab).collect();
+    let mut tab_buttons: Vec<Html> = tabs.into_iter().map(tab_button).collect();
     let mut step_buttons = vec![
         props.button("previous-step", words::PREVIOUS, StepAction::Previous),
         props.button("next-step", words::NEXT, StepAction::Next),
@@ -119,59 +119,74 @@ pub fn stepper(props: &Props) -> Html {
         let selected = selected_row.map_or("", |row| row.rule.name.as_str());
         tab_buttons.push(props.button("all-rules", words::ALL_RULES, StepAction::AllRules(selected)));
         let is_on = props.is_same_node;
-        step_buttons.push(props.toggle("same-node", &words::only(step.node), is_on, StepAction::SameNode(!is_on)));
+        step_buttons.push(props.toggle(
+            "same-node",
+            &words::same_node_label(step.node),
+            is_on,
+            StepAction::SameNode(!is_on),
+        ));
     }
 
     let content = match (open_tab, step) {
         (Tab::Code, _) => code_tab(paper, props),
         (Tab::Rules, Some(step)) => rules_tab(step, props),
         (Tab::State, Some(step)) => state_tab(step, props),
-        (Tab::Rules | Tab::State, None) => all_rules(paper, props),
+        (Tab::Rules | Tab::State, None) => all_rules_tab(paper, props),
     };
-    let offer = props.offer.map(|(text, action)| props.button("step-offer", text, action));
+    let status_button = props.status_button.map(|(text, action)| props.button("step-offer", text, action));
     let status = html! {
-        <div class="step-status" role="status">{ paragraph("", &props.status) }{ offer }{ example(paper, props) }</div>
+        <div class="step-status" role="status">{ paragraph("", &props.status) }{ status_button }{ example_link(paper, props) }</div>
     };
     block("stepper", vec![block("step-tabs", tab_buttons), status, content, block("step-controls", step_buttons)])
 }
 
 /// Renders the link to a run that evaluates the absent rule.
-fn example(paper: &Paper, props: &Props) -> Option<Html> {
+fn example_link(paper: &Paper, props: &Props) -> Option<Html> {
     let rule = props.absent_rule?;
     let scenario = &papers::by_rule(paper.protocol, paper.rule(rule)?)?.scenario;
-    Some(html! { <a href={link::to_rule(scenario.id, rule)}>{ words::example(scenario.title) }</a> })
+    Some(html! { <a href={link::rule_fragment(scenario.id, rule)}>{ words::example_link_label(scenario.title) }</a> })
 }
 
 /// Renders the step's time, and the buttons that move the cursor there.
-fn origin(step: &Step, props: &Props) -> Html {
-    let side = |moment| {
-        props.toggle("step-moment", words::moment(moment), props.moment == Some(moment), StepAction::Show(moment))
+fn step_origin(step: &Step, props: &Props) -> Html {
+    let moment_button = |moment| {
+        props.toggle("step-moment", words::moment_label(moment), props.moment == Some(moment), StepAction::Show(moment))
     };
-    let sides = block("segments", vec![side(Moment::Before), side(Moment::After)]);
-    block("step-origin", vec![paragraph("quiet", &words::origin(step)), paragraph("quiet", words::PICTURE), sides])
+    let moment_buttons = block("segments", vec![moment_button(Moment::Before), moment_button(Moment::After)]);
+    block(
+        "step-origin",
+        vec![paragraph("quiet", &words::step_origin(step)), paragraph("quiet", words::SHOW_CLUSTER), moment_buttons],
+    )
 }
 
-fn all_rules(paper: &'static Paper, props: &Props) -> Html {
+fn all_rules_tab(paper: &'static Paper, props: &Props) -> Html {
     let mut rows = Vec::new();
     for handler in &paper.handlers {
         for rule in &handler.rules {
             rows.push(RuleRow::unreached(handler, rule));
         }
     }
-    block("step-body", vec![props.context.clone(), paragraph("quiet", words::INTRODUCTION), handlers(&rows, props)])
+    block(
+        "step-body",
+        vec![props.context.clone(), paragraph("quiet", words::INTRODUCTION), handler_sections(&rows, props)],
+    )
 }
 
 fn rules_tab(step: &Step, props: &Props) -> Html {
-    let mut parts = vec![origin(step, props), handlers(&step.rules, props), paragraph("quiet", &words::omitted(step))];
-    let mut result = sentences(&step.events);
+    let mut children = vec![
+        step_origin(step, props),
+        handler_sections(&step.rules, props),
+        paragraph("quiet", &words::omitted_evaluations(step)),
+    ];
+    let mut result = paragraphs(&step.events);
     result.append(&mut sent_messages(step, props));
     if !result.is_empty() {
-        parts.push(section(words::RESULT, result));
+        children.push(section(words::RESULT, result));
     }
-    block("step-body", parts)
+    block("step-body", children)
 }
 
-fn handlers(rows: &[RuleRow], props: &Props) -> Html {
+fn handler_sections(rows: &[RuleRow], props: &Props) -> Html {
     let mut sections = Vec::new();
     let mut items = Vec::new();
     for (index, row) in rows.iter().enumerate() {
@@ -186,7 +201,7 @@ fn handlers(rows: &[RuleRow], props: &Props) -> Html {
 }
 
 /// The name of a row's outcome in the style sheet and in the Code tab.
-fn outcome(row: &RuleRow) -> &'static str {
+fn outcome_name(row: &RuleRow) -> &'static str {
     match row.outcome {
         Some(RuleOutcome::Passed) => "passed",
         Some(RuleOutcome::Failed) => "failed",
@@ -202,10 +217,10 @@ fn rule_row(index: usize, row: &RuleRow, props: &Props) -> Html {
     let class =
         classes!("paper-rule", is_selected.then_some("selected"), row.compared.is_violated.then_some("violated"));
     html! {
-        <div {class} data-paper-rule={row.rule.name.as_str()} data-outcome={has_step.then(|| outcome(row))}>
-            <button aria-expanded={is_selected.to_string()} onclick={emits(&props.on, Action::Step(StepAction::Row(index)))}>
+        <div {class} data-paper-rule={row.rule.name.as_str()} data-outcome={has_step.then(|| outcome_name(row))}>
+            <button aria-expanded={is_selected.to_string()} onclick={click_handler(&props.on_action, Action::Step(StepAction::Row(index)))}>
                 <i aria-hidden="true">{ symbol }</i>
-                <b>{ words::rule(row.rule) }if row.rule.is_extension { <em>{ words::EXTENSION }</em> }</b>
+                <b>{ words::rule_title(row.rule) }if row.rule.is_extension { <em>{ words::EXTENSION }</em> }</b>
                 <small>{ verdict }</small>
                 <code>{ &row.values }</code>
             </button>
@@ -216,23 +231,27 @@ fn rule_row(index: usize, row: &RuleRow, props: &Props) -> Html {
 
 fn rule_detail(row: &RuleRow, props: &Props) -> Html {
     let rule = row.rule;
-    let mut parts = vec![html! { <p>{ explained(&rule.why) }</p> }];
-    if let Some(is_on) = props.switch {
-        parts.push(props.button("replay-rule", &words::replay(rule, is_on), StepAction::Replay));
+    let mut children = vec![html! { <p>{ with_tooltips(&rule.why) }</p> }];
+    if let Some(is_on) = props.is_rule_on {
+        children.push(props.button("replay-rule", &words::replay_label(rule, is_on), StepAction::Replay));
     }
-    let is_rule_on = props.switch != Some(false);
-    parts.push(props.button("run-until", words::run_until(rule, is_rule_on), StepAction::RunUntil(&rule.name)));
+    let is_enforced = props.is_rule_on != Some(false);
+    children.push(props.button(
+        "run-until",
+        words::run_until_label(rule, is_enforced),
+        StepAction::RunUntil(&rule.name),
+    ));
 
     let mut consequence = Vec::new();
     if let Some((text, violation)) = &props.consequence {
         consequence.push(paragraph("", text));
         if let Some(at) = violation {
             let seek = Action::Seek(Micros::from(*at));
-            consequence.push(button(&props.on, "show-violation", words::SHOW_VIOLATION, None, seek));
+            consequence.push(button(&props.on_action, "show-violation", words::SHOW_VIOLATION, None, seek));
         }
     }
-    parts.push(block("consequence", consequence));
-    block("rule-detail", parts)
+    children.push(block("consequence", consequence));
+    block("rule-detail", children)
 }
 
 fn code_tab(paper: &'static Paper, props: &Props) -> Html {
@@ -240,7 +259,7 @@ fn code_tab(paper: &'static Paper, props: &Props) -> Html {
     let mut selected = props.row.and_then(|row| paper.rules().nth(row));
     if let Some(step) = &props.step {
         for row in &step.rules {
-            marks += &format!("{} {} {}\n", row.rule.name, outcome(row), row.values);
+            marks += &format!("{} {} {}\n", row.rule.name, outcome_name(row), row.values);
         }
         selected = props.row.and_then(|row| step.rules.get(row)).map(|row| row.rule);
     }
@@ -256,35 +275,35 @@ fn state_tab(step: &Step, props: &Props) -> Html {
     let mut changed = Vec::new();
     let mut unchanged = Vec::new();
     for Variable { name, before, after } in &step.variables {
-        let old = before.as_deref().unwrap_or(NONE);
+        let old_value = before.as_deref().unwrap_or(NONE);
         if before == after {
-            unchanged.push(value_row(name, old));
+            unchanged.push(value_row(name, old_value));
         } else {
-            changed.push(value_row(name, &format!("{old} → {}", after.as_deref().unwrap_or(NONE))));
+            changed.push(value_row(name, &format!("{old_value} → {}", after.as_deref().unwrap_or(NONE))));
         }
     }
-    let mut parts = vec![
-        origin(step, props),
+    let mut children = vec![
+        step_origin(step, props),
         section(words::CHANGED, changed),
-        section(words::EFFECTS, sentences(&step.effects)),
+        section(words::EFFECTS, paragraphs(&step.effects)),
         section(words::SENT, sent_messages(step, props)),
     ];
     if !step.input.fields.is_empty() {
-        parts.push(section(
+        children.push(section(
             words::RECEIVED,
             step.input.fields.iter().map(|(name, text)| value_row(name, text)).collect(),
         ));
     }
-    parts.push(props.context.clone());
-    parts.push(section(words::UNCHANGED, unchanged));
-    block("step-body", parts)
+    children.push(props.context.clone());
+    children.push(section(words::UNCHANGED, unchanged));
+    block("step-body", children)
 }
 
 fn value_row(name: &str, text: &str) -> Html {
     block("step-value", vec![paragraph("quiet", name), paragraph("", text)])
 }
 
-fn sentences(texts: &[String]) -> Vec<Html> {
+fn paragraphs(texts: &[String]) -> Vec<Html> {
     texts.iter().map(|text| paragraph("", text)).collect()
 }
 
@@ -294,7 +313,11 @@ fn sent_messages(step: &Step, props: &Props) -> Vec<Html> {
         items.push(paragraph("quiet", words::BYZANTINE));
     }
     for message in &step.sent {
-        items.push(props.button("follow", &words::follow(message), StepAction::Go(Selection::Message(message.id, 0))));
+        items.push(props.button(
+            "follow",
+            &words::follow_message_label(message),
+            StepAction::Go(Selection::Message(message.id, 0)),
+        ));
     }
     items
 }

@@ -7,42 +7,42 @@ use quorumscope_lab::scenario::{StepSummary, parse_duration};
 use yew::prelude::*;
 
 use crate::model::Action;
-use crate::parts::emits;
-use crate::parts::glossary::explained;
+use crate::parts::click_handler;
+use crate::parts::glossary::with_tooltips;
 use crate::scene::motion::Micros;
 use crate::words::lesson as words;
 
 /// The steps of a scenario, if it has any.
-pub fn steps(steps: &[StepSummary], on: &Callback<Action>) -> Html {
+pub fn step_list(steps: &[StepSummary], on_action: &Callback<Action>) -> Html {
     if steps.is_empty() {
         return Html::default();
     }
     html! {
-        <details class="steps"><summary data-testid="steps">{ words::steps(steps.len()) }</summary>
-            <ol>{ for steps.iter().map(|step| html! { <li>{ step_time(step, on) }<span>{ &step.sentence }</span></li> }) }</ol>
+        <details class="steps"><summary data-testid="steps">{ words::steps_heading(steps.len()) }</summary>
+            <ol>{ for steps.iter().map(|step| html! { <li>{ step_time(step, on_action) }<span>{ &step.sentence }</span></li> }) }</ol>
         </details>
     }
 }
 
 /// Renders a text with clickable times and glossary tooltips.
-pub fn with_moments(text: &str, on: &Callback<Action>) -> Html {
-    let parts = pieces(text).into_iter().map(|(piece, time)| match time {
-        Some(time) => moment(piece, time, on),
-        None => explained(piece),
+pub fn with_time_links(text: &str, on_action: &Callback<Action>) -> Html {
+    let parts = split_at_time_links(text).into_iter().map(|(piece, time)| match time {
+        Some(time) => time_link(piece, time, on_action),
+        None => with_tooltips(piece),
     });
     html! { <>{ for parts }</> }
 }
 
-fn moment(text: &str, time: Micros, on: &Callback<Action>) -> Html {
-    let seek = emits(on, Action::Seek(time));
-    html! { <button class="moment" data-testid="moment" title={words::GO_THERE} onclick={seek}>{ text.to_owned() }</button> }
+fn time_link(text: &str, time: Micros, on_action: &Callback<Action>) -> Html {
+    let seek = click_handler(on_action, Action::Seek(time));
+    html! { <button class="moment" data-testid="moment" title={words::TIME_LINK_TOOLTIP} onclick={seek}>{ text.to_owned() }</button> }
 }
 
 /// Renders a step's time as a link. A step that still waits for its condition has no time.
-fn step_time(step: &StepSummary, on: &Callback<Action>) -> Html {
+fn step_time(step: &StepSummary, on_action: &Callback<Action>) -> Html {
     match step.at {
-        Some(at) => moment(&time_text(at), Micros::from(at), on),
-        None => html! { <span>{ words::THEN }</span> },
+        Some(at) => time_link(&time_text(at), Micros::from(at), on_action),
+        None => html! { <span>{ words::CONDITIONAL_STEP_TIME }</span> },
     }
 }
 
@@ -51,17 +51,17 @@ fn time_text(time: Time) -> String {
 }
 
 /// Splits a text at its links. A time in brackets, such as `[1.7 s]`, links to that moment of the run.
-fn pieces(text: &str) -> Vec<(&str, Option<Micros>)> {
+fn split_at_time_links(text: &str) -> Vec<(&str, Option<Micros>)> {
     let mut pieces = Vec::new();
     let mut plain_start = 0;
     for (start, _) in text.match_indices('[') {
-        let link = &text[start + 1..];
-        if let Some((time, after)) = link.find(['[', ']']).map(|end| link.split_at(end))
-            && after.starts_with(']')
-            && let Ok(span) = parse_duration(&time.replace(' ', ""))
+        let after_bracket = &text[start + 1..];
+        if let Some((time, remainder)) = after_bracket.find(['[', ']']).map(|end| after_bracket.split_at(end))
+            && remainder.starts_with(']')
+            && let Ok(duration) = parse_duration(&time.replace(' ', ""))
         {
             pieces.push((&text[plain_start..start], None));
-            pieces.push((time, Some(Micros(span.0 as f64))));
+            pieces.push((time, Some(Micros(duration.0 as f64))));
             plain_start = start + time.len() + "[]".len();
         }
     }
@@ -78,15 +78,16 @@ mod tests {
 
     #[test]
     fn only_bracketed_times_become_links() {
-        let times =
-            |text| pieces(text).into_iter().filter_map(|(piece, time)| Some((piece, time?))).collect::<Vec<_>>();
+        let times = |text| {
+            split_at_time_links(text).into_iter().filter_map(|(piece, time)| Some((piece, time?))).collect::<Vec<_>>()
+        };
         assert_eq!(
             times("At [1.7 s] it heals, before [4 s] not."),
             [("1.7 s", Micros(1_700_000.0)), ("4 s", Micros(4_000_000.0))]
         );
         assert_eq!(times("It waits for 2 s at [n3]."), []);
         assert_eq!(times("The [[leader]] crashes at [2 s]."), [("2 s", Micros(2_000_000.0))]);
-        assert_eq!(pieces("At [2 s].").iter().map(|(piece, _)| *piece).collect::<String>(), "At 2 s.");
+        assert_eq!(split_at_time_links("At [2 s].").iter().map(|(piece, _)| *piece).collect::<String>(), "At 2 s.");
     }
 
     #[test]
@@ -96,7 +97,7 @@ mod tests {
             let until = Micros::from(scenario.until);
             let linked_times = core::iter::once(&*scenario.about)
                 .chain(built_in.tries.iter().copied())
-                .flat_map(pieces)
+                .flat_map(split_at_time_links)
                 .filter_map(|(_, time)| time);
             let steps = scenario.steps.iter().map(|step| Micros::from(step.at));
             for time in steps.chain(linked_times) {

@@ -7,8 +7,8 @@ use quorumscope_lab::view::View;
 use web_sys::HtmlElement;
 use yew::prelude::*;
 
-use super::canvas::{canvas, resting};
-use super::part::part;
+use super::canvas::{canvas, memoized_canvas};
+use super::part::memoized;
 use crate::js;
 use crate::model::Action;
 use crate::model::selection::Selection;
@@ -23,6 +23,9 @@ const PIXELS_PER_INDEX: f64 = 56.0;
 const INDEXES_PER_PAGE: i64 = 10;
 /// The value of `PointerEvent::buttons` while only the primary button is pressed.
 const PRIMARY_BUTTON: u16 = 1;
+
+/// Content that is at most this many pixels taller than the panel does not count as hidden.
+const ROUNDING_SLACK: i32 = 2;
 
 /// The props of the table.
 #[derive(Properties, PartialEq)]
@@ -42,7 +45,7 @@ pub struct Props {
     /// The entries and votes that the debugger's selected rule reads.
     pub compared: Option<Compared>,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 impl Props {
@@ -55,13 +58,13 @@ impl Props {
 #[derive(Default)]
 pub struct LogTable {
     /// The last index of the window. `None` follows the end of the longest log.
-    scroll: Option<LogIndex>,
+    last_visible_index: Option<LogIndex>,
     /// The pointer's latest horizontal position during a drag, in pixels.
     drag_x: Option<f64>,
     /// The distance in pixels that has not yet amounted to a step.
-    remainder: f64,
+    remainder_px: f64,
     panel: NodeRef,
-    bar: NodeRef,
+    scroll_bar: NodeRef,
 }
 
 /// An event that may scroll the table.
@@ -88,16 +91,16 @@ impl Component for LogTable {
         let props = context.props();
         let Some(range) = logs::scroll_range(&props.view, props.size()) else { return false };
         let steps = match input {
-            ScrollInput::Wheel(pixels) => self.advance(pixels),
+            ScrollInput::Wheel(pixels) => self.accumulate_scroll(pixels),
             ScrollInput::Pointer(event) => self.on_pointer(&event),
             ScrollInput::Key(steps) => steps,
             ScrollInput::Bar(event) => {
                 let index: Option<u64> = js::field::target_value(&event).parse().ok();
-                self.scroll = index.filter(|index| index < range.end()).map(LogIndex);
+                self.last_visible_index = index.filter(|index| index < range.end()).map(LogIndex);
                 return true;
             }
         };
-        self.scroll = logs::scrolled(&props.view, props.size(), self.scroll, steps);
+        self.last_visible_index = logs::scrolled(&props.view, props.size(), self.last_visible_index, steps);
         steps != 0
     }
 
@@ -105,46 +108,50 @@ impl Component for LogTable {
     fn changed(&mut self, context: &Context<Self>, old: &Props) -> bool {
         let compared = &context.props().compared;
         if *compared != old.compared {
-            self.scroll = compared.as_ref().and_then(|compared| compared.entries.first()).map(|entries| entries.first);
+            self.last_visible_index =
+                compared.as_ref().and_then(|compared| compared.entries.first()).map(|entries| entries.first);
         }
         let nodes = &context.props().view.nodes;
-        self.scroll = self.scroll.filter(|index| nodes.values().any(|node| node.last_index() > *index));
+        self.last_visible_index =
+            self.last_visible_index.filter(|index| nodes.values().any(|node| node.last_index() > *index));
         true
     }
 
     fn view(&self, context: &Context<Self>) -> Html {
-        let Props { view, time, pace, selection, on, .. } = context.props();
+        let Props { view, time, pace, selection, on_action, .. } = context.props();
         let link = context.link();
         let size = context.props().size();
-        let rows =
-            part((view.clone(), size, self.scroll, *selection, on.clone()), |(view, size, scroll, selection, on)| {
-                resting(logs::draw(view, *size, *scroll, *selection), on)
-            });
-        let mut overlay = logs::moving(view, size, self.scroll, *time, *pace);
+        let rows = memoized(
+            (view.clone(), size, self.last_visible_index, *selection, on_action.clone()),
+            |(view, size, last_visible_index, selection, on_action)| {
+                memoized_canvas(logs::draw(view, *size, *last_visible_index, *selection), on_action)
+            },
+        );
+        let mut overlay = logs::moving(view, size, self.last_visible_index, *time, *pace);
         if let Some(compared) = &context.props().compared {
-            overlay.append(&mut logs::frames(view, size, self.scroll, compared));
+            overlay.append(&mut logs::frames(view, size, self.last_visible_index, compared));
         }
-        let moving = canvas(&overlay, &Callback::noop());
+        let overlay_layer = canvas(&overlay, &Callback::noop());
 
         let range = logs::scroll_range(view, size);
         // Yew may run `update` after the event has been dispatched, so the listeners themselves prevent its default.
         let panel = self.panel.clone();
-        let bar = self.bar.clone();
+        let scroll_bar = self.scroll_bar.clone();
         let mut onwheel = None;
         let mut onkeydown = None;
         if range.is_some() {
             onwheel = Some(link.batch_callback(move |event| on_wheel(&event, &panel)));
-            onkeydown = Some(link.batch_callback(move |event| on_key(&event, &bar)));
+            onkeydown = Some(link.batch_callback(move |event| on_key(&event, &scroll_bar)));
         }
-        let pointer = link.callback(ScrollInput::Pointer);
+        let on_pointer = link.callback(ScrollInput::Pointer);
         html! {
             <div ref={&self.panel} class="log" role="group" aria-label={regions::LOG} data-testid="log" tabindex={range.is_some().then_some("-1")}
                 {onwheel} {onkeydown}>
-                <svg viewBox={view_box(size)} role="group" onpointerdown={&pointer} onpointermove={&pointer}>{ rows }{ moving }</svg>
+                <svg viewBox={view_box(size)} role="group" onpointerdown={&on_pointer} onpointermove={&on_pointer}>{ rows }{ overlay_layer }</svg>
                 if let Some(range) = range {
-                    <input ref={&self.bar} type="range" class="log-scroll" aria-label={regions::LOG_SCROLL} data-arrows=""
+                    <input ref={&self.scroll_bar} type="range" class="log-scroll" aria-label={regions::LOG_SCROLL} data-arrows=""
                         min={range.start().to_string()} max={range.end().to_string()} oninput={link.callback(ScrollInput::Bar)}
-                        value={self.scroll.map_or(*range.end(), |index| index.0).to_string()} />
+                        value={self.last_visible_index.map_or(*range.end(), |index| index.0).to_string()} />
                 }
             </div>
         }
@@ -154,46 +161,47 @@ impl Component for LogTable {
 /// Each handler returns the number of indexes to scroll by.
 impl LogTable {
     fn on_pointer(&mut self, event: &PointerEvent) -> i64 {
-        let Some(point) = js::pointer_in(event, ".log") else { return 0 };
+        let Some(point) = js::pointer_position_in(event, ".log") else { return 0 };
         if event.type_() == "pointerdown" {
             self.drag_x = Some(point.x);
-            self.remainder = 0.0;
+            self.remainder_px = 0.0;
         }
         if event.buttons() != PRIMARY_BUTTON {
             self.drag_x = None;
         }
-        let Some(previous) = self.drag_x else { return 0 };
+        let Some(previous_x) = self.drag_x else { return 0 };
         self.drag_x = Some(point.x);
-        let steps = self.advance(previous - point.x);
+        let steps = self.accumulate_scroll(previous_x - point.x);
         // An earlier capture would take the click from an entry.
         if steps != 0 {
-            js::capture(event, "svg");
+            js::capture_pointer(event, "svg");
         }
         steps
     }
 
-    fn advance(&mut self, pixels: f64) -> i64 {
-        self.remainder += pixels;
-        let steps = (self.remainder / PIXELS_PER_INDEX).trunc();
-        self.remainder -= steps * PIXELS_PER_INDEX;
+    fn accumulate_scroll(&mut self, pixels: f64) -> i64 {
+        self.remainder_px += pixels;
+        let steps = (self.remainder_px / PIXELS_PER_INDEX).trunc();
+        self.remainder_px -= steps * PIXELS_PER_INDEX;
         steps as i64
     }
 }
 
 fn on_wheel(event: &WheelEvent, panel: &NodeRef) -> Option<ScrollInput> {
     let is_vertical = event.delta_y().abs() > event.delta_x().abs();
-    let hides_rows = panel.cast::<HtmlElement>().is_some_and(|panel| panel.scroll_height() > panel.client_height() + 2);
+    let hides_rows =
+        panel.cast::<HtmlElement>().is_some_and(|panel| panel.scroll_height() > panel.client_height() + ROUNDING_SLACK);
     // The browser zooms, or scrolls to the hidden rows.
     if event.ctrl_key() || (is_vertical && hides_rows) {
         return None;
     }
     event.prevent_default();
-    let unit = if event.delta_mode() == WheelEvent::DOM_DELTA_PIXEL { 1.0 } else { PIXELS_PER_INDEX };
+    let pixels_per_unit = if event.delta_mode() == WheelEvent::DOM_DELTA_PIXEL { 1.0 } else { PIXELS_PER_INDEX };
     let delta = if is_vertical { event.delta_y() } else { event.delta_x() };
-    Some(ScrollInput::Wheel(unit * delta))
+    Some(ScrollInput::Wheel(pixels_per_unit * delta))
 }
 
-fn on_key(event: &KeyboardEvent, bar: &NodeRef) -> Option<ScrollInput> {
+fn on_key(event: &KeyboardEvent, scroll_bar: &NodeRef) -> Option<ScrollInput> {
     if event.alt_key() || event.ctrl_key() || event.meta_key() {
         return None;
     }
@@ -208,8 +216,8 @@ fn on_key(event: &KeyboardEvent, bar: &NodeRef) -> Option<ScrollInput> {
     };
     event.prevent_default();
     // A focused entry may scroll out of the table. If this fails, the focus stays where it is.
-    if let Some(bar) = bar.cast::<HtmlElement>() {
-        let _ = bar.focus();
+    if let Some(scroll_bar) = scroll_bar.cast::<HtmlElement>() {
+        let _ = scroll_bar.focus();
     }
     Some(ScrollInput::Key(steps))
 }

@@ -12,15 +12,15 @@ use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
 
 use super::canvas::px;
-use super::pair::badge;
-use super::part::part;
+use super::pair::side_badge;
+use super::part::memoized;
 use crate::js;
 use crate::model::Action;
 use crate::model::cursor::Marks;
 use crate::model::pair::Side;
 use crate::model::speed::Speed;
 use crate::model::zoom::{Gesture, ZoomAction};
-use crate::parts::emits;
+use crate::parts::click_handler;
 use crate::scene::motion::Micros;
 use crate::scene::ring::working_hue;
 use crate::scene::ruler::{Ruler, label};
@@ -33,7 +33,7 @@ pub struct Props {
     /// The timeline's contents.
     pub marks: Shared<Marks>,
     /// The other run of a pair.
-    pub second: Option<SecondRun>,
+    pub second_run: Option<SecondRun>,
     /// The times of the search hits.
     pub hits: Option<Shared<Vec<Time>>>,
     /// The protocol, which names the bands.
@@ -43,8 +43,8 @@ pub struct Props {
     /// The number of records before the cursor.
     pub position: u64,
     /// The visible time window.
-    pub shown: (Micros, Micros),
-    /// Whether the wheel and two fingers change `shown`.
+    pub time_window: (Micros, Micros),
+    /// Whether the wheel and two fingers change `time_window`.
     #[prop_or_default]
     pub zoomable: bool,
     /// The strip's width in pixels.
@@ -58,7 +58,7 @@ pub struct Props {
     /// A reference to the strip element, used to measure its width.
     pub strip: NodeRef,
     /// Callback that dispatches actions to the model.
-    pub on: Callback<Action>,
+    pub on_action: Callback<Action>,
 }
 
 /// The run that shares the timeline with the inspected one.
@@ -75,7 +75,7 @@ pub struct SecondRun {
 }
 
 /// The selector of the strip. Positions count from its left edge.
-const STRIP: &str = ".strip";
+const STRIP_SELECTOR: &str = ".strip";
 /// The top of the bands, in pixels.
 const BAND_TOP: f64 = 26.0;
 /// The height of the time axis with its labels, in pixels.
@@ -96,14 +96,14 @@ const TWO_RUNS: StripLayout = StripLayout { height: 94.0, band_height: 17.0, off
 /// The timeline component.
 #[component]
 pub fn TimelineBar(props: &Props) -> Html {
-    let (from, to) = props.shown;
+    let (from, to) = props.time_window;
     let ruler = Ruler::new(from, to, props.width);
     let is_dragging = use_mut_ref(|| false);
     let seek = {
-        let on = props.on.clone();
+        let on_action = props.on_action.clone();
         move |event: &PointerEvent| {
-            if let Some(point) = js::pointer_in(event, STRIP) {
-                on.emit(Action::Seek(ruler.time(point.x)));
+            if let Some(point) = js::pointer_position_in(event, STRIP_SELECTOR) {
+                on_action.emit(Action::Seek(ruler.time(point.x)));
             }
         }
     };
@@ -111,7 +111,7 @@ pub fn TimelineBar(props: &Props) -> Html {
         let is_dragging = is_dragging.clone();
         let seek = seek.clone();
         Callback::from(move |event: PointerEvent| {
-            js::capture(&event, STRIP);
+            js::capture_pointer(&event, STRIP_SELECTOR);
             *is_dragging.borrow_mut() = true;
             // A finger may be the first of a pinch, so it seeks only when it moves or lifts.
             if event.pointer_type() != "touch" {
@@ -134,14 +134,14 @@ pub fn TimelineBar(props: &Props) -> Html {
         }
     });
 
-    let x = ruler.x(props.time).max(0.0);
-    let StripLayout { height, band_height, offsets } = if props.second.is_some() { TWO_RUNS } else { SINGLE_RUN };
+    let cursor_x = ruler.x(props.time).max(0.0);
+    let StripLayout { height, band_height, offsets } = if props.second_run.is_some() { TWO_RUNS } else { SINGLE_RUN };
     let lane = |side: Side, marks: &Shared<Marks>, protocol, hits| {
         // Bands after the cursor do not reveal their leader.
         let started_bands = marks.terms.partition_point(|band| Micros::from(band.from) <= props.time);
         let top = offsets[side.index()];
-        part(
-            StripProps {
+        memoized(
+            RunLaneProps {
                 marks: marks.clone(),
                 hits,
                 protocol,
@@ -152,64 +152,64 @@ pub fn TimelineBar(props: &Props) -> Html {
                 top,
                 band_height,
             },
-            strip,
+            render_run_lane,
         )
     };
-    let inspected_side = props.second.as_ref().map_or(Side::A, |second| second.inspected);
-    let difference = props.second.as_ref().and_then(|second| second.difference).filter(|at| ruler.shows(*at));
+    let inspected_side = props.second_run.as_ref().map_or(Side::A, |second| second.inspected);
+    let difference = props.second_run.as_ref().and_then(|second| second.difference).filter(|at| ruler.shows(*at));
     html! {
         <>
-            { part(ControlsProps { playing: props.playing, speed: props.speed, following: props.following, on: props.on.clone() }, controls) }
+            { memoized(ControlsProps { playing: props.playing, speed: props.speed, following: props.following, on_action: props.on_action.clone() }, playback_controls) }
             <div class="strip" ref={props.strip.clone()} role="slider" tabindex="0" aria-label={words::CURSOR} data-testid="timeline" data-gesture={props.zoomable.then_some("timeline-gesture")}
-                aria-valuemin={seconds(from)} aria-valuemax={seconds(to)} aria-valuenow={seconds(props.time)}
-                aria-valuetext={texts::clock(props.time.0)}
+                aria-valuemin={format_seconds(from)} aria-valuemax={format_seconds(to)} aria-valuenow={format_seconds(props.time)}
+                aria-valuetext={texts::format_micros(props.time.0)}
                 onpointerdown={on_down} onpointermove={on_move} onpointerup={on_up.clone()} onpointercancel={on_up}>
-                if props.second.is_some() { { for Side::BOTH.map(badge) } }
+                if props.second_run.is_some() { { for Side::BOTH.map(side_badge) } }
                 <svg viewBox={format!("0 0 {:.0} {height:.0}", props.width)} aria-hidden="true">
                     { lane(inspected_side, &props.marks, props.protocol, props.hits.clone()) }
-                    if let Some(second) = &props.second { { lane(inspected_side.other(), &second.marks, second.protocol, None) } }
-                    { part((props.shown, props.width, height), ticks) }
-                    <rect class="future" x={px(x)} y="0" width={px((props.width - x).max(0.0))} height={px(height - AXIS_HEIGHT)} />
+                    if let Some(second) = &props.second_run { { lane(inspected_side.other(), &second.marks, second.protocol, None) } }
+                    { memoized((props.time_window, props.width, height), time_axis) }
+                    <rect class="future" x={px(cursor_x)} y="0" width={px((props.width - cursor_x).max(0.0))} height={px(height - AXIS_HEIGHT)} />
                     if let Some(at) = difference {
                         <g class="parts-here" data-testid="mark-difference" transform={format!("translate({:.1} 0)", ruler.x(at))}>
                             <path d={format!("M0 0V{:.0}", height - AXIS_HEIGHT)} /><g><rect x="-8" y="77" width="16" height="16" rx="4" /><text y="89.5">{ "≠" }</text></g>
                         </g>
                     }
                     if ruler.shows(props.time) {
-                        <g class="cursor" transform={format!("translate({x:.1} 0)")}>
+                        <g class="cursor" transform={format!("translate({cursor_x:.1} 0)")}>
                             <path d={format!("M0 8V{:.0}", height - AXIS_HEIGHT)} /><circle cy="8" r="5" />
                         </g>
                     }
                 </svg>
             </div>
             <div class="clock with-menu">
-                <b data-testid="time">{ texts::clock(props.time.0) }</b>
+                <b data-testid="time">{ texts::format_micros(props.time.0) }</b>
                 <button class="square plain" popovertarget="time-menu" title={words::MENU} aria-label={words::MENU} data-testid="time-menu">
                     <svg class="icon" viewBox="0 0 16 16" aria-hidden="true"><path d="M3 8h.01M8 8h.01M13 8h.01" /></svg>
                 </button>
                 <div id="time-menu" popover="auto">
-                    { part(props.on.clone(), menu_items) }
-                    <p class="quiet" data-testid="position">{ texts::position(props.position, props.marks.records) }</p>
+                    { memoized(props.on_action.clone(), menu_items) }
+                    <p class="quiet" data-testid="position">{ texts::position_label(props.position, props.marks.records) }</p>
                 </div>
             </div>
         </>
     }
 }
 
-fn menu_items(on: &Callback<Action>) -> Html {
+fn menu_items(on_action: &Callback<Action>) -> Html {
     let zoom = |gesture| Action::Zoom(ZoomAction::Timeline(gesture));
     let items = [
         (words::PREVIOUS_MARK, "previous-mark", Action::PreviousMark),
         (words::NEXT_MARK, "next-mark", Action::NextMark),
-        (words::WIDER, "zoom-out", zoom(Gesture::OUT)),
-        (words::NARROWER, "zoom-in", zoom(Gesture::IN)),
-        (words::EARLIER, "pan-earlier", zoom(Gesture::EARLIER)),
-        (words::LATER, "pan-later", zoom(Gesture::LATER)),
+        (words::ZOOM_OUT, "zoom-out", zoom(Gesture::OUT)),
+        (words::ZOOM_IN, "zoom-in", zoom(Gesture::IN)),
+        (words::PAN_LEFT, "pan-earlier", zoom(Gesture::EARLIER)),
+        (words::PAN_RIGHT, "pan-later", zoom(Gesture::LATER)),
         (words::WHOLE_RUN, "zoom-all", Action::Zoom(ZoomAction::WholeRun)),
         (words::FIT, "zoom-fit", Action::Zoom(ZoomAction::Fit)),
     ];
     let button = |(text, test_id, action): (&'static str, &'static str, Action)| {
-        html! { <button data-testid={test_id} onclick={emits(on, action)}>{ text }</button> }
+        html! { <button data-testid={test_id} onclick={click_handler(on_action, action)}>{ text }</button> }
     };
     items.into_iter().map(button).collect()
 }
@@ -224,27 +224,27 @@ struct ControlsProps {
     playing: bool,
     speed: Speed,
     following: Option<bool>,
-    on: Callback<Action>,
+    on_action: Callback<Action>,
 }
 
-fn controls(props: &ControlsProps) -> Html {
-    let speeds: Vec<_> = Speed::all().map(|speed| texts::speed(speed.name(), speed.factor().is_none())).collect();
+fn playback_controls(props: &ControlsProps) -> Html {
+    let speeds: Vec<_> = Speed::all().map(|speed| texts::speed_label(speed.name(), speed.factor().is_none())).collect();
     html! {
         <div class="controls">
             <shell-transport slim="" playing={props.playing.to_string()} speeds={speeds.join("|")} speed={props.speed.index().to_string()} />
             if props.following == Some(false) {
-                { follow_button(&props.on) }
+                { follow_button(&props.on_action) }
             }
         </div>
     }
 }
 
-fn follow_button(on: &Callback<Action>) -> Html {
-    html! { <button class="primary" data-testid="follow" onclick={emits(on, Action::ToEnd)}>{ words::FOLLOW }</button> }
+fn follow_button(on_action: &Callback<Action>) -> Html {
+    html! { <button class="primary" data-testid="follow" onclick={click_handler(on_action, Action::ToEnd)}>{ words::FOLLOW }</button> }
 }
 
 #[derive(PartialEq)]
-struct StripProps {
+struct RunLaneProps {
     marks: Shared<Marks>,
     hits: Option<Shared<Vec<Time>>>,
     protocol: ProtocolName,
@@ -258,7 +258,7 @@ struct StripProps {
 }
 
 /// Renders one run's bands and marks. They are memoized, so most cursor movements do not rebuild them.
-fn strip(props: &StripProps) -> Html {
+fn render_run_lane(props: &RunLaneProps) -> Html {
     let ruler = Ruler::new(props.from, props.to, props.width);
     let bands = props.marks.terms.iter().enumerate().filter_map(|(index, band)| {
         let order = (index + 1).cmp(&props.started_bands);
@@ -277,7 +277,7 @@ fn strip(props: &StripProps) -> Html {
 }
 
 /// Renders the time axis labels for the given time window, width and height.
-fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
+fn time_axis(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
     /// The strip has as many ticks as fit into this many pixels, which is at most six.
     const TICKED_WIDTH: f64 = 400.0;
     let ruler = Ruler::new(from, to, width);
@@ -295,7 +295,8 @@ fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
             <text x={px(x.max(half_width).min(width - half_width))} y={px(height - 3.0)}>{ text }</text></g>
         }
     };
-    let [left, right] = [ruler.from, ruler.to].map(|time| ruler.x(time));
+    let left = ruler.x(ruler.from);
+    let right = ruler.x(ruler.to);
     html! {
         <g>
             { gesture_axis(left, right) }
@@ -307,8 +308,8 @@ fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
 
 /// The pixel positions of the search hits, at most one for every two pixels.
 fn hit_positions(hits: &[Time], ruler: &Ruler) -> Vec<i64> {
-    let shown = hits.iter().filter(|hit| ruler.shows(Micros::from(**hit)));
-    let mut positions: Vec<i64> = shown.map(|hit| (ruler.x(Micros::from(*hit)) / 2.0) as i64 * 2).collect();
+    let visible = hits.iter().filter(|hit| ruler.shows(Micros::from(**hit)));
+    let mut positions: Vec<i64> = visible.map(|hit| (ruler.x(Micros::from(*hit)) / 2.0) as i64 * 2).collect();
     positions.dedup();
     positions
 }
@@ -323,15 +324,17 @@ const MIN_LABELLED_SHARE: f64 = 1.0 / 6.0;
 fn render_band(band: &TermBand, protocol: ProtocolName, order: Ordering, height: f64, ruler: &Ruler) -> Option<Html> {
     let to = band.to.map_or(ruler.to, Micros::from);
     let (x, width) = ruler.span(Micros::from(band.from), to)?;
-    let full_label = texts::band(protocol, band);
-    let labels = [full_label.clone(), view_model::term(protocol, band.epoch, band.term), texts::short_band(band.term)];
-    let skipped = match order {
+    let full_label = texts::band_label(protocol, band);
+    // The candidates, from the longest to the shortest.
+    let labels =
+        [full_label.clone(), view_model::term(protocol, band.epoch, band.term), texts::short_band_label(band.term)];
+    let skipped_labels = match order {
         Ordering::Equal => 0,
         Ordering::Less if width >= ruler.width * MIN_LABELLED_SHARE => 1,
         Ordering::Less | Ordering::Greater => labels.len(),
     };
-    let text =
-        labels.into_iter().skip(skipped).find(|text| (text.chars().count() + 2) as f64 * CHARACTER_WIDTH < width);
+    let fits_with_padding = |text: &String| (text.chars().count() + 2) as f64 * CHARACTER_WIDTH < width;
+    let text = labels.into_iter().skip(skipped_labels).find(fits_with_padding);
     let class = classes!("band", band.term.0.is_multiple_of(2).then_some("even"));
     Some(html! {
         <g {class} data-hue={working_hue(band.term).to_string()} key={format!("{}-{}", band.term.0, band.from.0)}>
@@ -347,29 +350,29 @@ fn render_band(band: &TermBand, protocol: ProtocolName, order: Ordering, height:
 fn thin_marks<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     /// The minimum distance between two marks, in pixels.
     const MARK_SPACING: f64 = 15.0;
-    let mut shown: Vec<(&Mark, f64)> = Vec::new();
+    let mut visible: Vec<(&Mark, f64)> = Vec::new();
     for mark in marks.iter().filter(|mark| ruler.shows(Micros::from(mark.at))) {
         let x = ruler.x(Micros::from(mark.at));
-        match shown.last_mut() {
+        match visible.last_mut() {
             Some((previous, previous_x)) if x - *previous_x < MARK_SPACING => {
                 let follows_switch = matches!(previous.kind, MarkKind::Switch | MarkKind::Return);
                 let is_epoch_after_switch = mark.kind == MarkKind::Epoch && follows_switch;
                 let is_transfer = matches!(mark.kind, MarkKind::SnapshotSent | MarkKind::SnapshotInstalled);
                 let is_next_transfer_step = is_transfer && previous.kind < mark.kind;
-                if priority(mark) > priority(previous) {
+                if mark_priority(mark) > mark_priority(previous) {
                     *previous = mark;
                 } else if is_epoch_after_switch || is_next_transfer_step {
                     let shifted_x = *previous_x + MARK_SPACING;
-                    shown.push((mark, shifted_x));
+                    visible.push((mark, shifted_x));
                 }
             }
-            Some(_) | None => shown.push((mark, x)),
+            Some(_) | None => visible.push((mark, x)),
         }
     }
-    shown
+    visible
 }
 
-fn priority(mark: &Mark) -> u8 {
+fn mark_priority(mark: &Mark) -> u8 {
     match mark.kind {
         MarkKind::Violation => 6,
         MarkKind::Crash => 5,
@@ -416,7 +419,7 @@ fn render_mark(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> 
 }
 
 /// Formats a time as a value of the slider.
-fn seconds(time: Micros) -> String {
+fn format_seconds(time: Micros) -> String {
     format!("{:.3}", time.0 / 1_000_000.0)
 }
 
@@ -433,11 +436,11 @@ mod tests {
                 .map(mark)
                 .into();
         let ruler = Ruler::new(Micros::ZERO, Micros(10_000_000.0), 1_000.0);
-        let shown: Vec<(MarkKind, i64)> =
+        let visible: Vec<(MarkKind, i64)> =
             thin_marks(&marks, &ruler).into_iter().map(|(mark, x)| (mark.kind, x.round() as i64)).collect();
-        let kinds: Vec<MarkKind> = shown.iter().map(|(kind, _)| *kind).collect();
+        let kinds: Vec<MarkKind> = visible.iter().map(|(kind, _)| *kind).collect();
         assert_eq!(kinds, [Return, Epoch]);
-        assert!(shown[1].1 - shown[0].1 >= 13, "{shown:?}");
+        assert!(visible[1].1 - visible[0].1 >= 13, "{visible:?}");
     }
 
     #[test]
@@ -446,8 +449,8 @@ mod tests {
         let kinds = [Restart, SnapshotSent, SnapshotInstalled, SnapshotSent, SnapshotInstalled];
         let marks: Vec<Mark> =
             (1..).zip(kinds).map(|(at, kind)| Mark { at: Time(at), position: at, node: None, kind }).collect();
-        let shown = thin_marks(&marks, &Ruler::new(Micros::ZERO, Micros(10_000_000.0), 1_000.0));
-        assert_eq!(shown.iter().map(|(mark, _)| mark.kind).collect::<Vec<_>>(), kinds[..3]);
+        let visible = thin_marks(&marks, &Ruler::new(Micros::ZERO, Micros(10_000_000.0), 1_000.0));
+        assert_eq!(visible.iter().map(|(mark, _)| mark.kind).collect::<Vec<_>>(), kinds[..3]);
     }
 
     /// A Paxos band names a proposer instead of a leader, and view 0 is not grey.
@@ -455,8 +458,8 @@ mod tests {
     fn bands_have_protocol_label_and_distinct_hue() {
         use quorumscope_core::types::{NodeId, Term};
         let band = TermBand { term: Term(1), epoch: 0, leader: NodeId(1), from: Time(0), to: None };
-        assert_eq!(texts::band(ProtocolName::Paxos, &band), "ballot 1 · n1 proposes");
-        assert_eq!(texts::band(ProtocolName::Raft, &band), "term 1 · n1 leads");
+        assert_eq!(texts::band_label(ProtocolName::Paxos, &band), "ballot 1 · n1 proposes");
+        assert_eq!(texts::band_label(ProtocolName::Raft, &band), "term 1 · n1 leads");
         assert!(![0, working_hue(Term(1))].contains(&working_hue(Term(0))));
     }
 }

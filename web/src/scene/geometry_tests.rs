@@ -26,30 +26,30 @@ use super::layout::{Layout, RIM, Size, Space};
 use super::menu::{Surroundings, grid_sizes};
 use super::motion::{Micros, Pace, position};
 use super::viewport::Viewport;
-use crate::parts::lanes::drawing;
+use crate::parts::lanes::drawing_size;
 use crate::sweep;
 
 /// A width and a height.
 type Pixels = (f64, f64);
 
 /// For each tested window: its size, whether lecture mode is on, and the smallest picture size with all panels shown.
-const STAGES: [(Pixels, bool, Pixels); 3] = [
+const WINDOWS: [(Pixels, bool, Pixels); 3] = [
     ((1440.0, 900.0), false, (860.0, 400.0)),
     ((1280.0, 720.0), true, (800.0, 280.0)),
     ((390.0, 844.0), false, (390.0, 260.0)),
 ];
 
-fn spaces() -> impl Iterator<Item = Space> {
+fn cluster_spaces() -> impl Iterator<Item = Space> {
     let size = |(width, height)| Size { width, height };
-    STAGES.into_iter().map(move |(window, lecture, picture)| {
-        Viewport::new(size(window), lecture).space(size(picture), Details::default())
+    WINDOWS.into_iter().map(move |(window, lecture, picture)| {
+        Viewport::new(size(window), lecture).cluster_space(size(picture), Details::default())
     })
 }
 
 /// The picture sizes of a lesson in the same three windows.
 const LESSON_PICTURES: [(f64, f64); 3] = [(795.0, 638.0), (488.0, 368.0), (390.0, 354.0)];
 
-fn figure(source: &str) -> Figure {
+fn load_figure(source: &str) -> Figure {
     Figure::new(Script::read(source, &Overrides::default()).expect(source)).expect(source)
 }
 
@@ -79,17 +79,23 @@ fn message_shapes(cluster: &ClusterPicture, view: &View, time: Micros) -> Vec<Sh
     )
 }
 
+/// The smallest legible radius of a node, in pixels.
+const MIN_NODE_RADIUS: f64 = 22.0;
+
+/// A label counts as covered from this share of its area on.
+const COVERED_SHARE: f64 = 0.3;
+
 /// Counts the frames of a run in which nodes, logs or other labels overlap at least 30 % of a message's label.
 pub struct LabelCoverage {
     space: Space,
     details: Details,
-    labelled: u32,
-    covered: u32,
+    labelled_frames: u32,
+    covered_frames: u32,
 }
 
 impl LabelCoverage {
     pub fn new(space: Space, details: Details) -> Self {
-        Self { space, details, labelled: 0, covered: 0 }
+        Self { space, details, labelled_frames: 0, covered_frames: 0 }
     }
 
     pub fn add_frame(&mut self, view: &View, time: Micros) {
@@ -103,21 +109,21 @@ impl LabelCoverage {
         shapes.extend(cluster.nodes(&Highlights::default()));
         // A shape can only be covered by those that are painted after it.
         let shares = (0..count).filter_map(|index| coverage(&shapes[index..=index], &shapes[index + 1..]));
-        if let Some(worst) = shares.reduce(f64::max) {
-            self.labelled += 1;
-            if worst >= 0.3 {
-                self.covered += 1;
+        if let Some(worst_share) = shares.reduce(f64::max) {
+            self.labelled_frames += 1;
+            if worst_share >= COVERED_SHARE {
+                self.covered_frames += 1;
             }
         }
     }
 
     /// Asserts that at most 5 % of the frames with a label have a covered one.
     pub fn assert_rare(&self, case: &str) {
-        let Self { labelled, covered, space, .. } = self;
-        let report = format!("{case}, {} wide: {covered} of {labelled} frames", space.size.width);
+        let Self { labelled_frames, covered_frames, space, .. } = self;
+        let report = format!("{case}, {} wide: {covered_frames} of {labelled_frames} frames", space.size.width);
         println!("{report}");
-        assert!(*labelled >= 10, "{report}");
-        assert!(covered * 20 <= *labelled, "{report}");
+        assert!(*labelled_frames >= 10, "{report}");
+        assert!(covered_frames * 20 <= *labelled_frames, "{report}");
     }
 }
 
@@ -137,6 +143,7 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
     shapes.extend(cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
     let legend = Bounds::new(Point::default(), space.size.width, space.reserved.0);
     let mut flaws = faults(&shapes, space.size, &[legend]);
+
     let mut require = |holds: bool, flaw: String| {
         if !holds {
             flaws.push(flaw);
@@ -149,18 +156,20 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
     require(count_texts(&shapes, "role note") >= notes || !layout.sides.is_empty(), "a note is missing".into());
     let running = view.nodes.values().filter(|node| node.liveness == Liveness::Up).count();
     require(!details.terms || count_texts(&shapes, "term") >= running, "a term is missing".into());
-    require(layout.radius >= 22.0, format!("the radius is {:.0}", layout.radius));
+    require(layout.radius >= MIN_NODE_RADIUS, format!("the radius is {:.0}", layout.radius));
+
     for (index, side) in layout.sides.iter().enumerate() {
         let mut others = layout.sides[..index].iter();
         require(others.all(|other| !other.bounds.grown(20.0).overlaps(side.bounds)), "two sides have no gap".into());
         require(side.bounds.is_within(space.size) && !side.bounds.overlaps(legend), "a side is cut off".into());
     }
+
     // Without timers and selections, only the leader's thick outline reaches beyond a node.
     let rim = if details.timers || details.controls { RIM } else { 2.5 };
     for (node, at) in layout.nodes() {
-        let home = layout.home(node).0;
+        let side_bounds = layout.home(node).0;
         let disc = Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM);
-        require(home.with(disc) == home, format!("{node} leaves its side"));
+        require(side_bounds.with(disc) == side_bounds, format!("{node} leaves its side"));
         let mut others = layout.nodes().filter(|(other, _)| *other != node);
         require(
             others.all(|(_, other)| other.distance(at) > 2.0 * (layout.radius + rim)),
@@ -168,8 +177,9 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
         );
         if details.actions {
             let picture = Bounds::new(Point::default(), space.size.width, space.size.height);
-            let around = Surroundings::new(layout, Selection::Node(node), None, picture).expect("the node is drawn");
-            let menu = around.place(&grid_sizes(4, 68.0));
+            let surroundings =
+                Surroundings::new(layout, Selection::Node(node), None, picture).expect("the node is drawn");
+            let menu = surroundings.place_menu(&grid_sizes(4, 68.0));
             require(layout.nodes().all(|(_, at)| menu.distance(at) > 0.0), format!("the menu of {node} hides a node"));
         }
     }
@@ -178,7 +188,7 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
 
 fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> Vec<String> {
     let mut reports = Vec::new();
-    for space in spaces() {
+    for space in cluster_spaces() {
         for flaw in cluster_flaws(view, time, space, Details::default()) {
             reports.push(format!("{case}, {} wide: {flaw}", space.size.width));
         }
@@ -194,11 +204,11 @@ fn lesson_display(name: &str) -> Option<PageDisplay> {
 }
 
 /// Returns the size left for a lesson's picture above the log or the board.
-fn size_above_table(show: &PageDisplay, viewport: Viewport, view: &View, (width, height): Pixels) -> Size {
-    if viewport.panels(show) != Panels::Both {
+fn size_above_table(display: &PageDisplay, viewport: Viewport, view: &View, (width, height): Pixels) -> Size {
+    if viewport.lesson_panels(display) != Panels::Both {
         return Size { width, height };
     }
-    let table = viewport.table_size(show, view, width);
+    let table = viewport.table_size(display, view, width);
     let scaled_table_height = table.height * width / table.width;
     Size { width, height: height - scaled_table_height }
 }
@@ -233,18 +243,18 @@ fn truncated_headings(shapes: &[Shape], is_in_heading: bool) -> Vec<String> {
     reports
 }
 
-/// Returns all layout defects in the round and lanes pictures, on the three stages and in an embedded figure on a
+/// Returns all layout defects in the round and lanes pictures, in the three windows and in an embedded figure on a
 /// phone.
-fn flaws_of_lanes(
+fn lanes_flaws(
     view: &View,
     chart: &Chart,
     (time_lanes, span): (&Lanes, (Micros, Micros)),
     time: Micros,
 ) -> Vec<String> {
     let size = |(width, height)| Size { width, height };
-    let stages = STAGES.map(|(_, lecture, picture)| (size(picture), lecture));
+    let stages = WINDOWS.map(|(_, lecture, picture)| (size(picture), lecture));
     let lesson_stages =
-        STAGES.into_iter().zip(LESSON_PICTURES).map(|((_, lecture, _), picture)| (size(picture), lecture));
+        WINDOWS.into_iter().zip(LESSON_PICTURES).map(|((_, lecture, _), picture)| (size(picture), lecture));
     let mut reports = Vec::new();
     let mut check = |name: &str, size: Size, shapes: &[Shape]| {
         for flaw in [faults(shapes, size, &[]), truncated_headings(shapes, false)].concat() {
@@ -253,14 +263,14 @@ fn flaws_of_lanes(
     };
 
     for (stage, lecture) in stages.into_iter().chain(lesson_stages) {
-        let (picture, reserved) = drawing(stage, true, lecture);
+        let (picture, reserved) = drawing_size(stage, true, lecture);
         check("round", picture, &round::draw(view, chart, picture, reserved, time, Pace::Smooth));
     }
     let embedded_round = size((390.0, 340.0));
     check("round", embedded_round, &round::draw(view, chart, embedded_round, 0.0, time, Pace::Smooth));
 
     for (stage, lecture) in stages {
-        let (picture, _) = drawing(stage, false, lecture);
+        let (picture, _) = drawing_size(stage, false, lecture);
         let layout = LanesLayout::new(picture, view, span);
         check("lanes", layout.size, &lanes::draw(view, time_lanes, &layout, Some(time)));
     }
@@ -286,8 +296,7 @@ fn round_and_lane_labels_are_never_obscured() {
             let span = window(Micros::from(at), Micros(120_000.0), Micros::ZERO);
             chart = charts.follow(&timeline, at).unwrap_or(chart);
             let time_lanes = timeline.lanes(Time(span.0.whole()), Time(span.1.whole()));
-            let new_flaws =
-                flaws_of_lanes(timeline.view_at(timeline.position_at(at)), &chart, (&time_lanes, span), time);
+            let new_flaws = lanes_flaws(timeline.view_at(timeline.position_at(at)), &chart, (&time_lanes, span), time);
             flaws.extend(new_flaws.iter().map(|flaw| format!("{name} at {}us, {flaw}", at.0)));
         }
     }
@@ -298,20 +307,21 @@ fn round_and_lane_labels_are_never_obscured() {
 fn cluster_labels_are_never_obscured() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
-        let mut figure = figure(&name);
+        let mut figure = load_figure(&name);
         let script = figure.script().clone();
-        let show = lesson_display(&name);
+        let display = lesson_display(&name);
         while !figure.prepare(script.end) {}
         for at in key_moments(&script, figure.events().iter().map(|event| event.at)) {
             flaws.extend(flaws_in_all_windows(&format!("{name} at {}us", at.0), figure.view(at), at));
-            for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSON_PICTURES) {
-                let Some(show) = &show else { continue };
+            for ((window, lecture, _), picture) in WINDOWS.into_iter().zip(LESSON_PICTURES) {
+                let Some(display) = &display else { continue };
                 let viewport = Viewport::new(Size { width: window.0, height: window.1 }, lecture);
-                if viewport.panels(show) == Panels::Table {
+                if viewport.lesson_panels(display) == Panels::Table {
                     continue;
                 }
-                let details = viewport.details(show);
-                let space = viewport.space(size_above_table(show, viewport, figure.view(at), picture), details);
+                let details = viewport.lesson_details(display);
+                let space =
+                    viewport.cluster_space(size_above_table(display, viewport, figure.view(at), picture), details);
                 let new_flaws = cluster_flaws(figure.view(at), at, space, details).into_iter();
                 flaws.extend(new_flaws.map(|flaw| format!("{name} at {}us, lesson {} wide: {flaw}", at.0, picture.0)));
             }
@@ -329,12 +339,12 @@ fn labels_of_built_in_runs_are_rarely_covered() {
     let details = Details::default();
     let names = ["cut-off-leader", "leader-lost", "pbft-two-liars", "hotstuff-silent-leader", "paxos-chosen-unknown"];
     for name in names.into_iter().step_by(sweep::stride()) {
-        let mut figure = figure(name);
+        let mut figure = load_figure(name);
         let end = figure.script().end.min(Time(LONGEST_US));
         while !figure.prepare(end) {}
         for width in [1440.0, 1060.0] {
             let mut label_coverage =
-                LabelCoverage::new(viewport.space(Size { width, height: 500.0 }, details), details);
+                LabelCoverage::new(viewport.cluster_space(Size { width, height: 500.0 }, details), details);
             for time in (0..end.0).step_by(FRAME_US) {
                 label_coverage.add_frame(figure.view(Time(time)), Micros(time as f64));
             }
@@ -345,22 +355,22 @@ fn labels_of_built_in_runs_are_rarely_covered() {
 
 #[test]
 fn commit_text_fits_its_background() {
-    let mut figure = figure("nodes = 5\nuntil = '1s'");
+    let mut figure = load_figure("nodes = 5\nuntil = '1s'");
     let at = Time(500_000);
     while !figure.prepare(at) {}
     let view = figure.view(at);
-    for space in spaces() {
+    for space in cluster_spaces() {
         let cluster =
             ClusterPicture::new(view, Layout::new(space, &Details::default().cast(view)), Details::default(), false);
-        let flash =
+        let commit_notice =
             cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0).expect("it has room");
-        let Geometry::Rect(corner, (width, height), _) = flash.children()[0].geometry else {
-            panic!("no plate: {flash:?}")
+        let Geometry::Rect(corner, (width, height), _) = commit_notice.children()[0].geometry else {
+            panic!("no plate: {commit_notice:?}")
         };
-        let plate = Bounds::new(corner, width, height);
-        for shape in flash.children() {
+        let background = Bounds::new(corner, width, height);
+        for shape in commit_notice.children() {
             let Geometry::Text(at, text, font) = &shape.geometry else { continue };
-            assert_eq!(plate.with(Bounds::of_text(*at, text, *font)), plate, "{text}");
+            assert_eq!(background.with(Bounds::of_text(*at, text, *font)), background, "{text}");
         }
     }
 }
@@ -371,12 +381,13 @@ fn partition_sides_never_overlap() {
     let at = Time(700_000);
     for (protocol, nodes) in [("raft", 3..=7), ("paxos", 3..=5)] {
         for nodes in nodes {
-            let mut figure = figure(&format!("protocol = '{protocol}'\nnodes = {nodes}\nuntil = '1s'\n[[client]]"));
+            let mut figure =
+                load_figure(&format!("protocol = '{protocol}'\nnodes = {nodes}\nuntil = '1s'\n[[client]]"));
             while !figure.prepare(at) {}
             let mut view = figure.view(at).clone();
             // The bits are the nodes of one side. The last node is always on the other.
-            for split in 1..1_u32 << (nodes - 1) {
-                let side = |bit: u32| (split >> bit) & 1;
+            for side_mask in 1..1_u32 << (nodes - 1) {
+                let side = |bit: u32| (side_mask >> bit) & 1;
                 let endpoint = |bit: u32| Endpoint::Node(NodeId(bit + 1));
                 view.cut.clear();
                 for from in 0..nodes {
@@ -387,7 +398,7 @@ fn partition_sides_never_overlap() {
                     }
                 }
                 assert_eq!(Details::default().cast(&view).groups.len(), 2);
-                flaws.extend(flaws_in_all_windows(&format!("{protocol}, {nodes} nodes, {split:b}"), &view, at));
+                flaws.extend(flaws_in_all_windows(&format!("{protocol}, {nodes} nodes, {side_mask:b}"), &view, at));
             }
         }
     }
@@ -398,14 +409,14 @@ fn partition_sides_never_overlap() {
 fn broadcast_messages_do_not_overlap_at_departure() {
     /// The height of a copy without the label on a phone, in pixels.
     const COPY_HEIGHT: f64 = 14.0;
-    let mut figure = figure("nodes = 5\nuntil = '1s'\nopen_sessions = true");
+    let mut figure = load_figure("nodes = 5\nuntil = '1s'\nopen_sessions = true");
     while !figure.prepare(Time(1_000_000)) {}
     let departed = |figure: &mut Figure, ms: u64| {
         figure.view(Time(ms * 1_000)).messages.values().next().map(|message| message.departed)
     };
     let at = (0..1_000).find_map(|ms| departed(&mut figure, ms)).expect("a node asks for votes");
     let view = figure.view(at);
-    for space in spaces() {
+    for space in cluster_spaces() {
         let layout = Layout::new(space, &Details::default().cast(view));
         let shapes = message_shapes(
             &ClusterPicture::new(view, layout.clone(), Details::default(), false),
@@ -414,18 +425,18 @@ fn broadcast_messages_do_not_overlap_at_departure() {
         );
         let labels = shapes.chunks(1).filter(|message| coverage(message, &[]).is_some());
         assert_eq!(labels.count(), 1, "a broadcast has one label");
-        let mut places = Vec::new();
+        let mut positions = Vec::new();
         for message in view.messages.values() {
             let lane = route(&layout, &[], message.from, message.to).expect("both nodes are in the layout");
-            places.push(position(message, &lane, Micros::from(at), Pace::Smooth));
+            positions.push(position(message, &lane, Micros::from(at), Pace::Smooth));
         }
-        assert_eq!(places.len(), 4);
-        for (index, place) in places.iter().enumerate() {
+        assert_eq!(positions.len(), 4);
+        for (index, point) in positions.iter().enumerate() {
             assert!(
-                places[..index].iter().all(|other| other.distance(*place) > COPY_HEIGHT),
-                "{places:.0?} in {space:?}"
+                positions[..index].iter().all(|other| other.distance(*point) > COPY_HEIGHT),
+                "{positions:.0?} in {space:?}"
             );
-            assert!(layout.nodes().all(|(_, node)| node.distance(*place) > layout.radius + RIM), "{space:?}");
+            assert!(layout.nodes().all(|(_, node)| node.distance(*point) > layout.radius + RIM), "{space:?}");
         }
     }
 }
@@ -458,8 +469,8 @@ proptest! {
         let window = Size { width: f64::from(width), height: f64::from(height) };
         let picture = Size { width: (window.width * share).max(360.0), height: window.height * share };
         let details = Details { entries, ..Details::default() };
-        let layout = Layout::scrollable(Viewport::new(window, lecture).space(picture, details), &details.cast(&view));
-        prop_assert!(layout.radius >= 22.0, "the radius is {}", layout.radius);
+        let layout = Layout::scrollable(Viewport::new(window, lecture).cluster_space(picture, details), &details.cast(&view));
+        prop_assert!(layout.radius >= MIN_NODE_RADIUS, "the radius is {}", layout.radius);
         for (node, at) in layout.nodes() {
             prop_assert!(Bounds::new(at, 0.0, 0.0).grown(layout.radius).is_within(layout.space.size));
             prop_assert!(layout.nodes().all(|(other, center)| other == node || center.distance(at) > 2.0 * layout.radius));

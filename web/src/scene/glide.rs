@@ -51,8 +51,8 @@ struct Animation {
 }
 
 impl Transition {
-    /// Returns the cluster at real time `now`, in milliseconds. Returns the cached value if nothing has changed.
-    pub fn cluster(&mut self, inputs: LayoutInputs, pace: Pace, now: f64) -> Shared<ClusterPicture> {
+    /// Returns the cluster at real time `now_ms`. Returns the cached value if nothing has changed.
+    pub fn cluster(&mut self, inputs: LayoutInputs, pace: Pace, now_ms: f64) -> Shared<ClusterPicture> {
         if let Some(render) = &self.last_render
             && render.inputs == inputs
             && !self.is_moving()
@@ -71,17 +71,20 @@ impl Transition {
                     && pace == Pace::Smooth
                     && let Some(render) = &self.last_render
                 {
-                    self.animation = Some(Animation { start_layout: render.cluster.layout.clone(), start_ms: now });
+                    self.animation = Some(Animation { start_layout: render.cluster.layout.clone(), start_ms: now_ms });
                 }
                 let layout = Layout::scrollable(space, &participants);
                 TargetLayout { participants, space, layout }
             }
         };
 
-        self.animation = self.animation.take().filter(|animation| now - animation.start_ms < GLIDE_MS);
+        let has_ended = self.animation.as_ref().is_some_and(|animation| now_ms - animation.start_ms >= GLIDE_MS);
+        if has_ended {
+            self.animation = None;
+        }
         let layout = match &self.animation {
             Some(animation) => {
-                let progress = (now - animation.start_ms) / GLIDE_MS;
+                let progress = (now_ms - animation.start_ms) / GLIDE_MS;
                 target.layout.coming_from(&animation.start_layout, progress)
             }
             None => target.layout.clone(),
@@ -135,12 +138,12 @@ mod tests {
     fn partition_animates_then_caches_layout() {
         let mut transition = Transition::default();
         let partitioned = two_nodes(true);
-        let first = transition.cluster(two_nodes(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
-        assert_eq!(transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), first);
+        let start_position = transition.cluster(two_nodes(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
+        assert_eq!(transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), start_position);
         assert!(transition.is_moving());
-        let last = transition.cluster(partitioned.clone(), Pace::Smooth, 10.0 + GLIDE_MS);
-        assert!(!transition.is_moving() && transition.cluster(partitioned.clone(), Pace::Smooth, 9e9) == last);
-        assert_eq!(last.layout, Transition::default().cluster(partitioned, Pace::Smooth, 0.0).layout);
+        let final_cluster = transition.cluster(partitioned.clone(), Pace::Smooth, 10.0 + GLIDE_MS);
+        assert!(!transition.is_moving() && transition.cluster(partitioned.clone(), Pace::Smooth, 9e9) == final_cluster);
+        assert_eq!(final_cluster.layout, Transition::default().cluster(partitioned, Pace::Smooth, 0.0).layout);
     }
 
     #[test]

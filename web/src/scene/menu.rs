@@ -20,14 +20,19 @@ const GAP: f64 = 3.0;
 /// The distance from a selected message to the outside of its outline, in pixels.
 const MESSAGE_OUTLINE: f64 = 6.0;
 /// The number of positions between centred on the subject and beside it.
-const STEPS: i8 = 5;
+const POSITION_STEPS: i8 = 5;
 
-/// Costs, in pixels of distance from the subject: of covering the subject, of covering a node to its centre, of
-/// covering another shape, of covering a part of the subject's links, and of hiding all buttons behind a scroll bar.
+// Costs are in pixels of distance from the subject.
+
+/// The cost of covering the subject.
 const SUBJECT_COST: f64 = 1e6;
+/// The cost of covering a node up to its centre.
 const NODE_COST: f64 = 900.0;
+/// The cost of covering another shape.
 const SHAPE_COST: f64 = 100.0;
+/// The cost of covering a part of the subject's links.
 const LINK_COST: f64 = 15.0;
+/// The cost of hiding all buttons behind a scroll bar.
 const SCROLL_COST: f64 = 20_000.0;
 /// The cost of each pixel between the centres of the menu and its subject.
 const OFF_CENTRE_COST: f64 = 0.2;
@@ -59,7 +64,7 @@ fn square(centre: Point, half_side: f64) -> Bounds {
 }
 
 /// Returns boxes along a link, which divide it into `segments`.
-fn along_link(layout: &Layout, from: NodeId, to: NodeId, segments: u8) -> Vec<Bounds> {
+fn boxes_along_link(layout: &Layout, from: NodeId, to: NodeId, segments: u8) -> Vec<Bounds> {
     const HALF_WIDTH: f64 = 8.0;
     let Some(lane) = layout.lane(Endpoint::Node(from), Endpoint::Node(to)) else { return Vec::new() };
     (1..segments).map(|step| square(lane.at(f64::from(step) / f64::from(segments)), HALF_WIDTH)).collect()
@@ -82,11 +87,11 @@ impl Surroundings {
         let subject = match selection {
             Selection::Node(node) => {
                 for (other, _) in layout.nodes().filter(|(other, _)| *other != node).take(RING_LIMIT) {
-                    links.append(&mut along_link(layout, node, other, NODE_LINK_SEGMENTS));
+                    links.append(&mut boxes_along_link(layout, node, other, NODE_LINK_SEGMENTS));
                 }
                 vec![square(layout.goal(node)?, layout.radius + RIM)]
             }
-            Selection::Link(from, to) => along_link(layout, from, to, SELECTED_LINK_SEGMENTS),
+            Selection::Link(from, to) => boxes_along_link(layout, from, to, SELECTED_LINK_SEGMENTS),
             Selection::Message(..) => {
                 let message = message?.grown(MESSAGE_OUTLINE);
                 vec![message.with(square(message.center(), BUTTON_HEIGHT / 2.0))]
@@ -103,26 +108,26 @@ impl Surroundings {
 
     /// Returns the best box for a menu that can have any of `sizes`. A box that is lower than its size scrolls.
     #[must_use]
-    pub fn place(&self, sizes: &[Size]) -> Bounds {
+    pub fn place_menu(&self, sizes: &[Size]) -> Bounds {
         let Self { region, anchor, .. } = *self;
-        let whole_height = region.to.y - region.from.y;
-        let height_above_or_below = (anchor.from.y - region.from.y).max(region.to.y - anchor.to.y).min(whole_height);
+        let full_height = region.to.y - region.from.y;
+        let height_above_or_below = (anchor.from.y - region.from.y).max(region.to.y - anchor.to.y).min(full_height);
         let centre = anchor.center();
 
-        let mut best = region;
+        let mut best_bounds = region;
         let mut best_cost = f64::INFINITY;
-        for max_height in [whole_height, height_above_or_below] {
+        for max_height in [full_height, height_above_or_below] {
             for size in sizes.iter().filter(|size| size.width <= region.to.x - region.from.x) {
                 let width = size.width;
                 let height = size.height.min(max_height).max(BUTTON_HEIGHT + BORDERS);
                 // Of two sizes that fit equally well, the smaller area wins.
                 let size_cost = SCROLL_COST * (1.0 - height / size.height) + (width * size.height).sqrt();
-                let step_x = (anchor.to.x - centre.x + width / 2.0) / f64::from(STEPS);
-                let step_y = (anchor.to.y - centre.y + height / 2.0) / f64::from(STEPS);
-                for row in -2 * STEPS..=2 * STEPS {
+                let step_x = (anchor.to.x - centre.x + width / 2.0) / f64::from(POSITION_STEPS);
+                let step_y = (anchor.to.y - centre.y + height / 2.0) / f64::from(POSITION_STEPS);
+                for row in -2 * POSITION_STEPS..=2 * POSITION_STEPS {
                     let top = centre.y - height / 2.0 + step_y * f64::from(row);
                     let top = top.min(region.to.y - height).max(region.from.y);
-                    for column in -2 * STEPS..=2 * STEPS {
+                    for column in -2 * POSITION_STEPS..=2 * POSITION_STEPS {
                         let left = centre.x - width / 2.0 + step_x * f64::from(column);
                         let left = left.min(region.to.x - width).max(region.from.x);
                         let bounds = Bounds::new(Point::new(left, top), width, height);
@@ -135,19 +140,19 @@ impl Surroundings {
                         }
                         if cost < best_cost {
                             best_cost = cost;
-                            best = bounds;
+                            best_bounds = bounds;
                         }
                     }
                 }
             }
         }
-        best
+        best_bounds
     }
 
     fn covering_cost(&self, menu: Bounds) -> f64 {
-        let covered = |boxes: &[Bounds]| boxes.iter().filter(|other| other.overlaps(menu)).count() as f64;
-        let mut cost = SUBJECT_COST * covered(&self.subject) + SHAPE_COST * covered(&self.shapes);
-        cost += LINK_COST * covered(&self.links);
+        let count_covered = |boxes: &[Bounds]| boxes.iter().filter(|other| other.overlaps(menu)).count() as f64;
+        let mut cost = SUBJECT_COST * count_covered(&self.subject) + SHAPE_COST * count_covered(&self.shapes);
+        cost += LINK_COST * count_covered(&self.links);
         for node in &self.nodes {
             let depth = (1.0 - menu.distance(*node) / (self.radius + RIM)).max(0.0);
             cost += NODE_COST * depth * depth;
@@ -187,22 +192,22 @@ mod tests {
             buttons in 1..=12_usize,
             scrolled in 0.0..=1.0,
         ) {
-            let (one, other): (Vec<_>, Vec<_>) = (1..=nodes).map(NodeId).partition(|node| node.0 <= first_side);
-            let groups = [one, other].into_iter().filter(|side| !side.is_empty()).collect();
+            let (first_group, second_group): (Vec<_>, Vec<_>) = (1..=nodes).map(NodeId).partition(|node| node.0 <= first_side);
+            let groups = [first_group, second_group].into_iter().filter(|side| !side.is_empty()).collect();
             let participants = Participants { groups, clients: vec![ClientId(1)], lines: 1, banner: None };
             let space = Space { size: Size { width, height }, reserved: (0.0, 0.0), font_size: 12.0 };
             let layout = Layout::scrollable(space, &participants);
             let visible = Bounds::new(Point::new(0.0, scrolled * (layout.space.size.height - height)), width, height);
             let node = NodeId(index % nodes + 1);
             let peer = NodeId((index + nodes / 2) % nodes + 1);
-            let message = along_link(&layout, node, peer, 2)[0].grown(20.0);
+            let message = boxes_along_link(&layout, node, peer, 2)[0].grown(20.0);
             for (selection, count) in [
                 (Selection::Node(node), buttons),
                 (Selection::Link(node, peer), 3),
                 (Selection::Message(RecordId::default(), 0), 5),
             ] {
                 let surroundings = Surroundings::new(&layout, selection, Some(message), visible).expect("it is drawn");
-                let menu = surroundings.place(&grid_sizes(count, 84.0));
+                let menu = surroundings.place_menu(&grid_sizes(count, 84.0));
                 prop_assert_eq!(visible.with(menu), visible);
                 prop_assert!(surroundings.subject.iter().all(|part| !part.overlaps(menu)), "{selection:?}: {menu:?}");
             }

@@ -14,9 +14,9 @@ use quorumscope_lab::view::View;
 use super::layout::{Size, Space};
 
 /// The viewport size that lecture mode lays out for, so that everything is readable when projected.
-const LECTURE: Size = Size { width: 800.0, height: 450.0 };
+const LECTURE_SIZE: Size = Size { width: 800.0, height: 450.0 };
 /// Up to this width, the tools are in a menu.
-const SNUG_WIDTH: f64 = 1180.0;
+const TOOL_MENU_WIDTH: f64 = 1180.0;
 /// Up to this width, a selection does not open the side panel.
 const NARROW_WIDTH: f64 = 900.0;
 /// Up to this width, the page uses the phone layout, with bottom sheets.
@@ -31,6 +31,9 @@ const SHORT_HEIGHT: f64 = 600.0;
 const TOOLS_HEIGHT: f64 = 40.0;
 /// The height of the picture's top row if it has only the legend.
 const LEGEND_HEIGHT: f64 = 24.0;
+/// The size of the picture in multiples of its font size.
+const WIDTH_IN_EMS: f64 = 46.0;
+const HEIGHT_IN_EMS: f64 = 34.0;
 
 /// The page's viewport, in unscaled pixels.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -45,15 +48,15 @@ impl Viewport {
     /// Creates the viewport for a window of this size.
     #[must_use]
     pub fn new(window: Size, lecture: bool) -> Self {
-        let lecture_scale = (window.width / LECTURE.width).min(window.height / LECTURE.height).max(1.0);
+        let lecture_scale = (window.width / LECTURE_SIZE.width).min(window.height / LECTURE_SIZE.height).max(1.0);
         let scale = if lecture { lecture_scale } else { 1.0 };
         Self { size: Size { width: window.width / scale, height: window.height / scale }, scale, lecture }
     }
 
     /// Whether the tools do not fit in a row.
     #[must_use]
-    pub fn is_snug(self) -> bool {
-        self.size.width <= SNUG_WIDTH
+    pub fn needs_tool_menu(self) -> bool {
+        self.size.width <= TOOL_MENU_WIDTH
     }
 
     /// Whether a panel beside the stage would leave little space for it.
@@ -70,37 +73,37 @@ impl Viewport {
 
     /// Whether the log fits below the picture.
     #[must_use]
-    pub fn has_two(self) -> bool {
+    pub fn fits_two_views(self) -> bool {
         let threshold = if self.is_phone() { LOW_HEIGHT } else { SHORT_HEIGHT };
         self.size.height > threshold
     }
 
     /// Whether the logs fit below the pictures of two runs.
     #[must_use]
-    pub fn has_two_in_pair(self) -> bool {
+    pub fn fits_tables_in_comparison(self) -> bool {
         self.size.height >= TALL_HEIGHT && !self.is_phone()
     }
 
     /// Whether a table below the picture leaves space for all of its details.
     #[must_use]
-    pub fn is_roomy(self) -> bool {
-        self.has_two() && !self.is_phone()
+    pub fn fits_table_and_details(self) -> bool {
+        self.fits_two_views() && !self.is_phone()
     }
 
     /// Returns the panels of a lesson page that fit into this viewport.
     #[must_use]
-    pub fn panels(self, display: &PageDisplay) -> Panels {
-        if self.is_roomy() { display.large } else { display.small }
+    pub fn lesson_panels(self, display: &PageDisplay) -> Panels {
+        if self.fits_table_and_details() { display.large } else { display.small }
     }
 
     /// Returns the optional elements of a lesson's cluster picture. In a small viewport with a panel below, the clients
     /// and the legend are hidden.
     #[must_use]
-    pub fn details(self, display: &PageDisplay) -> Details {
-        let is_roomy = self.is_roomy() || self.panels(display) != Panels::Both;
+    pub fn lesson_details(self, display: &PageDisplay) -> Details {
+        let has_space = self.fits_table_and_details() || self.lesson_panels(display) != Panels::Both;
         Details {
-            clients: display.details.clients && is_roomy,
-            legend: display.details.legend && is_roomy,
+            clients: display.details.clients && has_space,
+            legend: display.details.legend && has_space,
             ..display.details
         }
     }
@@ -134,7 +137,7 @@ impl Viewport {
     /// Returns the space for the cluster in a picture of this size, reserving a top row for the legend and the tools.
     /// On a phone that row is outside the picture, and lecture mode has no tools.
     #[must_use]
-    pub fn space(self, size: Size, details: Details) -> Space {
+    pub fn cluster_space(self, size: Size, details: Details) -> Space {
         let has_tools = details.controls && !self.lecture;
         let top_row_height = if self.is_phone() {
             0.0
@@ -153,15 +156,16 @@ impl Viewport {
         };
         // The font size scales with the picture.
         let max_font_size = if details.controls { 17.0 } else { 20.0 };
-        let font_size = (size.width / 46.0).min(size.height / 34.0).clamp(min_font_size, max_font_size);
+        let font_size =
+            (size.width / WIDTH_IN_EMS).min(size.height / HEIGHT_IN_EMS).clamp(min_font_size, max_font_size);
         Space { size, reserved: (top_row_height, 0.0), font_size }
     }
 
     /// The class names for the style sheet.
     #[must_use]
-    pub fn names(self) -> Vec<&'static str> {
+    pub fn class_names(self) -> Vec<&'static str> {
         let names = [
-            ("snug", self.is_snug()),
+            ("snug", self.needs_tool_menu()),
             ("narrow", self.is_narrow()),
             ("phone", self.is_phone()),
             ("low", self.size.height <= LOW_HEIGHT),
@@ -183,7 +187,7 @@ mod tests {
     fn lecture_layout_is_resolution_independent() {
         for (width, height) in [(1280.0, 720.0), (1920.0, 1080.0), (3840.0, 2160.0)] {
             let viewport = viewport(width, height, true);
-            assert_eq!(viewport.names(), ["snug", "narrow", "low", "short"]);
+            assert_eq!(viewport.class_names(), ["snug", "narrow", "low", "short"]);
             assert!(height / 450.0 - viewport.scale < 0.01, "{viewport:?}");
         }
         assert_eq!(viewport(390.0, 844.0, true).scale, 1.0, "nothing is made smaller");
@@ -191,8 +195,8 @@ mod tests {
 
     #[test]
     fn lecture_and_small_window_share_size_classes() {
-        assert_eq!(viewport(853.0, 480.0, false).names(), viewport(1280.0, 720.0, true).names());
-        assert!(viewport(1440.0, 900.0, false).names().is_empty());
-        assert!(viewport(390.0, 844.0, false).has_two() && !viewport(853.0, 480.0, false).has_two());
+        assert_eq!(viewport(853.0, 480.0, false).class_names(), viewport(1280.0, 720.0, true).class_names());
+        assert!(viewport(1440.0, 900.0, false).class_names().is_empty());
+        assert!(viewport(390.0, 844.0, false).fits_two_views() && !viewport(853.0, 480.0, false).fits_two_views());
     }
 }

@@ -66,13 +66,13 @@ impl Trace {
 pub async fn text(view: &View, scenario: &str, records: &[Record]) -> Result<String, String> {
     let bytes = postcard::to_allocvec(records).map_err(|error| error.to_string())?;
     let text = write(&view.protocol, &view.name, scenario, &bytes).await.map_err(|error| not_loaded(&error))?;
-    text.as_string().ok_or_else(|| notice::NO_TRACES.into())
+    text.as_string().ok_or_else(|| notice::TRACE_MODULE_FAILED.into())
 }
 
 /// The notice for a module that did not load. `traces.js` throws the server's status if it got one.
 fn not_loaded(error: &JsValue) -> &'static str {
     const SERVICE_UNAVAILABLE: f64 = 503.0;
-    if error.as_f64() == Some(SERVICE_UNAVAILABLE) { notice::TRACES_NOT_BUILT } else { notice::NO_TRACES }
+    if error.as_f64() == Some(SERVICE_UNAVAILABLE) { notice::TRACES_NOT_BUILT } else { notice::TRACE_MODULE_FAILED }
 }
 
 /// The file name for a run.

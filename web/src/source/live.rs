@@ -145,7 +145,7 @@ impl LiveSource {
                 let reason = match problem {
                     Some(problem) if !is_admitted => {
                         js::tab::remove_session(STORAGE_KEY);
-                        words::rejected(&problem)
+                        words::connection_rejected(&problem)
                     }
                     Some(problem) => problem,
                     None if is_admitted => notice::DISCONNECTED.into(),
@@ -176,7 +176,7 @@ fn receive(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<State>>, respond:
                 Delivery::After(milliseconds) => {
                     let state = Rc::clone(state);
                     let respond = respond.clone();
-                    js::after(milliseconds, move || deliver(&state, &respond));
+                    js::set_timeout(milliseconds, move || deliver(&state, &respond));
                 }
                 Delivery::Scheduled => {}
             }

@@ -203,7 +203,7 @@ impl Source for LocalSource {
         let engine = Rc::clone(&self.engine);
         let respond = self.respond.clone();
         // A timer lets the browser draw between two slices of a search.
-        crate::js::after(0, move || engine.borrow_mut().handle(request, &mut |response| respond.emit(response)));
+        crate::js::set_timeout(0, move || engine.borrow_mut().handle(request, &mut |response| respond.emit(response)));
     }
 
     fn offers(&self) -> Capabilities {

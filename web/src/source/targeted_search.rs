@@ -248,7 +248,7 @@ impl TargetedSearch {
 
     fn result(&self) -> Option<Counterexample> {
         let shrinker = self.shrinker.as_ref()?;
-        let (name, about) = words::rules::found(&self.rules_off, shrinker.property());
+        let (name, about) = words::rules::found_run_name_and_description(&self.rules_off, shrinker.property());
         counterexample(Scenario { name, about, ..shrinker.best().clone() }, shrinker.property(), &self.rules_off)
     }
 }
@@ -258,7 +258,7 @@ fn witness(rule: &str, text: &str) -> Option<Counterexample> {
     let rule = Rule::named(rule)?;
     let mut scenario = Scenario::from_toml(text).ok()?;
     let Fact::Violation(Some(property_name)) = scenario.expect.first()?.facts.first()?.clone() else { return None };
-    scenario.about = words::rules::witness(rule, &scenario.about);
+    scenario.about = words::rules::witness_description(rule, &scenario.about);
     counterexample(scenario, &property_name, &[rule])
 }
 

@@ -25,7 +25,7 @@ pub mod act {
 
     /// The accessible name of the menu.
     #[must_use]
-    pub fn menu(subject: Selection) -> String {
+    pub fn menu_label(subject: Selection) -> String {
         match subject {
             Selection::Node(node) => format!("Actions for {node}"),
             Selection::Link(..) => "Actions for the link".into(),
@@ -36,7 +36,7 @@ pub mod act {
 
     /// Button that selects a message.
     #[must_use]
-    pub fn message(message: &MessageView) -> String {
+    pub fn message_label(message: &MessageView) -> String {
         let name = view_model::message(&message.content).name;
         let state = if message.held { ", held" } else { "" };
         format!("{name} {}→{}{state}", message.from, message.to)
@@ -44,7 +44,7 @@ pub mod act {
 
     /// The label `text`, followed by one direction of a link.
     #[must_use]
-    pub fn on_link(text: &str, from: NodeId, to: NodeId) -> String {
+    pub fn link_action_label(text: &str, from: NodeId, to: NodeId) -> String {
         format!("{text} {from}→{to}")
     }
 
@@ -53,19 +53,19 @@ pub mod act {
     /// Button that restarts a node.
     pub const RESTART: &str = "Restart";
     /// Opens the attack menu for an honest node.
-    pub const LIE: &str = "Make Byzantine";
+    pub const MAKE_BYZANTINE: &str = "Make Byzantine";
     /// Opens the attack menu for a node that is already Byzantine.
-    pub const LIE_OTHERWISE: &str = "Change attack";
+    pub const CHANGE_ATTACK: &str = "Change attack";
     /// Hint in the attack menu.
-    pub const LIE_HINT: &str = "The node is Byzantine from now on. It can sign with the keys of all Byzantine nodes. If you select no target, the seed picks the targets. With more Byzantine nodes than the protocol tolerates, agreement may fail.";
+    pub const ATTACK_HINT: &str = "The node is Byzantine from now on. It can sign with the keys of all Byzantine nodes. If you select no target, the seed picks the targets. With more Byzantine nodes than the protocol tolerates, agreement may fail.";
     /// Replaces the attack menu for a non-voter.
-    pub const LIE_NO_VOTE: &str = "Only a voter can be Byzantine: make this node a voter first.";
+    pub const ATTACK_NEEDS_VOTER: &str = "Only a voter can be Byzantine: make this node a voter first.";
     /// Prefix of an attack's target list.
     pub const AGAINST: &str = "against ";
 
     /// The accessible name of an attack's target list.
     #[must_use]
-    pub fn against(attack: &str) -> String {
+    pub fn target_list_label(attack: &str) -> String {
         format!("{attack}: {AGAINST}")
     }
 
@@ -86,11 +86,11 @@ pub mod act {
     /// Button that transfers leadership to the selected node.
     pub const TRANSFER: &str = "Transfer leadership";
     /// Button that adds a node as a learner.
-    pub const ADD: &str = "Add as learner";
+    pub const ADD_LEARNER: &str = "Add as learner";
     /// Button that adds a node as an observer.
-    pub const OBSERVE: &str = "Add as observer";
+    pub const ADD_OBSERVER: &str = "Add as observer";
     /// Button that adds a node as an edge replica.
-    pub const SUBSCRIBE: &str = "Add as edge";
+    pub const ADD_EDGE: &str = "Add as edge";
     /// The field for an edge's keys.
     pub const KEYS: &str = "Subscribed keys";
     /// Placeholder of the field for an edge's keys.
@@ -107,25 +107,25 @@ pub mod act {
     /// Title of the form for several membership changes.
     pub const CHANGE_MEMBERS: &str = "Change members in one step";
     /// The option that leaves a node unchanged.
-    pub const STAYS: &str = "no change";
+    pub const NO_CHANGE: &str = "no change";
     /// Submit button of the membership form.
     pub const PROPOSE_CHANGE: &str = "Send to leader";
     /// Button that adds a voter in an epoch-based protocol.
-    pub const GIVE_VOTE: &str = "Add as voter";
+    pub const ADD_VOTER: &str = "Add as voter";
     /// Button that removes a voter in an epoch-based protocol.
-    pub const TAKE_VOTE: &str = "Remove as voter";
+    pub const REMOVE_VOTER: &str = "Remove as voter";
     /// Title of the membership form in an epoch-based protocol.
     pub const CHANGE_VOTERS: &str = "Change voters in one step";
     /// Submit button of the membership form in an epoch-based protocol.
-    pub const ASK_AS_OPERATOR: &str = "Send as operator";
+    pub const SEND_AS_OPERATOR: &str = "Send as operator";
     /// Explains how an epoch ends.
     pub const EPOCH_HINT: &str = "The operator's request ends this epoch. A quorum of the old voters signs the final state, and the new voters start the next epoch.";
     /// Error for a membership change that would leave no voters.
-    pub const NOBODY_VOTES: &str = "This change would leave no voter: keep or add at least one.";
+    pub const NO_VOTERS_LEFT: &str = "This change would leave no voter: keep or add at least one.";
     /// Error for a membership form without any changes.
     pub const NOTHING_CHOSEN: &str = "Nothing would change: choose a change for at least one node.";
     /// Shown if no honest voter is running to receive a membership change.
-    pub const NOBODY_TO_ASK: &str = "No honest voter is running to receive the request.";
+    pub const NO_HONEST_VOTER: &str = "No honest voter is running to receive the request.";
     /// Shown if there is no leader to receive a membership change.
     pub const NO_LEADER: &str = "A membership change needs a leader.";
     /// Heading of the reads that bypass the log.
@@ -141,7 +141,7 @@ pub mod act {
     /// The hint while the user chooses a side.
     pub const PARTITION_HINT: &str = "Choose the nodes of one side: click them, or draw a loop around them.";
     /// Applies the partition.
-    pub const SPLIT: &str = "Partition off";
+    pub const APPLY_PARTITION: &str = "Partition off";
     /// Cancels the partition.
     pub const CANCEL: &str = "Cancel";
     /// Button that heals all links.
@@ -179,11 +179,11 @@ pub mod act {
     /// Label of the command field.
     pub const COMMAND: &str = "command";
     /// Button that submits the command.
-    pub const ORDER: &str = "Send";
+    pub const SEND_COMMAND: &str = "Send";
 
     /// The initial text of the command field.
     #[must_use]
-    pub fn example(machine: MachineKind) -> &'static str {
+    pub fn example_command(machine: MachineKind) -> &'static str {
         match machine {
             MachineKind::Kv => "",
             MachineKind::Workflow => "create case c2 open",
@@ -209,20 +209,20 @@ pub mod act {
 
     /// Button that makes a node collude with the existing Byzantine nodes.
     #[must_use]
-    pub fn together(others: &[NodeId]) -> String {
-        let names = crate::words::joined(others, ", ");
+    pub fn collude_label(others: &[NodeId]) -> String {
+        let names = crate::words::join_names(others, ", ");
         format!("with {names}")
     }
 
-    /// The accessible name of the `together` button.
+    /// The accessible name of the `collude_label` button.
     #[must_use]
-    pub fn together_in(attack: &str, others: &[NodeId]) -> String {
-        format!("{attack} {}", together(others))
+    pub fn collude_accessible_label(attack: &str, others: &[NodeId]) -> String {
+        format!("{attack} {}", collude_label(others))
     }
 
     /// Names the selected node as the target of a proposal.
     #[must_use]
-    pub fn to(node: NodeId) -> String {
+    pub fn target_node_hint(node: NodeId) -> String {
         format!("to the selected node, {node}")
     }
 }

@@ -24,7 +24,7 @@ pub mod bar {
     /// Heading of the lessons' pages in the scenario picker.
     pub const QUESTIONS: &str = "Questions";
     /// Heading of the results that match only a part of the query.
-    pub const CLOSEST: &str = "Closest matches";
+    pub const CLOSEST_MATCHES: &str = "Closest matches";
     /// Heading of the rule switches in the scenario picker.
     pub const SWITCHES: &str = "Run without a rule";
     /// Heading of the other pages in the scenario picker.
@@ -45,11 +45,11 @@ pub mod bar {
     /// Label of the seed field.
     pub const SEED: &str = "seed";
     /// The typed seed is invalid.
-    pub const NO_SEED: &str = "A seed must be a whole number below 2^53; the seed was not changed.";
+    pub const INVALID_SEED: &str = "A seed must be a whole number below 2^53; the seed was not changed.";
     /// Button that advances to the next seed.
     pub const NEXT_SEED: &str = "Try another seed";
     /// View button for the ring with the log or board.
-    pub const BOTH: &str = "Ring and table";
+    pub const RING_AND_TABLE: &str = "Ring and table";
     /// View button for the ring alone.
     pub const RING: &str = "Ring";
     /// View button for the sequence diagram.
@@ -74,7 +74,7 @@ pub mod bar {
 
     /// The title of the side panel, and the text of the button that opens it.
     #[must_use]
-    pub fn panel(panel: Sheet) -> &'static str {
+    pub fn panel_title(panel: Sheet) -> &'static str {
         match panel {
             Sheet::About => "About",
             Sheet::Debugger => "Debugger",
@@ -88,7 +88,7 @@ pub mod bar {
 /// Shared links.
 pub mod share {
     /// Accessible name of a share link's note.
-    pub const FROM_LINK: &str = "Note";
+    pub const NOTE_LABEL: &str = "Note";
 }
 
 /// Temporary notices.
@@ -103,16 +103,16 @@ pub mod notice {
     /// An edit in the past has replaced the rest of the run.
     pub const FUTURE_REPLACED: &str = "The run takes a different course from here. Undo restores the original.";
     /// The link was created by a different version.
-    pub const OTHER_ENGINE: &str =
+    pub const OTHER_VERSION: &str =
         "This link is from another version of Quorumscope; the run may differ from the one that was shared.";
     /// The simulation's worker did not start, or has stopped.
-    pub const NO_WORKER: &str =
+    pub const WORKER_FAILED: &str =
         "The simulation stopped: it failed to load or ran out of memory. Reload the page to return to this run.";
     /// The user tried to open a file while connected to a live cluster.
-    pub const FILE_BESIDE_LIVE: &str =
+    pub const NO_FILES_WHILE_LIVE: &str =
         "Go to the laboratory first: files cannot be opened while you watch a live cluster.";
     /// The module that reads and writes traces cannot be fetched.
-    pub const NO_TRACES: &str = "The trace module could not be loaded. Check the connection and try again.";
+    pub const TRACE_MODULE_FAILED: &str = "The trace module could not be loaded. Check the connection and try again.";
     /// `./run` has not built the trace module yet.
     pub const TRACES_NOT_BUILT: &str = "The trace module is not built yet. Try again in a few minutes.";
     /// The browser refused to save a file.
@@ -120,41 +120,41 @@ pub mod notice {
 
     /// A trace is being opened.
     #[must_use]
-    pub fn reading(name: &str) -> String {
+    pub fn opening_file(name: &str) -> String {
         format!("Opening {name}.")
     }
 
     /// A trace was saved.
     #[must_use]
-    pub fn saved(name: &str) -> String {
+    pub fn trace_saved(name: &str) -> String {
         format!("Saved as {name}. Open it on this page or with quorumscope trace show.")
     }
 
     /// A file cannot be read.
     #[must_use]
-    pub fn no_file(name: &str, reason: &str) -> String {
+    pub fn unreadable_file(name: &str, reason: &str) -> String {
         format!("{name} cannot be opened: {reason}.")
     }
 
     /// The shortcut requires a selected node.
     pub const SELECT_FIRST: &str = "Select a node first: click it, or press its number.";
     /// The shortcut would modify a read-only trace.
-    pub const ONLY_RECORDED: &str = "This run is a recording and cannot be changed.";
+    pub const READ_ONLY_TRACE: &str = "This run is a recording and cannot be changed.";
     /// The live cluster does not support the shortcut's command.
-    pub const NOT_OFFERED: &str = "This cluster does not accept that command from the page.";
+    pub const COMMAND_UNSUPPORTED: &str = "This cluster does not accept that command from the page.";
     /// The URL fragment is not recognized.
     pub const UNKNOWN_ADDRESS: &str = "the URL does not refer to a known run";
     /// A link has a part that does not apply to its target.
     pub const UNKNOWN_OPTION: &str =
         "the URL has an unknown option: any link takes &lecture, and a run also &rule=NAME";
     /// Appended to an invalid-link error on page load.
-    pub const FIRST_INSTEAD: &str = "Another run is open instead.";
+    pub const OTHER_RUN_OPENED: &str = "Another run is open instead.";
     /// Appended to an invalid-link error while a run is open.
-    pub const GOES_ON: &str = "The current run stays open.";
+    pub const RUN_STAYS_OPEN: &str = "The current run stays open.";
 
     /// Joins the reason why a run cannot be opened with the sentence about its replacement.
     #[must_use]
-    pub fn and(reason: &str, replacement: &str) -> String {
+    pub fn with_fallback(reason: &str, replacement: &str) -> String {
         let mut letters = reason.chars();
         let first = letters.next().map(|letter| String::from(letter.to_ascii_uppercase())).unwrap_or_default();
         let full_stop = if reason.ends_with(['.', '?']) { "" } else { "." };
@@ -163,23 +163,27 @@ pub mod notice {
 
     /// A step of the scenario was skipped.
     #[must_use]
-    pub fn skipped(at: Time, reason: &str) -> String {
-        format!("Skipped the scenario's step at {}: {reason}.", crate::words::marks::clock(at.0 as f64))
+    pub fn step_skipped(at: Time, reason: &str) -> String {
+        format!("Skipped the scenario's step at {}: {reason}.", crate::words::marks::format_micros(at.0 as f64))
     }
 
     /// A command was applied to a live cluster while the cursor is in the past.
     #[must_use]
-    pub fn done_now(command: &Command, cursor_us: f64) -> String {
-        format!("{} now; you are looking at {}.", done(command), crate::words::marks::clock(cursor_us))
+    pub fn command_applied_now(command: &Command, cursor_us: f64) -> String {
+        format!(
+            "{} now; you are looking at {}.",
+            command_applied(command),
+            crate::words::marks::format_micros(cursor_us)
+        )
     }
 
     /// A command was applied to a live cluster while the view replays an earlier episode.
     #[must_use]
-    pub fn done_during_replay(command: &Command) -> String {
-        format!("{}. You will see it after the slow motion.", done(command))
+    pub fn command_applied_during_replay(command: &Command) -> String {
+        format!("{}. You will see it after the slow motion.", command_applied(command))
     }
 
-    fn done(command: &Command) -> String {
+    fn command_applied(command: &Command) -> String {
         let (subject, predicate) = match command {
             Command::Crash(node) => (node.to_string(), "was crashed"),
             Command::Restart(node) => (node.to_string(), "was restarted"),
@@ -200,9 +204,9 @@ pub mod notice {
 /// The help sheet.
 pub mod help {
     /// Heading of the symbol legend.
-    pub const SIGNS_TITLE: &str = "Symbols";
+    pub const SYMBOLS_TITLE: &str = "Symbols";
     /// Each symbol and its meaning.
-    pub const SIGNS: [(&str, &str); 28] = [
+    pub const SYMBOLS: [(&str, &str); 28] = [
         ("△ on the timeline", "a node asks for votes; red with an exclamation mark: a check failed"),
         ("♛", "a node becomes leader"),
         ("● green", "an entry is committed"),

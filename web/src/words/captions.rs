@@ -7,17 +7,17 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, Sequence, Term, Time};
 use quorumscope_lab::presentation::view_model::{self, EntryClass};
 use quorumscope_lab::scenario::ProtocolName;
 
-use super::{joined, marks};
+use super::{join_names, marks};
 use crate::source::captions::CaptionKind;
 
 /// Accessible name of the list of captions.
-pub const LIST: &str = "How it goes wrong";
+pub const LIST_LABEL: &str = "How it goes wrong";
 /// Shown in place of a caption until the cursor reaches the first one.
-pub const NOT_YET: &str = "Nothing has gone wrong yet.";
+pub const BEFORE_FIRST_CAPTION: &str = "Nothing has gone wrong yet.";
 
 /// The label in front of a caption; empty if it needs none.
 #[must_use]
-pub fn label(kind: CaptionKind) -> &'static str {
+pub fn kind_label(kind: CaptionKind) -> &'static str {
     match kind {
         CaptionKind::Context => "",
         CaptionKind::Rule => "Rule off:",
@@ -28,12 +28,12 @@ pub fn label(kind: CaptionKind) -> &'static str {
 
 /// A client's name, as in the picture.
 #[must_use]
-pub fn client(client: ClientId) -> String {
+pub fn client_name(client: ClientId) -> String {
     view_model::client_name(client).map_or_else(|| client.to_string(), String::from)
 }
 
 /// An entry's content, as in the log panel.
-fn value(entry: &Entry) -> String {
+fn entry_value(entry: &Entry) -> String {
     let display = view_model::entry(entry.borrowed());
     match display.class {
         EntryClass::Command => display.label,
@@ -44,95 +44,101 @@ fn value(entry: &Entry) -> String {
 }
 
 /// An entry's content, with the client if it has one: `Ann's x=1`.
-fn owned_value(entry: &Entry) -> String {
+fn value_with_client(entry: &Entry) -> String {
     let is_command =
         entry.kind == EntryKind::Command && view_model::entry(entry.borrowed()).class == EntryClass::Command;
-    if is_command { format!("{}'s {}", client(entry.client), value(entry)) } else { value(entry) }
+    if is_command { format!("{}'s {}", client_name(entry.client), entry_value(entry)) } else { entry_value(entry) }
 }
 
 /// An entry's position in the protocol's words.
-fn slot(entry: &Entry, protocol: ProtocolName) -> String {
+fn entry_position(entry: &Entry, protocol: ProtocolName) -> String {
     let prefix = if protocol == ProtocolName::Paxos { "for instance" } else { "at index" };
     format!("{prefix} {}", entry.index)
 }
 
 /// A node commits an entry.
 #[must_use]
-pub fn commits(node: NodeId, entry: &Entry, protocol: ProtocolName) -> String {
-    format!("{node} commits {} {}.", owned_value(entry), slot(entry, protocol))
+pub fn entry_committed(node: NodeId, entry: &Entry, protocol: ProtocolName) -> String {
+    format!("{node} commits {} {}.", value_with_client(entry), entry_position(entry, protocol))
 }
 
 /// A node has committed a write, and its client gets the response.
 #[must_use]
-pub fn acknowledged(node: NodeId, entry: &Entry, protocol: ProtocolName) -> String {
-    let value = value(entry);
-    let slot = slot(entry, protocol);
-    let client = client(entry.client);
+pub fn write_acknowledged(node: NodeId, entry: &Entry, protocol: ProtocolName) -> String {
+    let value = entry_value(entry);
+    let slot = entry_position(entry, protocol);
+    let client = client_name(entry.client);
     format!("{node} has committed {value} {slot}, and {client} is told that the write succeeded.")
 }
 
 /// A node commits an entry at an index at which another node has committed a different one.
 #[must_use]
-pub fn commits_other(second: (NodeId, &Entry), first: (NodeId, &Entry), protocol: ProtocolName) -> String {
+pub fn conflicting_commit(second: (NodeId, &Entry), first: (NodeId, &Entry), protocol: ProtocolName) -> String {
     let (first_node, first_entry) = first;
     let (second_node, second_entry) = second;
-    let value = owned_value(second_entry);
-    let slot = slot(second_entry, protocol);
-    let first_value = owned_value(first_entry);
+    let value = value_with_client(second_entry);
+    let slot = entry_position(second_entry, protocol);
+    let first_value = value_with_client(first_entry);
     let other = if first_value == value { "a different one".into() } else { first_value };
     format!("{second_node} commits {value} {slot}, where {first_node} has committed {other}.")
 }
 
 /// The write `lost`, which `node` has committed, is missing at `nodes`, which have committed `kept` at its index.
 #[must_use]
-pub fn lost((node, lost): (NodeId, &Entry), is_acknowledged: bool, (nodes, kept): (&[NodeId], &Entry)) -> String {
+pub fn write_lost((node, lost): (NodeId, &Entry), is_acknowledged: bool, (nodes, kept): (&[NodeId], &Entry)) -> String {
     let nodes = match nodes {
-        [most @ .., last] if !most.is_empty() => format!("{} and {last} have", joined(most, ", ")),
-        _ => format!("{} has", joined(nodes, "")),
+        [all_but_last @ .., last] if !all_but_last.is_empty() => {
+            format!("{} and {last} have", join_names(all_but_last, ", "))
+        }
+        _ => format!("{} has", join_names(nodes, "")),
     };
     let promise = if is_acknowledged {
-        format!("{} was told that {} succeeded", client(lost.client), value(lost))
+        format!("{} was told that {} succeeded", client_name(lost.client), entry_value(lost))
     } else {
-        format!("{node} has committed {}", owned_value(lost))
+        format!("{node} has committed {}", value_with_client(lost))
     };
-    format!("{promise}, but {nodes} committed {} in its place.", value(kept))
+    format!("{promise}, but {nodes} committed {} in its place.", entry_value(kept))
 }
 
 /// A later read misses a lost write.
 #[must_use]
-pub fn reads(reader: ClientId, key: &str, value: Option<&str>) -> String {
+pub fn read_misses_write(reader: ClientId, key: &str, value: Option<&str>) -> String {
     match value {
-        None => format!("{} then finds no value for {key}.", client(reader)),
-        Some(value) => format!("{} then reads {key}={value}.", client(reader)),
+        None => format!("{} then finds no value for {key}.", client_name(reader)),
+        Some(value) => format!("{} then reads {key}={value}.", client_name(reader)),
     }
 }
 
 /// The response that makes a history non-linearizable.
 #[must_use]
 pub fn impossible_response(requester: ClientId, operation: &ClientOperation, result: &OperationResult) -> String {
-    format!("{} gets “{result}” for “{operation}”, which contradicts the other responses.", client(requester))
+    format!("{} gets “{result}” for “{operation}”, which contradicts the other responses.", client_name(requester))
 }
 
 /// A request that has no response.
 #[must_use]
 pub fn still_waiting(requester: ClientId, operation: &ClientOperation, since: Time) -> String {
-    format!("{} has been waiting for “{operation}” since {}.", client(requester), marks::clock(since.0 as f64))
+    format!(
+        "{} has been waiting for “{operation}” since {}.",
+        client_name(requester),
+        marks::format_micros(since.0 as f64)
+    )
 }
 
 /// A node becomes leader.
 #[must_use]
-pub fn leads(node: NodeId, term: Term, protocol: ProtocolName) -> String {
+pub fn leader_elected(node: NodeId, term: Term, protocol: ProtocolName) -> String {
     let role = if protocol == ProtocolName::Pbft { "primary" } else { "leader" };
     format!("{node} becomes the {role} of {} {}.", protocol.presentation().era, term.within_instance().0)
 }
 
 /// The first difference between the run without a rule and the run with it. Returns `None` if neither has an event.
 #[must_use]
-pub fn difference(without: Option<String>, with: Option<String>) -> Option<String> {
-    match (without, with) {
-        (Some(without), Some(with)) => Some(format!("{without} With the rule on: {with}")),
-        (Some(without), None) => Some(format!("{without} With the rule on, this does not happen now.")),
-        (None, Some(with)) => Some(format!("This happens only with the rule on: {with}")),
+pub fn first_difference(without_rule: Option<String>, with_rule: Option<String>) -> Option<String> {
+    match (without_rule, with_rule) {
+        (Some(without_rule), Some(with_rule)) => Some(format!("{without_rule} With the rule on: {with_rule}")),
+        (Some(without_rule), None) => Some(format!("{without_rule} With the rule on, this does not happen now.")),
+        (None, Some(with_rule)) => Some(format!("This happens only with the rule on: {with_rule}")),
         (None, None) => None,
     }
 }
@@ -151,15 +157,22 @@ pub fn second_vote(node: NodeId, term: Term, first: NodeId, second: NodeId) -> S
 
 /// Raft: a node votes for a candidate whose log is behind its own. Each log is given by its last index and term.
 #[must_use]
-pub fn vote_for_stale_log(node: NodeId, own: (LogIndex, Term), candidate: NodeId, other: (LogIndex, Term)) -> String {
-    let (own_index, own_term) = own;
-    let (other_index, other_term) = other;
-    let (unit, own, other) = if own_term == other_term {
-        ("at index", own_index.0, other_index.0)
+pub fn vote_for_stale_log(
+    node: NodeId,
+    voter_last: (LogIndex, Term),
+    candidate: NodeId,
+    candidate_last: (LogIndex, Term),
+) -> String {
+    let (voter_index, voter_term) = voter_last;
+    let (candidate_index, candidate_term) = candidate_last;
+    let (unit, voter_end, candidate_end) = if voter_term == candidate_term {
+        ("at index", voter_index.0, candidate_index.0)
     } else {
-        ("in term", own_term.0, other_term.0)
+        ("in term", voter_term.0, candidate_term.0)
     };
-    format!("{node} votes for {candidate}, although {candidate}'s log ends {unit} {other} and its own {unit} {own}.")
+    format!(
+        "{node} votes for {candidate}, although {candidate}'s log ends {unit} {candidate_end} and its own {unit} {voter_end}."
+    )
 }
 
 /// Raft: a follower accepts an AppendEntries whose previous entry has the term `expected`, but its own has `found`.
@@ -177,7 +190,7 @@ pub fn commit_of_older_term(node: NodeId, term: Term, entry: &Entry) -> String {
     format!(
         "{node} leads term {} and commits {} because a majority stores it, although the entry is from term {}.",
         term.0,
-        value(entry),
+        entry_value(entry),
         entry.term.0
     )
 }
@@ -185,7 +198,7 @@ pub fn commit_of_older_term(node: NodeId, term: Term, entry: &Entry) -> String {
 /// Paxos: a proposer adopts the value of a ballot that is not the highest reported one.
 #[must_use]
 pub fn lower_ballot_adopted(node: NodeId, lower: &Vote, higher: &Vote) -> String {
-    if value(&lower.value) == value(&higher.value) {
+    if entry_value(&lower.value) == entry_value(&higher.value) {
         let lower = lower.ballot;
         let higher = higher.ballot;
         return format!(
@@ -194,9 +207,9 @@ pub fn lower_ballot_adopted(node: NodeId, lower: &Vote, higher: &Vote) -> String
     }
     format!(
         "{node} proposes {} from ballot {}, although a promise reports {} from the higher ballot {}.",
-        value(&lower.value),
+        entry_value(&lower.value),
         lower.ballot,
-        value(&higher.value),
+        entry_value(&higher.value),
         higher.ballot
     )
 }
@@ -215,7 +228,7 @@ pub fn unprepared_commit(node: NodeId, sequence: Sequence) -> String {
 
 /// PBFT: a view change leaves out a prepared batch.
 #[must_use]
-pub fn forgetful_view_change(node: NodeId, view: Term, sequence: Sequence) -> String {
+pub fn view_change_omits_prepared(node: NodeId, view: Term, sequence: Sequence) -> String {
     format!("{node} asks for view {} without reporting that it has prepared sequence number {}.", view.0, sequence.0)
 }
 
@@ -231,8 +244,8 @@ pub fn vote_against_lock(node: NodeId, view: Term, parent: Term, lock: Term) -> 
 /// Replaces the client ID at the start of an event's description with the name that the picture shows.
 #[must_use]
 pub fn with_client_name(text: &str) -> String {
-    let (subject, rest) = text.split_at(text.find([' ', ':', '\'']).unwrap_or(0));
+    let (subject, remainder) = text.split_at(text.find([' ', ':', '\'']).unwrap_or(0));
     let id = subject.strip_prefix('c').and_then(|number| number.parse().ok());
     let name = id.and_then(|id| view_model::client_name(ClientId(id)));
-    format!("{}{rest}", name.unwrap_or(subject))
+    format!("{}{remainder}", name.unwrap_or(subject))
 }

@@ -7,11 +7,11 @@ pub const PANEL: &str = "Challenge";
 /// Heading of the list.
 pub const CHALLENGES: &str = "Challenges";
 /// Link to the list.
-pub const ALL: &str = "All challenges";
+pub const ALL_CHALLENGES: &str = "All challenges";
 /// Introduction below the heading of the list, and description of the link to it.
-pub const INVITATION: &str = "You are the network, or a Byzantine node. Make your moves against the real protocol, and the checkers judge the run.";
+pub const INTRODUCTION: &str = "You are the network, or a Byzantine node. Make your moves against the real protocol, and the checkers judge the run.";
 /// Appended to the error for an invalid challenge link.
-pub const CHOOSE: &str = "Choose a challenge from the list.";
+pub const CHOOSE_FROM_LIST: &str = "Choose a challenge from the list.";
 /// Appended to the error for a link with a rejected move.
 pub const STARTS_OVER: &str = "The challenge opens at its start.";
 /// Notice that a custom file's solution is wrong.
@@ -45,11 +45,11 @@ pub const SKIP: &str = "Skip";
 /// Plays the last move again.
 pub const REPLAY: &str = "Replay";
 /// Copies the link to a solved attempt.
-pub const COPY: &str = "Copy the link to your solution";
+pub const COPY_SOLUTION_LINK: &str = "Copy the link to your solution";
 /// Link to the following challenge.
 pub const NEXT: &str = "Next challenge";
 /// Heading of the result after the solution has played.
-pub const WATCHED: &str = "That is one solution.";
+pub const SOLUTION_SHOWN: &str = "That is one solution.";
 /// Heading of the result of a failed attempt.
 pub const FAILED: &str = "Not solved.";
 /// Advice after a failed attempt.
@@ -63,30 +63,30 @@ pub const HOW_TO_PLAY: &str = "Select a node, link or message in the picture to 
 
 /// The symbol and the prefix of a goal that is reached, of one that is not, of a condition that holds, and of
 /// one that is broken.
-pub const STATES: [(&str, &str); 4] =
+pub const GOAL_STATES: [(&str, &str); 4] =
     [("✓", "Reached: "), ("", "Not reached yet: "), ("!", "Always: "), ("✕", "No longer true: ")];
 
 /// The challenge's number and protocol above the title. A custom challenge has no number.
 #[must_use]
-pub fn place(index: Option<usize>, protocol: &str) -> String {
+pub fn breadcrumb(index: Option<usize>, protocol: &str) -> String {
     let number = index.map(|index| format!(" {}", index + 1)).unwrap_or_default();
     format!("Challenge{number} · {protocol}")
 }
 
 /// The number of solved challenges.
 #[must_use]
-pub fn progress(solved: usize, total: usize) -> String {
+pub fn solved_count(solved: usize, total: usize) -> String {
     format!("{solved} of {total} solved")
 }
 
-fn moves(count: usize) -> String {
+fn format_moves(count: usize) -> String {
     if count == 1 { "1 move".into() } else { format!("{count} moves") }
 }
 
 /// The number of moves that remain.
 #[must_use]
 pub fn moves_left(count: usize) -> String {
-    format!("{} left", moves(count))
+    format!("{} left", format_moves(count))
 }
 
 /// How often a limited move can still be made.
@@ -97,31 +97,31 @@ pub fn uses_left(count: usize) -> String {
 
 /// The label of the hint button.
 #[must_use]
-pub fn hint(revealed: usize, total: usize) -> String {
+pub fn hint_button_label(revealed: usize, total: usize) -> String {
     if revealed == 0 { "Hint".into() } else { format!("Hint {revealed}/{total}") }
 }
 
 /// Heading of the result of a solved attempt.
 #[must_use]
-pub fn solved(count: usize, par: Option<usize>) -> String {
+pub fn solved_heading(count: usize, par: Option<usize>) -> String {
     let comparison = match par {
         Some(par) if count > par => format!(" Par is {par}."),
         Some(par) if count < par => format!(" That beats the par of {par}."),
         Some(_) => " That is par.".into(),
         None => String::new(),
     };
-    format!("Solved in {}.{comparison}", moves(count))
+    format!("Solved in {}.{comparison}", format_moves(count))
 }
 
 /// The moves made in a hard challenge.
 #[must_use]
-pub fn score(count: usize, limit: usize, par: usize) -> String {
+pub fn moves_and_par(count: usize, limit: usize, par: usize) -> String {
     format!("{count}/{limit} moves · par {par}")
 }
 
 /// Marks a hard challenge in the list.
 #[must_use]
-pub fn hard(par: usize) -> String {
+pub fn hard_badge(par: usize) -> String {
     format!("hard, par {par}")
 }
 
@@ -133,20 +133,20 @@ pub fn out_of_moves(goal: &str) -> String {
 
 /// Says that `condition` had to stay true.
 #[must_use]
-pub fn broken(condition: &str) -> String {
+pub fn condition_broken(condition: &str) -> String {
     format!("This had to stay true: “{condition}”.")
 }
 
 /// The reason why a move is rejected, as a sentence. A node's name keeps its lower case.
 #[must_use]
-pub fn rejected(reason: &str) -> String {
+pub fn move_rejected(reason: &str) -> String {
     let starts_with_node = reason.split(' ').next().is_some_and(|word| word.parse::<NodeId>().is_ok());
-    if starts_with_node { format!("{reason}.") } else { super::notice::and(reason, "").trim().into() }
+    if starts_with_node { format!("{reason}.") } else { super::notice::with_fallback(reason, "").trim().into() }
 }
 
 /// The caption before the first move.
 #[must_use]
-pub fn first_move(has_nodes: bool) -> String {
+pub fn first_move_prompt(has_nodes: bool) -> String {
     let instruction = if has_nodes { "Select a node, then choose a move." } else { "Choose a move." };
     format!("{instruction} Time stands still while you think.")
 }
@@ -159,18 +159,18 @@ pub fn not_selectable(node: NodeId) -> String {
 
 /// The caption of the move with this number, from 1.
 #[must_use]
-pub fn numbered(number: usize, label: &str) -> String {
+pub fn move_caption(number: usize, label: &str) -> String {
     format!("Move {number}: {label}")
 }
 
 /// The outcome of a turn in which `event` followed an election. `era` is the protocol's word for a term.
 #[must_use]
-pub fn after_election(winner: NodeId, era: &str, event: &str) -> String {
+pub fn outcome_after_election(winner: NodeId, era: &str, event: &str) -> String {
     format!("{winner} won a new {era}, and {event}")
 }
 
 /// The link from a lesson's last page to its challenge.
 #[must_use]
-pub fn from_lesson(name: &str) -> String {
+pub fn link_from_lesson(name: &str) -> String {
     format!("Challenge: {name} →")
 }

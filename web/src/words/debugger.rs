@@ -16,18 +16,18 @@ pub const EVENTS: &str = "Events";
 /// Accessible name of the search field.
 pub const FILTER: &str = "Search events";
 /// The search field's placeholder.
-pub const EXAMPLE: &str = "Search: n3 vote";
+pub const SEARCH_PLACEHOLDER: &str = "Search: n3 vote";
 /// Label of the checkbox that adds messages to the list.
 pub const MESSAGES: &str = "Messages";
 /// Shown in place of the explanation while nothing is selected.
-pub const SELECT: &str = "Select an event to see why it happened.";
+pub const SELECT_EVENT_PROMPT: &str = "Select an event to see why it happened.";
 
 /// The name of a variable. `era` is the protocol's word for a term.
 #[must_use]
-pub fn column(column: Column, era: &str) -> String {
+pub fn column_heading(column: Column, era: &str) -> String {
     match column {
         Column::Role => "role",
-        Column::Term => return super::inspector::era(era),
+        Column::Term => return super::inspector::era_label(era),
         Column::Vote => "voted for",
         Column::Leader => "[[leader]]",
         Column::Commit => "[[commit index]]",
@@ -41,7 +41,7 @@ pub fn column(column: Column, era: &str) -> String {
 
 /// Names the leader whose `nextIndex` and `matchIndex` the table shows.
 #[must_use]
-pub fn tracked_by(leader: Option<NodeId>) -> String {
+pub fn progress_owner_note(leader: Option<NodeId>) -> String {
     match leader {
         Some(leader) => format!("nextIndex and matchIndex are kept by leader {leader}."),
         None => "Only a leader keeps nextIndex and matchIndex.".into(),
@@ -50,13 +50,13 @@ pub fn tracked_by(leader: Option<NodeId>) -> String {
 
 /// A message in the event list.
 #[must_use]
-pub fn message(from: NodeId, to: NodeId, name: &str) -> String {
+pub fn message_summary(from: NodeId, to: NodeId, name: &str) -> String {
     format!("{from} → {to}: {name}")
 }
 
 /// The number of listed events, and which one is selected.
 #[must_use]
-pub fn count(list: &ListView, has_messages: bool) -> String {
+pub fn event_count(list: &ListView, has_messages: bool) -> String {
     let omitted = if list.is_truncated { "; older events are omitted" } else { "" };
     match (list.selected, list.total) {
         _ if list.unindexed > 0 => "Searching…".into(),

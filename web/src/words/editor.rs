@@ -5,7 +5,7 @@ use quorumscope_lab::scenario::ScenarioError;
 use crate::model::editor::sliders::{Setting, Slider};
 
 /// Accessible name of the text field.
-pub const TEXT: &str = "Scenario as TOML";
+pub const TEXT_FIELD_LABEL: &str = "Scenario as TOML";
 /// Status of a text that the run follows.
 pub const APPLIED: &str = "The run follows this text as you type.";
 /// Status of a valid text that the run does not follow.
@@ -27,7 +27,7 @@ pub const NO_STEPS: &str = "Crash a node or send a request: each action becomes 
 /// Explains how to move the selected step.
 pub const MOVE_HINT: &str = "Drag it, or press ← and →.";
 /// Explains why the selected step cannot be dragged.
-pub const WAITS: &str = "Its condition decides when it runs.";
+pub const CONDITIONAL_STEP_HINT: &str = "Its condition decides when it runs.";
 /// Button that deletes the selected step.
 pub const DELETE: &str = "Delete";
 /// Notice after a step was deleted.
@@ -41,31 +41,31 @@ pub const NOT_SET: &str = "The setting was not changed";
 
 /// The notice for an edit that would make the scenario invalid.
 #[must_use]
-pub fn rejected(failure: &str, error: &ScenarioError) -> String {
-    format!("{failure}: {}", sentence(&error.message))
+pub fn edit_rejected(failure: &str, error: &ScenarioError) -> String {
+    format!("{failure}: {}", with_full_stop(&error.message))
 }
 
 /// Ends an error message with a full stop, unless it is a question.
 #[must_use]
-pub fn sentence(message: &str) -> String {
+pub fn with_full_stop(message: &str) -> String {
     format!("{message}{}", if message.ends_with(['.', '?']) { "" } else { "." })
 }
 
 /// The button that goes to the line of an error.
 #[must_use]
-pub fn line(number: u32) -> String {
+pub fn error_line_label(number: u32) -> String {
     format!("Error in line {number}")
 }
 
 /// Says that the unapplied text of another scenario is kept.
 #[must_use]
-pub fn set_aside(name: &str) -> String {
+pub fn text_kept_note(name: &str) -> String {
     format!("Your earlier text for “{name}” is kept.")
 }
 
 /// Says how many steps have no place on the timeline.
 #[must_use]
-pub fn hidden_steps(count: usize) -> String {
+pub fn hidden_steps_badge(count: usize) -> String {
     format!("+{count}")
 }
 
@@ -74,7 +74,7 @@ pub const HIDDEN_STEPS: &str = "More steps: zoom in, or play on to reach them";
 
 /// A slider's label.
 #[must_use]
-pub fn slider(slider: &Slider) -> &'static str {
+pub fn slider_label(slider: &Slider) -> &'static str {
     match (slider.setting, slider.timeout_key) {
         (Setting::Latency, _) => "Latency",
         (Setting::Loss, _) => "Message loss",
@@ -88,17 +88,19 @@ pub fn slider(slider: &Slider) -> &'static str {
 
 /// A slider's value with its unit.
 #[must_use]
-pub fn value(slider: &Slider) -> String {
+pub fn slider_value(slider: &Slider) -> String {
     // A loss rate is in parts per million, and a duration in microseconds.
     match (slider.setting, slider.upper) {
-        (Setting::Loss, _) => format!("{} %", decimal(slider.value, 4)),
-        (_, Some(upper)) if upper != slider.value => format!("{}–{} ms", decimal(slider.value, 3), decimal(upper, 3)),
-        _ => format!("{} ms", decimal(slider.value, 3)),
+        (Setting::Loss, _) => format!("{} %", format_decimal(slider.value, 4)),
+        (_, Some(upper)) if upper != slider.value => {
+            format!("{}–{} ms", format_decimal(slider.value, 3), format_decimal(upper, 3))
+        }
+        _ => format!("{} ms", format_decimal(slider.value, 3)),
     }
 }
 
 /// Formats `value` divided by 10 to the power of `places`, without trailing zeros.
-fn decimal(value: u64, places: u32) -> String {
+fn format_decimal(value: u64, places: u32) -> String {
     let unit = 10_u64.pow(places);
     let width = places as usize;
     let padded = format!("{}.{:0width$}", value / unit, value % unit);

@@ -39,14 +39,14 @@ const MALFORMED: &str = "it is malformed";
 
 /// One sentence for each failure.
 #[must_use]
-pub fn sentences(failures: &[Failure]) -> String {
+pub fn describe_all(failures: &[Failure]) -> String {
     let sentence = |failure: &Failure| format!("{}: {}.", title(failure), failure.reason);
     failures.iter().map(sentence).collect::<Vec<_>>().join(" ")
 }
 
 /// Names an entry by its command, or else by its index and term.
 #[must_use]
-pub fn entry(index: LogIndex, term: Term, entry: Option<&Entry>) -> String {
+pub fn entry_name(index: LogIndex, term: Term, entry: Option<&Entry>) -> String {
     match entry.map(|entry| view_model::entry(entry.borrowed())) {
         Some(display) if display.class == EntryClass::Command => display.label,
         Some(_) | None => format!("entry {} of term {}", index.0, term.0),
@@ -55,7 +55,7 @@ pub fn entry(index: LogIndex, term: Term, entry: Option<&Entry>) -> String {
 
 /// Why a Raft voter, whose log ends with `last_entry`, rejected `candidate`.
 #[must_use]
-pub fn vote(reason: VoteRejection, candidate: NodeId, last_entry: &str) -> String {
+pub fn vote_rejection(reason: VoteRejection, candidate: NodeId, last_entry: &str) -> String {
     match reason {
         VoteRejection::LogBehind => format!("{candidate} lacks {last_entry}"),
         VoteRejection::StaleTerm => format!("{candidate}'s term was too old"),
@@ -69,13 +69,13 @@ pub fn vote(reason: VoteRejection, candidate: NodeId, last_entry: &str) -> Strin
 
 /// The predicate and the reason of Paxos acceptors that rejected a ballot.
 #[must_use]
-pub fn ballot(rejected: Ballot, promised: Ballot) -> [String; 2] {
+pub fn ballot_rejection(rejected: Ballot, promised: Ballot) -> [String; 2] {
     [format!("rejected {rejected}"), format!("already promised {promised}")]
 }
 
 /// Why a PBFT replica rejected a pre-prepare.
 #[must_use]
-pub fn pre_prepare(reason: &PrePrepareRejection) -> &'static str {
+pub fn pre_prepare_rejection(reason: &PrePrepareRejection) -> &'static str {
     match reason {
         PrePrepareRejection::OtherDigest { .. } => CONFLICT,
         PrePrepareRejection::LogTime => WRONG_TIME,
@@ -86,7 +86,7 @@ pub fn pre_prepare(reason: &PrePrepareRejection) -> &'static str {
 
 /// Why a PBFT replica rejected a new view.
 #[must_use]
-pub fn new_view(reason: NewViewRejection) -> &'static str {
+pub fn new_view_rejection(reason: NewViewRejection) -> &'static str {
     match reason {
         NewViewRejection::ViewChanges => "it lacks valid view changes",
         NewViewRejection::DoesNotFollow => "it contradicts its view changes",
@@ -95,7 +95,7 @@ pub fn new_view(reason: NewViewRejection) -> &'static str {
 
 /// Why a HotStuff replica rejected a block.
 #[must_use]
-pub fn block(reason: &hotstuff::VoteRejection) -> &'static str {
+pub fn block_rejection(reason: &hotstuff::VoteRejection) -> &'static str {
     match reason {
         hotstuff::VoteRejection::Voted { .. } => "too late to vote in its view",
         hotstuff::VoteRejection::Unsafe { .. } => "it conflicts with the locked block",
@@ -107,7 +107,7 @@ pub fn block(reason: &hotstuff::VoteRejection) -> &'static str {
 
 /// Why a replica of the hybrid rejected a batch.
 #[must_use]
-pub fn link(reason: &LinkRejection) -> &'static str {
+pub fn batch_rejection(reason: &LinkRejection) -> &'static str {
     match reason {
         LinkRejection::OtherHash { .. } => CONFLICT,
         LinkRejection::LogTime => WRONG_TIME,
@@ -118,18 +118,18 @@ pub fn link(reason: &LinkRejection) -> &'static str {
 
 /// Why a candidate has no quorum.
 #[must_use]
-pub fn votes(granted: usize, voters: usize) -> String {
+pub fn too_few_votes(granted: usize, voters: usize) -> String {
     format!("only {granted} of {voters} votes")
 }
 
 /// Why a replica cannot respond to `request`.
 #[must_use]
-pub fn uncommitted(request: &str) -> String {
+pub fn request_uncommitted(request: &str) -> String {
     format!("too few votes for {request}")
 }
 
 /// Why a node cannot forward a request.
 #[must_use]
-pub fn unreachable(leader: NodeId) -> String {
+pub fn leader_unreachable(leader: NodeId) -> String {
     format!("it cannot reach {leader}")
 }

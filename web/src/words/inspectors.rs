@@ -3,29 +3,29 @@
 /// The inspector.
 pub mod inspect {
     /// Shown while nothing is selected.
-    pub const NOTHING: &str = "Click a node, a message or a log entry to see what it knows and why.";
+    pub const NO_SELECTION: &str = "Click a node, a message or a log entry to see what it knows and why.";
     /// Row label for the node's threat level.
     pub const THREAT: &str = "[[threat]]";
     /// Row label for a conviction of Byzantine behaviour.
     pub const CONVICTED: &str = "[[convicted|evidence]]";
     /// Row label for a Byzantine node's attacks.
-    pub const LIES: &str = "[[attacks|Byzantine]]";
+    pub const ATTACKS: &str = "[[attacks|Byzantine]]";
     /// Row label for a conflict with other nodes' entries.
-    pub const DIFFERS: &str = "conflict";
+    pub const CONFLICT: &str = "conflict";
     /// Row label for the node's epoch.
     pub const EPOCH: &str = "[[epoch]]";
     /// Row label for the node's membership role, such as voter or learner.
-    pub const PART: &str = "membership";
+    pub const MEMBERSHIP: &str = "membership";
     /// Row label for the configuration in effect at the node.
     pub const MEMBERS: &str = "members";
     /// Row label for a leader's last confirmed heartbeat.
-    pub const ROUND: &str = "[[heartbeat]]";
+    pub const HEARTBEAT: &str = "[[heartbeat]]";
     /// Row label for the log summary.
     pub const LOG: &str = "[[log]]";
     /// Row label for an edge's subscriptions.
-    pub const HOLDS: &str = "subscribes to";
+    pub const SUBSCRIPTIONS: &str = "subscribes to";
     /// Row label for the entries that an edge received without their payload.
-    pub const LEFT_OUT: &str = "omitted";
+    pub const OMITTED: &str = "omitted";
     /// Row label for the node's latest snapshot.
     pub const SNAPSHOT: &str = "[[snapshot]]";
     /// Row label for the disk state.
@@ -41,7 +41,7 @@ pub mod inspect {
     /// The heading of a leader's table of followers.
     pub const PROGRESS: &str = "Follower progress";
     /// The heading of the causal chain.
-    pub const CHAIN: &str = "Causal chain";
+    pub const CAUSAL_CHAIN: &str = "Causal chain";
     /// Heading of the client operations.
     pub const CLIENTS: &str = "Client operations";
     /// Accessible name of the proposal form.
@@ -59,7 +59,7 @@ pub mod inspect {
     /// Row label for a message's receiver.
     pub const TO: &str = "to";
     /// Row label for a message's departure time.
-    pub const LEFT: &str = "sent";
+    pub const SENT: &str = "sent";
     /// Row label for a message's arrival time.
     pub const ARRIVES: &str = "arrives";
     /// Replaces the arrival time of a held message.
@@ -67,15 +67,15 @@ pub mod inspect {
     /// Shown for a message that is no longer in flight.
     pub const ARRIVED: &str = "No longer in flight.";
     /// Shown for a message that waits for a disk write on its sender.
-    pub const WAITS: &str = "Not sent yet: waiting for a disk write on the sender.";
+    pub const WAITING_FOR_DISK: &str = "Not sent yet: waiting for a disk write on the sender.";
 
     /// Shown for a message that is sent after the cursor's time.
     #[must_use]
-    pub fn unsent(at: quorumscope_core::types::Time) -> String {
-        format!("Not sent yet: it will be sent at {}.", super::inspector::at(at))
+    pub fn not_sent_until(at: quorumscope_core::types::Time) -> String {
+        format!("Not sent yet: it will be sent at {}.", super::inspector::format_time(at))
     }
     /// Row label for the nodes that have an entry.
-    pub const ON: &str = "stored on";
+    pub const STORED_ON: &str = "stored on";
     /// Row label for the nodes that have persisted an entry.
     pub const DURABLE_ON: &str = "[[durable]] on";
     /// Row label for the nodes that know an entry to be committed.
@@ -101,7 +101,7 @@ pub mod inspector {
     /// Column heading for nextIndex.
     pub const NEXT: &str = "nextIndex";
     /// Column heading for the time since a follower's last response.
-    pub const HEARD: &str = "last reply";
+    pub const LAST_REPLY: &str = "last reply";
     /// Description of a working link.
     pub const LINK_OPEN: &str = "Messages pass in this direction.";
     /// Description of a cut link.
@@ -111,36 +111,40 @@ pub mod inspector {
 
     /// Row label for the term, view or ballot, marked as a glossary term.
     #[must_use]
-    pub fn era(name: &str) -> String {
+    pub fn era_label(name: &str) -> String {
         format!("[[{name}]]")
     }
 
     /// A node's title.
     #[must_use]
-    pub fn node(node: NodeId) -> String {
+    pub fn node_title(node: NodeId) -> String {
         format!("Node {node}")
     }
 
     /// Says when a node became Byzantine and when its current attacks began.
     #[must_use]
-    pub fn since(since: Time, at: Time) -> String {
-        if since == at {
-            format!("permanently since {}", self::at(since))
+    pub fn attack_period(byzantine_since: Time, attack_since: Time) -> String {
+        if byzantine_since == attack_since {
+            format!("permanently since {}", self::format_time(byzantine_since))
         } else {
-            format!("permanently since {}; current attack since {}", self::at(since), self::at(at))
+            format!(
+                "permanently since {}; current attack since {}",
+                self::format_time(byzantine_since),
+                self::format_time(attack_since)
+            )
         }
     }
 
     /// Lists the targets of a Byzantine node's attacks.
     #[must_use]
-    pub fn against(against: &[Endpoint]) -> String {
-        let names = crate::words::joined(against, ", ");
+    pub fn attack_targets(targets: &[Endpoint]) -> String {
+        let names = crate::words::join_names(targets, ", ");
         if names.is_empty() { String::new() } else { format!("It targets {names}.") }
     }
 
     /// A node's epoch.
     #[must_use]
-    pub fn epoch(node_epoch: u64, latest_epoch: u64, is_up: bool) -> String {
+    pub fn epoch_status(node_epoch: u64, latest_epoch: u64, is_up: bool) -> String {
         if !is_up {
             format!("not running; the latest epoch is {latest_epoch}")
         } else if node_epoch < latest_epoch {
@@ -152,13 +156,13 @@ pub mod inspector {
 
     /// A client's title.
     #[must_use]
-    pub fn client(client: ClientId) -> String {
+    pub fn client_title(client: ClientId) -> String {
         format!("Client {client}")
     }
 
     /// An entry's title.
     #[must_use]
-    pub fn entry(index: LogIndex, node: NodeId) -> String {
+    pub fn entry_title(index: LogIndex, node: NodeId) -> String {
         format!("Entry {} of {node}", index.0)
     }
 
@@ -170,7 +174,7 @@ pub mod inspector {
 
     /// A short summary of a log.
     #[must_use]
-    pub fn log(length: u64, base: LogIndex, commit: LogIndex, is_up: bool) -> String {
+    pub fn log_summary(length: u64, base: LogIndex, commit: LogIndex, is_up: bool) -> String {
         let entries = if length == 1 { "entry" } else { "entries" };
         if is_up && base > LogIndex::ZERO {
             return format!("{length} {entries} after {}, committed through {}", base.0, commit.0);
@@ -184,7 +188,7 @@ pub mod inspector {
 
     /// An edge's subscriptions: the known names, and the number of unnamed ranges.
     #[must_use]
-    pub fn holds(names: &[&str], unnamed_ranges: usize) -> String {
+    pub fn subscription_list(names: &[&str], unnamed_ranges: usize) -> String {
         let mut parts: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         match unnamed_ranges {
             0 => {}
@@ -196,22 +200,22 @@ pub mod inspector {
 
     /// How many commands in an edge's log have no body.
     #[must_use]
-    pub fn left_out(left_out: usize, commands: usize) -> String {
-        if left_out == 0 {
+    pub fn omitted_commands(omitted: usize, commands: usize) -> String {
+        if omitted == 0 {
             return "nothing".into();
         }
-        format!("{left_out} of {commands} commands in its log; only their index, term and digest are stored")
+        format!("{omitted} of {commands} commands in its log; only their index, term and digest are stored")
     }
 
     /// A node's newest snapshot.
     #[must_use]
-    pub fn snapshot(index: LogIndex) -> String {
+    pub fn snapshot_summary(index: LogIndex) -> String {
         format!("through entry {}", index.0)
     }
 
     /// Describes a follower's replication mode: snapshot, probing or window full. Empty for normal replication.
     #[must_use]
-    pub fn feeds(progress: &Progress, held_back: u64) -> String {
+    pub fn replication_mode(progress: &Progress, held_back: u64) -> String {
         match progress.snapshot {
             Some(sent) => format!("snapshot {}, {}/{} B", sent.index.0, sent.offset, sent.total),
             None if progress.probing => "probing".into(),
@@ -222,67 +226,67 @@ pub mod inspector {
 
     /// Formats an elapsed time in milliseconds.
     #[must_use]
-    pub fn ago(ago: TimeDelta) -> String {
-        format!("{:.0} ms ago", ago.0 as f64 / 1_000.0)
+    pub fn format_elapsed(elapsed: TimeDelta) -> String {
+        format!("{:.0} ms ago", elapsed.0 as f64 / 1_000.0)
     }
 
     /// A leader's last confirmed heartbeat, on which its lease and check-quorum rely.
     #[must_use]
-    pub fn rounds(rounds: &LeaderRounds, now: Time) -> String {
+    pub fn heartbeat_status(rounds: &LeaderRounds, now: Time) -> String {
         match rounds.proven {
-            Some((_, sent)) => format!("A majority acknowledged the heartbeat sent {}", ago(now - sent)),
+            Some((_, sent)) => format!("A majority acknowledged the heartbeat sent {}", format_elapsed(now - sent)),
             None => "No majority has acknowledged a recent heartbeat".into(),
         }
     }
 
     /// The heading of a state machine, with its applied index.
     #[must_use]
-    pub fn state(through: LogIndex) -> String {
-        format!("{} through entry {}", super::inspect::STATE, through.0)
+    pub fn state_heading(applied_index: LogIndex) -> String {
+        format!("{} through entry {}", super::inspect::STATE, applied_index.0)
     }
 
     /// Formats a timer's total duration.
     #[must_use]
-    pub fn timer(timer: &Timer) -> String {
+    pub fn timer_duration(timer: &Timer) -> String {
         let duration_us = timer.deadline.0.saturating_sub(timer.armed.0);
         format!("{:.0} ms, on its own clock", duration_us as f64 / 1_000.0)
     }
 
     /// Describes a disk with no pending writes.
     #[must_use]
-    pub fn synced(durable: u64) -> String {
+    pub fn disk_synced(durable: u64) -> String {
         if durable == 0 { "synced".into() } else { format!("synced through {durable}") }
     }
 
     /// Describes a disk with pending writes.
     #[must_use]
-    pub fn writing(writes: usize, durable: u64, waiting: usize) -> String {
+    pub fn disk_writing(writes: usize, durable: u64, waiting: usize) -> String {
         let held = if waiting == 0 { String::new() } else { format!(", {waiting} waiting for the sync") };
         format!("writing ({writes}), synced through {durable}{held}")
     }
 
     /// The heading of the causal chain, with its length.
     #[must_use]
-    pub fn chain(length: usize) -> String {
-        format!("{} ({length})", super::inspect::CHAIN)
+    pub fn chain_heading(length: usize) -> String {
+        format!("{} ({length})", super::inspect::CAUSAL_CHAIN)
     }
 
     /// Formats the time of the event that an explanation describes.
     #[must_use]
-    pub fn then(time: Time) -> String {
-        format!("at {}", at(time))
+    pub fn event_time(time: Time) -> String {
+        format!("at {}", format_time(time))
     }
 
     /// Warns that a live node has not reported for a while.
     #[must_use]
-    pub fn silent(node: NodeId, since: Time) -> String {
-        format!("{node} last reported at {}. The values below may be stale.", at(since))
+    pub fn stale_node_warning(node: NodeId, since: Time) -> String {
+        format!("{node} last reported at {}. The values below may be stale.", format_time(since))
     }
 
     /// Formats a time in milliseconds, or in seconds from 10 s on.
     #[must_use]
-    pub fn at(time: Time) -> String {
-        crate::words::marks::clock(time.0 as f64)
+    pub fn format_time(time: Time) -> String {
+        crate::words::marks::format_micros(time.0 as f64)
     }
 }
 
@@ -295,13 +299,13 @@ pub mod insight {
     use quorumscope_lab::view::View;
 
     /// The question about a selected event.
-    pub const HAPPENED: &str = "What happened?";
+    pub const EVENT_QUESTION: &str = "What happened?";
     /// The question about a change of leader.
-    pub const LEADER_CHANGED: &str = "Why did the leader change?";
+    pub const LEADER_CHANGE_QUESTION: &str = "Why did the leader change?";
 
     /// The question about a node's role.
     #[must_use]
-    pub fn role(view: &View, node: NodeId) -> String {
+    pub fn role_question(view: &View, node: NodeId) -> String {
         let Some(node_view) = view.nodes.get(&node) else { return String::new() };
         let display = view.role_display(node_view);
         let membership = view.member_status(node);
@@ -326,20 +330,20 @@ pub mod insight {
 
     /// The question about the set of voters.
     #[must_use]
-    pub fn voters(view: &View) -> String {
-        let names = crate::words::joined(&view.voters, ", ");
+    pub fn voters_question(view: &View) -> String {
+        let names = crate::words::join_names(&view.voters, ", ");
         format!("Why do {names} vote?")
     }
 
     /// The question of why an entry is or is not committed.
     #[must_use]
-    pub fn committed(index: LogIndex, is_committed: bool) -> String {
+    pub fn commit_question(index: LogIndex, is_committed: bool) -> String {
         format!("Why is entry {}{} committed?", index.0, if is_committed { "" } else { " not" })
     }
 
     /// Explains a crash that the user caused.
     #[must_use]
-    pub fn by_hand(node: NodeId) -> String {
+    pub fn crashed_by_user(node: NodeId) -> String {
         format!("You crashed {node}. The data on its disk survives.")
     }
 }
@@ -349,50 +353,50 @@ pub mod checks {
     use quorumscope_core::types::{NodeId, TimeDelta};
 
     /// Shown for an expectation that is undecided at the cursor.
-    pub const OPEN: &str = "not decided yet";
+    pub const UNDECIDED: &str = "not decided yet";
     /// Shown instead of the checks while the run is being computed.
     pub const COMPUTING: &str = "No verdict yet: the run is being computed.";
     /// A live cluster is not checked.
-    pub const LIVE: &str =
+    pub const LIVE_NOT_CHECKED: &str =
         "Live clusters are not checked: the checks need to see every disk, which only a simulation can.";
 
     /// Heading of the folded checks, which all hold.
     #[must_use]
-    pub fn passed(count: usize) -> String {
+    pub fn passed_heading(count: usize) -> String {
         if count == 1 { "✓ 1 check holds".into() } else { format!("✓ {count} checks hold") }
     }
 
     /// Heading of the folded requests that open client sessions.
     pub const SESSIONS: &str = "Client sessions";
     /// Status of a pending operation.
-    pub const WAITS: &str = "pending";
+    pub const PENDING: &str = "pending";
 
     /// Status of an operation that has too few matching replies to confirm its result.
     #[must_use]
-    pub fn unconfirmed(verdict: &str, by: NodeId, equal: u32, needed: u32) -> String {
-        format!("{verdict} · {by}: {equal} of {needed} equal replies")
+    pub fn unconfirmed_status(verdict: &str, replier: NodeId, equal_replies: u32, needed: u32) -> String {
+        format!("{verdict} · {replier}: {equal_replies} of {needed} equal replies")
     }
 
     /// An operation's outcome, and how long the client waited for it.
     #[must_use]
-    pub fn outcome(result: &str, latency: TimeDelta) -> String {
-        let ms = latency.0 as f64 / 1_000.0;
+    pub fn outcome_with_latency(result: &str, latency: TimeDelta) -> String {
+        let latency_ms = latency.0 as f64 / 1_000.0;
         // A live cluster may report the request and the response together, so no duration was measured.
-        if ms < 0.5 {
+        if latency_ms < 0.5 {
             return result.into();
         }
         // Longer texts would read as if the time belonged to their last word.
         let comma = if result.contains(' ') { "," } else { "" };
-        if ms < 10_000.0 {
-            format!("{result}{comma} after {ms:.0} ms")
+        if latency_ms < 10_000.0 {
+            format!("{result}{comma} after {latency_ms:.0} ms")
         } else {
-            format!("{result}{comma} after {:.1} s", ms / 1_000.0)
+            format!("{result}{comma} after {:.1} s", latency_ms / 1_000.0)
         }
     }
 
     /// Formats the number of attempts. Empty for a single attempt.
     #[must_use]
-    pub fn attempts(count: u32) -> String {
+    pub fn attempts_suffix(count: u32) -> String {
         if count > 1 { format!(", {count} attempts") } else { String::new() }
     }
 }

@@ -9,15 +9,15 @@ pub const LESSONS: &str = "All lessons";
 /// Button that opens the search, and the label of its field.
 pub const SEARCH: &str = "Search";
 /// Introduction below the heading of the lesson list.
-pub const INVITATION: &str = "Each page asks one question. Make a prediction, then watch the run to check it.";
+pub const INTRODUCTION: &str = "Each page asks one question. Make a prediction, then watch the run to check it.";
 /// Appended to the error for an invalid lesson link.
-pub const CHOOSE: &str = "Choose a lesson from the list.";
+pub const CHOOSE_FROM_LIST: &str = "Choose a lesson from the list.";
 /// Closes the list.
 pub const CLOSE: &str = "Back to the lesson";
 /// Link to the lessons on the map page.
 pub const MAP: &str = "Four more lessons on the map";
 /// Description of the lessons on the map page.
-pub const MAP_ABOUT: &str = "What consensus is for: programs that keep running when their machine fails.";
+pub const MAP_DESCRIPTION: &str = "What consensus is for: programs that keep running when their machine fails.";
 /// Opens a lesson file.
 pub const OPEN_FILE: &str = "Open or drop a lesson file of your own";
 /// Link to the documentation of lesson files.
@@ -39,18 +39,18 @@ pub const NEXT: &str = "Next";
 /// Button that advances to the next lesson.
 pub const NEXT_LESSON: &str = "Next lesson";
 /// Leaves the lesson at the present moment.
-pub const LEAVE: &str = "Open in the laboratory";
+pub const OPEN_IN_LABORATORY: &str = "Open in the laboratory";
 
 /// The lesson and page number above the title. A custom lesson has no number.
 #[must_use]
-pub fn place(number: Option<usize>, page: usize, pages: usize) -> String {
+pub fn breadcrumb(number: Option<usize>, page: usize, pages: usize) -> String {
     let lesson = number.map(|number| format!("Lesson {number} · ")).unwrap_or_default();
     format!("{lesson}{page} of {pages}")
 }
 
 /// Formats the learner's progress in a lesson, given the result of each page.
 #[must_use]
-pub fn progress(results: &[PageResult]) -> String {
+pub fn progress_summary(results: &[PageResult]) -> String {
     let count = |wanted: PageResult| results.iter().filter(|result| **result == wanted).count();
     let pages = results.len();
     let correct = count(PageResult::Correct);
@@ -66,7 +66,7 @@ pub fn progress(results: &[PageResult]) -> String {
 
 /// The name of a page's run.
 #[must_use]
-pub fn run(lesson: &str, page: usize) -> String {
+pub fn run_name(lesson: &str, page: usize) -> String {
     format!("{lesson}, page {page}")
 }
 

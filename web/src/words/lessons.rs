@@ -8,19 +8,19 @@ pub mod lesson {
     pub const SCENARIO: &str = "Scenario";
     /// Heading above the scenario's title, with the protocol's name.
     #[must_use]
-    pub fn scenario(protocol: ProtocolName) -> String {
+    pub fn scenario_heading(protocol: ProtocolName) -> String {
         format!("{SCENARIO} · {}", protocol.presentation().title)
     }
 
     /// Heading above the name of a live cluster.
     pub const LIVE: &str = "Live cluster";
     /// Heading of the suggestions.
-    pub const TRY: &str = "Try this";
+    pub const SUGGESTIONS_HEADING: &str = "Try this";
     /// Replaces the time of a step that waits for a condition.
-    pub const THEN: &str = "then";
+    pub const CONDITIONAL_STEP_TIME: &str = "then";
     /// The heading of a scenario's steps.
     #[must_use]
-    pub fn steps(count: usize) -> String {
+    pub fn steps_heading(count: usize) -> String {
         format!("Steps of this scenario ({count})")
     }
 
@@ -31,25 +31,26 @@ pub mod lesson {
 
     /// Note that a run from a trace file is read-only.
     #[must_use]
-    pub fn recorded(file: &str) -> String {
+    pub fn read_only_note(file: &str) -> String {
         format!("Recorded in {file}. You can inspect any moment, but not change the run.")
     }
 
     /// Tooltip of a clickable time.
-    pub const GO_THERE: &str = "Go to this moment";
+    pub const TIME_LINK_TOOLTIP: &str = "Go to this moment";
     /// The heading while a run is being computed.
     pub const COMPUTING: &str = "Not computed yet";
     /// Description of a live cluster.
     pub const LIVE_TEXT: &str = "These are real nodes. The page shows what they report, and they never wait for it.";
     /// Default description of a scenario from a link or a file.
-    pub const OWN: &str = "This run was opened from a link or a file. Step through it, or change it at any point.";
+    pub const CUSTOM_RUN_DESCRIPTION: &str =
+        "This run was opened from a link or a file. Step through it, or change it at any point.";
     /// Suggestions for a scenario from a link or a file.
-    pub const OWN_TRIES: [&str; 2] =
+    pub const CUSTOM_RUN_SUGGESTIONS: [&str; 2] =
         ["Jump from mark to mark with Shift → and Shift ←.", "Select a node or a message to see its explanation."];
 }
 
 /// The form for a custom run.
-pub mod own {
+pub mod custom_run {
     /// Opens the form.
     pub const TITLE: &str = "Start a run of your own";
     /// The run's name.
@@ -68,5 +69,5 @@ pub mod own {
     /// Starts the run.
     pub const START: &str = "Start";
     /// The run's description.
-    pub const TEXT: &str = "This run has no scripted steps: you control it. Spare nodes join when you add them.";
+    pub const DESCRIPTION: &str = "This run has no scripted steps: you control it. Spare nodes join when you add them.";
 }

@@ -4,30 +4,31 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::Time;
 use quorumscope_lab::protocols::ProtocolName;
 
-use super::inspector::at;
+use super::inspector::format_time;
 use crate::model::live::{Episode, EpisodeKind};
 
 /// Heading of the connection page.
 pub const TITLE: &str = "Watch a real cluster";
 /// Introduction to the live view.
-pub const WHAT: &str = "The laboratory simulates its nodes. Here, real nodes run on your machine, and the page shows what they report. Crash one or cut a link, and see why the leader changed.";
+pub const INTRODUCTION: &str = "The laboratory simulates its nodes. Here, real nodes run on your machine, and the page shows what they report. Crash one or cut a link, and see why the leader changed.";
 /// The first setup step.
 pub const START: &str = "Start three nodes";
 /// The command that starts the nodes.
 pub const COMMAND: &str = "quorumscope serve";
 /// An alternative way to start the nodes.
-pub const OR_RUN: &str =
+pub const START_ALTERNATIVE: &str =
     "In the repository, ./run does the same. If either one is serving this page, its nodes are already running.";
 /// The second setup step, which also labels the link field.
 pub const PASTE: &str = "Paste the link that it prints after “live cluster”";
 /// The field's placeholder.
-pub const EXAMPLE: &str = "http://127.0.0.1:8080/#live=…&token=…";
+pub const LINK_PLACEHOLDER: &str = "http://127.0.0.1:8080/#live=…&token=…";
 /// Opens the link.
 pub const JOIN: &str = "Join";
 /// Explains why the link is required.
-pub const TOKEN: &str = "The link contains a token that lets you crash nodes, so the server never sends it to a page. This tab remembers it until you close the tab.";
+pub const TOKEN_NOTE: &str = "The link contains a token that lets you crash nodes, so the server never sends it to a page. This tab remembers it until you close the tab.";
 /// Error for pasted text that is not a live cluster link.
-pub const NO_LINK: &str = "This is not a live cluster link. Copy the entire link, from http to the end of the token.";
+pub const INVALID_LINK: &str =
+    "This is not a live cluster link. Copy the entire link, from http to the end of the token.";
 /// Error for a link without a token.
 pub const NO_TOKEN: &str = "The link has no token. Copy the entire link, from http to the end of the token.";
 /// The link to the manual.
@@ -39,20 +40,24 @@ pub const NO_RESPONSE: &str = "No cluster responds at this address. Start one, a
 
 /// Formats the relay's reason for rejecting the connection.
 #[must_use]
-pub fn rejected(reason: &str) -> String {
+pub fn connection_rejected(reason: &str) -> String {
     format!("The cluster rejected the connection: {reason}.")
 }
 
 /// The connection has ended.
 #[must_use]
-pub fn disconnected(last: Time) -> String {
-    format!("The connection ended at {}. You can still rewind through the recording.", at(last))
+pub fn connection_ended(last: Time) -> String {
+    format!("The connection ended at {}. You can still rewind through the recording.", format_time(last))
 }
 
 /// Warning shown while the cursor is in a gap in the records.
 #[must_use]
-pub fn gap((from, to): (Time, Time)) -> String {
-    format!("Records from {} to {} are missing, so values may not have been updated since {0}.", at(from), at(to))
+pub fn gap_warning((from, to): (Time, Time)) -> String {
+    format!(
+        "Records from {} to {} are missing, so values may not have been updated since {0}.",
+        format_time(from),
+        format_time(to)
+    )
 }
 
 /// The view replays an episode.
@@ -72,7 +77,7 @@ pub const START_WRITES: &str = "Start writes";
 
 /// Names an episode and its real duration.
 #[must_use]
-pub fn episode(episode: &Episode, protocol: ProtocolName) -> String {
+pub fn episode_summary(episode: &Episode, protocol: ProtocolName) -> String {
     /// A longer operation does not fit on a phone.
     const MAX_CHARS: usize = 24;
     let subject = match &episode.kind {
@@ -103,7 +108,7 @@ pub const TRY_OUTSIDE: &str = "This page only watches. Write with “quorumscope
 
 /// Suggestion for a cluster whose nodes the page can crash.
 #[must_use]
-pub fn try_crash(protocol: ProtocolName) -> &'static str {
+pub fn crash_suggestion(protocol: ProtocolName) -> &'static str {
     match protocol {
         ProtocolName::Raft => {
             "Crash the [[leader]]. Once their [[timers|election timeout]] run out, the others elect a new one."
@@ -118,7 +123,7 @@ pub fn try_crash(protocol: ProtocolName) -> &'static str {
 }
 
 /// The projector's caption until the seats of a class are full.
-pub const SCAN: &str = "Scan the code to join the cluster with your phone.";
+pub const SCAN_PROMPT: &str = "Scan the code to join the cluster with your phone.";
 /// The legend of the badge on a node that runs in a browser.
 pub const TAB: &str = "browser tab";
 /// The name of the page's own client in a class.
@@ -130,7 +135,7 @@ pub const REJECTION_COLUMNS: [&str; 3] = ["Rejected", "by", "because"];
 
 /// Lists the nodes and clients that have rejected something.
 #[must_use]
-pub fn rejecters(endpoints: &[Endpoint]) -> String {
+pub fn endpoint_list(endpoints: &[Endpoint]) -> String {
     /// The honest replicas of a class of seven all fit.
     const MAX_LISTED: usize = 6;
     let name = |endpoint: &Endpoint| match endpoint {
@@ -143,7 +148,7 @@ pub fn rejecters(endpoints: &[Endpoint]) -> String {
 
 /// Adds the number of browser tabs to a cluster's name.
 #[must_use]
-pub fn with_tabs(name: &str, tabs: usize) -> String {
+pub fn name_with_tab_count(name: &str, tabs: usize) -> String {
     match tabs {
         0 => name.into(),
         1 => format!("{name} and 1 tab"),

@@ -26,20 +26,20 @@ pub const ABOUT: &str = "The nodes start from the given [[logs|log]]. Time one o
 
 /// The accessible name of a control in a node's row.
 #[must_use]
-pub fn control(node: NodeId, name: &str) -> String {
+pub fn control_label(node: NodeId, name: &str) -> String {
     format!("{node}: {name}")
 }
 
 /// Names the field of the entry at `index`.
 #[must_use]
-pub fn entry(index: usize) -> String {
+pub fn entry_label(index: usize) -> String {
     format!("term at index {index}")
 }
 
 /// Introduces the reason why the run does not follow the draft.
 #[must_use]
-pub fn impossible(reason: &str) -> String {
-    format!("Not possible: {}", super::editor::sentence(reason))
+pub fn impossible_state(reason: &str) -> String {
+    format!("Not possible: {}", super::editor::with_full_stop(reason))
 }
 
 /// The error for a field that needs a term.
@@ -56,7 +56,7 @@ pub fn not_a_node(node: NodeId, text: &str) -> String {
 
 /// The error for a log with more than `limit` entries.
 #[must_use]
-pub fn too_long(node: NodeId, limit: usize) -> String {
+pub fn log_too_long(node: NodeId, limit: usize) -> String {
     format!("the log of {node} has more than {limit} entries. Remove some")
 }
 

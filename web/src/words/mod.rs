@@ -28,16 +28,16 @@ mod timeline;
 pub use actions::act;
 pub use bar_and_help::{bar, help, notice, share};
 pub use inspectors::{checks, insight, inspect, inspector};
-pub use lessons::{lesson, own};
+pub use lessons::{custom_run, lesson};
 pub use stages::{hints, stage};
 pub use timeline::{marks, time};
 
 /// The text that replaces a run while it is being computed.
 #[must_use]
-pub fn computing(computing: &crate::model::Computing) -> String {
+pub fn computing_status(computing: &crate::model::Computing) -> String {
     let crate::model::Computing { name, known, until } = computing;
     let progress = if until.0 > 0.0 {
-        format!(" up to {}; {} done", marks::clock(until.0), marks::clock(known.min(*until).0))
+        format!(" up to {}; {} done", marks::format_micros(until.0), marks::format_micros(known.min(*until).0))
     } else {
         String::new()
     };
@@ -45,7 +45,7 @@ pub fn computing(computing: &crate::model::Computing) -> String {
 }
 
 /// Joins the names of nodes or clients.
-fn joined<T: ToString>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
+fn join_names<T: ToString>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
 }
 

@@ -5,13 +5,13 @@ use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
 
-use super::{captions, joined};
+use super::{captions, join_names};
 use crate::model::breaking::{Phase, PinOrigin, PinnedViolation, Search};
 use crate::source::targeted_search::{Counterexample, WITH_SHORT_WITNESS};
 
 mod catalogue;
 
-pub use catalogue::{RuleText, TOPICS, main};
+pub use catalogue::{RuleText, TOPICS, main_rules};
 
 /// The label and the tooltip of the Pre-Vote switch.
 pub const PRE_VOTE: (&str, &str) =
@@ -23,7 +23,7 @@ pub const CHECK_QUORUM: (&str, &str) =
 pub const NEEDS_CHECK_QUORUM: &str = "needs CheckQuorum";
 
 /// The label of an extension's switch, with a count if only some of the nodes use it.
-pub fn extension(label: &str, enabled_nodes: usize, nodes: usize) -> String {
+pub fn extension_label(label: &str, enabled_nodes: usize, nodes: usize) -> String {
     if enabled_nodes == 0 || enabled_nodes == nodes {
         label.into()
     } else {
@@ -34,7 +34,7 @@ pub fn extension(label: &str, enabled_nodes: usize, nodes: usize) -> String {
 /// The button that opens the list.
 pub const RULES: &str = "Rules";
 /// Accessible name of the status bar below the stage.
-pub const REGION: &str = "Rules that are off";
+pub const STATUS_BAR_LABEL: &str = "Rules that are off";
 /// The introduction of the list.
 pub const INTRODUCTION: &str =
     "Switch a rule off to see what it is for. The page then shows the same moment without it.";
@@ -49,7 +49,7 @@ pub const NEXT: &str = "Next step";
 /// The button that searches for another counterexample than the witness.
 pub const SEARCH: &str = "Search random runs";
 /// Tooltip of the `SEARCH` button.
-pub const SEARCH_TITLE: &str = "Look for another counterexample among runs with random faults, and shrink it";
+pub const SEARCH_TOOLTIP: &str = "Look for another counterexample among runs with random faults, and shrink it";
 /// The button that plays the counterexample from its opening.
 pub const REPLAY: &str = "Play it again";
 /// The button that shows both runs.
@@ -57,14 +57,14 @@ pub const COMPARE: &str = "Compare on and off";
 /// The button that plays the witness in place of the run that the search found.
 pub const WITNESS: &str = "Play the witness";
 /// Tooltip that explains what a witness is.
-pub const WITNESS_TITLE: &str = "The scenario that the tests use to show that this rule is needed";
+pub const WITNESS_TOOLTIP: &str = "The scenario that the tests use to show that this rule is needed";
 /// Prefix of a disabled rule.
 pub const OFF: &str = "Off:";
 /// The tag of a rule that is needed only for liveness.
 pub const LIVENESS: &str = "liveness";
 
 /// The simulator's name for its check of messages that promise something durable.
-const PROMISE: &str = "a promise waits for its write";
+const DURABLE_PROMISE_CHECK: &str = "a promise waits for its write";
 
 /// Returns a rule's description and its citation.
 #[must_use]
@@ -78,25 +78,29 @@ pub fn description(rule: Rule) -> (&'static str, &'static str) {
 
 /// How many rules are off.
 #[must_use]
-pub fn off(count: usize) -> String {
-    format!("{} off", counted(count, "rule"))
+pub fn disabled_count_label(count: usize) -> String {
+    format!("{} off", pluralize(count, "rule"))
 }
 
-/// The label of the `count` folded rules, of which `off` are off.
+/// The label of the `count` folded rules, of which `disabled_count` are off.
 #[must_use]
-pub fn more(count: usize, off: usize) -> String {
-    if off == 0 { format!("{count} more rules") } else { format!("{count} more rules, {off} off") }
+pub fn folded_rules_label(count: usize, disabled_count: usize) -> String {
+    if disabled_count == 0 {
+        format!("{count} more rules")
+    } else {
+        format!("{count} more rules, {disabled_count} off")
+    }
 }
 
 /// The heading of the list.
 #[must_use]
-pub fn title(protocol: ProtocolName) -> String {
+pub fn list_title(protocol: ProtocolName) -> String {
     format!("{}: rules", protocol.presentation().title)
 }
 
 /// Error for a link with an unknown rule name.
 #[must_use]
-pub fn unknown(name: &str) -> String {
+pub fn unknown_rule(name: &str) -> String {
     const MAX_CHARS: usize = 60;
     let name: String = name.chars().take(MAX_CHARS).collect();
     format!("Unknown rule “{name}”. Click “{RULES}” for a list.")
@@ -104,8 +108,8 @@ pub fn unknown(name: &str) -> String {
 
 /// The state of a search.
 #[must_use]
-pub fn search(search: &Search) -> String {
-    let runs = counted(search.runs, "random run");
+pub fn search_status(search: &Search) -> String {
+    let runs = pluralize(search.runs, "random run");
     let cause = match search.off.len() {
         0 => "",
         1 => " caused by disabling this rule",
@@ -115,7 +119,7 @@ pub fn search(search: &Search) -> String {
     match &search.phase {
         Phase::Trying => format!("Trying runs with random faults: {} so far.", search.runs),
         Phase::Shrinking { from, steps } => {
-            format!("Run {} has a violation. Shrinking it: {steps} of {} left.", search.runs, counted(*from, "step"))
+            format!("Run {} has a violation. Shrinking it: {steps} of {} left.", search.runs, pluralize(*from, "step"))
         }
         Phase::Witness(_) => "Loading the rule's witness.".into(),
         Phase::Nothing if search.off.is_empty() => {
@@ -144,11 +148,11 @@ pub fn headline(counterexample: &Counterexample) -> String {
 }
 
 /// Opens the origin of a counterexample, and the buttons that lead to other runs.
-pub const ORIGIN: &str = "Other runs";
+pub const OTHER_RUNS: &str = "Other runs";
 
 /// Describes the violation in one sentence.
 #[must_use]
-pub fn happens(counterexample: &Counterexample) -> String {
+pub fn violation_summary(counterexample: &Counterexample) -> String {
     let node = counterexample.node.as_ref().map_or_else(|| "A node".into(), NodeId::to_string);
     let template = match counterexample.property.as_str() {
         property::ELECTION_SAFETY => "# wins a term that another node has also won.",
@@ -167,7 +171,7 @@ pub fn happens(counterexample: &Counterexample) -> String {
         property::NO_HONEST_CONVICTED => "An honest replica is convicted of lying.",
         property::LINEARIZABILITY => "A client gets a response that a single copy of the store could not have given.",
         property::LIVENESS => "The faults have ended, but the cluster still makes no progress. Safety is not violated.",
-        PROMISE => "# acknowledges a write that is not on its disk yet.",
+        DURABLE_PROMISE_CHECK => "# acknowledges a write that is not on its disk yet.",
         property::BROKEN_INVARIANT => {
             return format!("{node} stops because this invariant is violated: {}.", counterexample.detail);
         }
@@ -177,9 +181,9 @@ pub fn happens(counterexample: &Counterexample) -> String {
 }
 
 /// Returns the checker's message, with clients' names and with abbreviations such as "t2" expanded. Empty if
-/// [`happens`] already includes it.
+/// [`violation_summary`] already includes it.
 #[must_use]
-pub fn detail(counterexample: &Counterexample, protocol: ProtocolName) -> String {
+pub fn violation_detail(counterexample: &Counterexample, protocol: ProtocolName) -> String {
     if counterexample.property == property::BROKEN_INVARIANT || counterexample.detail.is_empty() {
         return String::new();
     }
@@ -209,7 +213,7 @@ fn expand_abbreviation(word: &str, protocol: ProtocolName) -> String {
         && let Some(digits) = possessive.strip_suffix("'s")
         && let Ok(number) = digits.parse()
     {
-        return format!("{}'s", captions::client(ClientId(number)));
+        return format!("{}'s", captions::client_name(ClientId(number)));
     }
     if let Some((prefix @ ("" | "("), number)) = word.split_once('t')
         && number.starts_with(|letter: char| letter.is_ascii_digit())
@@ -221,7 +225,7 @@ fn expand_abbreviation(word: &str, protocol: ProtocolName) -> String {
 
 /// Describes the source of the pinned counterexample.
 #[must_use]
-pub fn origin(pin: &PinnedViolation) -> String {
+pub fn origin_description(pin: &PinnedViolation) -> String {
     let mut text = match pin.origin {
         PinOrigin::Search { runs, from } => {
             let remaining_steps = pin.scenario.steps().len();
@@ -238,7 +242,10 @@ pub fn origin(pin: &PinnedViolation) -> String {
         }
         PinOrigin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
         PinOrigin::Witness { runs } => {
-            format!("The search found no violation in {}, so the page plays the rule's witness.", counted(runs, "run"))
+            format!(
+                "The search found no violation in {}, so the page plays the rule's witness.",
+                pluralize(runs, "run")
+            )
         }
     };
     // Several protocols share some rules, and the witness runs one of them.
@@ -247,7 +254,7 @@ pub fn origin(pin: &PinnedViolation) -> String {
     {
         text = format!("{text} It runs {}.", scenario.protocol.presentation().title);
     }
-    let other_rules_off = pin.scenario.off().iter().filter(|rule| !pin.blamed.contains(rule)).count();
+    let other_rules_off = pin.scenario.disabled_rules().iter().filter(|rule| !pin.blamed.contains(rule)).count();
     match other_rules_off {
         0 => text,
         1 => text + " One more rule is off, because it would hide the failure.",
@@ -257,10 +264,10 @@ pub fn origin(pin: &PinnedViolation) -> String {
 
 /// The name and the description of a run that the search found. Both stay true if the rules are switched on again.
 #[must_use]
-pub fn found(off: &[Rule], property: &str) -> (String, String) {
-    let names = joined(off.iter().map(|rule| rule.name()), " and ");
+pub fn found_run_name_and_description(disabled_rules: &[Rule], property: &str) -> (String, String) {
+    let names = join_names(disabled_rules.iter().map(|rule| rule.name()), " and ");
     let provenance = "The search chose its settings, clients and faults at random.";
-    if off.is_empty() {
+    if disabled_rules.is_empty() {
         return (
             "A run with a violation".into(),
             format!("This run fails the check “{property}”. {provenance} Please report it."),
@@ -271,10 +278,10 @@ pub fn found(off: &[Rule], property: &str) -> (String, String) {
 
 /// The description of a witness. It stays true if the rule is switched on again.
 #[must_use]
-pub fn witness(rule: Rule, about: &str) -> String {
+pub fn witness_description(rule: Rule, about: &str) -> String {
     format!("With {} off, this happens. {about}", rule.name())
 }
 
-fn counted(count: usize, noun: &str) -> String {
+fn pluralize(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

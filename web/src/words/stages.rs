@@ -23,24 +23,24 @@ pub mod stage {
 
     /// A term's or view's name.
     #[must_use]
-    pub fn term(view: &View, term: Term) -> String {
+    pub fn term_name(view: &View, term: Term) -> String {
         view_model::term(view.protocol_name(), view.epoch_of(term), term)
     }
 
     /// The notice that a value has been committed.
     #[must_use]
-    pub fn committed(value: &str) -> String {
+    pub fn commit_notice(value: &str) -> String {
         format!("{value} is committed")
     }
 
     /// The button that splits the chosen nodes off.
     #[must_use]
-    pub fn split(chosen: &BTreeSet<NodeId>) -> String {
+    pub fn partition_button_label(chosen: &BTreeSet<NodeId>) -> String {
         if chosen.is_empty() {
-            return crate::words::act::SPLIT.into();
+            return crate::words::act::APPLY_PARTITION.into();
         }
         let names: Vec<String> = chosen.iter().map(ToString::to_string).collect();
-        format!("{} {}", crate::words::act::SPLIT, names.join(", "))
+        format!("{} {}", crate::words::act::APPLY_PARTITION, names.join(", "))
     }
 }
 
@@ -61,7 +61,7 @@ pub mod hints {
     }
 
     impl Device {
-        fn keys(self, shortcut: &str) -> &str {
+        fn shortcut_hint(self, shortcut: &str) -> &str {
             if self == Self::Keyboard { shortcut } else { "" }
         }
     }
@@ -76,13 +76,13 @@ pub mod hints {
     }
 
     impl Stopped {
-        fn state(self) -> &'static str {
+        fn state_text(self) -> &'static str {
             if self.paused { "is paused" } else { "is down" }
         }
 
         fn remedy(self, device: Device) -> String {
-            let crash_key = device.keys(" (K)");
-            let pause_key = device.keys(" (Z)");
+            let crash_key = device.shortcut_hint(" (K)");
+            let pause_key = device.shortcut_hint(" (Z)");
             let node = self.node;
             if self.paused { format!("Resume {node}{pause_key}") } else { format!("Restart {node}{crash_key}") }
         }
@@ -90,11 +90,13 @@ pub mod hints {
 
     /// Hint during joint consensus.
     #[must_use]
-    pub fn joint(members: &Membership) -> String {
-        let names = |nodes: &[NodeId]| crate::words::joined(nodes, " ");
-        let new = names(&members.voters);
-        let old = names(&members.outgoing);
-        format!("[[Joint consensus]]: every decision needs a [[majority]] of {new} and a majority of {old}.")
+    pub fn joint_consensus(members: &Membership) -> String {
+        let names = |nodes: &[NodeId]| crate::words::join_names(nodes, " ");
+        let new_voters = names(&members.voters);
+        let old_voters = names(&members.outgoing);
+        format!(
+            "[[Joint consensus]]: every decision needs a [[majority]] of {new_voters} and a majority of {old_voters}."
+        )
     }
 
     /// Hint before the first records arrive.
@@ -102,7 +104,7 @@ pub mod hints {
     /// Hint for an election while playback is paused.
     #[must_use]
     pub fn election_paused(device: Device) -> String {
-        let step = device.keys(", or step with →");
+        let step = device.shortcut_hint(", or step with →");
         format!("An [[election]] is running. Press play{step} and see who gets the votes.")
     }
     /// Hint for an election during playback.
@@ -119,7 +121,7 @@ pub mod hints {
         "There is no leader. The next [[timer|election timeout]] to run out starts an [[election]].";
     /// Hint that explains why the cluster cannot make progress, and how to bring a stopped node back.
     #[must_use]
-    pub fn lacks(reason: String, stopped: Option<Stopped>, device: Device) -> String {
+    pub fn no_progress(reason: String, stopped: Option<Stopped>, device: Device) -> String {
         match stopped {
             Some(stopped) => format!("{reason} {}.", stopped.remedy(device)),
             None => reason,
@@ -137,7 +139,7 @@ pub mod hints {
     pub const PARTITIONED: &str = "The network is [[partitioned|partition]]. Send a request to each side and see which can [[commit|committed]]; then heal the links.";
 
     /// Hint while HotStuff rotates to the next leader.
-    pub const IN_TURN: &str =
+    pub const LEADER_ROTATION: &str =
         "Leaders take turns: the next one begins once it has votes or timeouts from a [[quorum]].";
 
     /// Hint while some voters have not yet entered the new epoch.
@@ -151,8 +153,8 @@ pub mod hints {
 
     /// Hint for an honest leader of a BFT protocol, after the first client request.
     #[must_use]
-    pub fn leader_and_byzantine(node: NodeId, device: Device) -> String {
-        let crash_key = device.keys(" (K)");
+    pub fn honest_bft_leader(node: NodeId, device: Device) -> String {
+        let crash_key = device.shortcut_hint(" (K)");
         format!(
             "{node} leads. Select it and make it [[Byzantine]], or crash it{crash_key}: which of the two costs more?"
         )
@@ -169,29 +171,29 @@ pub mod hints {
     /// A voter is down, and a spare node is available.
     #[must_use]
     pub fn down_and_spare(down: NodeId, spare: NodeId, device: Device) -> String {
-        let crash_key = device.keys(" (K)");
+        let crash_key = device.shortcut_hint(" (K)");
         format!(
             "{down} is down and {spare} has no vote. Restart {down}{crash_key}, or select {spare} and change voters: replace {down} with {spare}."
         )
     }
 
     /// Hint while playback fast-forwards through an idle period.
-    pub const SILENCE: &str = "» Nothing new happens for a while: fast-forwarding.";
+    pub const FAST_FORWARDING: &str = "» Nothing new happens for a while: fast-forwarding.";
 
     /// Hint before the first election.
     #[must_use]
-    pub fn first(node: NodeId, device: Device) -> String {
-        let space = device.keys(" or Space");
+    pub fn before_first_election(node: NodeId, device: Device) -> String {
+        let play_key = device.shortcut_hint(" or Space");
         format!(
-            "{node}'s [[timer|election timeout]] has the least time left. Press ▶{space} and see who asks for votes."
+            "{node}'s [[timer|election timeout]] has the least time left. Press ▶{play_key} and see who asks for votes."
         )
     }
 
     /// Hint for a leader before the first client request.
     #[must_use]
-    pub fn leader(node: NodeId, device: Device) -> String {
-        let propose_key = device.keys(" (P)");
-        let crash_key = device.keys(" (K)");
+    pub fn leader_before_requests(node: NodeId, device: Device) -> String {
+        let propose_key = device.shortcut_hint(" (P)");
+        let crash_key = device.shortcut_hint(" (K)");
         format!(
             "{node} leads. Send a request from the Inspector{propose_key} and follow it into the [[logs|log]], or select {node} and crash it{crash_key}."
         )
@@ -199,9 +201,9 @@ pub mod hints {
 
     /// Hint for a leader after the first client request.
     #[must_use]
-    pub fn leader_and_clients(node: NodeId, device: Device) -> String {
-        let crash_key = device.keys(" (K)");
-        let partition_key = device.keys(" (X)");
+    pub fn leader_after_requests(node: NodeId, device: Device) -> String {
+        let crash_key = device.shortcut_hint(" (K)");
+        let partition_key = device.shortcut_hint(" (X)");
         format!(
             "{node} leads. Select it to crash it{crash_key}, or to start a [[partition]]{partition_key} that leaves it with a minority."
         )
@@ -210,8 +212,8 @@ pub mod hints {
     /// Hint for a cluster with a single voter.
     #[must_use]
     pub fn only_voter(node: NodeId, device: Device) -> String {
-        let propose_key = device.keys(" (P)");
-        let crash_key = device.keys(" (K)");
+        let propose_key = device.shortcut_hint(" (P)");
+        let crash_key = device.shortcut_hint(" (K)");
         format!(
             "{node} is the only voter, a [[majority]] by itself. Send a request{propose_key}, or select it and crash it{crash_key}."
         )
@@ -219,8 +221,8 @@ pub mod hints {
 
     /// Hint for a proposer that has won its ballot in leaderless Paxos.
     #[must_use]
-    pub fn proposer(node: NodeId, device: Device) -> String {
-        let timeout_key = device.keys(" (T)");
+    pub fn proposer_won_ballot(node: NodeId, device: Device) -> String {
+        let timeout_key = device.shortcut_hint(" (T)");
         format!(
             "A majority has promised the [[ballot]] of {node}. Time out another node{timeout_key} to start a higher one."
         )
@@ -228,9 +230,9 @@ pub mod hints {
 
     /// Hint for the leader of a live Byzantine cluster, whose replicas suspect a leader only while a request waits.
     #[must_use]
-    pub fn leader_live(node: NodeId, device: Device) -> String {
-        let crash_key = device.keys(" (K)");
-        let propose_key = device.keys(" (P)");
+    pub fn live_bft_leader(node: NodeId, device: Device) -> String {
+        let crash_key = device.shortcut_hint(" (K)");
+        let propose_key = device.shortcut_hint(" (P)");
         format!(
             "{node} leads. Select it and crash it{crash_key}, then send a request{propose_key}: the others move to the next leader."
         )
@@ -250,16 +252,16 @@ pub mod hints {
 
     /// Hint while a cut-off Raft leader has not heard of its successor.
     #[must_use]
-    pub fn two_leaders(old: NodeId, new: NodeId) -> String {
+    pub fn two_leaders(old_leader: NodeId, new_leader: NodeId) -> String {
         format!(
-            "{old} and {new} both act as leader, in different [[terms|term]]. Write on each side: which write commits?"
+            "{old_leader} and {new_leader} both act as leader, in different [[terms|term]]. Write on each side: which write commits?"
         )
     }
 
     /// Hint for a live Byzantine cluster that has lost its leader and has nothing to do.
     #[must_use]
     pub fn idle_without_leader(device: Device) -> String {
-        let propose_key = device.keys(" (P)");
+        let propose_key = device.shortcut_hint(" (P)");
         format!(
             "No leader is active. Replicas move to the next leader only while a request waits, so send one{propose_key}."
         )
@@ -267,7 +269,7 @@ pub mod hints {
 
     /// Hint for the leader of a read-only run.
     #[must_use]
-    pub fn leader_watched(node: NodeId) -> String {
+    pub fn read_only_leader(node: NodeId) -> String {
         format!("{node} is the [[leader]]. Select a node to see what it knows, and why.")
     }
 
@@ -277,13 +279,13 @@ pub mod hints {
         let Stopped { node, .. } = stopped;
         format!(
             "{leader} leads and {node} {}. {} and watch its [[log]] catch up.",
-            stopped.state(),
+            stopped.state_text(),
             stopped.remedy(device)
         )
     }
 
     /// Formats a list of nodes as `n3, n4 and n5`.
-    fn enumeration(nodes: &[NodeId]) -> String {
+    fn format_node_list(nodes: &[NodeId]) -> String {
         let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
         match names.split_last() {
             Some((last, before)) if !before.is_empty() => format!("{} and {last}", before.join(", ")),
@@ -293,10 +295,10 @@ pub mod hints {
 
     /// Hint after a property violation.
     #[must_use]
-    pub fn violated(property: &str, conflict: Option<&Conflict>, is_new: bool, device: Device) -> String {
-        let back_key = device.keys(" (Shift ←)");
+    pub fn property_violated(property: &str, conflict: Option<&Conflict>, is_new: bool, device: Device) -> String {
+        let back_key = device.shortcut_hint(" (Shift ←)");
         if let Some(conflict) = conflict {
-            let side = |side: &ConflictSide| format!("{} on {}", side.label, enumeration(&side.nodes));
+            let side = |side: &ConflictSide| format!("{} on {}", side.label, format_node_list(&side.nodes));
             let sides = conflict.sides.iter().map(side).collect::<Vec<_>>().join(", ");
             let difference = if sides.is_empty() {
                 conflict.text.clone()

@@ -5,7 +5,7 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::presentation::paper::{PaperRule, PaperRuleKind};
 use quorumscope_lab::presentation::step::{RuleRow, SentMessage, Step};
 
-use super::inspector::at;
+use super::inspector::format_time;
 use crate::model::stepper::{Moment, Tab};
 
 /// The introduction to the list of all rules.
@@ -17,7 +17,7 @@ pub const NEXT: &str = "Next step";
 /// The button that lists all rules.
 pub const ALL_RULES: &str = "All rules";
 /// The label of the buttons that move the cursor to the step.
-pub const PICTURE: &str = "Show the cluster";
+pub const SHOW_CLUSTER: &str = "Show the cluster";
 /// Marks a rule that the paper does not have.
 pub const EXTENSION: &str = "extension";
 /// The heading of a step's events.
@@ -49,7 +49,8 @@ pub const NO_EARLIER_STEP: &str = "The records have no earlier step.";
 /// The result of a link with an invalid rule.
 pub const UNKNOWN_RULE: &str = "The link names an unknown rule. Select one from the list.";
 /// An element requests the debugger for a protocol that has none.
-pub const NO_PAPER: &str = "The debugger covers Raft and PBFT. Remove the option debugger, or choose another scenario.";
+pub const UNSUPPORTED_PROTOCOL: &str =
+    "The debugger covers Raft and PBFT. Remove the option debugger, or choose another scenario.";
 /// The result of a replay that diverges before the step.
 pub const DIVERGES_EARLIER: &str = "Without the rule, the run differs earlier. This is the first step that ignores it.";
 /// The result of a replay that still has the step, although it has diverged.
@@ -65,7 +66,7 @@ pub const NOT_DELIVERED: &str = "The rules appear once this message is delivered
 
 /// The name of a tab.
 #[must_use]
-pub fn tab(tab: Tab) -> &'static str {
+pub fn tab_name(tab: Tab) -> &'static str {
     match tab {
         Tab::Rules => "Rules",
         Tab::Code => "Code",
@@ -75,7 +76,7 @@ pub fn tab(tab: Tab) -> &'static str {
 
 /// The button that moves the cursor to one side of the step.
 #[must_use]
-pub fn moment(moment: Moment) -> &'static str {
+pub fn moment_label(moment: Moment) -> &'static str {
     match moment {
         Moment::Before => "before",
         Moment::After => "after",
@@ -84,7 +85,7 @@ pub fn moment(moment: Moment) -> &'static str {
 
 /// The heading of a step.
 #[must_use]
-pub fn title(node: NodeId, input: &str) -> String {
+pub fn step_title(node: NodeId, input: &str) -> String {
     format!("{node} handles {input}")
 }
 
@@ -94,13 +95,13 @@ fn sender_suffix(step: &Step) -> String {
 
 /// The time of a step and the sender of its input.
 #[must_use]
-pub fn origin(step: &Step) -> String {
-    format!("At {}{}", at(step.at), sender_suffix(step))
+pub fn step_origin(step: &Step) -> String {
+    format!("At {}{}", format_time(step.at), sender_suffix(step))
 }
 
 /// Says that the cursor has not reached the step.
 #[must_use]
-pub fn ahead(can_intervene: bool) -> &'static str {
+pub fn step_ahead_note(can_intervene: bool) -> &'static str {
     if can_intervene {
         "This step is still ahead. It happens as shown, unless you intervene."
     } else {
@@ -110,20 +111,20 @@ pub fn ahead(can_intervene: bool) -> &'static str {
 
 /// The caption of the picture at a step.
 #[must_use]
-pub fn caption(step: &Step, moment: Moment) -> String {
+pub fn step_caption(step: &Step, moment: Moment) -> String {
     let verb = if moment == Moment::Before { "is about to handle" } else { "has handled" };
     format!("{} {verb} {}{}.", step.node, step.input.name, sender_suffix(step))
 }
 
 /// The label of the checkbox that keeps stepping at one node.
 #[must_use]
-pub fn only(node: NodeId) -> String {
+pub fn same_node_label(node: NodeId) -> String {
     format!("Only {node}")
 }
 
 /// A rule's title, after its number in the paper.
 #[must_use]
-pub fn rule(rule: &PaperRule) -> String {
+pub fn rule_title(rule: &PaperRule) -> String {
     if rule.number.is_empty() { rule.title.clone() } else { format!("{}. {}", rule.number, rule.title) }
 }
 
@@ -143,7 +144,7 @@ pub fn verdict(row: &RuleRow) -> (&'static str, &'static str) {
 
 /// The button that sets a breakpoint.
 #[must_use]
-pub fn run_until(rule: &PaperRule, is_on: bool) -> &'static str {
+pub fn run_until_label(rule: &PaperRule, is_on: bool) -> &'static str {
     match rule.kind {
         PaperRuleKind::Check if is_on => "Run until it rejects",
         PaperRuleKind::Check => "Run until it would reject",
@@ -153,7 +154,7 @@ pub fn run_until(rule: &PaperRule, is_on: bool) -> &'static str {
 
 /// The button that toggles a rule's switch.
 #[must_use]
-pub fn replay(rule: &PaperRule, is_on: bool) -> String {
+pub fn replay_label(rule: &PaperRule, is_on: bool) -> String {
     let noun = if rule.kind == PaperRuleKind::Check { "check" } else { "rule" };
     format!("{} this {noun}", if is_on { "Replay without" } else { "Restore" })
 }
@@ -162,22 +163,22 @@ pub fn replay(rule: &PaperRule, is_on: bool) -> String {
 #[must_use]
 pub fn consequence(violation: Option<(Time, &str)>, known: Time) -> String {
     match violation {
-        Some((time, property)) => format!("Violation of “{property}” at {}.", at(time)),
-        None => format!("No violation is recorded up to {}. Another run may have one.", at(known)),
+        Some((time, property)) => format!("Violation of “{property}” at {}.", format_time(time)),
+        None => format!("No violation is recorded up to {}. Another run may have one.", format_time(known)),
     }
 }
 
 /// The result of a search that has found nothing up to `end`.
 #[must_use]
 pub fn no_hit(rule: Option<&PaperRule>, end: Time) -> String {
-    let Some(rule) = rule else { return format!("There is no further step up to {}.", at(end)) };
-    format!("“{}” does not {} later in this run, up to {}.", rule.title, hit_verb(rule), at(end))
+    let Some(rule) = rule else { return format!("There is no further step up to {}.", format_time(end)) };
+    format!("“{}” does not {} later in this run, up to {}.", rule.title, hit_verb(rule), format_time(end))
 }
 
 /// The result of a search for a rule that steps evaluate, but without a hit up to `end`.
 #[must_use]
 pub fn only_evaluated(rule: &PaperRule, end: Time) -> String {
-    format!("“{}” does not {} up to {}. This step evaluates it.", rule.title, hit_verb(rule), at(end))
+    format!("“{}” does not {} up to {}. This step evaluates it.", rule.title, hit_verb(rule), format_time(end))
 }
 
 fn hit_verb(rule: &PaperRule) -> &'static str {
@@ -186,13 +187,13 @@ fn hit_verb(rule: &PaperRule) -> &'static str {
 
 /// The link to a run that evaluates a rule.
 #[must_use]
-pub fn example(title: &str) -> String {
+pub fn example_link_label(title: &str) -> String {
     format!("See it in “{title}”")
 }
 
 /// Counts the evaluations that a step does not list. Empty if it lists all.
 #[must_use]
-pub fn omitted(step: &Step) -> String {
+pub fn omitted_evaluations(step: &Step) -> String {
     let mut text = String::new();
     if step.repeated > 0 {
         text += &format!("Further recorded evaluations of the same rules: {}. ", step.repeated);
@@ -205,7 +206,7 @@ pub fn omitted(step: &Step) -> String {
 
 /// The button that goes to the handling of a sent message.
 #[must_use]
-pub fn follow(message: &SentMessage) -> String {
+pub fn follow_message_label(message: &SentMessage) -> String {
     let wait = message.after_write.map(|write| format!(" (leaves once write {write} is on disk)")).unwrap_or_default();
     format!("Follow “{}” to {}{wait}", message.name, message.to)
 }

@@ -7,9 +7,9 @@ pub mod time {
     /// Accessible name of the timeline slider.
     pub const CURSOR: &str = "Time";
     /// Button that zooms out.
-    pub const WIDER: &str = "Zoom out";
+    pub const ZOOM_OUT: &str = "Zoom out";
     /// Button that zooms in.
-    pub const NARROWER: &str = "Zoom in";
+    pub const ZOOM_IN: &str = "Zoom in";
     /// Accessible name of the timeline's menu.
     pub const MENU: &str = "Marks and zoom";
     /// Button that jumps back.
@@ -17,9 +17,9 @@ pub mod time {
     /// Button that jumps forward.
     pub const NEXT_MARK: &str = "Next mark";
     /// Button that pans back.
-    pub const EARLIER: &str = "Pan left";
+    pub const PAN_LEFT: &str = "Pan left";
     /// Button that pans forward.
-    pub const LATER: &str = "Pan right";
+    pub const PAN_RIGHT: &str = "Pan right";
     /// Button that fits the timeline to the marks.
     pub const FIT: &str = "Fit activity";
     /// Button that shows all known records.
@@ -37,7 +37,7 @@ pub mod marks {
 
     /// Formats a time in milliseconds, or in seconds from 10 s on.
     #[must_use]
-    pub fn clock(micros: f64) -> String {
+    pub fn format_micros(micros: f64) -> String {
         // A link stores whole microseconds, and must show the same time.
         let micros = micros.trunc();
         if micros < 10_000_000.0 {
@@ -49,36 +49,36 @@ pub mod marks {
 
     /// The cursor's position among the records.
     #[must_use]
-    pub fn position(position: u64, records: u64) -> String {
+    pub fn position_label(position: u64, records: u64) -> String {
         format!("record {position} of {records}")
     }
 
     /// The label of a term's band. Paxos may have no leader, so its label says that the ballot's owner proposes.
     #[must_use]
-    pub fn band(protocol: ProtocolName, band: &TermBand) -> String {
+    pub fn band_label(protocol: ProtocolName, band: &TermBand) -> String {
         let verb = if protocol == ProtocolName::Paxos { "proposes" } else { "leads" };
         format!("{} · {} {verb}", view_model::term(protocol, band.epoch, band.term), band.leader)
     }
 
     /// The label of a narrow band: only the term number.
     #[must_use]
-    pub fn short_band(term: Term) -> String {
+    pub fn short_band_label(term: Term) -> String {
         term.within_instance().0.to_string()
     }
 
     /// The label of a playback speed.
     #[must_use]
-    pub fn speed(name: &str, is_fastest: bool) -> String {
+    pub fn speed_label(name: &str, is_fastest: bool) -> String {
         if is_fastest { super::time::FASTEST.into() } else { format!("{name} ×") }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::marks::clock;
+    use super::marks::format_micros;
 
     #[test]
     fn clock_ignores_fractions_of_a_microsecond() {
-        assert_eq!(clock(728_650.4), clock(728_650.0));
+        assert_eq!(format_micros(728_650.4), format_micros(728_650.0));
     }
 }

@@ -41,13 +41,13 @@ impl Tab {
     /// # Errors
     /// The link is not an invitation, or the seed is not 32 bytes long.
     #[wasm_bindgen(constructor)]
-    pub fn new(link: &str, keys: &[f64], frames: &Array, seed: &[u8], now: f64) -> Result<Self, JsError> {
+    pub fn new(link: &str, keys: &[f64], frames: &Array, seed: &[u8], now_ms: f64) -> Result<Self, JsError> {
         let invitation =
             Invitation::from_link(link).ok_or_else(|| JsError::new("the link is not a valid invitation"))?;
         let seed = seed.try_into().map_err(|_| JsError::new("a seed must be 32 bytes"))?;
         let frames = frames.iter().map(|frame| frame.dyn_ref().map(Uint8Array::to_vec).unwrap_or_default());
         let journal = keys.iter().map(|key| *key as u64).zip(frames);
-        let (tab, first_write) = tab::Tab::start(invitation, journal, seed, mono_time(now));
+        let (tab, first_write) = tab::Tab::start(invitation, journal, seed, mono_time(now_ms));
         Ok(Self { tab, first_write: Some(first_write), pictures: Pictures::default() })
     }
 
@@ -63,16 +63,16 @@ impl Tab {
     }
 
     /// Queues a request: `get`, `set`, `delete`, `attack`, `name`, `predict` or `leave`. The first four produce a
-    /// result tagged with `number`. The key of `attack` names the attack, and any other key ends it.
-    pub fn ask(&mut self, number: u32, what: &str, key: String, value: String) {
-        let execute = |operation| Some(Input::Execute(number.into(), operation));
-        let input = match what {
+    /// result tagged with `request_id`. The key of `attack` names the attack, and any other key ends it.
+    pub fn ask(&mut self, request_id: u32, kind: &str, key: String, value: String) {
+        let execute = |operation| Some(Input::Execute(request_id.into(), operation));
+        let input = match kind {
             "get" => execute(Operation::Get { key }),
             "set" => execute(Operation::Set { key, value }),
             "delete" => execute(Operation::Delete { key }),
             "attack" => {
                 let attack = Attack::ALL.into_iter().find(|attack| attack.name() == key);
-                Some(Input::Attack(number.into(), attack, value))
+                Some(Input::Attack(request_id.into(), attack, value))
             }
             "name" => Some(Input::Name(key)),
             "predict" => key.parse().ok().map(Input::Predict),
@@ -92,19 +92,20 @@ impl Tab {
 
     /// Begins an event loop turn. Returns the frame to persist, or `null`.
     #[wasm_bindgen(js_name = beginTurn)]
-    pub fn begin_turn(&mut self, now: f64) -> JsValue {
-        journal_write_to_js(self.tab.begin_turn(mono_time(now)))
+    pub fn begin_turn(&mut self, now_ms: f64) -> JsValue {
+        journal_write_to_js(self.tab.begin_turn(mono_time(now_ms)))
     }
 
-    /// Ends the turn. Returns the frames to send to the relay, and each result as `[number, value, code, message]`.
+    /// Ends the turn. Returns the frames to send to the relay, and each result as `[request_id, value, code, message]`.
     #[wasm_bindgen(js_name = endTurn)]
     pub fn end_turn(&mut self) -> JsValue {
         let output = self.tab.end_turn();
-        let outcome = |(number, outcome): (u64, Result<Option<String>, Failure>)| match outcome {
-            Ok(value) => (number, value, None, None),
-            Err(failure) => (number, None, Some(failure), Some(failure.to_string())),
+        let to_js_tuple = |(request_id, outcome): (u64, Result<Option<String>, Failure>)| match outcome {
+            Ok(value) => (request_id, value, None, None),
+            Err(failure) => (request_id, None, Some(failure), Some(failure.to_string())),
         };
-        to_js(&(output.frames, output.outcomes.into_iter().map(outcome).collect::<Vec<_>>()))
+        let results: Vec<_> = output.outcomes.into_iter().map(to_js_tuple).collect();
+        to_js(&(output.frames, results))
     }
 
     /// Returns the state that the tab displays.

@@ -16,13 +16,13 @@ impl Pictures {
     /// `None`, as are all before the tab has a node.
     pub(crate) fn update(&mut self, screen: &Screen) -> [Option<String>; 3] {
         let Some(cluster) = known_cluster(screen) else { return [None, None, None] };
-        let entry = |line: &Line| KnownEntry {
+        let known_entry = |line: &Line| KnownEntry {
             index: line.index,
             term: Term(line.term),
             text: line.text.clone(),
             is_committed: line.index <= screen.commit,
         };
-        let log: Vec<KnownEntry> = screen.log.iter().rev().map(entry).collect();
+        let log: Vec<KnownEntry> = screen.log.iter().rev().map(known_entry).collect();
 
         let mut log_svg = None;
         if self.cluster.is_none() || self.log != log {
@@ -52,7 +52,7 @@ fn known_cluster(screen: &Screen) -> Option<KnownCluster> {
         "learner" | "joining" => Some(RingStyle::Small),
         _ => Some(RingStyle::Plain),
     };
-    let own = KnownNode {
+    let own_node = KnownNode {
         name: "you".into(),
         is_person: true,
         role: outline.map(|outline| (outline, screen.role)),
@@ -60,7 +60,7 @@ fn known_cluster(screen: &Screen) -> Option<KnownCluster> {
         ..known_node(screen, id)
     };
     Some(KnownCluster {
-        own,
+        own: own_node,
         peers: screen.voters.iter().filter(|voter| **voter != id).map(|voter| known_node(screen, *voter)).collect(),
         is_voter: screen.voters.contains(&id),
         term: Term(screen.term),

@@ -27,20 +27,20 @@ use crate::words::notice;
 
 #[derive(Default)]
 struct MemoryHistory {
-    earlier: Vec<String>,
-    current: String,
+    earlier_entries: Vec<String>,
+    current_entry: String,
 }
 
 impl History for MemoryHistory {
     fn fragment(&self) -> String {
-        self.current.clone()
+        self.current_entry.clone()
     }
 
     fn set_fragment(&mut self, fragment: &str, is_new_entry: bool) {
         let fragment = if fragment == "#" { "" } else { fragment };
-        let previous = core::mem::replace(&mut self.current, fragment.to_owned());
+        let previous = core::mem::replace(&mut self.current_entry, fragment.to_owned());
         if is_new_entry {
-            self.earlier.push(previous);
+            self.earlier_entries.push(previous);
         }
     }
 }
@@ -73,42 +73,42 @@ impl Tab {
     }
 
     fn url(&self) -> &str {
-        &self.address.history.current
+        &self.address.history.current_entry
     }
 
-    fn follow(&mut self, fragment: &str) {
+    fn follow_link(&mut self, fragment: &str) {
         if self.url() != fragment {
             self.address.history.set_fragment(fragment, true);
             self.on_url_change();
         }
     }
 
-    fn back(&mut self) {
+    fn go_back(&mut self) {
         let history = &mut self.address.history;
-        history.current = history.earlier.pop().expect("there is an earlier entry");
+        history.current_entry = history.earlier_entries.pop().expect("there is an earlier entry");
         self.on_url_change();
     }
 
     fn on_url_change(&mut self) {
         let route = self.address.read(&self.model);
         let effects = self.address.open(&mut self.model, route);
-        self.finish(effects);
+        self.perform_and_settle(effects);
     }
 
-    fn run(&mut self, action: Action) {
+    fn dispatch(&mut self, action: Action) {
         self.address.before_action(&self.model, &action);
         let effects = self.model.update(action);
-        self.finish(effects);
+        self.perform_and_settle(effects);
     }
 
     /// Sends the command of a key.
-    fn press(&mut self, name: &str, value: &str) {
-        if let Some(keys::Command::Do(action)) = keys::command(name, value, &self.model) {
-            self.run(action);
+    fn send_key_command(&mut self, name: &str, value: &str) {
+        if let Some(keys::Command::Dispatch(action)) = keys::resolve_command(name, value, &self.model) {
+            self.dispatch(action);
         }
     }
 
-    fn finish(&mut self, effects: Vec<Effect>) {
+    fn perform_and_settle(&mut self, effects: Vec<Effect>) {
         self.perform(effects);
         if !self.is_slow {
             self.settle();
@@ -139,7 +139,7 @@ impl Tab {
         self.model.run().cursor.view.nodes.values().map(|node| node.liveness).collect()
     }
 
-    fn error(&self) -> Option<&str> {
+    fn error_notice(&self) -> Option<&str> {
         self.model.player().notice.as_ref().filter(|notice| notice.bad).map(|notice| notice.text.as_str())
     }
 }
@@ -175,13 +175,13 @@ fn crash(node: u32) -> Action {
 #[test]
 fn only_edits_update_url_immediately() {
     let mut tab = Tab::load(&tiny_link());
-    tab.run(Action::Seek(Micros(4_000.0)));
+    tab.dispatch(Action::Seek(Micros(4_000.0)));
     assert_eq!(tab.url(), tiny_link());
     tab.address.on_timer(&tab.model);
     assert_ne!(tab.url(), tiny_link());
     for edit in [crash(1), Action::Undo, Action::Views(Views::Log)] {
         let before = tab.url().to_owned();
-        tab.run(edit.clone());
+        tab.dispatch(edit.clone());
         assert_ne!(tab.url(), before, "{edit:?}");
     }
 }
@@ -189,13 +189,13 @@ fn only_edits_update_url_immediately() {
 #[test]
 fn undo_after_lesson_restores_laboratory_run() {
     let mut tab = Tab::load("#scenario=three");
-    tab.press("number", "2");
-    tab.press("crash", "");
-    tab.follow("#learn=stale-read");
+    tab.send_key_command("number", "2");
+    tab.send_key_command("crash", "");
+    tab.follow_link("#learn=stale-read");
     assert!(!tab.model.player().can_undo());
-    tab.follow("#laboratory");
+    tab.follow_link("#laboratory");
     assert_eq!(tab.liveness(), [Liveness::Up, Liveness::Crashed, Liveness::Up]);
-    tab.press("undo", "");
+    tab.send_key_command("undo", "");
     assert_eq!(tab.liveness(), [Liveness::Up; 3]);
     assert!(!tab.model.player().can_undo());
 }
@@ -203,14 +203,14 @@ fn undo_after_lesson_restores_laboratory_run() {
 #[test]
 fn navigation_ends_blank_screen() {
     let mut tab = Tab::load("");
-    tab.follow("#laboratory");
-    tab.press("lecture", "");
-    tab.press("blank", "");
+    tab.follow_link("#laboratory");
+    tab.send_key_command("lecture", "");
+    tab.send_key_command("blank", "");
     assert!(tab.model.blank);
-    tab.back();
+    tab.go_back();
     assert!(tab.model.home().is_some());
     assert!(!tab.model.blank);
-    tab.follow("#laboratory");
+    tab.follow_link("#laboratory");
     assert!(tab.model.is_laboratory());
     assert!(!tab.model.blank);
     assert_eq!(tab.liveness().len(), 5);
@@ -219,34 +219,34 @@ fn navigation_ends_blank_screen() {
 #[test]
 fn back_to_laboratory_link_opens_first_scenario() {
     let mut tab = Tab::load("#laboratory");
-    tab.follow(&tiny_link());
-    tab.back();
+    tab.follow_link(&tiny_link());
+    tab.go_back();
     assert_eq!(tab.model.name(), crate::scenarios::first().title);
 }
 
 #[test]
 fn lesson_continues_in_laboratory_above_its_run() {
     let mut tab = Tab::load(&tiny_link());
-    tab.run(crash(2));
-    tab.follow(&lessons::link::make(&tiny_lesson(), 0));
-    tab.run(Action::Learn(LessonAction::Leave));
+    tab.dispatch(crash(2));
+    tab.follow_link(&lessons::link::make(&tiny_lesson(), 0));
+    tab.dispatch(Action::Learn(LessonAction::Leave));
     assert!(tab.model.is_laboratory());
     assert!(tab.url().starts_with(share::PREFIX));
     assert_eq!(tab.liveness(), [Liveness::Up]);
-    tab.run(Action::Undo);
+    tab.dispatch(Action::Undo);
     assert_eq!(tab.liveness(), [Liveness::Up, Liveness::Crashed, Liveness::Up]);
 }
 
 #[test]
 fn first_screen_faults_are_undone_before_laboratory_run() {
     let mut tab = Tab::load(&tiny_link());
-    tab.follow("");
-    tab.run(Action::Home(HomeAction::Inject(Fault::Toggle(NodeId(2)))));
-    tab.follow("#laboratory");
+    tab.follow_link("");
+    tab.dispatch(Action::Home(HomeAction::Inject(Fault::Toggle(NodeId(2)))));
+    tab.follow_link("#laboratory");
     assert_eq!(tab.liveness()[1], Liveness::Crashed);
-    tab.run(Action::Undo);
+    tab.dispatch(Action::Undo);
     assert_eq!(tab.liveness(), [Liveness::Up; 5]);
-    tab.run(Action::Undo);
+    tab.dispatch(Action::Undo);
     assert_eq!(tab.liveness(), [Liveness::Up; 3]);
     assert!(!tab.model.player().can_undo());
 }
@@ -255,8 +255,8 @@ fn first_screen_faults_are_undone_before_laboratory_run() {
 fn watched_first_screen_leaves_nothing_to_undo() {
     for next in ["#laboratory".to_owned(), tiny_link()] {
         let mut tab = Tab::load("");
-        tab.run(Action::Home(HomeAction::Start(ProtocolName::Paxos)));
-        tab.follow(&next);
+        tab.dispatch(Action::Home(HomeAction::Start(ProtocolName::Paxos)));
+        tab.follow_link(&next);
         assert!(tab.model.is_laboratory(), "{next}");
         assert!(!tab.model.player().can_undo(), "{next}");
     }
@@ -266,21 +266,21 @@ fn watched_first_screen_leaves_nothing_to_undo() {
 fn reload_keeps_first_screen_protocol() {
     let mut tab = Tab::load("");
     assert_eq!(tab.url(), "");
-    tab.run(Action::Home(HomeAction::Start(ProtocolName::Paxos)));
+    tab.dispatch(Action::Home(HomeAction::Start(ProtocolName::Paxos)));
     assert_eq!(tab.url(), "#protocol=paxos");
     let reloaded = Tab::load(tab.url());
     assert_eq!(reloaded.model.home().map(|home| home.view.protocol_name()), Some(ProtocolName::Paxos));
-    tab.run(Action::Home(HomeAction::Start(ProtocolName::Raft)));
+    tab.dispatch(Action::Home(HomeAction::Start(ProtocolName::Raft)));
     assert_eq!(tab.url(), "");
-    assert!(tab.address.history.earlier.is_empty());
+    assert!(tab.address.history.earlier_entries.is_empty());
 }
 
 /// Each link opens the same content with the option before and after it, and a reload keeps both.
 #[test]
 fn lecture_option_combines_with_every_link() {
-    let mut compared = Tab::load(&tiny_link());
-    compared.run(crash(1));
-    compared.run(Action::Pair(PairAction::Open(CompareWith::Before)));
+    let mut comparison_tab = Tab::load(&tiny_link());
+    comparison_tab.dispatch(crash(1));
+    comparison_tab.dispatch(Action::Pair(PairAction::Open(CompareWith::Before)));
     let links = [
         "#",
         "#protocol=paxos",
@@ -289,22 +289,22 @@ fn lecture_option_combines_with_every_link() {
         "#scenario=three&rule=vote.grant",
         "#without=raft.majority-quorum",
         &tiny_link(),
-        compared.url(),
+        comparison_tab.url(),
         "#learn",
         "#learn=stale-read/2",
         "#challenges",
         "#challenge=two-leaders/partition.n1",
     ];
     for link in links {
-        let plain = Tab::load(link);
-        assert!(!plain.model.preferences.lecture, "{link}");
-        let expected = link::make(&plain.model, true);
+        let plain_tab = Tab::load(link);
+        assert!(!plain_tab.model.preferences.lecture, "{link}");
+        let expected = link::make_fragment(&plain_tab.model, true);
         for fragment in [format!("{link}&lecture"), format!("#lecture&{}", &link[1..])] {
             let tab = Tab::load(&fragment);
             assert!(tab.model.preferences.lecture, "{fragment}");
             assert!(link::parse(tab.url()).lecture, "{fragment}");
-            assert_eq!(tab.error(), None, "{fragment}");
-            assert_eq!(link::make(&tab.model, true), expected.clone(), "{fragment}");
+            assert_eq!(tab.error_notice(), None, "{fragment}");
+            assert_eq!(link::make_fragment(&tab.model, true), expected.clone(), "{fragment}");
         }
     }
     for fragment in ["#live&lecture", "#lecture&live", "#live=main&lecture&token=abc"] {
@@ -324,13 +324,17 @@ fn invalid_link_shows_one_reason_and_keeps_run() {
         ("#challenges&rule=vote.grant", notice::UNKNOWN_OPTION),
         ("#laboratory&token=abc", notice::UNKNOWN_OPTION),
     ] {
-        tab.follow(fragment);
-        assert_eq!(tab.error(), Some(notice::and(reason, notice::GOES_ON).as_str()), "{fragment}");
+        tab.follow_link(fragment);
+        assert_eq!(
+            tab.error_notice(),
+            Some(notice::with_fallback(reason, notice::RUN_STAYS_OPEN).as_str()),
+            "{fragment}"
+        );
         assert_eq!(tab.model.name(), "Tiny 1", "{fragment}");
         assert!(!tab.model.player().can_undo(), "{fragment}");
     }
-    tab.follow("#protocol=zab");
-    assert!(tab.error().is_some_and(|error| error.contains("zab")), "{:?}", tab.error());
+    tab.follow_link("#protocol=zab");
+    assert!(tab.error_notice().is_some_and(|error| error.contains("zab")), "{:?}", tab.error_notice());
 }
 
 fn flip_coin(rng: &mut Rng) -> bool {
@@ -362,8 +366,8 @@ fn generate_edit(rng: &mut Rng) -> Action {
     }
 }
 
-/// Generates an action on another screen. Each would change the Laboratory if it reached that.
-fn generate_distraction(rng: &mut Rng) -> Action {
+/// Generates an action on another screen. Each would change the Laboratory if it were applied there.
+fn generate_other_screen_action(rng: &mut Rng) -> Action {
     let actions = [
         Action::Undo,
         Action::Redo,
@@ -384,7 +388,7 @@ fn generate_distraction(rng: &mut Rng) -> Action {
 }
 
 /// Visits up to three other screens, and returns by Back or by the header's link. Returns whether it used Back.
-fn make_excursion(tab: &mut Tab, rng: &mut Rng, lesson: &str) -> bool {
+fn visit_other_screens(tab: &mut Tab, rng: &mut Rng, lesson: &str) -> bool {
     for _ in 0..=rng.below(3) {
         // The first screen and the challenge take the longest to compute.
         let fragment = match rng.below(16) {
@@ -394,12 +398,12 @@ fn make_excursion(tab: &mut Tab, rng: &mut Rng, lesson: &str) -> bool {
             8 => "#challenge=missing",
             _ => lesson,
         };
-        tab.follow(fragment);
+        tab.follow_link(fragment);
         for _ in 0..rng.below(4) {
             if flip_coin(rng) {
                 tab.settle();
             }
-            tab.run(generate_distraction(rng));
+            tab.dispatch(generate_other_screen_action(rng));
         }
         if flip_coin(rng) {
             tab.address.on_timer(&tab.model);
@@ -413,10 +417,10 @@ fn make_excursion(tab: &mut Tab, rng: &mut Rng, lesson: &str) -> bool {
     let uses_back = flip_coin(rng) || tab.model.home().is_some_and(Home::has_visitor_faults);
     if uses_back {
         while !tab.model.is_laboratory() {
-            tab.back();
+            tab.go_back();
         }
     } else {
-        tab.follow("#laboratory");
+        tab.follow_link("#laboratory");
     }
     uses_back
 }
@@ -431,7 +435,7 @@ fn accepts_command(tab: &Tab) -> bool {
 }
 
 /// Asserts that both tabs show the same Laboratory.
-fn assert_same(tab: &Tab, reference: &Tab, seed: u64) {
+fn assert_same_laboratory(tab: &Tab, reference: &Tab, seed: u64) {
     let describe = |tab: &Tab| {
         let player = tab.model.player();
         let run = player.run();
@@ -468,13 +472,13 @@ fn laboratory_survives_generated_excursions() {
             if matches!(edit, Action::Act(_)) && !accepts_command(&reference) {
                 continue;
             }
-            reference.run(edit.clone());
-            tab.run(edit);
+            reference.dispatch(edit.clone());
+            tab.dispatch(edit);
             if flip_coin(&mut rng) {
                 tab.settle();
             }
             if rng.below(4) == 0 {
-                let used_back = make_excursion(&mut tab, &mut rng, &lesson);
+                let used_back = visit_other_screens(&mut tab, &mut rng, &lesson);
                 if used_back {
                     returns_by_back += 1;
                 }
@@ -486,17 +490,17 @@ fn laboratory_survives_generated_excursions() {
                 }
             }
             tab.settle();
-            assert_same(&tab, &reference, seed);
+            assert_same_laboratory(&tab, &reference, seed);
         }
 
         // Walk through the whole undo history: that of a comparison first, and then the one below it.
         while reference.model.player().can_undo() || reference.model.player().pair().is_some() {
             let can_undo = reference.model.player().can_undo();
             let action = if can_undo { Action::Undo } else { Action::Pair(PairAction::Keep(Side::A)) };
-            reference.run(action.clone());
-            tab.run(action);
+            reference.dispatch(action.clone());
+            tab.dispatch(action);
             tab.settle();
-            assert_same(&tab, &reference, seed);
+            assert_same_laboratory(&tab, &reference, seed);
             undo_steps += 1;
         }
     }

@@ -100,7 +100,7 @@ impl LogRow {
             setup.log.push(parse(term)?);
         }
         if setup.log.len() > MAX_ENTRIES {
-            return Err(words::too_long(self.node, MAX_ENTRIES));
+            return Err(words::log_too_long(self.node, MAX_ENTRIES));
         }
         setup.term = if self.term.is_empty() { None } else { Some(parse(&self.term)?) };
         setup.voted_for = self.vote.trim_start_matches('n').parse().ok().map(NodeId);

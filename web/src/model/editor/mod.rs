@@ -287,7 +287,7 @@ impl Laboratory {
         match Scenario::from_toml(&changed.to_toml()) {
             Ok(scenario) => self.change(scenario.into(), is_undo_step),
             Err(error) => {
-                self.player.report_error(words::rejected(failure, &error));
+                self.player.report_error(words::edit_rejected(failure, &error));
                 false
             }
         }

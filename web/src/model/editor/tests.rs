@@ -131,7 +131,7 @@ fn slider_drag_is_one_undo_step_and_reaches_link() {
     page.edit(EditAction::Release);
     assert!(page.model.run().scenario.text().contains(r#"latency = ["10ms", "30ms"]"#));
     assert_eq!(page.model.run().cursor.time, CURSOR);
-    let link = link::make(&page.model, false).expect("the run has a scenario");
+    let link = link::make_fragment(&page.model, false).expect("the run has a scenario");
     assert_eq!(link::linked_run(&link).expect("it is valid").scenario, page.model.run().scenario);
     page.run(Action::Undo);
     assert_eq!(page.model.run().scenario, before);

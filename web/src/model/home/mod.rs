@@ -217,7 +217,7 @@ impl Home {
         }
         if run.cursor.time >= MAX_AGE {
             let effects = self.start(self.protocol, faults::reproduce(&run.cursor.view));
-            self.player.notice = Some(Notice { text: words::RENEWED.into(), bad: false, undo: false });
+            self.player.notice = Some(Notice { text: words::RUN_REPLACED.into(), bad: false, undo: false });
             return effects;
         }
         let slow_step = self.player.playback.speed.span(frame_ms);

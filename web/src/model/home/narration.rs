@@ -31,7 +31,7 @@ impl Announcements {
             && let Some(liar) = nodes.last()
             && let [Endpoint::Node(victim)] = against[..]
         {
-            announcements.queue.push(words::lies(*liar, victim));
+            announcements.queue.push(words::attack_started(*liar, victim));
         }
         announcements
     }
@@ -77,7 +77,7 @@ fn replaced_entry(id: NodeId, old: &NodeView, new: &NodeView, view: &View) -> Op
         // A snapshot can replace an entry too.
         let term = new.entry(index).map(|entry| entry.term).or_else(|| view.decided.get(&index).copied());
         if term.is_some_and(|term| term != entry.term) {
-            return Some(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
+            return Some(words::entry_replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
         }
     }
     None
@@ -96,7 +96,7 @@ pub fn latest_write(view: &View) -> Option<(ClientId, &OperationView)> {
 /// Describes what the cluster is doing in `view`.
 pub fn describe(view: &View, announcements: &Announcements) -> String {
     if let Some(violation) = view.violations.first() {
-        return words::violated(&violation.property);
+        return words::property_violated(&violation.property);
     }
     if let Some(announcement) = announcements.queue.first() {
         return announcement.clone();
@@ -104,7 +104,7 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     if let Some(byzantine) = view_model::byzantine_voters(view)
         && byzantine.too_many
     {
-        return words::too_many_liars(byzantine.nodes.len(), view.nodes.len());
+        return words::too_many_byzantine(byzantine.nodes.len(), view.nodes.len());
     }
     let groups = ring::groups(view);
     let has_quorum = |side: &Vec<_>| sides::verdict(view, side, false).has_quorum;
@@ -117,11 +117,11 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     };
     let nodes_with_quorum = || groups.iter().filter(|side| has_quorum(side)).flatten();
     if let Some(candidate) = nodes_with_quorum().find(|id| view.nodes.get(*id).is_some_and(is_campaigning)) {
-        return words::campaigns(view, *candidate);
+        return words::election_started(view, *candidate);
     }
     let Some(leader) = view.leader() else { return words::no_leader(view).into() };
     if !nodes_with_quorum().any(|node| *node == leader) {
-        return words::cut_off(view, leader);
+        return words::leader_in_minority(view, leader);
     }
     let deposed = view.nodes.iter().find(|(id, node)| **id != leader && is_leader(node));
     if let Some((old, _)) = deposed
@@ -130,12 +130,12 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     {
         return words::two_leaders(view, *old, leader, new.status.term);
     }
-    let Some((client, write)) = latest_write(view) else { return words::status(view) };
+    let Some((client, write)) = latest_write(view) else { return words::leader_status(view) };
     let name = view_model::client_name(client).unwrap_or_default();
     let value = view_model::request_status(write).request;
     match write.completion {
-        Some(_) => words::acknowledged(name, &value),
-        None if write.attempts > 1 => words::retries(view, name, &value, leader),
-        None => words::replicates(view, name, &value),
+        Some(_) => words::write_acknowledged(name, &value),
+        None if write.attempts > 1 => words::write_retried(view, name, &value, leader),
+        None => words::write_replicating(view, name, &value),
     }
 }

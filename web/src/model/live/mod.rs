@@ -165,12 +165,12 @@ impl Laboratory {
         let Some((_, command)) = self.player.run_mut().last_command.take() else { return };
         if !self.player.playback.following {
             self.player.notice = Some(Notice {
-                text: notice::done_now(&command, self.player.run().cursor.time.0),
+                text: notice::command_applied_now(&command, self.player.run().cursor.time.0),
                 bad: false,
                 undo: false,
             });
         } else if matches!(self.live.pacer.playback(), Pacing::SlowMotion(_)) {
-            let confirmation = Notice { text: notice::done_during_replay(&command), bad: false, undo: false };
+            let confirmation = Notice { text: notice::command_applied_during_replay(&command), bad: false, undo: false };
             self.player.notice = Some(confirmation.clone());
             self.live.confirmation = Some((at, confirmation));
         }
@@ -212,7 +212,7 @@ impl Laboratory {
             suggestions.push(words::TRY_WRITE);
         }
         if offers.crash && self.has_native_node() {
-            suggestions.push(words::try_crash(run.cursor.view.protocol_name()));
+            suggestions.push(words::crash_suggestion(run.cursor.view.protocol_name()));
         }
         if offers.network {
             suggestions.push(words::TRY_PARTITION);
@@ -238,12 +238,12 @@ impl Laboratory {
         let run = self.player.run();
         let now = instant(run.cursor.time);
         if let Some(gap) = run.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now)) {
-            return Some(words::gap(*gap));
+            return Some(words::gap_warning(*gap));
         }
         if !run.is_disconnected() {
             return None;
         }
-        Some(words::disconnected(instant(run.cursor.known)))
+        Some(words::connection_ended(instant(run.cursor.known)))
     }
 }
 

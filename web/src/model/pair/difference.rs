@@ -81,8 +81,8 @@ fn describe(timeline: &Timeline, from: u64, at: Time, event: &[&Record], other: 
     let previous = from.checked_sub(1).and_then(|previous| timeline.record(previous));
     match event.iter().find(is_new_note).or(event.first()) {
         Some(record) => sentence(timeline, record),
-        None if previous.is_some_and(|previous| previous.at == at) => words::NOTHING_MORE.into(),
-        None => words::NOTHING.into(),
+        None if previous.is_some_and(|previous| previous.at == at) => words::NO_FURTHER_EVENT.into(),
+        None => words::NO_EVENT.into(),
     }
 }
 
@@ -90,7 +90,7 @@ fn sentence(timeline: &Timeline, record: &Record) -> String {
     let lookup = |id: RecordId| record_by_id(timeline, id);
     let sentence = explanation::explain(record, timeline.protocol(), lookup).sentence;
     match record.body {
-        Body::Departed { arrives: Some(arrives), .. } => words::arriving(&sentence, arrives),
+        Body::Departed { arrives: Some(arrives), .. } => words::with_arrival_time(&sentence, arrives),
         _ => sentence,
     }
 }
@@ -129,11 +129,11 @@ fn describe_response(ledger: &Ledger, next_reply: Option<&Reply>, request: &Requ
         && reply.at == at
     {
         let answered = ledger.request_of(reply);
-        return words::accepted(answered.client, &answered.operation, reply.verdict, at - answered.sent_at);
+        return words::client_accepted(answered.client, &answered.operation, reply.verdict, at - answered.sent_at);
     }
     let mut outstanding = ledger.open_at(at);
     match outstanding.find(|other| other.client == request.client && other.plain() == request.plain()) {
-        Some(pending) => words::waits(pending.client, &pending.operation),
-        None => words::not_sent(request.client, &request.plain()),
+        Some(pending) => words::client_waiting(pending.client, &pending.operation),
+        None => words::request_not_sent(request.client, &request.plain()),
     }
 }

@@ -297,7 +297,7 @@ impl Player {
         let targets_message =
             matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
         let only_side = if targets_message { Some(pair.inspected) } else { None };
-        self.notice = Some(Notice { text: words::acted(only_side), bad: false, undo: true });
+        self.notice = Some(Notice { text: words::action_applied(only_side), bad: false, undo: true });
         let mut effects = run.act(command.clone());
         if !targets_message {
             pair.other.cursor.time = run.cursor.time;
@@ -330,10 +330,10 @@ impl Player {
 
         let mut problem = None;
         if let Response::Rejected { reason } = &response {
-            problem = Some(words::rejected(if pair.rejected { None } else { Some(side) }, reason));
+            problem = Some(words::action_rejected(if pair.rejected { None } else { Some(side) }, reason));
             pair.rejected = true;
         } else if let Response::Failed { reason } | Response::Finished { problem: Some(reason) } = &response {
-            problem = Some(words::in_run(side, reason));
+            problem = Some(words::error_in_run(side, reason));
         } else if matches!(response, Response::Acted { .. })
             && let Some(before) = pair.unconfirmed.take()
         {

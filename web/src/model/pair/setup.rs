@@ -93,13 +93,13 @@ fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<Scenari
     let steps = steps.iter().map(|step| {
         let reason = match &step.command {
             _ if own.protocol == other.protocol => None,
-            Some(command) if names_a_message(command) => Some(words::OWN_MESSAGE.into()),
+            Some(command) if names_a_message(command) => Some(words::MESSAGE_IN_ONE_RUN.into()),
             Some(_) | None => lacks(other, step),
         };
-        ScenarioChange { text: words::step(step), reason }
+        ScenarioChange { text: words::step_text(step), reason }
     });
     let expected = multiset_difference(&own.expect, &other.expect, PartialEq::eq).into_iter().map(Expect::text);
-    settings.chain(steps).chain(expected.map(|text| plain(words::expectation(&text)))).collect()
+    settings.chain(steps).chain(expected.map(|text| plain(words::expectation_text(&text)))).collect()
 }
 
 /// The settings of a scenario that are not defaults, each with its table.
@@ -117,7 +117,7 @@ fn settings(scenario: &Scenario) -> Vec<String> {
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("protocol =")) {
         match (line.strip_prefix('['), line.strip_prefix("id = ")) {
             (Some(name), _) | (_, Some(name)) => table = name.trim_matches(['[', ']', '"']),
-            (None, None) => lines.push(words::setting(table, line)),
+            (None, None) => lines.push(words::setting_text(table, line)),
         }
     }
     lines
@@ -127,5 +127,5 @@ fn fault_tolerance(scenario: &Scenario) -> String {
     let voters = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
     let is_bft = scenario.protocol.signs();
     let faults = if is_bft { quorum::max_faulty(voters) } else { voters.saturating_sub(quorum::majority(voters)) };
-    words::tolerance(voters, faults, is_bft)
+    words::fault_tolerance(voters, faults, is_bft)
 }

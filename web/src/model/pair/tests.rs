@@ -396,7 +396,7 @@ fn rejected_comparison_shows_error_notice() {
 fn link_restores_pair_until_another_run_opens() {
     let mut page = crash_comparison();
     page.run(Action::Seek(Micros(700_000.0)));
-    let fragment = link::make(&page.model, true).expect("a link");
+    let fragment = link::make_fragment(&page.model, true).expect("a link");
     let mut restored = Page::open();
     restored.navigate(&fragment);
     assert!(restored.model.preferences.lecture);

@@ -351,7 +351,7 @@ impl Player {
         if self.playback.playing || !self.run().cursor.view.violations.is_empty() {
             return None;
         }
-        Some(words::caption(self.stepper.step.as_ref()?, self.step_moment()?))
+        Some(words::step_caption(self.stepper.step.as_ref()?, self.step_moment()?))
     }
 
     /// Says why the selected message has no step.

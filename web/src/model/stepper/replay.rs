@@ -42,7 +42,7 @@ impl Laboratory {
         if !run.has_switches() || !run.scenario.parsed()?.protocol.has(switch) {
             return None;
         }
-        let is_on = !run.scenario.off().contains(&switch);
+        let is_on = !run.scenario.disabled_rules().contains(&switch);
         Some((switch, is_on))
     }
 

@@ -145,7 +145,7 @@ fn link_restores_step_and_tab() {
     page.run(Action::Step(StepAction::Row(0)));
     page.run(Action::Step(StepAction::Tab(Tab::State)));
     let mut other = Page::open();
-    other.navigate(&link::make(&page.model, true).unwrap());
+    other.navigate(&link::make_fragment(&page.model, true).unwrap());
     assert!(other.model.preferences.lecture);
     assert_eq!(current_step(&other).id, current_step(&page).id);
     assert_eq!(other.model.player().stepper.row, Some(0));

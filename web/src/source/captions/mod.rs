@@ -60,8 +60,8 @@ impl Caption {
     /// The caption of the violation itself, which needs no records.
     #[must_use]
     pub fn of_violation(violation: &Counterexample, protocol: ProtocolName) -> Self {
-        let detail = rules::detail(violation, protocol);
-        let text = if detail.is_empty() { rules::happens(violation) } else { detail };
+        let detail = rules::violation_detail(violation, protocol);
+        let text = if detail.is_empty() { rules::violation_summary(violation) } else { detail };
         Self { at: violation.at, kind: CaptionKind::Violation, text }
     }
 }
@@ -190,7 +190,7 @@ fn last_leader_change(history: &History, deadline: Time) -> Option<Caption> {
     }
     // A leader that the protocol starts with is not a change.
     let (at, node, term) = last_change.filter(|(at, ..)| at.0 > 0)?;
-    Some(Caption { at, kind: CaptionKind::Context, text: words::leads(node, term, protocol) })
+    Some(Caption { at, kind: CaptionKind::Context, text: words::leader_elected(node, term, protocol) })
 }
 
 /// The last crash, link change or Byzantine node before `deadline`.

@@ -210,7 +210,7 @@ fn forgetful_view_change(history: &mut History, position: usize, node: NodeId) -
     };
     let (_, sequence) = events_of(&history.records[..position], node).find_map(prepared)?;
     let omits_prepared_batch = change.replica == node && change.prepared.is_empty() && sequence > change.low();
-    omits_prepared_batch.then(|| words::forgetful_view_change(node, change.view, sequence))
+    omits_prepared_batch.then(|| words::view_change_omits_prepared(node, change.view, sequence))
 }
 
 fn vote_against_lock(history: &mut History, position: usize, node: NodeId) -> Option<String> {
@@ -243,7 +243,7 @@ fn first_difference(
     let records_on = rest_of_event(&rules_on.records[position..], at);
     let text_off = describe_extra_record(rules_off, &records_off, &records_on);
     let text_on = describe_extra_record(&rules_on, &records_on, &records_off);
-    Some((at, words::difference(text_off, text_on)?))
+    Some((at, words::first_difference(text_off, text_on)?))
 }
 
 /// The leading `records` that belong to one event at the time `at`, without those of the network.

@@ -39,13 +39,13 @@ pub(super) fn captions(history: &mut History) -> [Option<Caption>; 3] {
     let adds_nothing = loss.is_some() && write(&second.entry).is_none();
 
     let first_caption = match acknowledged {
-        Some(at) => context(at, words::acknowledged(first.node, &first.entry, protocol)),
-        None => context(first.at, words::commits(first.node, &first.entry, protocol)),
+        Some(at) => context(at, words::write_acknowledged(first.node, &first.entry, protocol)),
+        None => context(first.at, words::entry_committed(first.node, &first.entry, protocol)),
     };
     let second_caption = if adds_nothing {
         None
     } else {
-        context(second.at, words::commits_other((second.node, &second.entry), (first.node, &first.entry), protocol))
+        context(second.at, words::conflicting_commit((second.node, &second.entry), (first.node, &first.entry), protocol))
     };
     [first_caption, second_caption, loss]
 }
@@ -158,7 +158,7 @@ fn lost_write(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]
 
     let LostWrite { commit, replacement, replacing_nodes, acknowledged_at, mut at } = loss;
     let mut text =
-        words::lost((commit.node, &commit.entry), acknowledged_at.is_some(), (&replacing_nodes, replacement));
+        words::write_lost((commit.node, &commit.entry), acknowledged_at.is_some(), (&replacing_nodes, replacement));
     if let Some((read_at, read)) = stale_read(records, &commit.entry, acknowledged_at.unwrap_or(commit.at)) {
         at = at.max(read_at);
         text = format!("{text} {read}");
@@ -179,5 +179,5 @@ fn stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<(Time, St
         return None;
     }
     let (client, _) = request;
-    Some((at, words::reads(client, &key, read_value.as_deref())))
+    Some((at, words::read_misses_write(client, &key, read_value.as_deref())))
 }

@@ -7,7 +7,7 @@ use quorumscope_lab::scenario::ProtocolName;
 pub type RuleText = (Rule, &'static str, &'static str);
 
 /// The rules on which the papers' arguments rest, in the order in which the papers introduce them.
-const MAIN: [Rule; 24] = [
+const MAIN_RULES: [Rule; 24] = [
     Rule::MajorityQuorum,
     Rule::OneVotePerTerm,
     Rule::RandomizedTimeout,
@@ -35,8 +35,8 @@ const MAIN: [Rule; 24] = [
 ];
 
 /// The main rules of `protocol`, which the list shows first. The hybrid also has PBFT's rules, but lists only its own.
-pub fn main(protocol: ProtocolName) -> impl Iterator<Item = Rule> {
-    MAIN.into_iter().filter(move |rule| ProtocolName::of_rule(*rule) == protocol)
+pub fn main_rules(protocol: ProtocolName) -> impl Iterator<Item = Rule> {
+    MAIN_RULES.into_iter().filter(move |rule| ProtocolName::of_rule(*rule) == protocol)
 }
 
 /// The rules by topic. Within a protocol, the best known come first.
@@ -314,10 +314,10 @@ mod tests {
     #[test]
     fn each_protocol_has_a_few_main_rules() {
         for protocol in ProtocolName::ALL {
-            assert!((4..=6).contains(&main(protocol).count()), "{}", protocol.name());
+            assert!((4..=6).contains(&main_rules(protocol).count()), "{}", protocol.name());
         }
         for rule in crate::source::targeted_search::WITH_SHORT_WITNESS {
-            assert!(MAIN.contains(&rule), "{}", rule.name());
+            assert!(MAIN_RULES.contains(&rule), "{}", rule.name());
         }
     }
 
@@ -328,8 +328,8 @@ mod tests {
             let texts = TOPICS.iter().flat_map(|(_, rules)| *rules);
             let listed: Vec<_> = texts.filter(|(listed_rule, ..)| *listed_rule == rule).collect();
             let [(_, sentence, _)] = listed[..] else { panic!("{} is listed {} times", rule.name(), listed.len()) };
-            let end = format!("| `{}` |", rule.name());
-            let row = documentation.lines().find(|line| line.ends_with(&end)).expect("its row");
+            let row_end = format!("| `{}` |", rule.name());
+            let row = documentation.lines().find(|line| line.ends_with(&row_end)).expect("its row");
             // The row has a citation in the middle, so match the sentence as a subsequence.
             let mut letters = row.chars();
             assert!(sentence.chars().all(|letter| letters.any(|next| next == letter)), "{sentence}\n{row}");
