@@ -180,7 +180,7 @@ impl Laboratory {
         match action {
             SearchAction::Switch(rule, is_on) => return self.player.switch_rule(rule, is_on),
             SearchAction::Find => {
-                if let [rule] = *self.player.run().scenario.off()
+                if let [rule] = *self.player.run().scenario.disabled_rules()
                     && WITH_SHORT_WITNESS.contains(&rule)
                 {
                     return self.on_search_action(SearchAction::Witness(rule));
@@ -223,7 +223,7 @@ impl Laboratory {
     }
 
     fn begin_search(&mut self) -> u32 {
-        let rules_off = self.player.run().scenario.off().to_vec();
+        let rules_off = self.player.run().scenario.disabled_rules().to_vec();
         self.player.playback.playing = false;
         self.search.active = Some(Search {
             rules_off,
@@ -343,7 +343,7 @@ impl Laboratory {
         Some(PinnedViolation {
             scenario: run.scenario.clone(),
             counterexample,
-            blamed: run.scenario.off().to_vec(),
+            blamed: run.scenario.disabled_rules().to_vec(),
             origin: PinOrigin::Expected,
         })
     }
@@ -360,7 +360,7 @@ impl Laboratory {
     /// a pinned run once it has opened, and follows its captions.
     pub(super) fn sync_search(&mut self, previous_time: Micros, is_frame: bool) -> Vec<Effect> {
         if let Some(search) = &self.search.active
-            && (search.run_number != self.player.run_number || search.rules_off != self.player.run().scenario.off())
+            && (search.run_number != self.player.run_number || search.rules_off != self.player.run().scenario.disabled_rules())
         {
             self.search.active = None;
         }

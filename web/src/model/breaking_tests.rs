@@ -37,7 +37,7 @@ fn open_with_rule_off(rule: Rule) -> Page {
     let opened = link::linked_run(&format!("#without={}", rule.name())).expect("it opens");
     let mut page = Page::with_first_scenario();
     page.dispatch(Action::Open { scenario: opened.scenario, at: None });
-    assert_eq!(page.model.run().scenario.off(), [rule]);
+    assert_eq!(page.model.run().scenario.disabled_rules(), [rule]);
     page
 }
 
@@ -67,7 +67,7 @@ fn run_search(page: &mut Page, action: SearchAction, environment: SearchEnvironm
             }
         }
         if let Some(search) = page.model.laboratory.active_search() {
-            messages.push(words::rules::search(search));
+            messages.push(words::rules::search_status(search));
         }
     }
     messages
@@ -103,9 +103,9 @@ fn assert_plays_pinned_violation(page: &mut Page, rule: Rule) -> PinnedViolation
     let at = Micros::from(pin.counterexample.at);
     assert!(page.model.player().playback.playing, "{name} plays towards its violation");
     assert!(page.model.run().cursor.time < at, "{name} plays towards its violation");
-    assert!(page.model.run().scenario.off().contains(&rule), "{name}");
+    assert!(page.model.run().scenario.disabled_rules().contains(&rule), "{name}");
     assert!(rule.kind() == RuleKind::Liveness || pin.counterexample.property != property::LIVENESS, "{name}");
-    assert!(!words::rules::happens(&pin.counterexample).contains("a simulator check"), "{name}: {pin:?}");
+    assert!(!words::rules::violation_summary(&pin.counterexample).contains("a simulator check"), "{name}: {pin:?}");
     assert!(pin.counterexample.captions.len() <= MAX_CAPTIONS, "{name}: {pin:?}");
     assert!(caption_times(&pin).is_sorted(), "{name}: {pin:?}");
 
@@ -125,7 +125,7 @@ fn main_rules_show_small_counterexamples() {
         let mut page = open_with_rule_off(rule);
         run_search(&mut page, SearchAction::Find, FAST_TIMERS);
         let pin = assert_plays_pinned_violation(&mut page, rule);
-        assert!(words::rules::origin(&pin).contains("hand-written"), "{name}");
+        assert!(words::rules::origin_description(&pin).contains("hand-written"), "{name}");
         for kind in [CaptionKind::Rule, CaptionKind::Violation, CaptionKind::Client] {
             assert_eq!(
                 pin.counterexample.captions.iter().filter(|caption| caption.kind == kind).count(),
@@ -203,7 +203,7 @@ fn search_finds_counterexample_or_reports_no_witness() {
         }
         let pin = assert_plays_pinned_violation(&mut page, rule);
         let is_witness = matches!(pin.origin, PinOrigin::Witness { .. });
-        assert_eq!(words::rules::origin(&pin).contains("witness"), is_witness, "{}", rule.name());
+        assert_eq!(words::rules::origin_description(&pin).contains("witness"), is_witness, "{}", rule.name());
     }
 }
 
@@ -220,7 +220,7 @@ fn search_reports_progress_and_pauses_at_last_caption() {
     let pin = page.model.laboratory.pin().expect("a run").clone();
     let PinOrigin::Search { original_steps, .. } = pin.origin else { panic!("{pin:?}") };
     assert!(pin.scenario.steps().len() < original_steps, "{pin:?}");
-    let detail = words::rules::detail(&pin.counterexample, ProtocolName::Raft);
+    let detail = words::rules::violation_detail(&pin.counterexample, ProtocolName::Raft);
     assert!(detail.contains(" leads term "), "{detail}");
     assert!(detail.contains(" in term "), "{detail}");
     assert!(pin.counterexample.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
@@ -260,10 +260,10 @@ fn rule_toggle_is_undoable_and_shareable() {
     page.dispatch(Action::Search(SearchAction::Switch(Rule::UpToDateCheck, false)));
     page.dispatch(Action::Search(SearchAction::Switch(Rule::PbftQuorum, false)));
     assert_eq!(page.model.run().cursor.time, Micros(400_000.0));
-    let link = link::linked_run(&link::make(&page.model, false).expect("a link")).expect("it opens");
-    assert_eq!(link.scenario.off(), [Rule::UpToDateCheck, Rule::MajorityQuorum]);
+    let link = link::linked_run(&link::make_fragment(&page.model, false).expect("a link")).expect("it opens");
+    assert_eq!(link.scenario.disabled_rules(), [Rule::UpToDateCheck, Rule::MajorityQuorum]);
     page.dispatch(Action::Undo);
-    assert_eq!(page.model.run().scenario.off(), [Rule::MajorityQuorum]);
+    assert_eq!(page.model.run().scenario.disabled_rules(), [Rule::MajorityQuorum]);
     page.dispatch(Action::Redo);
     assert_eq!(page.model.run().scenario, link.scenario);
 }
@@ -280,7 +280,7 @@ fn rule_toggle_ends_witness_comparison() {
     assert_eq!(has_violation, [false, true]);
     page.dispatch(Action::Search(SearchAction::Switch(Rule::UpToDateCheck, true)));
     assert!(page.model.player().pair().is_none());
-    assert!(page.model.run().scenario.off().is_empty());
+    assert!(page.model.run().scenario.disabled_rules().is_empty());
     assert!(page.model.run().seek_target.is_none());
     assert!(page.model.run().cursor.view.violations.is_empty());
 }
@@ -354,7 +354,7 @@ fn rule_link_selects_protocol_and_rejects_unknown_rule() {
     for (reason, expected) in
         [("no rule", "No rule. Go."), ("No rule.", "No rule. Go."), ("this one?", "This one? Go.")]
     {
-        assert_eq!(words::notice::and(reason, "Go."), expected);
+        assert_eq!(words::notice::with_fallback(reason, "Go."), expected);
     }
 }
 
@@ -363,7 +363,7 @@ fn shared_counterexample_pauses_at_violation() {
     let mut page = open_with_rule_off(Rule::OneVotePerTerm);
     run_search(&mut page, SearchAction::Witness(Rule::OneVotePerTerm), SLOW_TIMERS);
     let counterexample = page.model.laboratory.pin().expect("a run").counterexample.clone();
-    let link = link::make(&page.model, false).expect("a link");
+    let link = link::make_fragment(&page.model, false).expect("a link");
 
     let mut page = Page::with_first_scenario();
     page.navigate(&link);
@@ -425,7 +425,7 @@ fn shared_counterexample_pins_unrecorded_violation() {
         let counterexample = &page.model.laboratory.pin().expect(name).counterexample;
         assert_eq!(counterexample.property.as_str(), violated_property);
         assert_eq!(counterexample.at, at);
-        assert_eq!(words::rules::detail(counterexample, ProtocolName::Raft), "");
+        assert_eq!(words::rules::violation_detail(counterexample, ProtocolName::Raft), "");
         assert!(!page.model.player().playback.playing, "{name}");
         assert_eq!(page.model.run().cursor.time, Micros::from(at), "{name}");
     }

@@ -232,7 +232,7 @@ impl ChallengeScreen {
         let attempt = match game.challenge.play(&moves) {
             Ok(attempt) => attempt,
             Err((_, reason)) => {
-                game.rejection = Some(words::rejected(&reason));
+                game.rejection = Some(words::move_rejected(&reason));
                 return Vec::new();
             }
         };
@@ -411,7 +411,7 @@ impl ChallengeScreen {
             return None;
         }
         if !view.failures.is_empty() {
-            return Some(crate::words::failures::sentences(&view.failures));
+            return Some(crate::words::failures::describe_all(&view.failures));
         }
         // The picture's banner already reports a violation.
         if !view.violations.is_empty() && self.game.attempt.turns.last()?.status == Status::Solved {
@@ -431,7 +431,7 @@ impl ChallengeScreen {
             && let Some(winner) = election.node
             && !view.is_bft()
         {
-            return Some(words::after_election(winner, view.era(), &text));
+            return Some(words::outcome_after_election(winner, view.era(), &text));
         }
         Some(text)
     }

@@ -49,7 +49,7 @@ fn turn_plays_to_its_end_before_it_is_judged() {
     assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(2)));
     assert_eq!(page.model.preferences.solved, "two-leaders");
     assert_eq!(
-        crate::link::make(&page.model, false).as_deref(),
+        crate::link::make_fragment(&page.model, false).as_deref(),
         Some("#challenge=two-leaders/partition.n1/timeout.n2")
     );
 }
@@ -91,7 +91,7 @@ fn watching_solution_does_not_solve_challenge() {
     play_until_paused(&mut page);
     assert_eq!(current_game(&page).attempt.turns[page.challenge().finished_turns()].status, Status::Solved);
     assert_eq!(page.model.preferences.solved, "");
-    assert_eq!(crate::link::make(&page.model, false).as_deref(), Some("#challenge=two-leaders/timeout.n3"));
+    assert_eq!(crate::link::make_fragment(&page.model, false).as_deref(), Some("#challenge=two-leaders/timeout.n3"));
     dispatch_challenge_action(&mut page, ChallengeAction::Undo);
     assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(3)));
 }

@@ -66,7 +66,7 @@ impl Laboratory {
         match Scenario::from_toml(&scenario.to_toml()) {
             Ok(scenario) => self.player.rerun(scenario.into()),
             Err(error) => {
-                self.player.report_error(words::rejected(words::NOT_SET, &error));
+                self.player.report_error(words::edit_rejected(words::NOT_SET, &error));
                 Vec::new()
             }
         }
@@ -115,7 +115,7 @@ mod tests {
         assert!(!page.model.run().cursor.view.cut.is_empty());
 
         // A share link keeps the switch.
-        let link = link::make(&page.model, false).expect("the run has a scenario");
+        let link = link::make_fragment(&page.model, false).expect("the run has a scenario");
         let shared = open_scenario(link::linked_run(&link).expect("it opens").scenario.text());
         assert_eq!(nodes_using(&shared, Extension::PreVote), Some(5));
         assert_eq!(nodes_using(&shared, Extension::CheckQuorum), Some(0));

@@ -96,24 +96,24 @@ fn rejection_in(record: &Record, view: &View) -> Option<Failure> {
         Event::Raft(event) => rejected_vote(event, record.node?, view),
         Event::Paxos(event) => {
             let paxos::Event::Rejected(ballot, promised) = event else { return None };
-            let [predicate, reason] = words::ballot(*ballot, *promised);
+            let [predicate, reason] = words::ballot_rejection(*ballot, *promised);
             let sender = if record.node == Some(ballot.node) { None } else { Some(Endpoint::Node(ballot.node)) };
             Some(Failure { sender, ..new_failure(&predicate, &reason) })
         }
         Event::Pbft(event) | Event::Opening(event) => {
             if let pbft::Event::NewViewRejected { reason, .. } = event {
-                return Some(new_failure(words::REJECTED_VIEW, words::new_view(*reason)));
+                return Some(new_failure(words::REJECTED_VIEW, words::new_view_rejection(*reason)));
             }
             let pbft::Event::PrePrepareRejected { reason, .. } = event else { return None };
-            Some(new_failure(words::REJECTED_PROPOSAL, words::pre_prepare(reason)))
+            Some(new_failure(words::REJECTED_PROPOSAL, words::pre_prepare_rejection(reason)))
         }
         Event::HotStuff(event) => {
             let hotstuff::Event::VoteRejected { reason, .. } = event else { return None };
-            Some(new_failure(words::REJECTED_PROPOSAL, words::block(reason)))
+            Some(new_failure(words::REJECTED_PROPOSAL, words::block_rejection(reason)))
         }
         Event::Rounds(event) => {
             let rounds::Event::LinkRejected { reason, .. } = event else { return None };
-            Some(new_failure(words::REJECTED_PROPOSAL, words::link(reason)))
+            Some(new_failure(words::REJECTED_PROPOSAL, words::batch_rejection(reason)))
         }
         Event::Hybrid(_) | Event::Evidence(_) | Event::Epoch(_) => None,
     }
@@ -141,8 +141,8 @@ fn rejected_vote(event: &raft::Event, voter: NodeId, view: &View) -> Option<Fail
     }
 
     let last_entry = view.nodes.get(&voter)?.entry(index).filter(|entry| entry.term == last_term);
-    let entry_label = words::entry(index, last_term, last_entry.map(|entry| &**entry));
-    let text = words::vote(reason, candidate, &entry_label);
+    let entry_label = words::entry_name(index, last_term, last_entry.map(|entry| &**entry));
+    let text = words::vote_rejection(reason, candidate, &entry_label);
     let entry = if reason == VoteRejection::LogBehind && last_entry.is_some() { Some(index) } else { None };
     let predicate = if pre_vote { words::WOULD_VOTE_NO } else { words::VOTED_NO };
     Some(Failure { sender: Some(Endpoint::Node(candidate)), entry, ..new_failure(predicate, &text) })
@@ -176,7 +176,7 @@ fn stalled_election(record: &Record, view: &View, is_weakened: bool) -> Option<F
     if votes == 0 || !lacks_quorum {
         return None;
     }
-    Some(new_failure(words::NO_QUORUM, &words::votes(votes, voters.len())))
+    Some(new_failure(words::NO_QUORUM, &words::too_few_votes(votes, voters.len())))
 }
 
 fn stalled_request(operation: &OperationView, view: &View, is_weakened: bool) -> Option<Failure> {
@@ -190,7 +190,7 @@ fn stalled_request(operation: &OperationView, view: &View, is_weakened: bool) ->
         return Some(new_failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
     }
     if let Some(leader) = view.leader().filter(|leader| ring::is_cut(view, operation.to, *leader)) {
-        return Some(new_failure(words::NO_RESPONSE, &words::unreachable(leader)));
+        return Some(new_failure(words::NO_RESPONSE, &words::leader_unreachable(leader)));
     }
 
     let is_stuck = view.is_bft() && operation.replies.is_empty() && !has_messages_in_flight(view, operation.to);
@@ -198,7 +198,7 @@ fn stalled_request(operation: &OperationView, view: &View, is_weakened: bool) ->
         return None;
     }
     let request = view_model::request_status(operation).request;
-    Some(new_failure(words::NO_RESPONSE, &words::uncommitted(&request)))
+    Some(new_failure(words::NO_RESPONSE, &words::request_uncommitted(&request)))
 }
 
 /// Whether a message other than a heartbeat is in flight to or from `node`, or waits for a disk.

@@ -32,7 +32,7 @@ pub fn next_hint(view: &View, is_playing: bool, capabilities: Capabilities, devi
         {
             return byzantine.text;
         }
-        return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
+        return words::property_violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
     }
 
     if view.nodes.is_empty() {
@@ -40,7 +40,7 @@ pub fn next_hint(view: &View, is_playing: bool, capabilities: Capabilities, devi
     }
     if let Some(stall) = view.explain_stall() {
         let restartable = if is_read_only { None } else { stopped.filter(|stopped| !view.tabs.contains(stopped.node)) };
-        return words::lacks(stall, restartable, device);
+        return words::no_progress(stall, restartable, device);
     }
     if capabilities.network && ring::groups(view).len() > 1 {
         return partition_hint(view);
@@ -52,7 +52,7 @@ pub fn next_hint(view: &View, is_playing: bool, capabilities: Capabilities, devi
     }
 
     if is_read_only && let Some(leader) = leader {
-        return words::leader_watched(leader);
+        return words::read_only_leader(leader);
     }
     if let Some(hint) = leader.and_then(|leader| tab_hint(view, leader, stopped)) {
         return hint;
@@ -61,7 +61,7 @@ pub fn next_hint(view: &View, is_playing: bool, capabilities: Capabilities, devi
         return byzantine_hint(view, stopped, has_requests, capabilities, device);
     }
     if members.is_joint() {
-        return words::joint(&members);
+        return words::joint_consensus(&members);
     }
     crash_tolerant_hint(view, stopped, has_requests, is_playing, device)
 }
@@ -93,10 +93,10 @@ fn crash_tolerant_hint(
         }
         (None, Some(_)) => words::NO_LEADER.into(),
         (Some(leader), None) if view.members().voters == [leader] => words::only_voter(leader, device),
-        (Some(winner), _) if is_only_proposer(view, winner) => words::proposer(winner, device),
+        (Some(winner), _) if is_only_proposer(view, winner) => words::proposer_won_ballot(winner, device),
         (Some(leader), Some(stopped)) => words::leader_and_stopped(leader, stopped, device),
-        (Some(leader), None) if !has_requests => words::leader(leader, device),
-        (Some(leader), None) => words::leader_and_clients(leader, device),
+        (Some(leader), None) if !has_requests => words::leader_before_requests(leader, device),
+        (Some(leader), None) => words::leader_after_requests(leader, device),
     }
 }
 
@@ -169,13 +169,13 @@ fn byzantine_hint(
             words::down_and_spare(node, *spare, device)
         }
         (Some(leader), Some(stopped)) => words::leader_and_stopped(leader, stopped, device),
-        (Some(leader), None) if !has_requests => words::leader(leader, device),
+        (Some(leader), None) if !has_requests => words::leader_before_requests(leader, device),
         (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.is_byzantine) => {
             words::byzantine_leader(leader)
         }
         // Only a simulated node can be made Byzantine from the page.
-        (Some(leader), None) if !capabilities.is_replayable => words::leader_live(leader, device),
-        (Some(leader), None) => words::leader_and_byzantine(leader, device),
+        (Some(leader), None) if !capabilities.is_replayable => words::live_bft_leader(leader, device),
+        (Some(leader), None) => words::honest_bft_leader(leader, device),
     }
 }
 
@@ -188,7 +188,7 @@ fn leaderless_hint(view: &View) -> String {
     match (protocol.leaderless)(view) {
         Some(reason) => reason.into(),
         None if voters().any(is_behind) => words::epoch_begins(view.epoch),
-        None if protocol.rotates => words::IN_TURN.into(),
+        None if protocol.rotates => words::LEADER_ROTATION.into(),
         None => words::VIEW_CHANGE.into(),
     }
 }
@@ -198,7 +198,7 @@ fn pre_election_hint(view: &View, is_playing: bool, device: Device) -> String {
     let running = view.nodes.iter().filter(|(_, node)| node.liveness == Liveness::Up);
     let first_timeout = running.filter_map(|(id, node)| Some((time_left(node)?, *id))).min();
     match first_timeout {
-        Some((_, node)) if !is_playing => words::first(node, device),
+        Some((_, node)) if !is_playing => words::before_first_election(node, device),
         Some(_) | None => words::ELECTION_SOON.into(),
     }
 }
@@ -249,7 +249,7 @@ mod tests {
         assert!(touch_hint.ends_with("crash it.") && !touch_hint.contains('('), "{touch_hint}");
         node_mut(&mut view, 1).liveness = Liveness::Crashed;
         assert!(hint_while_playing(&view).contains("n1"));
-        assert_eq!(next_hint(&view, true, Capabilities::RECORDED, Device::Keyboard), words::leader_watched(NodeId(2)));
+        assert_eq!(next_hint(&view, true, Capabilities::RECORDED, Device::Keyboard), words::read_only_leader(NodeId(2)));
     }
 
     #[test]
@@ -289,7 +289,7 @@ mod tests {
         for protocol in ["pbft", "hotstuff", "hybrid"] {
             let mut view = View { protocol: protocol.into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
             add_running_nodes(&mut view, 4);
-            let nobody_leads = if protocol == "hotstuff" { words::IN_TURN } else { words::VIEW_CHANGE };
+            let nobody_leads = if protocol == "hotstuff" { words::LEADER_ROTATION } else { words::VIEW_CHANGE };
             assert_eq!(hint_while_playing(&view), nobody_leads);
             node_mut(&mut view, 1).liveness = Liveness::Crashed;
             assert_eq!(hint_while_playing(&view), nobody_leads, "one of four may be gone");
@@ -354,8 +354,8 @@ mod tests {
         assert!(hint_while_playing(&view).contains("make it [[Byzantine]]"));
 
         let live = Capabilities { is_replayable: false, ..Capabilities::SIMULATION };
-        assert_eq!(next_hint(&view, true, live, Device::Touch), words::leader_live(NodeId(1), Device::Touch));
-        assert_eq!(next_hint(&view, true, Capabilities::LIVE, Device::Touch), words::leader_watched(NodeId(1)));
+        assert_eq!(next_hint(&view, true, live, Device::Touch), words::live_bft_leader(NodeId(1), Device::Touch));
+        assert_eq!(next_hint(&view, true, Capabilities::LIVE, Device::Touch), words::read_only_leader(NodeId(1)));
 
         let mut with_tab = view.clone();
         with_tab.tabs.roster.tabs.push((NodeId(1), String::new()));

@@ -137,7 +137,7 @@ impl Model {
             MenuPage::Links => {
                 for peer in view.nodes.keys().filter(|peer| **peer != id) {
                     let select = Action::Select(Some(Selection::Link(id, *peer)));
-                    items.push(action_item("menu-link", &act::on_link(act::LINK, id, *peer), select));
+                    items.push(action_item("menu-link", &act::link_action_label(act::LINK, id, *peer), select));
                 }
             }
             MenuPage::Messages => {
@@ -146,7 +146,7 @@ impl Model {
                     view.messages.iter().filter(|(_, message)| message.from == endpoint || message.to == endpoint);
                 for ((record, copy), message) in messages.take(MAX_LISTED_MESSAGES) {
                     let select = Action::Select(Some(Selection::Message(*record, *copy)));
-                    items.push(action_item("menu-message", &act::message(message), select));
+                    items.push(action_item("menu-message", &act::message_label(message), select));
                 }
             }
             MenuPage::Attacks => {}
@@ -181,7 +181,7 @@ impl Model {
             ));
         }
         if capabilities.is_replayable && capabilities.crash && !view_model::attacks(view).is_empty() {
-            let label = if node.is_byzantine { act::LIE_OTHERWISE } else { act::LIE };
+            let label = if node.is_byzantine { act::CHANGE_ATTACK } else { act::MAKE_BYZANTINE };
             items.push(action_item("menu-attacks", label, Action::Menu(MenuPage::Attacks)));
         }
 
@@ -239,9 +239,9 @@ impl Model {
         let toggle_item = |from, to| {
             let direction = Direction { from: Endpoint::Node(from), to: Endpoint::Node(to) };
             if is_cut(&self.run().cursor.view, from, to) {
-                command_item("menu-heal-link", &act::on_link(act::HEAL, from, to), Command::HealLink(direction))
+                command_item("menu-heal-link", &act::link_action_label(act::HEAL, from, to), Command::HealLink(direction))
             } else {
-                command_item("menu-cut", &act::on_link(act::CUT, from, to), Command::Cut(direction))
+                command_item("menu-cut", &act::link_action_label(act::CUT, from, to), Command::Cut(direction))
             }
         };
         vec![toggle_item(from, to), toggle_item(to, from)]

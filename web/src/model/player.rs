@@ -221,7 +221,7 @@ impl Player {
         let is_passed = |at: Time| Micros::from(at) > previous_time && Micros::from(at) <= run.cursor.time;
         if let Some((at, reason)) = run.skipped.iter().rfind(|(at, _)| is_passed(*at)) {
             self.notice =
-                Some(Notice { text: words::notice::skipped(*at, reason), is_error: false, offers_undo: false });
+                Some(Notice { text: words::notice::step_skipped(*at, reason), is_error: false, offers_undo: false });
         }
     }
 

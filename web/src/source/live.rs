@@ -146,7 +146,7 @@ impl LiveSource {
                 let reason = match problem {
                     Some(problem) if !is_admitted => {
                         js::tab::remove_session(STORAGE_KEY);
-                        words::rejected(&problem)
+                        words::connection_rejected(&problem)
                     }
                     Some(problem) => problem,
                     None if is_admitted => notice::DISCONNECTED.into(),
@@ -177,7 +177,7 @@ fn on_frame(frame: Frame, wire_bytes: usize, state: &Rc<RefCell<ConnectionState>
                 Delivery::After(milliseconds) => {
                     let state = Rc::clone(state);
                     let respond = respond.clone();
-                    js::after(milliseconds, move || deliver_backlog(&state, &respond));
+                    js::set_timeout(milliseconds, move || deliver_backlog(&state, &respond));
                 }
                 Delivery::Scheduled => {}
             }

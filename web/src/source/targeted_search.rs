@@ -252,7 +252,7 @@ impl TargetedSearch {
 
     fn best_counterexample(&self) -> Option<Counterexample> {
         let shrinker = self.shrinker.as_ref()?;
-        let (name, about) = words::rules::found(&self.rules_off, shrinker.property());
+        let (name, about) = words::rules::found_run_name_and_description(&self.rules_off, shrinker.property());
         build_counterexample(Scenario { name, about, ..shrinker.best().clone() }, shrinker.property(), &self.rules_off)
     }
 }
@@ -262,7 +262,7 @@ fn witness_counterexample(rule: &str, toml: &str) -> Option<Counterexample> {
     let rule = Rule::named(rule)?;
     let mut scenario = Scenario::from_toml(toml).ok()?;
     let Fact::Violation(Some(property_name)) = scenario.expect.first()?.facts.first()?.clone() else { return None };
-    scenario.about = words::rules::witness(rule, &scenario.about);
+    scenario.about = words::rules::witness_description(rule, &scenario.about);
     build_counterexample(scenario, &property_name, &[rule])
 }
 

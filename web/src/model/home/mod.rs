@@ -218,7 +218,7 @@ impl Home {
         }
         if run.cursor.time >= MAX_AGE {
             let effects = self.start(self.protocol, faults::commands_to_reproduce(&run.cursor.view));
-            self.player.notice = Some(Notice { text: words::RENEWED.into(), is_error: false, offers_undo: false });
+            self.player.notice = Some(Notice { text: words::RUN_REPLACED.into(), is_error: false, offers_undo: false });
             return effects;
         }
 

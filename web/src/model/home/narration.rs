@@ -32,7 +32,7 @@ impl Announcements {
             && let Some(byzantine_node) = nodes.last()
             && let [Endpoint::Node(victim)] = against[..]
         {
-            announcements.queue.push(words::lies(*byzantine_node, victim));
+            announcements.queue.push(words::attack_started(*byzantine_node, victim));
         }
         announcements
     }
@@ -80,7 +80,7 @@ fn replaced_entry(id: NodeId, old_node: &NodeView, new_node: &NodeView, view: &V
         // A snapshot can replace an entry too.
         let term = new_node.entry(index).map(|entry| entry.term).or_else(|| view.decided.get(&index).copied());
         if term.is_some_and(|term| term != entry.term) {
-            return Some(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
+            return Some(words::entry_replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
         }
     }
     None
@@ -99,7 +99,7 @@ pub fn latest_write(view: &View) -> Option<(ClientId, &OperationView)> {
 /// Describes what the cluster is doing in `view`.
 pub fn describe(view: &View, announcements: &Announcements) -> String {
     if let Some(violation) = view.violations.first() {
-        return words::violated(&violation.property);
+        return words::property_violated(&violation.property);
     }
     if let Some(announcement) = announcements.queue.first() {
         return announcement.clone();
@@ -107,7 +107,7 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     if let Some(byzantine) = view_model::byzantine_voters(view)
         && byzantine.too_many
     {
-        return words::too_many_liars(byzantine.nodes.len(), view.nodes.len());
+        return words::too_many_byzantine(byzantine.nodes.len(), view.nodes.len());
     }
 
     let groups = ring::groups(view);
@@ -122,12 +122,12 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     };
     let nodes_with_quorum = || groups.iter().filter(|side| has_quorum(side)).flatten();
     if let Some(candidate) = nodes_with_quorum().find(|id| view.nodes.get(*id).is_some_and(is_campaigning)) {
-        return words::campaigns(view, *candidate);
+        return words::election_started(view, *candidate);
     }
 
     let Some(leader) = view.leader() else { return words::no_leader(view).into() };
     if !nodes_with_quorum().any(|node| *node == leader) {
-        return words::cut_off(view, leader);
+        return words::leader_in_minority(view, leader);
     }
     let deposed = view.nodes.iter().find(|(id, node)| **id != leader && is_leader(node));
     if let Some((old_leader, _)) = deposed
@@ -137,12 +137,12 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
         return words::two_leaders(view, *old_leader, leader, new_leader.status.term);
     }
 
-    let Some((client, write)) = latest_write(view) else { return words::status(view) };
+    let Some((client, write)) = latest_write(view) else { return words::leader_status(view) };
     let name = view_model::client_name(client).unwrap_or_default();
     let value = view_model::request_status(write).request;
     match write.completion {
-        Some(_) => words::acknowledged(name, &value),
-        None if write.attempts > 1 => words::retries(view, name, &value, leader),
-        None => words::replicates(view, name, &value),
+        Some(_) => words::write_acknowledged(name, &value),
+        None if write.attempts > 1 => words::write_retried(view, name, &value, leader),
+        None => words::write_replicating(view, name, &value),
     }
 }

@@ -177,13 +177,13 @@ impl Laboratory {
         let Some((_, command)) = self.player.run_mut().last_command.take() else { return };
         if !self.player.playback.following {
             self.player.notice = Some(Notice {
-                text: notice::done_now(&command, self.player.run().cursor.time.0),
+                text: notice::command_applied_now(&command, self.player.run().cursor.time.0),
                 is_error: false,
                 offers_undo: false,
             });
         } else if matches!(self.live.pacer.pacing(), Pacing::SlowMotion(_)) {
             let confirmation =
-                Notice { text: notice::done_during_replay(&command), is_error: false, offers_undo: false };
+                Notice { text: notice::command_applied_during_replay(&command), is_error: false, offers_undo: false };
             self.player.notice = Some(confirmation.clone());
             self.live.confirmation = Some((at, confirmation));
         }
@@ -225,7 +225,7 @@ impl Laboratory {
             suggestions.push(words::TRY_WRITE);
         }
         if capabilities.crash && self.has_native_node() {
-            suggestions.push(words::try_crash(run.cursor.view.protocol_name()));
+            suggestions.push(words::crash_suggestion(run.cursor.view.protocol_name()));
         }
         if capabilities.network {
             suggestions.push(words::TRY_PARTITION);
@@ -252,12 +252,12 @@ impl Laboratory {
         let run = self.player.run();
         let now = to_record_time(run.cursor.time);
         if let Some(gap) = run.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now)) {
-            return Some(words::gap(*gap));
+            return Some(words::gap_warning(*gap));
         }
         if !run.is_disconnected() {
             return None;
         }
-        Some(words::disconnected(to_record_time(run.cursor.known_until)))
+        Some(words::connection_ended(to_record_time(run.cursor.known_until)))
     }
 }
 

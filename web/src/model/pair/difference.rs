@@ -87,8 +87,8 @@ fn describe_event(
     let previous = start.checked_sub(1).and_then(|previous| timeline.record(previous));
     match event_records.iter().find(is_new_note).or(event_records.first()) {
         Some(record) => describe_record(timeline, record),
-        None if previous.is_some_and(|previous| previous.at == at) => words::NOTHING_MORE.into(),
-        None => words::NOTHING.into(),
+        None if previous.is_some_and(|previous| previous.at == at) => words::NO_FURTHER_EVENT.into(),
+        None => words::NO_EVENT.into(),
     }
 }
 
@@ -96,7 +96,7 @@ fn describe_record(timeline: &Timeline, record: &Record) -> String {
     let lookup = |id: RecordId| record_by_id(timeline, id);
     let sentence = explanation::explain(record, timeline.protocol(), lookup).sentence;
     match record.body {
-        Body::Departed { arrives: Some(arrives), .. } => words::arriving(&sentence, arrives),
+        Body::Departed { arrives: Some(arrives), .. } => words::with_arrival_time(&sentence, arrives),
         _ => sentence,
     }
 }
@@ -135,13 +135,13 @@ fn describe_response(ledger: &Ledger, next_reply: Option<&Reply>, request: &Requ
         && reply.at == at
     {
         let answered = ledger.request_of(reply);
-        return words::accepted(answered.client, &answered.operation, reply.verdict, at - answered.sent_at);
+        return words::client_accepted(answered.client, &answered.operation, reply.verdict, at - answered.sent_at);
     }
     let mut outstanding = ledger.outstanding_at(at);
     match outstanding
         .find(|other| other.client == request.client && other.comparable_operation() == request.comparable_operation())
     {
-        Some(pending) => words::waits(pending.client, &pending.operation),
-        None => words::not_sent(request.client, &request.comparable_operation()),
+        Some(pending) => words::client_waiting(pending.client, &pending.operation),
+        None => words::request_not_sent(request.client, &request.comparable_operation()),
     }
 }

@@ -298,7 +298,7 @@ impl Player {
         let targets_message =
             matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
         let only_side = if targets_message { Some(pair.inspected) } else { None };
-        self.notice = Some(Notice { text: words::acted(only_side), is_error: false, offers_undo: true });
+        self.notice = Some(Notice { text: words::action_applied(only_side), is_error: false, offers_undo: true });
         let mut effects = run.execute(command.clone());
         if !targets_message {
             pair.other.cursor.time = run.cursor.time;
@@ -334,10 +334,10 @@ impl Player {
         let mut problem = None;
         if let Response::Rejected { reason } = &response {
             let only_side = if pair.was_rejected { None } else { Some(side) };
-            problem = Some(words::rejected(only_side, reason));
+            problem = Some(words::action_rejected(only_side, reason));
             pair.was_rejected = true;
         } else if let Response::Failed { reason } | Response::Finished { problem: Some(reason) } = &response {
-            problem = Some(words::in_run(side, reason));
+            problem = Some(words::error_in_run(side, reason));
         } else if matches!(response, Response::Executed { .. })
             && let Some(before) = pair.unconfirmed.take()
         {

@@ -98,15 +98,15 @@ fn exclusive_items((scenario, other_scenario): (&Scenario, &Scenario), steps: &[
     let steps = steps.iter().map(|step| {
         let reason = match &step.command {
             _ if scenario.protocol == other_scenario.protocol => None,
-            Some(command) if names_a_message(command) => Some(words::OWN_MESSAGE.into()),
+            Some(command) if names_a_message(command) => Some(words::MESSAGE_IN_ONE_RUN.into()),
             Some(_) | None => lacks(other_scenario, step),
         };
-        ScenarioChange { text: words::step(step), reason }
+        ScenarioChange { text: words::step_text(step), reason }
     });
 
     let expectations =
         multiset_difference(&scenario.expect, &other_scenario.expect, PartialEq::eq).into_iter().map(Expect::text);
-    settings.chain(steps).chain(expectations.map(|text| without_reason(words::expectation(&text)))).collect()
+    settings.chain(steps).chain(expectations.map(|text| without_reason(words::expectation_text(&text)))).collect()
 }
 
 /// The settings of a scenario that are not defaults, each with its table.
@@ -125,7 +125,7 @@ fn setting_lines(scenario: &Scenario) -> Vec<String> {
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("protocol =")) {
         match (line.strip_prefix('['), line.strip_prefix("id = ")) {
             (Some(name), _) | (_, Some(name)) => table = name.trim_matches(['[', ']', '"']),
-            (None, None) => lines.push(words::setting(table, line)),
+            (None, None) => lines.push(words::setting_text(table, line)),
         }
     }
     lines
@@ -135,5 +135,5 @@ fn fault_tolerance(scenario: &Scenario) -> String {
     let voters = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
     let is_bft = scenario.protocol.signs();
     let faults = if is_bft { quorum::max_faulty(voters) } else { voters.saturating_sub(quorum::majority(voters)) };
-    words::tolerance(voters, faults, is_bft)
+    words::fault_tolerance(voters, faults, is_bft)
 }

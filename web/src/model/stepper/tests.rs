@@ -159,7 +159,7 @@ fn link_restores_step_and_tab() {
     page.dispatch(Action::Step(StepAction::Row(0)));
     page.dispatch(Action::Step(StepAction::Tab(Tab::State)));
     let mut restored = Page::with_first_scenario();
-    restored.navigate(&link::make(&page.model, true).unwrap());
+    restored.navigate(&link::make_fragment(&page.model, true).unwrap());
     assert!(restored.model.preferences.lecture);
     assert_eq!(current_step(&restored).id, current_step(&page).id);
     assert_eq!(restored.model.player().stepper.row, Some(0));

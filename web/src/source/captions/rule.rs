@@ -224,7 +224,7 @@ fn detect_forgetful_view_change(history: &mut History, position: usize, node: No
     };
     let (_, sequence) = events_of(&history.records[..position], node).find_map(prepared_slot)?;
     let omits_prepared_batch = change.replica == node && change.prepared.is_empty() && sequence > change.low();
-    if omits_prepared_batch { Some(words::forgetful_view_change(node, change.view, sequence)) } else { None }
+    if omits_prepared_batch { Some(words::view_change_omits_prepared(node, change.view, sequence)) } else { None }
 }
 
 fn detect_vote_against_lock(history: &mut History, position: usize, node: NodeId) -> Option<String> {
@@ -258,7 +258,7 @@ fn first_difference(
     let records_on = rest_of_event(&rules_on.records[position..], at);
     let text_off = describe_extra_record(rules_off, &records_off, &records_on);
     let text_on = describe_extra_record(&rules_on, &records_on, &records_off);
-    Some((at, words::difference(text_off, text_on)?))
+    Some((at, words::first_difference(text_off, text_on)?))
 }
 
 /// The leading `records` that belong to one event at the time `at`, without those of the network.

@@ -42,15 +42,15 @@ pub(super) fn captions(history: &mut History) -> [Option<Caption>; 3] {
     let adds_nothing = loss_caption.is_some() && write_command(&second.entry).is_none();
 
     let first_caption = match acknowledged_at {
-        Some(at) => context_caption(at, words::acknowledged(first.node, &first.entry, protocol)),
-        None => context_caption(first.at, words::commits(first.node, &first.entry, protocol)),
+        Some(at) => context_caption(at, words::write_acknowledged(first.node, &first.entry, protocol)),
+        None => context_caption(first.at, words::entry_committed(first.node, &first.entry, protocol)),
     };
     let second_caption = if adds_nothing {
         None
     } else {
         context_caption(
             second.at,
-            words::commits_other((second.node, &second.entry), (first.node, &first.entry), protocol),
+            words::conflicting_commit((second.node, &second.entry), (first.node, &first.entry), protocol),
         )
     };
     [first_caption, second_caption, loss_caption]
@@ -166,7 +166,7 @@ fn lost_write_caption(records: &[Record], commits: &[Commit], conflicts: &[[&Com
 
     let LostWrite { commit, replacement, replacing_nodes, acknowledged_at, mut at } = loss;
     let mut text =
-        words::lost((commit.node, &commit.entry), acknowledged_at.is_some(), (&replacing_nodes, replacement));
+        words::write_lost((commit.node, &commit.entry), acknowledged_at.is_some(), (&replacing_nodes, replacement));
     if let Some((read_at, read)) = describe_stale_read(records, &commit.entry, acknowledged_at.unwrap_or(commit.at)) {
         at = at.max(read_at);
         text = format!("{text} {read}");
@@ -190,5 +190,5 @@ fn describe_stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<
         return None;
     }
     let (client, _) = request;
-    Some((at, words::reads(client, &key, read_value.as_deref())))
+    Some((at, words::read_misses_write(client, &key, read_value.as_deref())))
 }
