@@ -128,7 +128,7 @@ fn check(name: &str, base_url: &str, format: Format) -> Result<ExitCode, Failure
     for problem in &problems {
         let _ = writeln!(text, "{problem}");
     }
-    let link = format!("{base_url}{}", link::make(&challenge, &[]));
+    let link = format!("{base_url}{}", link::fragment(&challenge, &[]));
     let homework = format!("{base_url}{}", link::embed(&challenge.file.without_answers()));
     let _ =
         writeln!(text, "play (while `quorumscope serve` runs):  {link}\nhomework, without the solution:  {homework}");
@@ -144,7 +144,7 @@ fn check(name: &str, base_url: &str, format: Format) -> Result<ExitCode, Failure
 }
 
 fn verify(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode, Failure> {
-    let (linked, moves) = link::open(link).map_err(Failure::input)?;
+    let (linked, moves) = link::parse(link).map_err(Failure::input)?;
     let challenge = match assigned {
         Some(name) => load(name)?,
         None if linked.id().is_some() => Arc::clone(&linked),
@@ -160,7 +160,7 @@ fn verify(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode
     } else {
         Err("the link is for a different challenge, or for a changed copy of this one".into())
     };
-    let solved = attempt.as_ref().is_ok_and(|attempt| attempt.last().status == Status::Solved);
+    let solved = attempt.as_ref().is_ok_and(|attempt| attempt.last_turn().status == Status::Solved);
     let verdict = match &attempt {
         Ok(attempt) => challenge.verdict(attempt),
         Err(reason) => format!("not solved: {reason}"),
@@ -171,7 +171,7 @@ fn verify(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode
     let mut score = 0;
     for (played, label) in attempt.iter().flat_map(|attempt| &attempt.moves).zip(&labels) {
         // Writing to a string cannot fail.
-        if challenge.counts(played) {
+        if challenge.is_scored(played) {
             score += 1;
             let _ = writeln!(text, "{score:>3}. {label}");
         } else {

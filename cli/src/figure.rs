@@ -101,10 +101,10 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let &Arguments { at, from, until, lanes, logs, theme, nodes, seed, .. } = arguments;
     let options = Overrides { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: until };
     let mut figure = Figure::new(Script::read(source, &options)?)?;
-    let at = until.or(at).unwrap_or(figure.script().poster());
+    let at = until.or(at).unwrap_or(figure.script().poster_time());
     while !figure.prepare(at) {}
-    if figure.known() < at {
-        let max_ms = report::millis(figure.known());
+    if figure.simulated_until() < at {
+        let max_ms = report::millis(figure.simulated_until());
         return Err(Error::Option(format!(
             "a figure is limited to {MAX_RECORDS} records: choose a time up to {max_ms}ms"
         )));
@@ -113,7 +113,7 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
         eprintln!("quorumscope: skipped {skipped}");
     }
 
-    let at = until.or(arguments.at).unwrap_or_else(|| figure.opening());
+    let at = until.or(arguments.at).unwrap_or_else(|| figure.initial_time());
     let mut panels = arguments.panels.clone();
     if logs {
         panels.push(Panel::Logs);
@@ -122,7 +122,7 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let height = arguments.height.map(f64::from);
     let frame_options = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
     if lanes {
-        let half_span = figure.lanes_span(&frame_options).whole() / 2;
+        let half_span = figure.lanes_span(&frame_options).whole_micros() / 2;
         let default_window = (Time(at.0.saturating_sub(half_span)), Time(at.0.max(half_span) + half_span));
         let window = Some(from.zip(until).unwrap_or(default_window));
         return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..frame_options }));

@@ -59,7 +59,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             "problems": checked.problems.iter().map(located).collect::<Vec<_>>(),
         }));
     }
-    let link = format!("{}{}", arguments.base_url.trim_end_matches('#'), link::make(&lesson, 0));
+    let link = format!("{}{}", arguments.base_url.trim_end_matches('#'), link::fragment(&lesson, 0));
     let _ = writeln!(text, "view (while `quorumscope serve` runs):  {link}");
     arguments.format.print(Output::new(json!({ "name": lesson.file.name, "pages": pages, "link": link }), text))?;
     Ok(report::exit_code(failed, false))

@@ -18,8 +18,13 @@ fn main() -> Result<(), Box<dyn Error>> {
         println!("cargo::rustc-link-arg-bin=quorumscope_engine=--emit-relocs");
     }
 
-    let mut files = fs::read_dir("lessons")?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<Vec<_>>>()?;
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
+    let mut files = Vec::new();
+    for entry in fs::read_dir("lessons")? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == "toml") {
+            files.push(path);
+        }
+    }
     files.sort();
 
     let mut rows = String::new();
@@ -32,8 +37,10 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 fn read_scenario(id: &str) -> Result<String, String> {
-    let file = SCENARIO_DIRECTORIES.iter().map(|dir| format!("{dir}/{id}.toml")).find(|file| Path::new(file).exists());
-    let file = file.ok_or_else(|| format!("unknown scenario {id}"))?;
+    let mut candidates = SCENARIO_DIRECTORIES.iter().map(|dir| format!("{dir}/{id}.toml"));
+    let Some(file) = candidates.find(|file| Path::new(file).exists()) else {
+        return Err(format!("unknown scenario {id}"));
+    };
     println!("cargo::rerun-if-changed={file}");
     fs::read_to_string(file).map_err(|error| error.to_string())
 }
@@ -46,14 +53,16 @@ fn page_rows(file: &Path) -> Result<String, Box<dyn Error>> {
     for (number, page) in (1..).zip(&lesson.pages) {
         let mut toml = lesson.script(page, &read_scenario)?.text;
         for event in page.events.iter().filter(|event| !event.statement.is_empty()) {
-            writeln!(toml, "#: {} {}", event.at.as_ref().map_or("", |at| &at.text), event.statement)?;
+            let time = event.at.as_ref().map_or("", |at| &at.text);
+            writeln!(toml, "#: {time} {}", event.statement)?;
         }
-        let show: Vec<_> = page.show.iter().map(|word| &word.text).collect();
+
+        let show: Vec<_> = page.show.iter().map(|name| &name.text).collect();
         let start = &page.at.text;
         let end = page.until.as_ref().map_or("", |until| &until.text);
         writeln!(
             rows,
-            "NamedRun {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}], show: &{show:?} }},"
+            "NamedRun {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, time_range: [{start:?}, {end:?}], show: &{show:?} }},"
         )?;
     }
     Ok(rows)

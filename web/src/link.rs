@@ -186,11 +186,11 @@ fn parse_target(part: &str) -> Route {
             Some(content) => Target::Run(content),
             None => Target::InvalidRun(words::rules::unknown(rule)),
         },
-        Some(("learn", lesson)) => match lessons::link::open(lesson) {
+        Some(("learn", lesson)) => match lessons::link::parse(lesson) {
             Ok((lesson, page)) => Target::Lesson(lesson, page),
             Err(reason) => Target::InvalidLesson(reason),
         },
-        Some(("challenge", _)) => match challenges::link::open(&fragment) {
+        Some(("challenge", _)) => match challenges::link::parse(&fragment) {
             Ok((challenge, moves)) => Target::Challenge(challenge, moves.into()),
             Err(reason) => Target::InvalidChallenge(reason),
         },
@@ -272,7 +272,7 @@ pub fn make(model: &Model, lecture: bool) -> Option<String> {
     let fragment = match &model.screen {
         Screen::Home(home) if home.protocol == Home::FIRST_PROTOCOL => "#".to_owned(),
         Screen::Home(home) => format!("#protocol={}", home.protocol.name()),
-        Screen::Lesson(lesson) => lessons::link::make(&lesson.state.lesson, lesson.state.page),
+        Screen::Lesson(lesson) => lessons::link::fragment(&lesson.state.lesson, lesson.state.page),
         Screen::Challenge(challenge) => String::clone(&challenge.game.link),
         Screen::ChallengeList(_) => challenges::link::LIST.to_owned(),
         Screen::Laboratory => match model.laboratory.short_link_id() {

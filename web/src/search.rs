@@ -112,20 +112,20 @@ pub fn search(input: &str) -> Vec<Hit> {
         for page in &lesson.file.pages {
             keywords.push(&page.source);
         }
-        consider(bar::LESSONS, &lesson.file.name, &keywords, Target::Link(lessons::link::make(&lesson, 0)));
+        consider(bar::LESSONS, &lesson.file.name, &keywords, Target::Link(lessons::link::fragment(&lesson, 0)));
     }
 
     for lesson in lessons::all() {
         for (index, page) in lesson.file.pages.iter().enumerate() {
             let number = index + 1;
             let title = format!("{}, page {number}: {}", lesson.file.name, glossary::plain(&page.question.text));
-            let target = Target::Link(format!("{}/{number}", lessons::link::make(&lesson, 0)));
+            let target = Target::Link(format!("{}/{number}", lessons::link::fragment(&lesson, 0)));
             consider(bar::QUESTIONS, &title, &[&page.text.text, &page.explanation.text, &page.source], target);
         }
     }
 
     for challenge in challenges::all() {
-        let address = challenges::link::make(&challenge, &[]);
+        let address = challenges::link::fragment(&challenge, &[]);
         let keywords = [&challenge.file.about, challenge.scenario.protocol.name(), &address];
         consider(bar::CHALLENGES, &challenge.file.name, &keywords, Target::Link(address.clone()));
     }

@@ -64,7 +64,7 @@ pub struct Page {
     /// A citation for the explanation. May be empty.
     pub source: String,
     /// The page's changes to the scenario.
-    with: Layer,
+    overrides: Layer,
 }
 
 /// A string value with its position in the file.
@@ -103,7 +103,7 @@ pub struct Error {
 }
 
 impl Error {
-    fn at(text: &str, offset: usize, message: impl Into<String>) -> Self {
+    fn at_offset(text: &str, offset: usize, message: impl Into<String>) -> Self {
         let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
         Self { offset, line, message: message.into() }
     }
@@ -124,7 +124,7 @@ pub trait SourceFile {
 
     /// Creates an error at byte `offset` in this file.
     fn error(&self, offset: usize, message: impl Into<String>) -> Error {
-        Error::at(self.text(), offset, message)
+        Error::at_offset(self.text(), offset, message)
     }
 }
 
@@ -145,7 +145,7 @@ impl Lesson {
     /// Creates an error at byte `offset` in this file.
     #[must_use]
     pub fn error(&self, offset: usize, message: impl Into<String>) -> Error {
-        Error::at(&self.text, offset, message)
+        Error::at_offset(&self.text, offset, message)
     }
 }
 
@@ -159,15 +159,16 @@ impl Claim {
 
 /// Returns the index and time of the choice that came true first. `times` yields the time at which each choice came
 /// true, if it did.
-pub fn decide<T: Ord + Copy>(times: impl IntoIterator<Item = Option<T>>) -> Option<(usize, T)> {
-    times.into_iter().enumerate().filter_map(|(choice, at)| Some((choice, at?))).min_by_key(|(_, at)| *at)
+pub fn earliest_choice<T: Ord + Copy>(times: impl IntoIterator<Item = Option<T>>) -> Option<(usize, T)> {
+    let true_choices = times.into_iter().enumerate().filter_map(|(choice, time)| Some((choice, time?)));
+    true_choices.min_by_key(|(_, time)| *time)
 }
 
 impl Page {
     /// Returns the byte offset of the page's first override of the lesson's scenario, or `None` if it has none.
     #[must_use]
     pub fn first_override(&self) -> Option<usize> {
-        self.with.offset()
+        self.overrides.first_offset()
     }
 
     /// Returns the feedback sentence for a learner who picked `chosen`, given the correct choice `answer`.
@@ -183,22 +184,29 @@ impl Page {
     /// Returns the names and numbers in the page's text, captions and explanation that are not backed by an event or by
     /// the correct choice.
     #[must_use]
-    pub fn unverified(&self, answer: usize) -> Vec<SpannedString> {
-        let claims = || self.events.iter().chain(self.choices.get(answer));
-        let facts = claims().flat_map(|claim| &claim.expectation).map(|entry| &entry.value);
-        let evidence = facts.chain(claims().flat_map(|claim| &claim.lines));
-        let backed_words: Vec<&str> = evidence.flat_map(|text| numeric_words(text)).collect();
-        let texts = [&self.text, &self.explanation].map(|word| (&word.text, word.offset));
-        let texts = texts.into_iter().chain(self.events.iter().map(|event| (&event.statement, event.offset)));
-        let mut unbacked: Vec<SpannedString> = Vec::new();
-        for (text, offset) in texts {
-            for word in numeric_words(text).filter(|word| !backed_words.contains(word)) {
-                if unbacked.iter().all(|listed| listed.text != word) {
-                    unbacked.push(SpannedString { text: word.into(), offset });
+    pub fn unverified_words(&self, answer: usize) -> Vec<SpannedString> {
+        let mut verified_words: Vec<&str> = Vec::new();
+        for claim in self.events.iter().chain(self.choices.get(answer)) {
+            for fact in &claim.expectation {
+                verified_words.extend(numeric_words(&fact.value));
+            }
+            for line in &claim.lines {
+                verified_words.extend(numeric_words(line));
+            }
+        }
+
+        let prose = [&self.text, &self.explanation].map(|string| (&string.text, string.offset));
+        let captions = self.events.iter().map(|event| (&event.statement, event.offset));
+        let mut unverified: Vec<SpannedString> = Vec::new();
+        for (text, offset) in prose.into_iter().chain(captions) {
+            for word in numeric_words(text) {
+                let is_listed = unverified.iter().any(|listed| listed.text == word);
+                if !verified_words.contains(&word) && !is_listed {
+                    unverified.push(SpannedString { text: word.into(), offset });
                 }
             }
         }
-        unbacked
+        unverified
     }
 }
 

@@ -20,61 +20,61 @@ pub(crate) type ParseResult<T> = Result<T, Error>;
 pub(crate) struct Value<'a> {
     pub file: &'a str,
     pub key: &'a str,
-    pub tree: &'a Spanned<DeValue<'a>>,
+    pub toml: &'a Spanned<DeValue<'a>>,
 }
 
 impl<'a> Value<'a> {
     pub fn offset(self) -> usize {
-        self.tree.span().start
+        self.toml.span().start
     }
 
     pub fn error(self, message: impl Into<String>) -> Error {
-        Error::at(self.file, self.offset(), message)
+        Error::at_offset(self.file, self.offset(), message)
     }
 
     pub fn table(self, example: &str) -> ParseResult<&'a DeTable<'a>> {
-        self.tree
+        self.toml
             .get_ref()
             .as_table()
             .ok_or_else(|| self.error(format!("{}: expected a table, such as {example}", self.key)))
     }
 
     pub fn get(self, key: &'a str) -> Option<Self> {
-        Some(Self { key, tree: self.tree.get_ref().as_table()?.get(key)?, ..self })
+        Some(Self { key, toml: self.toml.get_ref().as_table()?.get(key)?, ..self })
     }
 
     pub fn require(self, owner: &str, key: &'a str, meaning: &str) -> ParseResult<Self> {
         self.get(key).ok_or_else(|| self.error(format!("{owner} needs \"{key}\", {meaning}")))
     }
 
-    pub fn word(self) -> ParseResult<SpannedString> {
-        match self.tree.get_ref().as_str().map(str::trim) {
+    pub fn string(self) -> ParseResult<SpannedString> {
+        match self.toml.get_ref().as_str().map(str::trim) {
             Some("") => Err(self.error(format!("\"{}\" is empty", self.key))),
             Some(text) => Ok(SpannedString { text: text.into(), offset: self.offset() }),
             None => Err(self.error(format!("{}: expected a quoted string", self.key))),
         }
     }
 
-    pub fn optional(self, key: &'a str) -> ParseResult<Option<SpannedString>> {
-        self.get(key).map(Self::word).transpose()
+    pub fn optional_string(self, key: &'a str) -> ParseResult<Option<SpannedString>> {
+        self.get(key).map(Self::string).transpose()
     }
 
     /// The elements of a list. Any other value counts as a list of one.
     pub fn items(self) -> Vec<Self> {
-        match self.tree.get_ref().as_array() {
-            Some(list) => list.iter().map(|tree| Self { tree, ..self }).collect(),
+        match self.toml.get_ref().as_array() {
+            Some(list) => list.iter().map(|toml| Self { toml, ..self }).collect(),
             None => vec![self],
         }
     }
 
-    pub fn words(self) -> ParseResult<Vec<SpannedString>> {
-        self.items().into_iter().map(Self::word).collect()
+    pub fn strings(self) -> ParseResult<Vec<SpannedString>> {
+        self.items().into_iter().map(Self::string).collect()
     }
 }
 
-pub(crate) fn parse(text: &str) -> ParseResult<DeTable<'_>> {
+pub(crate) fn parse_toml(text: &str) -> ParseResult<DeTable<'_>> {
     let to_lesson_error = |error: toml::de::Error| {
-        Error::at(text, error.span().map_or(0, |span| span.start), error.message().replace('\n', "; "))
+        Error::at_offset(text, error.span().map_or(0, |span| span.start), error.message().replace('\n', "; "))
     };
     DeTable::parse(text).map(Spanned::into_inner).map_err(to_lesson_error)
 }
@@ -86,10 +86,11 @@ impl Lesson {
     /// Returns the first error in the file.
     pub fn read(text: &str) -> Result<Self, Error> {
         if text.len() > MAX_BYTES {
-            return Err(Error::at(text, 0, format!("a lesson must not exceed {MAX_BYTES} bytes")));
+            return Err(Error::at_offset(text, 0, format!("a lesson must not exceed {MAX_BYTES} bytes")));
         }
-        let tree = Spanned::new(0..0, DeValue::Table(parse(text)?));
-        let file = Value { file: text, key: "a lesson", tree: &tree };
+
+        let toml = Spanned::new(0..0, DeValue::Table(parse_toml(text)?));
+        let file = Value { file: text, key: "a lesson", toml: &toml };
         let tables = file.get("page").map(Value::items).unwrap_or_default();
         if tables.is_empty() {
             return Err(file.error("a lesson needs at least one [[page]]"));
@@ -97,72 +98,78 @@ impl Lesson {
         if let Some(surplus) = tables.get(MAX_PAGES) {
             return Err(surplus.error(format!("a lesson can have at most {MAX_PAGES} pages")));
         }
+
         let mut pages: Vec<Page> = Vec::new();
         for table in tables {
-            pages.push(page(table, pages.last())?);
+            pages.push(read_page(table, pages.last())?);
         }
         Ok(Self {
-            name: file.require("a lesson", "name", "its title")?.word()?.text,
-            about: file.optional("about")?.unwrap_or_default().text,
-            scenario: file.optional("scenario")?,
+            name: file.require("a lesson", "name", "its title")?.string()?.text,
+            about: file.optional_string("about")?.unwrap_or_default().text,
+            scenario: file.optional_string("scenario")?,
             pages,
             text: text.into(),
-            layer: Layer::of(text, file.table("")?, &["page", "scenario"]),
+            layer: Layer::from_table(text, file.table("")?, &["page", "scenario"]),
         })
     }
 }
 
-fn page(page: Value<'_>, previous_page: Option<&Page>) -> ParseResult<Page> {
-    if let Some(key) = page.table("[[page]]")?.keys().find(|key| !PAGE_KEYS.contains(&&**key.get_ref())) {
-        let known = PAGE_KEYS.join(", ");
-        let message = format!("unknown page key \"{}\"; valid keys: {known}", key.get_ref());
-        return Err(Error::at(page.file, key.span().start, message));
+fn read_page(table: Value<'_>, previous_page: Option<&Page>) -> ParseResult<Page> {
+    if let Some(key) = table.table("[[page]]")?.keys().find(|key| !PAGE_KEYS.contains(&&**key.get_ref())) {
+        let valid_keys = PAGE_KEYS.join(", ");
+        let message = format!("unknown page key \"{}\"; valid keys: {valid_keys}", key.get_ref());
+        return Err(Error::at_offset(table.file, key.span().start, message));
     }
-    let require = |key, meaning| page.require("a page", key, meaning);
-    let at = require("at", "the time of its question")?.word()?;
-    let text = require("text", "its introductory text")?.word()?;
-    let question = require("ask", "its question")?.word()?;
-    let list = require("choices", "the possible answers")?;
-    let choices: Vec<Claim> = list.items().into_iter().map(choice).collect::<ParseResult<_>>()?;
+
+    let require = |key, meaning| table.require("a page", key, meaning);
+    let at = require("at", "the time of its question")?.string()?;
+    let text = require("text", "its introductory text")?.string()?;
+    let question = require("ask", "its question")?.string()?;
+    let choice_list = require("choices", "the possible answers")?;
+    let choices: Vec<Claim> = choice_list.items().into_iter().map(read_choice).collect::<ParseResult<_>>()?;
     if !(2..=MAX_CHOICES).contains(&choices.len()) {
-        return Err(list.error(format!("a question needs 2 to {MAX_CHOICES} choices")));
+        return Err(choice_list.error(format!("a question needs 2 to {MAX_CHOICES} choices")));
     }
-    let with = page.get("with").map(|with| with.table("with.nodes = 3")).transpose()?;
-    let show = match (page.get("show"), previous_page) {
-        (Some(show), _) => show.words()?,
+
+    let overrides = match table.get("with") {
+        Some(value) => Layer::from_table(table.file, value.table("with.nodes = 3")?, &[]),
+        None => Layer::default(),
+    };
+    let show = match (table.get("show"), previous_page) {
+        (Some(show), _) => show.strings()?,
         (None, Some(previous_page)) => previous_page.show.clone(),
         (None, None) => Vec::new(),
     };
-    let events = page.get("events").map(Value::items).unwrap_or_default();
+    let events = table.get("events").map(Value::items).unwrap_or_default();
     Ok(Page {
         at,
-        until: page.optional("until")?,
-        holds_until: page.optional("holds_until")?,
+        until: table.optional_string("until")?,
+        holds_until: table.optional_string("holds_until")?,
         show,
         text,
         question,
         choices,
-        events: events.into_iter().map(event).collect::<ParseResult<_>>()?,
-        explanation: require("why", "the explanation of the answer")?.word()?,
-        source: page.optional("source")?.unwrap_or_default().text,
-        with: with.map(|with| Layer::of(page.file, with, &[])).unwrap_or_default(),
+        events: events.into_iter().map(read_event).collect::<ParseResult<_>>()?,
+        explanation: require("why", "the explanation of the answer")?.string()?,
+        source: table.optional_string("source")?.unwrap_or_default().text,
+        overrides,
     })
 }
 
-fn claim(value: Value<'_>) -> ParseResult<Claim> {
+fn read_claim(value: Value<'_>) -> ParseResult<Claim> {
     let table = value.table("{ say = \"n1 leads\", at = \"1s\", leader = \"n1\" }")?;
-    let lines = value.get("line").map(Value::words).transpose()?.unwrap_or_default();
+    let lines = value.get("line").map(Value::strings).transpose()?.unwrap_or_default();
     Ok(Claim {
-        statement: value.optional("say")?.unwrap_or_default().text,
-        at: value.optional("at")?,
-        lines: lines.into_iter().map(|word| word.text).collect(),
+        statement: value.optional_string("say")?.unwrap_or_default().text,
+        at: value.optional_string("at")?,
+        lines: lines.into_iter().map(|line| line.text).collect(),
         offset: value.offset(),
-        expectation: Entry::all(value.file, table, &["say", "line"]),
+        expectation: Entry::from_table(value.file, table, &["say", "line"]),
     })
 }
 
-fn choice(value: Value<'_>) -> ParseResult<Claim> {
-    let choice = claim(value)?;
+fn read_choice(value: Value<'_>) -> ParseResult<Claim> {
+    let choice = read_claim(value)?;
     value.require("a choice", "say", "its text")?;
     match value.get("line") {
         Some(line) => Err(line.error("a choice is checked by facts; \"line\" is only valid in events")),
@@ -170,8 +177,8 @@ fn choice(value: Value<'_>) -> ParseResult<Claim> {
     }
 }
 
-fn event(value: Value<'_>) -> ParseResult<Claim> {
-    let event = claim(value)?;
+fn read_event(value: Value<'_>) -> ParseResult<Claim> {
+    let event = read_claim(value)?;
     if !event.statement.is_empty() || !event.lines.is_empty() {
         value.require("an event with \"say\" or \"line\"", "at", "its time")?;
     }

@@ -20,20 +20,26 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub fn all(file: &str, table: &DeTable<'_>, except: &[&str]) -> Vec<Self> {
-        let entries = table.iter().filter(|(key, _)| !except.contains(&&**key.get_ref()));
-        entries
-            .map(|(key, value)| Self {
-                key: key.get_ref().to_string(),
+    /// Returns the entries of `table`, apart from those whose key is in `except`.
+    pub fn from_table(file: &str, table: &DeTable<'_>, except: &[&str]) -> Vec<Self> {
+        let mut entries = Vec::new();
+        for (key, value) in table.iter() {
+            let name: &str = key.get_ref();
+            if except.contains(&name) {
+                continue;
+            }
+            entries.push(Self {
+                key: name.into(),
                 raw_key: file.get(key.span()).unwrap_or_default().into(),
                 value: inline_toml(file, value),
                 offset: value.span().start,
-            })
-            .collect()
+            });
+        }
+        entries
     }
 
     /// Returns the entry as a line of TOML, with the position of its value.
-    pub fn line(&self) -> SpannedString {
+    pub fn to_line(&self) -> SpannedString {
         SpannedString { text: format!("{} = {}", self.raw_key, self.value), offset: self.offset }
     }
 }
@@ -41,7 +47,7 @@ impl Entry {
 fn inline_toml(file: &str, value: &Spanned<DeValue<'_>>) -> String {
     if let Some(table) = value.get_ref().as_table() {
         let pairs =
-            Entry::all(file, table, &[]).into_iter().map(|entry| format!("{} = {}", entry.raw_key, entry.value));
+            Entry::from_table(file, table, &[]).into_iter().map(|entry| format!("{} = {}", entry.raw_key, entry.value));
         return format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "));
     }
     match value.get_ref().as_array() {
@@ -66,31 +72,37 @@ pub(crate) struct Layer {
 }
 
 impl Layer {
-    pub fn of(file: &str, table: &DeTable<'_>, except: &[&str]) -> Self {
+    pub fn from_table(file: &str, table: &DeTable<'_>, except: &[&str]) -> Self {
         let mut layer = Self::default();
-        for entry in Entry::all(file, table, except) {
+        for entry in Entry::from_table(file, table, except) {
             let Some(value) = table.get(entry.key.as_str()) else { continue };
-            let section = |header: String, value: &Spanned<DeValue<'_>>| {
-                let entries = Entry::all(file, value.get_ref().as_table()?, &[]);
+            let to_section = |header: String, value: &Spanned<DeValue<'_>>| {
+                let entries = Entry::from_table(file, value.get_ref().as_table()?, &[]);
                 Some(Section { header, entries, offset: value.span().start })
             };
-            let sections = match value.get_ref().as_array() {
-                Some(list) => list.iter().map(|item| section(format!("[[{}]]", entry.raw_key), item)).collect(),
-                None => section(format!("[{}]", entry.raw_key), value).map(|table| vec![table]),
+
+            // The value becomes sections if it is a table or a non-empty list of tables.
+            let sections: Option<Vec<Section>> = match value.get_ref().as_array() {
+                Some(list) => list.iter().map(|item| to_section(format!("[[{}]]", entry.raw_key), item)).collect(),
+                None => to_section(format!("[{}]", entry.raw_key), value).map(|table| vec![table]),
             };
-            match sections.filter(|sections: &Vec<Section>| !sections.is_empty()) {
-                Some(sections) => layer.sections.extend(sections),
-                None => layer.values.push(entry),
+            match sections {
+                Some(sections) if !sections.is_empty() => layer.sections.extend(sections),
+                Some(_) | None => layer.values.push(entry),
             }
         }
         layer
     }
 
-    pub fn offset(&self) -> Option<usize> {
-        self.values.first().map(|entry| entry.offset).or(self.sections.first().map(|section| section.offset))
+    /// Returns the byte offset of the first key, or `None` if the layer is empty.
+    pub fn first_offset(&self) -> Option<usize> {
+        match self.values.first() {
+            Some(entry) => Some(entry.offset),
+            None => self.sections.first().map(|section| section.offset),
+        }
     }
 
-    fn add(&mut self, overrides: &Self) {
+    fn merge(&mut self, overrides: &Self) {
         override_entries(&mut self.values, &overrides.values);
         for section in &overrides.sections {
             let is_same_table =
@@ -103,7 +115,7 @@ impl Layer {
     }
 
     /// Sets the position of all keys to `offset`. Used for keys that come from another file.
-    fn at_offset(mut self, offset: usize) -> Self {
+    fn with_offset(mut self, offset: usize) -> Self {
         for entry in &mut self.values {
             entry.offset = offset;
         }
@@ -118,7 +130,7 @@ impl Layer {
 }
 
 fn override_entries(entries: &mut Vec<Entry>, overrides: &[Entry]) {
-    entries.retain(|entry| overrides.iter().all(|other| other.key != entry.key));
+    entries.retain(|entry| overrides.iter().all(|replacement| replacement.key != entry.key));
     entries.extend_from_slice(overrides);
 }
 
@@ -134,31 +146,31 @@ pub struct Script {
 impl Script {
     /// Returns the byte offset in the lesson that `line` of the text was generated from. Lines start at 1.
     #[must_use]
-    pub fn offset(&self, line: usize) -> usize {
+    pub fn source_offset(&self, line: usize) -> usize {
         self.offsets.get(line.saturating_sub(1)).or(self.offsets.last()).copied().unwrap_or_default()
     }
 
     /// Appends a claim's expectation as an `[[expect]]`.
-    pub fn expect(&mut self, claim: &Claim) {
-        self.line("[[expect]]", claim.offset);
-        self.entries(&claim.expectation);
+    pub fn push_expectation(&mut self, claim: &Claim) {
+        self.push_line("[[expect]]", claim.offset);
+        self.push_entries(&claim.expectation);
     }
 
-    pub(crate) fn layer(&mut self, layer: &Layer) {
-        self.entries(&layer.values);
+    pub(crate) fn push_layer(&mut self, layer: &Layer) {
+        self.push_entries(&layer.values);
         for section in &layer.sections {
-            self.line(&section.header, section.offset);
-            self.entries(&section.entries);
+            self.push_line(&section.header, section.offset);
+            self.push_entries(&section.entries);
         }
     }
 
-    fn entries(&mut self, entries: &[Entry]) {
+    fn push_entries(&mut self, entries: &[Entry]) {
         for entry in entries {
-            self.line(&format!("{} = {}", entry.raw_key, entry.value), entry.offset);
+            self.push_line(&format!("{} = {}", entry.raw_key, entry.value), entry.offset);
         }
     }
 
-    pub(crate) fn line(&mut self, text: &str, offset: usize) {
+    pub(crate) fn push_line(&mut self, text: &str, offset: usize) {
         self.text.push_str(text);
         self.text.push('\n');
         self.offsets.extend(text.split('\n').map(|_| offset));
@@ -166,22 +178,22 @@ impl Script {
 }
 
 impl Lesson {
-    /// Builds the scenario of `page`. `built_in` returns the text of a named scenario, or an error that lists the valid
-    /// names. The expectations of a built-in scenario are dropped, because they describe a different run.
+    /// Builds the scenario of `page`. `read_built_in` returns the text of a named scenario, or an error that lists the
+    /// valid names. The expectations of a built-in scenario are dropped, because they describe a different run.
     ///
     /// # Errors
     /// Fails if the lesson names a scenario that does not exist or is not valid TOML.
-    pub fn script(&self, page: &Page, built_in: &dyn Fn(&str) -> Result<String, String>) -> Result<Script, Error> {
+    pub fn script(&self, page: &Page, read_built_in: &dyn Fn(&str) -> Result<String, String>) -> Result<Script, Error> {
         let mut merged = Layer::default();
         if let Some(name) = &self.scenario {
-            let text = built_in(&name.text).map_err(|message| self.error(name.offset, message))?;
-            let table = read::parse(&text).map_err(|error| self.error(name.offset, error.message))?;
-            merged = Layer::of(&text, &table, &["expect", "about"]).at_offset(name.offset);
+            let text = read_built_in(&name.text).map_err(|message| self.error(name.offset, message))?;
+            let table = read::parse_toml(&text).map_err(|error| self.error(name.offset, error.message))?;
+            merged = Layer::from_table(&text, &table, &["expect", "about"]).with_offset(name.offset);
         }
-        merged.add(&self.layer);
-        merged.add(&page.with);
+        merged.merge(&self.layer);
+        merged.merge(&page.overrides);
         let mut script = Script::default();
-        script.layer(&merged);
+        script.push_layer(&merged);
         Ok(script)
     }
 }

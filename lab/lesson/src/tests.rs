@@ -2,7 +2,7 @@
 
 use super::*;
 
-const FILE: &str = r#"name = "Votes"
+const LESSON_FILE: &str = r#"name = "Votes"
 scenario = "five"
 seed = 2
 [network]
@@ -26,40 +26,41 @@ choices = [{ say = "Yes", by = "1s", leaders = 1 }, { say = "No", at = "1s", lea
 why = "Because."
 "#;
 
-fn five(name: &str) -> Result<String, String> {
+fn five_node_scenario(name: &str) -> Result<String, String> {
     let text = "nodes = 5\nseed = 1\n[network]\nlatency = '5ms'\n[[step]]\nheal = true\n[[expect]]\nleaders = 1";
     if name == "five" { Ok(text.into()) } else { Err("no such scenario".into()) }
 }
 
-fn lesson() -> Lesson {
-    Lesson::read(FILE).expect("the lesson is valid")
+fn sample_lesson() -> Lesson {
+    Lesson::read(LESSON_FILE).expect("the lesson is valid")
 }
 
 #[test]
 fn page_overrides_values_merges_tables_appends_steps() {
-    let lesson = lesson();
-    let script = |page: usize| lesson.script(&lesson.pages[page], &five).expect("the item exists").text;
-    let first = "name = \"Votes\"\nseed = 2\nnodes = 3\n[network]\nlatency = '5ms'\ndrop = 0.1\n[[step]]\nheal = true\n\
+    let lesson = sample_lesson();
+    let script_text =
+        |page: usize| lesson.script(&lesson.pages[page], &five_node_scenario).expect("the scenario is built in").text;
+    let expected = "name = \"Votes\"\nseed = 2\nnodes = 3\n[network]\nlatency = '5ms'\ndrop = 0.1\n[[step]]\nheal = true\n\
                  [rules]\n\"raft.vote\" = false\n[[step]]\nat = \"2ms\"\ncrash = [\"n1\"]\n";
-    assert_eq!(script(0), first);
-    assert!(script(1).contains("nodes = 5") && !script(1).contains("crash"), "a change applies to one page");
+    assert_eq!(script_text(0), expected);
+    assert!(script_text(1).contains("nodes = 5") && !script_text(1).contains("crash"), "a change applies to one page");
     assert_eq!(lesson.pages[1].show, lesson.pages[0].show);
 }
 
 #[test]
 fn script_lines_map_to_lesson_lines() {
-    let lesson = lesson();
-    let mut script = lesson.script(&lesson.pages[0], &five).expect("the item exists");
-    script.expect(&lesson.pages[0].choices[0]);
-    for (words, line) in [("latency", 2), ("drop", 5), ("crash", 11), ("leader", 14)] {
-        let found = script.text.lines().position(|text| text.starts_with(words)).expect(words);
-        assert_eq!(lesson.error(script.offset(found + 1), "").line, line, "{words}");
+    let lesson = sample_lesson();
+    let mut script = lesson.script(&lesson.pages[0], &five_node_scenario).expect("the scenario is built in");
+    script.push_expectation(&lesson.pages[0].choices[0]);
+    for (key, line) in [("latency", 2), ("drop", 5), ("crash", 11), ("leader", 14)] {
+        let script_index = script.text.lines().position(|text| text.starts_with(key)).expect(key);
+        assert_eq!(lesson.error(script.source_offset(script_index + 1), "").line, line, "{key}");
     }
 }
 
 #[test]
 fn errors_give_line_and_hint() {
-    for (right, wrong, error) in [
+    for (original, replacement, expected) in [
         ("ask = \"Now?\"", "aks = \"Now?\"", "line 20: unknown page key \"aks\"; valid keys: at, until,"),
         ("ask = \"Now?\"", "", "line 17: a page needs \"ask\", its question"),
         ("ask = \"Now?\"", "ask = 3", "line 20: ask: expected a quoted string"),
@@ -69,39 +70,41 @@ fn errors_give_line_and_hint() {
         ("line = \"n1 crashed\", ", "", "line 15: an event needs a fact"),
         ("name = \"Votes\"", "", "line 1: a lesson needs \"name\""),
     ] {
-        let found = Lesson::read(&FILE.replace(right, wrong)).expect_err(error).to_string();
-        assert!(found.starts_with(error), "{found}");
+        let message = Lesson::read(&LESSON_FILE.replace(original, replacement)).expect_err(expected).to_string();
+        assert!(message.starts_with(expected), "{message}");
     }
 }
 
 #[test]
 fn truncated_file_never_panics() {
-    for lesson in (0..FILE.len()).step_by(3).filter_map(|end| Lesson::read(&FILE[..end]).ok()) {
-        assert!(lesson.script(&lesson.pages[0], &five).is_ok());
+    for lesson in (0..LESSON_FILE.len()).step_by(3).filter_map(|end| Lesson::read(&LESSON_FILE[..end]).ok()) {
+        assert!(lesson.script(&lesson.pages[0], &five_node_scenario).is_ok());
     }
 }
 
 #[test]
 fn verdict_names_correct_answer() {
-    let pages = lesson().pages;
+    let pages = sample_lesson().pages;
     assert_eq!(pages[0].verdict(Some(1), Some(0)), "The answer: n3.");
     assert_eq!(pages[0].verdict(Some(0), Some(0)), "Correct: n3.");
     assert_eq!(pages[0].verdict(None, Some(0)), "The answer: n3.");
     assert_eq!(pages[1].verdict(Some(1), Some(0)), "The answer: Yes.");
-    assert_eq!(decide([None, Some(7), Some(3), Some(3)]), Some((2, 3)));
+    assert_eq!(earliest_choice([None, Some(7), Some(3), Some(3)]), Some((2, 3)));
 }
 
 #[test]
-fn unbacked_lists_unsupported_names_and_numbers() {
-    let unbacked = |answer| lesson().pages[0].unverified(answer).into_iter().map(|word| word.text).collect::<Vec<_>>();
-    assert_eq!(unbacked(0), ["n2", "7"]);
-    assert_eq!(unbacked(1), ["n2", "n3", "7"]);
+fn unverified_words_lists_unsupported_names_and_numbers() {
+    let unverified_words = |answer| {
+        sample_lesson().pages[0].unverified_words(answer).into_iter().map(|word| word.text).collect::<Vec<_>>()
+    };
+    assert_eq!(unverified_words(0), ["n2", "7"]);
+    assert_eq!(unverified_words(1), ["n2", "n3", "7"]);
 }
 
 #[test]
 fn misspelt_page_header_is_detected_as_lesson() {
     for header in ["[[page]]", "[[ page ]]", "[page]", "[[pages]]"] {
-        assert!(Lesson::is_lesson(&FILE.replace("[[page]]", header)), "{header}");
+        assert!(Lesson::is_lesson(&LESSON_FILE.replace("[[page]]", header)), "{header}");
     }
     assert!(!Lesson::is_lesson("name = \"[[page]]\"\n[[step]]\n"));
 }

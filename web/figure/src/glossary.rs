@@ -12,7 +12,7 @@ pub use words::WORDS;
 pub type GlossaryEntry = (&'static str, &'static str);
 
 /// The terms without their definitions, so that a binary that only strips markup does not embed the definitions.
-const NAMES: [&str; WORDS.len()] = {
+const TERM_NAMES: [&str; WORDS.len()] = {
     let mut names = [""; WORDS.len()];
     let mut position = 0;
     while position < names.len() {
@@ -34,7 +34,7 @@ pub enum Segment<'a> {
 /// Returns the index of the term `name` in [`WORDS`], ignoring ASCII case.
 #[must_use]
 pub fn index(name: &str) -> Option<usize> {
-    NAMES.iter().position(|known| known.eq_ignore_ascii_case(name))
+    TERM_NAMES.iter().position(|term| term.eq_ignore_ascii_case(name))
 }
 
 /// A `[[...]]` span with no further brackets inside.
@@ -47,11 +47,11 @@ struct TermSpan<'a> {
 
 fn term_spans(text: &str) -> impl Iterator<Item = TermSpan<'_>> {
     text.match_indices('[').filter_map(move |(start, _)| {
-        let rest = text.get(start..)?.strip_prefix("[[")?;
-        let (inside, after) = rest.split_at(rest.find(['[', ']'])?);
-        let (display_text, name) = inside.split_once('|').unwrap_or((inside, inside));
-        let end = start + "[[".len() + inside.len() + "]]".len();
-        after.starts_with("]]").then_some(TermSpan { start, end, display_text, name })
+        let after_opening = text.get(start..)?.strip_prefix("[[")?;
+        let (contents, after_contents) = after_opening.split_at(after_opening.find(['[', ']'])?);
+        let (display_text, name) = contents.split_once('|').unwrap_or((contents, contents));
+        let end = start + "[[".len() + contents.len() + "]]".len();
+        after_contents.starts_with("]]").then_some(TermSpan { start, end, display_text, name })
     })
 }
 
@@ -151,7 +151,7 @@ mod tests {
     fn built_in_scenarios_reference_known_terms() {
         for scenario in crate::scenarios::all() {
             let about = Scenario::from_toml(scenario.toml).expect("it can be read").about;
-            for text in scenario.tries.iter().copied().chain([&*about]) {
+            for text in scenario.suggestions.iter().copied().chain([&*about]) {
                 assert!(!plain(text).contains("[["), "{}: {text}", scenario.id);
             }
         }

@@ -27,7 +27,7 @@ pub(crate) struct NamedRun {
     toml: &'static str,
     at_ms: u32,
     /// The times at which a page begins and ends; each may be empty.
-    span: [&'static str; 2],
+    time_range: [&'static str; 2],
     /// The panels and details that a page names.
     show: &'static [&'static str],
 }
@@ -35,12 +35,18 @@ pub(crate) struct NamedRun {
 const SCENARIO_COUNT: usize = CLASSICS.len() + OTHERS.len();
 
 static SCENARIO_RUNS: [NamedRun; SCENARIO_COUNT] = {
-    let mut runs = [NamedRun { id: "", page: 0, toml: "", at_ms: 0, span: [""; 2], show: &[] }; SCENARIO_COUNT];
+    let mut runs = [NamedRun { id: "", page: 0, toml: "", at_ms: 0, time_range: [""; 2], show: &[] }; SCENARIO_COUNT];
     let mut index = 0;
     while index < SCENARIO_COUNT {
         let scenario = if index < CLASSICS.len() { &CLASSICS[index] } else { &OTHERS[index - CLASSICS.len()] };
-        runs[index] =
-            NamedRun { id: scenario.id, page: 0, toml: scenario.toml, at_ms: scenario.at, span: [""; 2], show: &[] };
+        runs[index] = NamedRun {
+            id: scenario.id,
+            page: 0,
+            toml: scenario.toml,
+            at_ms: scenario.key_moment_ms,
+            time_range: [""; 2],
+            show: &[],
+        };
         index += 1;
     }
     runs
@@ -49,23 +55,26 @@ static SCENARIO_RUNS: [NamedRun; SCENARIO_COUNT] = {
 static PAGES: &[NamedRun] = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
 
 impl NamedRun {
-    pub fn text(&self) -> String {
+    pub fn source(&self) -> String {
         self.toml.into()
     }
 
     /// The run's key moment, if the catalogue has one.
-    pub fn key(&self) -> Option<Time> {
-        (self.at_ms > 0).then_some(Time(u64::from(self.at_ms) * 1_000))
+    pub fn key_moment(&self) -> Option<Time> {
+        if self.at_ms > 0 { Some(Time(u64::from(self.at_ms) * 1_000)) } else { None }
     }
 
     /// The cluster details, if the lesson page selects them.
     pub fn details(&self) -> Option<Details> {
-        (!self.show.is_empty()).then(|| Details::of_lesson(|name| self.show.contains(&name)))
+        if self.show.is_empty() {
+            return None;
+        }
+        Some(Details::for_lesson(|name| self.show.contains(&name)))
     }
 
     /// The start and end times of the lesson page.
-    pub fn span(&self) -> [Option<Time>; 2] {
-        self.span.map(|time| read_time(time).ok())
+    pub fn time_range(&self) -> [Option<Time>; 2] {
+        self.time_range.map(|time| read_time(time).ok())
     }
 }
 
@@ -76,8 +85,10 @@ pub fn pages() -> impl Iterator<Item = String> {
 
 /// The name of each built-in scenario that a figure can request.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    let name = |run: &NamedRun| ALIASES.iter().find(|(_, id)| *id == run.id).map_or(run.id, |(alias, _)| alias);
-    SCENARIO_RUNS.iter().map(name)
+    SCENARIO_RUNS.iter().map(|run| match ALIASES.iter().find(|(_, id)| *id == run.id) {
+        Some((alias, _)) => *alias,
+        None => run.id,
+    })
 }
 
 /// The TOML text of a built-in scenario, or of a lesson's page named `id/page`.
@@ -87,7 +98,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 pub fn source_of(name: &str) -> Result<String, ScenarioError> {
     match papers::by_id(name) {
         Some(run) => Ok(run.scenario.toml.into()),
-        None => find(name).map(NamedRun::text),
+        None => find(name).map(NamedRun::source),
     }
 }
 
@@ -98,16 +109,16 @@ pub fn resolve_alias(name: &str) -> &str {
 }
 
 pub(crate) fn find(name: &str) -> Result<&'static NamedRun, ScenarioError> {
-    let (word, page) = name.split_once('/').unwrap_or((name, "0"));
-    let id = resolve_alias(word);
-    let runs = || SCENARIO_RUNS.iter().chain(PAGES).filter(|run| run.id == id);
-    if let Some(run) = runs().find(|run| page.parse() == Ok(run.page)) {
+    let (scenario_name, page) = name.split_once('/').unwrap_or((name, "0"));
+    let id = resolve_alias(scenario_name);
+    let matching_runs = || SCENARIO_RUNS.iter().chain(PAGES).filter(|run| run.id == id);
+    if let Some(run) = matching_runs().find(|run| page.parse() == Ok(run.page)) {
         return Ok(run);
     }
 
-    let last_page = runs().map(|run| run.page).max();
-    let hint = match (last_page, nearest(word, names())) {
-        (Some(last @ 1..), _) => format!("its lesson has pages 1 to {last}, named like \"{word}/1\""),
+    let last_page = matching_runs().map(|run| run.page).max();
+    let hint = match (last_page, nearest(scenario_name, names())) {
+        (Some(last @ 1..), _) => format!("its lesson has pages 1 to {last}, named like \"{scenario_name}/1\""),
         (_, Some(suggestion)) => format!("did you mean \"{suggestion}\"?"),
         (_, None) => "quorumscope figure --list prints the names".into(),
     };

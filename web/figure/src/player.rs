@@ -18,21 +18,21 @@ use crate::Error;
 use crate::draw::{FRAME_MS, Film, FrameData, FrameOptions, Panel, RingInputs};
 use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
-use crate::scene::layout::GLIDE_MS;
+use crate::scene::layout::TRANSITION_MS;
 use crate::scene::motion::{Loss, Micros, Pace};
-use crate::scene::sides::{is_weakened, split};
+use crate::scene::sides::{connected_components, is_weakened};
 use crate::script::Script;
 use crate::speed::latency;
 
 /// How far the simulation runs ahead of the cursor, in milliseconds of playback. Covers the widest time window of the
 /// lanes panel.
-const AHEAD_MS: f64 = 20_000.0;
+const LOOKAHEAD_MS: f64 = 20_000.0;
 /// The playback time that one pixel of the lanes panel represents, in milliseconds.
-const PIXEL_MS: f64 = 20.0;
+const MS_PER_PIXEL: f64 = 20.0;
 /// How long the marker of a dropped message stays visible, in milliseconds of playback.
-const LINGER_MS: f64 = 900.0;
+const LOSS_MARKER_MS: f64 = 900.0;
 /// The number of most recent records that are searched for dropped messages.
-const RECENT: u64 = 256;
+const RECENT_RECORDS: u64 = 256;
 /// The maximum size of an animated SVG.
 const MAX_FILM_BYTES: usize = 8 << 20;
 
@@ -61,7 +61,7 @@ struct PendingCommand {
 /// A partially rendered animation.
 struct AnimationJob {
     request: (Time, Time, FrameOptions),
-    next: Time,
+    next_frame_at: Time,
     film: Film,
 }
 
@@ -91,25 +91,26 @@ impl Figure {
     }
 
     /// Adds a caption.
-    pub fn caption(&mut self, at: Time, text: &str) {
-        self.script.caption(at, text);
+    pub fn add_caption(&mut self, at: Time, text: &str) {
+        self.script.add_caption(at, text);
     }
 
     /// Runs one slice of the simulation. Returns true once `at` can be rendered or the run has reached
     /// [`MAX_RECORDS`](crate::MAX_RECORDS).
     pub fn prepare(&mut self, at: Time) -> bool {
-        let done = self.recording.extend(Time(at.0.saturating_add(self.span(AHEAD_MS).whole())));
+        let lookahead_micros = self.simulated_span(LOOKAHEAD_MS).whole_micros();
+        let is_done = self.recording.run_slice(Time(at.0.saturating_add(lookahead_micros)));
         if self.recording.is_full() {
-            self.script.end = self.script.end.min(self.known());
+            self.script.end = self.script.end.min(self.simulated_until());
             self.script.start = self.script.start.min(self.script.end);
         }
-        done
+        is_done
     }
 
     /// The time up to which the run has been simulated. Rendering clamps later times to this value.
     #[must_use]
-    pub fn known(&self) -> Time {
-        self.recording.known.unwrap_or_default().min(self.script.scenario.until)
+    pub fn simulated_until(&self) -> Time {
+        self.recording.simulated_until.unwrap_or_default().min(self.script.scenario.until)
     }
 
     /// Returns the cursor position after `real_ms` milliseconds of playback from `at`. Playback fast-forwards through
@@ -117,52 +118,56 @@ impl Figure {
     pub fn advance(&mut self, at: Time, real_ms: f64) -> Time {
         self.prepare(at);
         let Script { scenario, captions, start, end, .. } = &self.script;
-        let narration = self.recording.lines.iter().chain(captions).map(|(at, _)| *at);
-        let steps = scenario.steps.iter().map(|step| step.at);
+        let narration_times = self.recording.narration.iter().chain(captions).map(|(at, _)| *at);
+        let step_times = scenario.steps.iter().map(|step| step.at);
         // Pre-votes are not narrated, so assume that one starts a round trip before each election.
         let elections = self.recording.timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Election);
-        let pre_votes = elections.map(|mark| Time(mark.at.0.saturating_sub(2 * latency(scenario).whole())));
-        let mut previous = at.min(*start);
-        let mut next = self.known();
-        for moment in narration.chain(steps).chain(pre_votes).chain(self.events().iter().map(|event| event.at)) {
+        let pre_vote_times = elections.map(|mark| Time(mark.at.0.saturating_sub(2 * latency(scenario).whole_micros())));
+
+        let mut previous_moment = at.min(*start);
+        let mut next_moment = self.simulated_until();
+        let event_times = self.events().iter().map(|event| event.at);
+        for moment in narration_times.chain(step_times).chain(pre_vote_times).chain(event_times) {
             if moment <= at {
-                previous = previous.max(moment);
+                previous_moment = previous_moment.max(moment);
             } else {
-                next = next.min(moment);
+                next_moment = next_moment.min(moment);
             }
         }
 
         let speed = self.script.speed();
         let time = Micros::from(at);
-        let fast_forwarded = match speed.idle_until(time, (Micros::from(previous), Micros::from(next)), true) {
-            Some(idle_end) => idle_end.min(time + speed.fast_span(real_ms)),
-            None => time,
-        };
-        let target = Time(fast_forwarded.max(time + speed.span(real_ms)).ceil().whole());
-        let caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
-        target.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
+        let fast_forwarded =
+            match speed.idle_until(time, (Micros::from(previous_moment), Micros::from(next_moment)), true) {
+                Some(idle_end) => idle_end.min(time + speed.fast_span(real_ms)),
+                None => time,
+            };
+        let target = Time(fast_forwarded.max(time + speed.span(real_ms)).ceil().whole_micros());
+        let next_caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
+        let next_stop = next_caption.unwrap_or(*end).min(*end).min(self.simulated_until());
+        target.min(next_stop).max(at)
     }
 
-    /// Picks a time for the initial frame. Call `prepare` for the script's [`poster`](Script::poster) time first.
+    /// Picks a time for the initial frame. Call `prepare` for the script's [`poster_time`](Script::poster_time) first.
     ///
     /// This is shortly before the last commit, while the deciding messages are in flight. It is the poster time instead
     /// if the script has captions, nothing commits, a fault follows the last commit, or a property is violated.
     #[must_use]
-    pub fn opening(&self) -> Time {
+    pub fn initial_time(&self) -> Time {
         let Script { scenario, captions, start, end, .. } = &self.script;
         let events = || self.events().iter().filter(|event| (*start..=*end).contains(&event.at));
         let has_violation = events().any(|event| matches!(event.kind, EventKind::Violation(_)));
         match events().rfind(|event| matches!(event.kind, EventKind::Commit(..) | EventKind::Fault)) {
             Some(Event { at, kind: EventKind::Commit(..), .. }) if captions.is_empty() && !has_violation => {
-                Time(at.0.saturating_sub(latency(scenario).whole() / 2)).max(*start)
+                Time(at.0.saturating_sub(latency(scenario).whole_micros() / 2)).max(*start)
             }
-            Some(_) | None => self.script.poster(),
+            Some(_) | None => self.script.poster_time(),
         }
     }
 
     /// Returns the state of the cluster at time `at`.
     pub fn view(&mut self, at: Time) -> &View {
-        let position = self.recording.timeline.position_at(at.min(self.known()));
+        let position = self.recording.timeline.position_at(at.min(self.simulated_until()));
         self.recording.timeline.view_at(position)
     }
 
@@ -183,19 +188,20 @@ impl Figure {
         if from >= to {
             return Err(Error::Option("an animation must start before it ends and before the run ends".into()));
         }
+
         let request = (from, to, options.clone());
         let running_job = self.animation.take().filter(|job| job.request == request);
-        let mut job = running_job.unwrap_or(AnimationJob { request, next: from, film: Film::default() });
-        let frame = FrameOptions { playing: job.next < to, ..options.clone() };
-        job.film.add(&self.frame_data(job.next, &frame), options);
-        if job.film.bytes > MAX_FILM_BYTES {
-            let reached = job.next.0 / 1_000;
-            return Err(Error::Option(format!("the animation exceeds 8 MB at {reached}ms: end it before that")));
+        let mut job = running_job.unwrap_or(AnimationJob { request, next_frame_at: from, film: Film::default() });
+        let frame_options = FrameOptions { playing: job.next_frame_at < to, ..options.clone() };
+        job.film.add_frame(&self.frame_data(job.next_frame_at, &frame_options), options);
+        if job.film.estimated_bytes > MAX_FILM_BYTES {
+            let reached_ms = job.next_frame_at.0 / 1_000;
+            return Err(Error::Option(format!("the animation exceeds 8 MB at {reached_ms}ms: end it before that")));
         }
-        if job.next >= to {
+        if job.next_frame_at >= to {
             return Ok(Some(job.film.svg(options, &self.script.scenario.name)));
         }
-        job.next = self.advance(job.next, FRAME_MS).min(to);
+        job.next_frame_at = self.advance(job.next_frame_at, FRAME_MS).min(to);
         self.animation = Some(job);
         Ok(None)
     }
@@ -203,7 +209,7 @@ impl Figure {
     /// Returns the latest line of narration at or before `at`, or an empty string.
     #[must_use]
     pub fn narration(&self, at: Time) -> &str {
-        self.recording.lines.iter().rfind(|(time, _)| *time <= at).map_or("", |(_, text)| text)
+        self.recording.narration.iter().rfind(|(time, _)| *time <= at).map_or("", |(_, text)| text)
     }
 
     /// The events simulated so far, in chronological order.
@@ -227,22 +233,24 @@ impl Figure {
     pub fn command(&mut self, at: Time, step: &str) -> Result<bool, Error> {
         let mut replay = match self.pending_command.take() {
             Some(pending) if pending.at == at && pending.step == step => pending.replay,
-            Some(_) | None => self.with_step(at, step)?,
+            Some(_) | None => self.recording_with_step(at, step)?,
         };
-        if !replay.extend(at) {
+        if !replay.run_slice(at) {
             self.pending_command = Some(PendingCommand { at, step: step.to_owned(), replay });
             return Ok(false);
         }
         if replay.is_full() {
             return Err(Error::Command("the figure has reached its record limit: rewind or reset it".into()));
         }
-        let number = replay.scenario().steps.partition_point(|step| step.at <= at) as u64;
-        if let Some(error) = replay.skipped.iter().find(|error| error.number == number) {
+
+        let step_number = replay.scenario().steps.partition_point(|step| step.at <= at) as u64;
+        if let Some(error) = replay.skipped.iter().find(|error| error.number == step_number) {
             return Err(Error::Command(error.message.clone()));
         }
+
         self.script.scenario = replay.scenario().clone();
         self.script.captions.retain(|(caption, _)| *caption <= at);
-        self.script.end = self.script.end.max(self.script.settled(at));
+        self.script.end = self.script.end.max(self.script.settle_time(at));
         self.recording = replay;
         self.lanes_key = None;
         self.animation = None;
@@ -250,7 +258,7 @@ impl Figure {
         Ok(true)
     }
 
-    fn with_step(&self, at: Time, step: &str) -> Result<Recording, Error> {
+    fn recording_with_step(&self, at: Time, step: &str) -> Result<Recording, Error> {
         if step.contains('\n') {
             return Err(Error::Command("a command must be one line, such as crash = \"n1\"".into()));
         }
@@ -268,29 +276,29 @@ impl Figure {
     /// The duration that the lanes panel covers, in microseconds.
     #[must_use]
     pub fn lanes_span(&self, options: &FrameOptions) -> Micros {
-        self.span((options.size().width * PIXEL_MS).min(AHEAD_MS))
+        self.simulated_span((options.size().width * MS_PER_PIXEL).min(LOOKAHEAD_MS))
     }
 
-    fn span(&self, real_ms: f64) -> Micros {
+    fn simulated_span(&self, real_ms: f64) -> Micros {
         self.script.speed().span(real_ms)
     }
 
     fn frame_data(&mut self, at: Time, options: &FrameOptions) -> FrameData<'_> {
-        let at = at.min(self.known());
+        let at = at.min(self.simulated_until());
         let time = Micros::from(at);
-        let linger = self.span(LINGER_MS);
+        let fade_duration = self.simulated_span(LOSS_MARKER_MS);
         let window = match options.window {
             Some((from, to)) => (Micros::from(from), Micros::from(to.max(from))),
             None => lanes::window(time, self.lanes_span(options), Micros::ZERO),
         };
         let details = self.script.details;
         let weakened = is_weakened(&self.script.scenario);
-        let glide = self.span(GLIDE_MS);
+        let transition_duration = self.simulated_span(TRANSITION_MS);
         let timeline = &mut self.recording.timeline;
 
         let (window_start, window_end) = window;
-        let from = Time(window_start.whole());
-        let to = Time(window_end.whole());
+        let from = Time(window_start.whole_micros());
+        let to = Time(window_end.whole_micros());
         let key = Some((from, to, timeline.position_at(to)));
         if options.panels.contains(&Panel::Lanes) && self.lanes_key != key {
             self.lanes = timeline.lanes(from, to);
@@ -301,24 +309,26 @@ impl Figure {
         {
             self.chart = chart;
         }
+
         let position = timeline.position_at(at);
-        let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
-        let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
+        let recent = (position.saturating_sub(RECENT_RECORDS)..position).filter_map(|earlier| timeline.record(earlier));
+        let losses = recent.filter_map(|record| Loss::from_record(record, timeline)).collect();
 
         // During playback, the nodes start to move before the links change.
-        let mut change = None;
+        let mut next_cut = None;
         if options.playing && options.pace == Pace::Smooth {
-            let glide_end = timeline.position_at(Time(at.0 + glide.whole()));
-            for record in (position..glide_end).filter_map(|next| timeline.record(next)) {
+            let transition_end = timeline.position_at(Time(at.0 + transition_duration.whole_micros()));
+            for record in (position..transition_end).filter_map(|next| timeline.record(next)) {
                 if let Body::LinksCut { cut } = &record.body {
-                    let share = 1.0 - (Micros::from(record.at) - time) / glide;
-                    change = Some((small_sort::set(cut.iter().copied()), share));
+                    let share = 1.0 - (Micros::from(record.at) - time) / transition_duration;
+                    next_cut = Some((small_sort::set(cut.iter().copied()), share));
                     break;
                 }
             }
         }
         let view = timeline.view_at(position);
-        let outlook = RingInputs { weakened, details, coming: change.map(|(cut, share)| (split(view, &cut), share)) };
-        FrameData { view, time, losses, linger, outlook, lanes: &self.lanes, window, chart: &self.chart }
+        let next_partition = next_cut.map(|(cut, share)| (connected_components(view, &cut), share));
+        let ring_inputs = RingInputs { weakened, details, next_partition };
+        FrameData { view, time, losses, fade_duration, ring_inputs, lanes: &self.lanes, window, chart: &self.chart }
     }
 }

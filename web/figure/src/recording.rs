@@ -47,9 +47,9 @@ pub(crate) struct Recording {
     run: Run,
     pub timeline: Timeline,
     /// The timeline is complete up to this time.
-    pub known: Option<Time>,
+    pub simulated_until: Option<Time>,
     /// The narration, sorted by time.
-    pub lines: Vec<(Time, String)>,
+    pub narration: Vec<(Time, String)>,
     pub events: Vec<Event>,
     pub skipped: Vec<RunError>,
 }
@@ -63,8 +63,8 @@ impl Recording {
         Ok(Self {
             run,
             timeline: Timeline::new(),
-            known: None,
-            lines: Vec::new(),
+            simulated_until: None,
+            narration: Vec::new(),
             events: Vec::new(),
             skipped: Vec::new(),
         })
@@ -79,10 +79,11 @@ impl Recording {
     }
 
     /// Runs one slice of the simulation. Returns true once there is nothing left to do up to `until`.
-    pub fn extend(&mut self, until: Time) -> bool {
-        if self.known >= Some(until) || self.is_full() {
+    pub fn run_slice(&mut self, until: Time) -> bool {
+        if self.simulated_until >= Some(until) || self.is_full() {
             return true;
         }
+
         let is_due = |run: &Run| run.next_at().is_some_and(|at| at <= until);
         let event_count = if self.scenario().protocol.signs() { SIGNED_SLICE_EVENTS } else { SLICE_EVENTS };
         for _ in 0..event_count {
@@ -91,18 +92,19 @@ impl Recording {
             }
         }
         self.collect_records();
-        let next = self.run.next_at().filter(|at| *at <= until);
-        self.known = match next {
-            Some(next) => next.0.checked_sub(1).map(Time),
+
+        let next_due = self.run.next_at().filter(|at| *at <= until);
+        self.simulated_until = match next_due {
+            Some(next_due) => next_due.0.checked_sub(1).map(Time),
             None => Some(until),
         };
         if self.is_full() {
-            self.narrate(
-                self.known.unwrap_or_default(),
+            self.add_narration(
+                self.simulated_until.unwrap_or_default(),
                 format!("The figure ends here: limit of {MAX_RECORDS} records"),
             );
         }
-        next.is_none()
+        next_due.is_none()
     }
 
     fn collect_records(&mut self) {
@@ -110,33 +112,38 @@ impl Recording {
         let old_mark_count = self.timeline.marks().len();
         self.timeline.push(self.run.take_records());
         for position in old_record_count..self.timeline.len() {
-            if let Some((at, line)) = self.line(position).filter(|(_, line)| line.importance == Importance::Headline) {
-                self.narrate(at, line.text);
+            if let Some((at, line)) = self.narration_line(position)
+                && line.importance == Importance::Headline
+            {
+                self.add_narration(at, line.text);
             }
         }
+
         let events: Vec<_> =
-            self.timeline.marks().iter().skip(old_mark_count).filter_map(|mark| self.event(mark)).collect();
+            self.timeline.marks().iter().skip(old_mark_count).filter_map(|mark| self.event_for_mark(mark)).collect();
         self.events.extend(events);
+
         for (at, error) in self.run.take_skipped() {
-            self.narrate(at, format!("Skipped {error}"));
+            self.add_narration(at, format!("Skipped {error}"));
             self.skipped.push(error);
         }
     }
 
-    fn narrate(&mut self, at: Time, text: String) {
-        self.lines.insert(self.lines.partition_point(|(other, _)| *other <= at), (at, text));
+    fn add_narration(&mut self, at: Time, text: String) {
+        let position = self.narration.partition_point(|(line_time, _)| *line_time <= at);
+        self.narration.insert(position, (at, text));
     }
 
-    fn line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
+    fn narration_line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
         let record = self.timeline.record(position)?;
         let lookup = |id| self.timeline.record(self.timeline.find(id)?);
         let line = narrate::line(record, self.scenario().protocol, lookup)?;
         Some((record.at, line))
     }
 
-    fn event(&self, &Mark { at, position, node, kind }: &Mark) -> Option<Event> {
+    fn event_for_mark(&self, &Mark { at, position, node, kind }: &Mark) -> Option<Event> {
         let position = position.checked_sub(1)?;
-        let mut text = self.line(position).map(|(_, line)| line.text).unwrap_or_default();
+        let mut text = self.narration_line(position).map(|(_, line)| line.text).unwrap_or_default();
         let kind = match (kind, &self.timeline.record(position)?.body) {
             (MarkKind::Leader, _) => {
                 let band = self.timeline.terms().iter().rfind(|band| band.from == at && Some(band.leader) == node)?;

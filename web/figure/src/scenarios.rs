@@ -22,9 +22,9 @@ pub struct BuiltInScenario {
     pub aliases: &'static str,
     /// The time of the key event, in milliseconds. The scenario opens shortly before it. 0 means the first timer
     /// expiry.
-    pub at: u32,
+    pub key_moment_ms: u32,
     /// Suggestions for the user. The first one says what to look at when the scenario opens.
-    pub tries: &'static [&'static str],
+    pub suggestions: &'static [&'static str],
     /// The contents of the scenario file.
     pub toml: &'static str,
 }
@@ -34,11 +34,11 @@ const fn built_in(
     id: &'static str,
     title: &'static str,
     aliases: &'static str,
-    at: u32,
-    tries: &'static [&'static str],
+    key_moment_ms: u32,
+    suggestions: &'static [&'static str],
     toml: &'static str,
 ) -> BuiltInScenario {
-    BuiltInScenario { id, title, aliases, at, tries, toml }
+    BuiltInScenario { id, title, aliases, key_moment_ms, suggestions, toml }
 }
 
 /// The best-known scenarios, in lesson order.
@@ -180,7 +180,7 @@ mod tests {
             assert!(!scenario.about.is_empty(), "{}", entry.title);
             assert!(!scenario.expect.is_empty(), "{}", entry.title);
             assert!(scenario.until.0 <= 60_000_000, "{}", entry.title);
-            assert!(!entry.tries.is_empty(), "{}", entry.title);
+            assert!(!entry.suggestions.is_empty(), "{}", entry.title);
         }
     }
 

@@ -74,11 +74,11 @@ impl Script {
     /// # Errors
     /// Fails if the name is unknown, the scenario is invalid, or the options conflict with it.
     pub fn read(source: &str, options: &Overrides) -> Result<Self, Error> {
-        let word = source.trim();
-        let is_name = !word.is_empty() && !word.contains(['=', '#', '[', '\n']);
-        let named_run = if is_name { Some(named::find(word)?) } else { None };
+        let trimmed_source = source.trim();
+        let is_name = !trimmed_source.is_empty() && !trimmed_source.contains(['=', '#', '[', '\n']);
+        let named_run = if is_name { Some(named::find(trimmed_source)?) } else { None };
         let text = match named_run {
-            Some(run) => run.text(),
+            Some(run) => run.source(),
             None => source.into(),
         };
 
@@ -96,8 +96,8 @@ impl Script {
             script.read_captions(&text)?;
         }
 
-        let [page_start, page_end] = named_run.map(named::NamedRun::span).unwrap_or_default();
-        let default_start = page_start.or_else(|| script.lead_in(named_run?)).unwrap_or_default();
+        let [page_start, page_end] = named_run.map(named::NamedRun::time_range).unwrap_or_default();
+        let default_start = page_start.or_else(|| script.lead_in_time(named_run?)).unwrap_or_default();
         script.start = match (options.start, options.end) {
             (Some(start), _) => start,
             (None, Some(end)) if end <= default_start => Time(0),
@@ -111,7 +111,7 @@ impl Script {
             (Some(end), _) => end,
             (None, Some(end)) if end > script.start && !is_overridden => end,
             (None, _) if plays_whole_run => until,
-            (None, _) => script.settled(script.start),
+            (None, _) => script.settle_time(script.start),
         };
 
         if script.end > script.scenario.until || script.start >= script.scenario.until {
@@ -125,35 +125,36 @@ impl Script {
     }
 
     /// The time at which a built-in run starts to play: its first caption, or shortly before its key moment.
-    fn lead_in(&self, run: &named::NamedRun) -> Option<Time> {
+    fn lead_in_time(&self, run: &named::NamedRun) -> Option<Time> {
         if let Some((at, _)) = self.captions.first() {
             return Some(*at);
         }
-        let key_moment = run.key()?;
-        Some(Time(key_moment.0.saturating_sub(self.speed().span(LEAD_IN_MS).whole())))
+        let key_moment = run.key_moment()?;
+        Some(Time(key_moment.0.saturating_sub(self.speed().span(LEAD_IN_MS).whole_micros())))
     }
 
     /// The time to use for a static image: that of the middle caption, or the end if there are no captions.
     #[must_use]
-    pub fn poster(&self) -> Time {
+    pub fn poster_time(&self) -> Time {
         let middle = self.captions.get(self.captions.len() / 2);
-        middle.map_or(self.end, |(at, _)| *at).max(self.start).min(self.end)
+        let time = middle.map_or(self.end, |(at, _)| *at);
+        time.max(self.start).min(self.end)
     }
 
     pub(crate) fn speed(&self) -> Speed {
         Speed::for_latency(latency(&self.scenario))
     }
 
-    /// Estimates when the cluster has finished reacting to all steps and to an action at time `after`.
-    pub(crate) fn settled(&self, after: Time) -> Time {
-        let last = self.scenario.steps.last().map_or(after, |step| step.at.max(after));
-        let timeouts = if self.scenario.protocol.signs() { BFT_SETTLE_MICROS } else { SETTLE_MICROS };
-        let settled = Time(last.0 + timeouts + SETTLE_HOPS * latency(&self.scenario).whole());
+    /// Estimates when the cluster has finished reacting to all steps and to an action at time `action_time`.
+    pub(crate) fn settle_time(&self, action_time: Time) -> Time {
+        let last_action = self.scenario.steps.last().map_or(action_time, |step| step.at.max(action_time));
+        let timeout_micros = if self.scenario.protocol.signs() { BFT_SETTLE_MICROS } else { SETTLE_MICROS };
+        let settled = Time(last_action.0 + timeout_micros + SETTLE_HOPS * latency(&self.scenario).whole_micros());
         self.captions.last().map_or(settled, |(at, _)| settled.max(*at)).min(self.scenario.until)
     }
 
-    pub(crate) fn caption(&mut self, at: Time, text: &str) {
-        let position = self.captions.partition_point(|(other, _)| *other <= at);
+    pub(crate) fn add_caption(&mut self, at: Time, text: &str) {
+        let position = self.captions.partition_point(|(other_time, _)| *other_time <= at);
         self.captions.insert(position, (at, text.into()));
     }
 
@@ -161,13 +162,15 @@ impl Script {
         for (number, line) in (1..).zip(text.lines()) {
             let Some(line) = line.trim().strip_prefix("#:").map(str::trim) else { continue };
             // Other tools use this prefix too, as in `#:schema`.
-            if !line.starts_with(|letter: char| letter.is_ascii_digit()) {
+            if !line.starts_with(|character: char| character.is_ascii_digit()) {
                 continue;
             }
-            let error = |message: String| ScenarioError { line: Some(number), ..message.into() };
-            let format_error = || error("a caption needs a time and text, such as #: 600ms The network splits.".into());
+            let error_at_line = |message: String| ScenarioError { line: Some(number), ..message.into() };
+            let format_error =
+                || error_at_line("a caption needs a time and text, such as #: 600ms The network splits.".into());
             let (at, caption) = line.split_once(' ').ok_or_else(format_error)?;
-            self.caption(Time(parse_duration(at).map_err(error)?.0), caption.trim());
+            let since_start = parse_duration(at).map_err(error_at_line)?;
+            self.add_caption(Time(since_start.0), caption.trim());
         }
         Ok(())
     }
@@ -178,12 +181,12 @@ fn read_details(text: &str) -> Result<Option<Details>, ScenarioError> {
     for (number, line) in (1..).zip(text.lines()) {
         let Some(names) = line.trim().strip_prefix("#: show ") else { continue };
         let names: Vec<&str> = names.split(' ').filter(|name| !name.is_empty()).collect();
-        let details_with_only = |name: &str| Details::of_lesson(|detail| detail == name);
+        let details_with_only = |name: &str| Details::for_lesson(|detail| detail == name);
         if let Some(name) = names.iter().find(|name| details_with_only(name) == details_with_only("")) {
             let message = format!("no detail is named \"{name}\"; write a list such as #: show roles clients values");
             return Err(ScenarioError { line: Some(number), ..message.into() });
         }
-        return Ok(Some(Details::of_lesson(|detail| names.contains(&detail))));
+        return Ok(Some(Details::for_lesson(|detail| names.contains(&detail))));
     }
     Ok(None)
 }
@@ -197,20 +200,20 @@ fn parse_with_overrides(text: &str, options: &Overrides) -> Result<(Scenario, bo
         // Let the scenario parser report the error.
         return Ok((Scenario::from_toml(text)?, false));
     };
-    let find = |name: &str| table.get_ref().iter().find(|(key, _)| key.get_ref() == name);
+    let find_key = |name: &str| table.get_ref().iter().find(|(key, _)| key.get_ref() == name);
 
     let chosen_protocol = match options.protocol.as_deref() {
         Some(name) => Some(scenario::protocol(name).map_err(|error| Error::Option(error.message))?),
         None => None,
     };
     let written_protocol = || {
-        let (_, value) = find("protocol")?;
+        let (_, value) = find_key("protocol")?;
         scenario::protocol(value.get_ref().as_str()?).ok()
     };
-    let signs = chosen_protocol.or_else(written_protocol).is_some_and(|protocol| protocol.signs());
-    let keys = [
+    let is_byzantine = chosen_protocol.or_else(written_protocol).is_some_and(|protocol| protocol.signs());
+    let overridable_keys = [
         ("protocol", chosen_protocol.map(|protocol| format!("'{}'", protocol.name())), "'raft'"),
-        ("nodes", options.nodes.map(|nodes| nodes.to_string()), if signs { "4" } else { "5" }),
+        ("nodes", options.nodes.map(|nodes| nodes.to_string()), if is_byzantine { "4" } else { "5" }),
         ("seed", options.seed.map(|seed| seed.to_string()), "1"),
     ];
 
@@ -218,18 +221,18 @@ fn parse_with_overrides(text: &str, options: &Overrides) -> Result<(Scenario, bo
     let mut edited_text = String::new();
     let mut added_lines = 0;
     let mut removed_spans = Vec::new();
-    for (name, option, default) in keys {
-        if option.is_some() || find(name).is_none() {
-            edited_text.extend([name, " = ", option.as_deref().unwrap_or(default), "\n"]);
+    for (name, chosen_value, default) in overridable_keys {
+        if chosen_value.is_some() || find_key(name).is_none() {
+            edited_text.extend([name, " = ", chosen_value.as_deref().unwrap_or(default), "\n"]);
             added_lines += 1;
-            if let Some((key, value)) = find(name) {
+            if let Some((key, value)) = find_key(name) {
                 removed_spans.push(key.span().start..value.span().end);
             }
         }
     }
-    for (at, letter) in text.char_indices().skip_while(|(_, letter)| *letter == '\u{feff}') {
-        if letter == '\n' || !removed_spans.iter().any(|span| span.contains(&at)) {
-            edited_text.push(letter);
+    for (offset, character) in text.char_indices().skip_while(|(_, character)| *character == '\u{feff}') {
+        if character == '\n' || !removed_spans.iter().any(|span| span.contains(&offset)) {
+            edited_text.push(character);
         }
     }
 
@@ -237,5 +240,5 @@ fn parse_with_overrides(text: &str, options: &Overrides) -> Result<(Scenario, bo
         Some(line) if line <= added_lines => Error::Option(error.message),
         line => Error::Scenario(ScenarioError { line: line.map(|line| line - added_lines), ..error }),
     })?;
-    Ok((scenario, find("until").is_some()))
+    Ok((scenario, find_key("until").is_some()))
 }

@@ -53,7 +53,8 @@ impl Speed {
     pub fn for_latency(latency: Micros) -> Self {
         /// The target on-screen flight time. The actual time may be shorter.
         const TRAVEL_MS: f64 = 1_300.0;
-        Self::all().find(|speed| *speed == Self::REAL || speed.span(TRAVEL_MS) >= latency).unwrap_or(Self::NORMAL)
+        let is_fast_enough = |speed: &Self| *speed == Self::REAL || speed.span(TRAVEL_MS) >= latency;
+        Self::all().find(is_fast_enough).unwrap_or(Self::NORMAL)
     }
 
     /// All speeds, slowest first.
@@ -103,21 +104,28 @@ impl Speed {
     /// real time.
     #[must_use]
     pub fn span(self, real_ms: f64) -> Micros {
-        Micros(real_ms * 1_000.0 * self.factor().unwrap_or(4.0))
+        const UNBOUNDED_FACTOR: f64 = 4.0;
+        Micros(real_ms * 1_000.0 * self.factor().unwrap_or(UNBOUNDED_FACTOR))
     }
 
     /// Like [`span`](Self::span), but while fast-forwarding through an idle period.
     #[must_use]
     pub fn fast_span(self, real_ms: f64) -> Micros {
-        (self.span(real_ms) * FAST_FORWARD_FACTOR).max(Micros(real_ms * 1_000.0 * MIN_FAST_FORWARD_RATIO))
+        let min_span = Micros(real_ms * 1_000.0 * MIN_FAST_FORWARD_RATIO);
+        (self.span(real_ms) * FAST_FORWARD_FACTOR).max(min_span)
     }
 
-    /// Returns the time up to which playback may fast-forward from `time`, given the `last` and `next` events.
-    /// `is_fast_forwarding` is true if playback is already fast-forwarding.
+    /// Returns the time up to which playback may fast-forward from `time`, given the `previous_event` and `next_event`
+    /// events. `is_fast_forwarding` is true if playback is already fast-forwarding.
     #[must_use]
-    pub fn idle_until(self, time: Micros, (last, next): (Micros, Micros), is_fast_forwarding: bool) -> Option<Micros> {
-        let idle_start = last + self.span(AFTER_EVENT_MS);
-        let idle_end = next - self.span(BEFORE_EVENT_MS);
+    pub fn idle_until(
+        self,
+        time: Micros,
+        (previous_event, next_event): (Micros, Micros),
+        is_fast_forwarding: bool,
+    ) -> Option<Micros> {
+        let idle_start = previous_event + self.span(AFTER_EVENT_MS);
+        let idle_end = next_event - self.span(BEFORE_EVENT_MS);
         let min_duration = if is_fast_forwarding { Micros::ZERO } else { self.span(MIN_IDLE_MS) };
         if time >= idle_start && idle_end > time + min_duration { Some(idle_end) } else { None }
     }
@@ -130,8 +138,8 @@ mod tests {
     #[test]
     fn default_speed_shows_messages_for_about_one_second() {
         for latency in [1_000.0, 2_000.0, 10_000.0, 50_000.0, 100_000.0, 250_000.0].map(Micros) {
-            let travels_ms = latency / Speed::for_latency(latency).span(1.0);
-            assert!((300.0..=1_300.0).contains(&travels_ms), "{latency:?}: {travels_ms} ms");
+            let flight_ms = latency / Speed::for_latency(latency).span(1.0);
+            assert!((300.0..=1_300.0).contains(&flight_ms), "{latency:?}: {flight_ms} ms");
         }
         assert_eq!(Speed::for_latency(Micros(10_000.0)), Speed::NORMAL);
     }

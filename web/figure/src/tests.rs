@@ -8,7 +8,7 @@ use roxmltree::{Document, Node};
 
 use crate::{Error, EventKind, Figure, FrameOptions, Overrides, Panel, Script, Theme, names, scenarios};
 
-const PROPOSAL: &str = "[[step]]\nat = '700ms'\npropose = { set = { key = 'x', value = '1' } }";
+const PROPOSAL_STEP: &str = "[[step]]\nat = '700ms'\npropose = { set = { key = 'x', value = '1' } }";
 
 fn ms(millis: u64) -> Time {
     Time(millis * 1_000)
@@ -20,7 +20,7 @@ fn prepared_figure(source: &str, at: Time) -> Figure {
     figure
 }
 
-fn command(figure: &mut Figure, at: Time, step: &str) -> Result<(), Error> {
+fn apply_command(figure: &mut Figure, at: Time, step: &str) -> Result<(), Error> {
     while !figure.command(at, step)? {}
     Ok(())
 }
@@ -29,7 +29,7 @@ fn all_panels() -> FrameOptions {
     FrameOptions { panels: vec![Panel::Cluster, Panel::Logs, Panel::Lanes], ..FrameOptions::default() }
 }
 
-fn texts(svg: &str) -> Vec<String> {
+fn svg_texts(svg: &str) -> Vec<String> {
     let document = Document::parse(svg).expect("well-formed XML");
     document
         .descendants()
@@ -39,7 +39,7 @@ fn texts(svg: &str) -> Vec<String> {
 }
 
 /// Computes the view that the web app would show at time `at`.
-fn view_of(scenario: &Scenario, at: Time) -> View {
+fn simulated_view(scenario: &Scenario, at: Time) -> View {
     let mut run = Run::new(scenario).expect("it can run");
     let mut timeline = Timeline::new();
     run.run_until(at);
@@ -50,9 +50,9 @@ fn view_of(scenario: &Scenario, at: Time) -> View {
 #[test]
 fn figure_matches_simulator_for_every_protocol() {
     for protocol in ProtocolName::ALL {
-        let mut figure = prepared_figure(&format!("protocol = '{}'\n{PROPOSAL}", protocol.name()), ms(1_200));
-        assert_eq!(view_of(&figure.script().scenario, ms(720)), *figure.view(ms(720)));
-        let texts = texts(&figure.frame(ms(1_200), &all_panels()));
+        let mut figure = prepared_figure(&format!("protocol = '{}'\n{PROPOSAL_STEP}", protocol.name()), ms(1_200));
+        assert_eq!(simulated_view(&figure.script().scenario, ms(720)), *figure.view(ms(720)));
+        let texts = svg_texts(&figure.frame(ms(1_200), &all_panels()));
         assert_eq!(texts.iter().filter(|text| *text == "n4").count(), 3, "once in each panel: {texts:?}");
         assert!(texts.iter().any(|text| text == "x=1"), "{texts:?}");
         assert!(figure.events().iter().any(|event| matches!(event.kind, EventKind::Commit(..))));
@@ -62,9 +62,9 @@ fn figure_matches_simulator_for_every_protocol() {
 #[test]
 fn show_line_selects_details() {
     let shows_value = |header: &str| {
-        let svg = prepared_figure(&format!("{header}\nnodes = 3\n{PROPOSAL}"), ms(900))
+        let svg = prepared_figure(&format!("{header}\nnodes = 3\n{PROPOSAL_STEP}"), ms(900))
             .frame(ms(900), &FrameOptions::default());
-        texts(&svg).iter().any(|text| text == "x = 1")
+        svg_texts(&svg).iter().any(|text| text == "x = 1")
     };
     assert!(shows_value("#: show roles values"));
     assert!(!shows_value("#: show roles"));
@@ -79,6 +79,7 @@ fn scenarios_and_lesson_pages_load_by_name() {
         let read = |name: &str| Script::read(name, &Overrides::default());
         assert_eq!(read(name).expect(name).scenario.name, scenario.title);
     }
+
     for lesson in crate::lessons::all() {
         let id = lesson.id().expect("it is built in");
         let read = |page: usize| Script::read(&format!("{id}/{page}"), &Overrides::default());
@@ -104,7 +105,7 @@ fn violation_is_reported_and_drawn() {
 #[test]
 fn banner_names_no_entry_that_the_picture_hides() {
     let visible_texts =
-        texts(&prepared_figure("why-agree/1", ms(560)).frame(ms(560), &FrameOptions::default())).join("\n");
+        svg_texts(&prepared_figure("why-agree/1", ms(560)).frame(ms(560), &FrameOptions::default())).join("\n");
     assert!(
         visible_texts.contains("Violated: State machine safety") && !visible_texts.contains("no-op"),
         "{visible_texts}"
@@ -113,7 +114,8 @@ fn banner_names_no_entry_that_the_picture_hides() {
 
 #[test]
 fn stale_read_has_no_check_mark() {
-    let visible_texts = texts(&prepared_figure("stale-read/3", ms(1_520)).frame(ms(1_520), &FrameOptions::default()));
+    let visible_texts =
+        svg_texts(&prepared_figure("stale-read/3", ms(1_520)).frame(ms(1_520), &FrameOptions::default()));
     assert!(
         visible_texts.contains(&"✕ stale: old".into()) && !visible_texts.contains(&"✓ old".into()),
         "{visible_texts:?}"
@@ -126,6 +128,7 @@ fn options_override_keys_and_preserve_error_lines() {
     let text = "about = '''\nnodes = 7'''\n'nodes' = [\n'n1', 'n5',\n] # two\nseed = 2\n";
     let Scenario { protocol, nodes, seed, about, .. } = Script::read(text, &options).expect("it is valid").scenario;
     assert_eq!((protocol.name(), nodes.len(), seed, about.as_str()), ("paxos", 3, 9, "nodes = 7"));
+
     for (suffix, line) in [("[[step]]\nat = '1s'\ncrash = 'n5'", 9), ("#: 2 Too early", 7), ("\nuntil = ", 8)] {
         let error = Script::read(&format!("{text}{suffix}"), &options).expect_err(suffix);
         assert!(error.to_string().starts_with(&format!("line {line}: ")), "{error}");
@@ -145,6 +148,7 @@ fn playback_stops_at_captions_and_skips_idle_time() {
     }
     assert!(visited.contains(&Time(1_234)) && visited.contains(&ms(3_000)));
     assert_eq!(figure.advance(at, 20.0), ms(5_000));
+
     let elected_at = figure.events()[0].at;
     let slow_frames = visited.iter().filter(|at| at.0.abs_diff(elected_at.0) < 5_000).count();
     assert!(slow_frames >= 40, "10 ms around the election take {slow_frames} frames");
@@ -154,33 +158,35 @@ fn playback_stops_at_captions_and_skips_idle_time() {
 #[test]
 fn command_preserves_past_and_updates_link() {
     let mut figure = prepared_figure("#: 100ms Stays\n#: 2s Goes", ms(2_000));
-    let past = figure.view(ms(799)).clone();
+    let view_before_command = figure.view(ms(799)).clone();
     let leader = figure.view(ms(800)).leader().expect("a leader");
-    command(&mut figure, ms(800), "crash = 'leader'").expect("there is a leader");
+    apply_command(&mut figure, ms(800), "crash = 'leader'").expect("there is a leader");
     while !figure.prepare(ms(1_600)) {}
-    assert_eq!(*figure.view(ms(799)), past);
+
+    assert_eq!(*figure.view(ms(799)), view_before_command);
     assert_eq!(figure.view(ms(800)).nodes.get(&leader).map(|node| node.liveness), Some(Liveness::Crashed));
     assert_eq!(figure.events().iter().filter(|event| matches!(event.kind, EventKind::Election(_))).count(), 2);
     assert_eq!(figure.script().captions, [(ms(100), "Stays".into())]);
+
     let link = share::decode(&figure.link(ms(1_600))).expect("a link");
-    assert_eq!(view_of(&link.scenario, link.cursor), *figure.view(ms(1_600)));
+    assert_eq!(simulated_view(&link.scenario, link.cursor), *figure.view(ms(1_600)));
 }
 
 #[test]
 fn rejected_command_leaves_figure_unchanged() {
     let mut figure = prepared_figure("split-brain", ms(10));
-    let before = figure.link(ms(10));
+    let link_before = figure.link(ms(10));
     for step in ["crash = 'leader'", "crash = 'n9'", "", "heal = true\n[rules]"] {
-        assert!(matches!(command(&mut figure, ms(10), step), Err(Error::Command(_))), "{step}");
-        assert_eq!(figure.link(ms(10)), before);
+        assert!(matches!(apply_command(&mut figure, ms(10), step), Err(Error::Command(_))), "{step}");
+        assert_eq!(figure.link(ms(10)), link_before);
     }
 }
 
 #[test]
 fn user_text_is_escaped_in_svg() {
-    let source = format!("name = \"\\\"><script>&\\u0000\"\n{}", PROPOSAL.replace("'x'", "'<a>'"));
+    let source = format!("name = \"\\\"><script>&\\u0000\"\n{}", PROPOSAL_STEP.replace("'x'", "'<a>'"));
     let svg = prepared_figure(&source, ms(900)).frame(ms(900), &FrameOptions { theme: Theme::Page, ..all_panels() });
-    assert!(texts(&svg).contains(&"<a>=1".into()));
+    assert!(svg_texts(&svg).contains(&"<a>=1".into()));
     for node in Document::parse(&svg).expect("well-formed XML").descendants().filter(Node::is_element) {
         assert!(["svg", "g", "path", "rect", "circle", "text"].contains(&node.tag_name().name()));
         assert!(!node.has_attribute("style") && !node.has_attribute("id"));
@@ -189,18 +195,27 @@ fn user_text_is_escaped_in_svg() {
 
 #[test]
 fn nodes_fit_without_overlap_at_any_size() {
-    for count in [1, 2, 3, 4, 7, 9, 25] {
-        let mut figure = prepared_figure(&format!("nodes = {count}"), Time(0));
+    for node_count in [1, 2, 3, 4, 7, 9, 25] {
+        let mut figure = prepared_figure(&format!("nodes = {node_count}"), Time(0));
         for (width, height) in [(340.0, None), (0.0, Some(-1.0)), (f64::NAN, Some(f64::INFINITY)), (900.0, None)] {
             let frame_options = FrameOptions { width, height, ..all_panels() };
-            assert!(texts(&figure.frame(Time(u64::MAX), &frame_options)).contains(&NodeId(count).to_string()));
+            assert!(svg_texts(&figure.frame(Time(u64::MAX), &frame_options)).contains(&NodeId(node_count).to_string()));
             let layout = frame_options
                 .layout(figure.view(Time(0)), crate::draw::cluster::Details::default())
                 .expect("a cluster");
-            for (id, at) in layout.nodes() {
-                let margins = [at.x, at.y, layout.space.size.width - at.x, layout.space.size.height - at.y];
-                assert!(margins.iter().all(|margin| *margin > layout.radius), "{count} nodes, {frame_options:?}");
-                assert!(layout.nodes().all(|(other, centre)| other == id || at.distance(centre) > 2.0 * layout.radius));
+            for (id, position) in layout.nodes() {
+                let margins = [
+                    position.x,
+                    position.y,
+                    layout.space.size.width - position.x,
+                    layout.space.size.height - position.y,
+                ];
+                assert!(margins.iter().all(|margin| *margin > layout.radius), "{node_count} nodes, {frame_options:?}");
+                assert!(
+                    layout
+                        .nodes()
+                        .all(|(other, centre)| other == id || position.distance(centre) > 2.0 * layout.radius)
+                );
             }
         }
     }
@@ -210,14 +225,19 @@ fn nodes_fit_without_overlap_at_any_size() {
 fn animation_endpoints_match_static_frames() {
     let mut figure = prepared_figure("leader-crash", Time(0));
     let frame_options = all_panels();
-    let mut calls =
+    let mut animation_steps =
         core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &frame_options).expect("it is short"));
-    let svg = calls.find_map(|svg| svg).expect("it ends");
+    let svg = animation_steps.find_map(|svg| svg).expect("it ends");
     let document = Document::parse(&svg).expect("well-formed XML");
     for node in document.descendants().filter(|node| node.has_attribute("keyTimes")) {
-        let list = |name| node.attribute(name).expect(name).split(';');
-        assert!(list("keyTimes").is_sorted() && list("keyTimes").count() == list("values").count());
+        let attribute_list = |name| node.attribute(name).expect(name).split(';');
+        assert!(
+            attribute_list("keyTimes").is_sorted()
+                && attribute_list("keyTimes").count() == attribute_list("values").count()
+        );
     }
+
+    // The texts that are visible at each end are those of the static frame.
     let is_hidden_at_start: fn(Node<'_, '_>) -> bool = |group| group.has_attribute("display");
     let is_hidden_at_end: fn(Node<'_, '_>) -> bool =
         |group| group.children().any(|child| child.attribute("values").is_some_and(|values| values.ends_with("none")));
@@ -225,7 +245,7 @@ fn animation_endpoints_match_static_frames() {
         let visible_texts =
             document.descendants().filter(|node| node.has_tag_name("text") && !node.ancestors().any(is_hidden));
         let mut visible_texts: Vec<_> = visible_texts.filter_map(|node| node.text()).collect();
-        let mut static_texts = texts(&figure.frame(at, &frame_options));
+        let mut static_texts = svg_texts(&figure.frame(at, &frame_options));
         visible_texts.sort_unstable();
         static_texts.sort_unstable();
         assert_eq!(visible_texts, static_texts);
@@ -271,6 +291,7 @@ fn built_in_captions_align_with_events() {
             let has_step = scenario.steps.iter().any(|step| (before..=*at).contains(&step.at));
             assert!(has_step || figure.narration(before) != figure.narration(after), "{name}: {text}");
         }
+
         let reseeded = Script::read(name, &Overrides { seed: Some(99), ..Overrides::default() }).expect(name);
         assert!(reseeded.captions.is_empty(), "{name}");
     }
@@ -287,7 +308,7 @@ fn paxos_figure_shows_acceptor_state() {
         (300, "n1, proposer, ballot 1, promised 1.n1, learned x=1"),
     ] {
         let svg = figure.frame(ms(at), &FrameOptions::default());
-        assert!(svg.contains(expected) && !svg.contains("leader"), "at {at} ms: {:?}", texts(&svg));
+        assert!(svg.contains(expected) && !svg.contains("leader"), "at {at} ms: {:?}", svg_texts(&svg));
     }
     assert!(
         prepared_figure("paxos-stable-leader", ms(900)).frame(ms(900), &FrameOptions::default()).contains(">leader<")

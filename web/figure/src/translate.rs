@@ -18,19 +18,19 @@ const BYZANTINE_VOTERS: usize = 4;
 ///
 /// # Errors
 /// One sentence that says why the result would not be the same experiment.
-pub fn translate(from: &Scenario, protocol: ProtocolName) -> Result<Scenario, String> {
+pub fn translate(original: &Scenario, protocol: ProtocolName) -> Result<Scenario, String> {
     let has_initial_state =
         |setup: &NodeSetup| !setup.log.is_empty() || setup.term.is_some() || setup.voted_for.is_some();
-    if from.own.iter().any(has_initial_state) {
+    if original.own.iter().any(has_initial_state) {
         return Err(initial_state_error(protocol));
     }
-    let mut to = translate_setup(from, protocol);
-    validate(&to).map_err(|reason| cannot_run_error(protocol, &reason))?;
+    let mut translated = translate_setup(original, protocol);
+    validate(&translated).map_err(|reason| cannot_run_error(protocol, &reason))?;
 
-    for step in &from.steps {
+    for step in &original.steps {
         let mut step = Step { after: None, expect: Vec::new(), ..step.clone() };
         step.command = step.command.and_then(|command| adapt_command(command, protocol));
-        if let Some(reason) = lacks(&to, &step) {
+        if let Some(reason) = step_error(&translated, &step) {
             if matches!(step.command, Some(StepCommand::Byzantine { .. })) {
                 return Err(cannot_run_error(protocol, &reason));
             }
@@ -39,47 +39,48 @@ pub fn translate(from: &Scenario, protocol: ProtocolName) -> Result<Scenario, St
         // Keep a step without a command if later steps may rely on its bindings or its wait condition.
         let has_trigger = step.wait.as_ref().is_some_and(|wait| wait.trigger.is_some());
         if step.command.is_some() || !step.bind.is_empty() || has_trigger {
-            to.steps.push(step);
+            translated.steps.push(step);
         }
     }
-    validate(&to).map_err(|reason| cannot_run_error(protocol, &reason))?;
+    validate(&translated).map_err(|reason| cannot_run_error(protocol, &reason))?;
 
-    for expect in from.expect.iter().filter(|expect| expect.facts.iter().all(is_protocol_independent)) {
-        to.expect.push(expect.clone());
-        if validate(&to).is_err() {
-            to.expect.pop();
+    for expect in original.expect.iter().filter(|expect| expect.facts.iter().all(is_protocol_independent)) {
+        translated.expect.push(expect.clone());
+        if validate(&translated).is_err() {
+            translated.expect.pop();
         }
     }
-    Ok(to)
+    Ok(translated)
 }
 
 /// The scenario without steps and expectations, with the other protocol's default settings.
-fn translate_setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
+fn translate_setup(original: &Scenario, protocol: ProtocolName) -> Scenario {
     let steps = Vec::new();
     let expect = Vec::new();
     let about = String::new();
     let settings = Settings::default();
-    let name = translated_name(&from.name, from.protocol, protocol);
-    let mut to = Scenario { name, about, protocol, settings, steps, expect, ..from.clone() };
-    to.rules_off.retain(|rule| protocol.has(*rule));
-    for node_setup in &mut to.own {
+    let name = translated_name(&original.name, original.protocol, protocol);
+    let mut translated = Scenario { name, about, protocol, settings, steps, expect, ..original.clone() };
+    translated.rules_off.retain(|rule| protocol.has(*rule));
+    for node_setup in &mut translated.own {
         node_setup.settings = None;
         node_setup.restarts.clear();
     }
-    to.own.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
+    translated.own.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
 
     if !protocol.signs() {
-        to.signer = Scenario::new(protocol, 1, 1).signer;
-    } else if !from.protocol.signs() {
-        let unused_ids = (1..=MAX_NODES).map(NodeId).filter(|node| from.nodes.iter().all(|other| other < node));
-        for node in unused_ids.take(BYZANTINE_VOTERS.saturating_sub(from.voters.len())) {
-            to.nodes.push(node);
-            to.voters.push(node);
+        translated.signer = Scenario::new(protocol, 1, 1).signer;
+    } else if !original.protocol.signs() {
+        let unused_ids =
+            (1..=MAX_NODES).map(NodeId).filter(|node| original.nodes.iter().all(|existing| existing < node));
+        for node in unused_ids.take(BYZANTINE_VOTERS.saturating_sub(original.voters.len())) {
+            translated.nodes.push(node);
+            translated.voters.push(node);
         }
     }
 
     let has_early_acks = protocol.supports(Feature::EarlyAcks);
-    for client in &mut to.clients {
+    for client in &mut translated.clients {
         if !has_early_acks {
             client.class = DurabilityClass::Critical;
         }
@@ -88,14 +89,14 @@ fn translate_setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
             workload.mixed &= has_early_acks;
         }
     }
-    to
+    translated
 }
 
 /// Adapts a command to `protocol`: an unsupported read goes through the log, and an unsupported early response becomes
 /// a normal write. Returns `None` for a command that targets a message of the original run.
 fn adapt_command(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> {
     let has_early_acks = protocol.supports(Feature::EarlyAcks);
-    if names_a_message(&command) {
+    if targets_message_by_id(&command) {
         return None;
     }
     Some(match command {
@@ -108,25 +109,26 @@ fn adapt_command(command: StepCommand, protocol: ProtocolName) -> Option<StepCom
             let consistency = consistency.filter(|consistency| protocol.reads(*consistency));
             StepCommand::Ask { client, to, operation, class, consistency }
         }
-        other => other,
+        unchanged => unchanged,
     })
 }
 
 /// Whether a command targets a message by its run-specific ID.
 #[must_use]
-pub fn names_a_message(command: &StepCommand) -> bool {
+pub fn targets_message_by_id(command: &StepCommand) -> bool {
     use quorumscope_core::record::CommandOf::{Deliver, Drop, Duplicate, Hold};
-    matches!(command, Hold(target) | Drop(target) | Deliver(target) | Duplicate(target) if matches!(target, MessageTarget::Id(_)))
+    let (Hold(target) | Drop(target) | Deliver(target) | Duplicate(target)) = command else { return false };
+    matches!(target, MessageTarget::Id(_))
 }
 
 /// Returns the reason why `step` is invalid in `scenario`, if it is.
 #[must_use]
-pub fn lacks(scenario: &Scenario, step: &Step) -> Option<String> {
+pub fn step_error(scenario: &Scenario, step: &Step) -> Option<String> {
     step.command.as_ref()?;
     // The step may need names that other steps bind, and a Byzantine node may become a voter only in another step.
-    let is_needed = |other: &&Step| {
-        let binds_earlier = !other.bind.is_empty() && other.at <= step.at;
-        binds_earlier || matches!(other.command, Some(StepCommand::Reconfigure { .. }))
+    let is_needed = |other_step: &&Step| {
+        let binds_earlier = !other_step.bind.is_empty() && other_step.at <= step.at;
+        binds_earlier || matches!(other_step.command, Some(StepCommand::Reconfigure { .. }))
     };
     let mut steps: Vec<Step> = scenario.steps.iter().filter(is_needed).cloned().collect();
     steps.push(Step { wait: None, ..step.clone() });
@@ -148,10 +150,10 @@ fn is_protocol_independent(fact: &Fact) -> bool {
 }
 
 /// The name of a translated scenario.
-fn translated_name(name: &str, from: ProtocolName, to: ProtocolName) -> String {
-    let old_suffix = format!(" under {}", from.presentation().title);
+fn translated_name(name: &str, old_protocol: ProtocolName, new_protocol: ProtocolName) -> String {
+    let old_suffix = format!(" under {}", old_protocol.presentation().title);
     let base_name = name.strip_suffix(&old_suffix).unwrap_or(name);
-    format!("{base_name} under {}", to.presentation().title)
+    format!("{base_name} under {}", new_protocol.presentation().title)
 }
 
 /// Error for translating a scenario that presets logs or terms.

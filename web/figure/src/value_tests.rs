@@ -65,7 +65,7 @@ struct Outcome {
     stale_mark: Option<bool>,
 }
 
-fn text() -> impl Strategy<Value = String> {
+fn arbitrary_text() -> impl Strategy<Value = String> {
     prop_oneof![
         4 => select(&LOOKALIKES[..]).prop_map(String::from),
         2 => "[a =]{0,3}",
@@ -74,14 +74,14 @@ fn text() -> impl Strategy<Value = String> {
     ]
 }
 
-fn spelling() -> impl Strategy<Value = Spelling> {
-    let key = text().prop_map(|key| if key.is_empty() { " ".into() } else { key });
+fn arbitrary_spelling() -> impl Strategy<Value = Spelling> {
+    let key = arbitrary_text().prop_map(|key| if key.is_empty() { " ".into() } else { key });
     let keys = prop::collection::btree_set(key, 2).prop_map(Vec::from_iter).prop_shuffle();
-    let values = prop::collection::btree_set(text(), 3).prop_map(Vec::from_iter).prop_shuffle();
+    let values = prop::collection::btree_set(arbitrary_text(), 3).prop_map(Vec::from_iter).prop_shuffle();
     (keys, values).prop_map(|(keys, values)| Spelling { keys, values })
 }
 
-fn request() -> impl Strategy<Value = Request> {
+fn arbitrary_request() -> impl Strategy<Value = Request> {
     (0..6, 0..2_usize, 0..3_usize).prop_map(|(kind, key, value)| match kind {
         0 => Request::Set(key, value),
         1 => Request::SetIfAbsent(key, value),
@@ -92,15 +92,17 @@ fn request() -> impl Strategy<Value = Request> {
     })
 }
 
-fn command(request: Request, spelling: &Spelling, protocol: ProtocolName) -> Command {
-    let key = |slot: Slot| spelling.keys[slot].clone();
-    let value = |slot: Slot| spelling.values[slot].clone();
+fn to_command(request: Request, spelling: &Spelling, protocol: ProtocolName) -> Command {
+    let key = |key_slot: Slot| spelling.keys[key_slot].clone();
+    let value = |value_slot: Slot| spelling.values[value_slot].clone();
     let operation = match request {
-        Request::Set(slot, new) => Operation::Set { key: key(slot), value: value(new) },
-        Request::SetIfAbsent(slot, new) => Update::set(key(slot), value(new)).when(Condition::absent()).into(),
-        Request::Delete(slot) => Operation::Delete { key: key(slot) },
-        Request::Get(slot) | Request::StaleGet(slot) => Operation::Get { key: key(slot) },
-        Request::GetWithRevision(slot) => Operation::Read { key: key(slot) },
+        Request::Set(key_slot, value_slot) => Operation::Set { key: key(key_slot), value: value(value_slot) },
+        Request::SetIfAbsent(key_slot, value_slot) => {
+            Update::set(key(key_slot), value(value_slot)).when(Condition::absent()).into()
+        }
+        Request::Delete(key_slot) => Operation::Delete { key: key(key_slot) },
+        Request::Get(key_slot) | Request::StaleGet(key_slot) => Operation::Get { key: key(key_slot) },
+        Request::GetWithRevision(key_slot) => Operation::Read { key: key(key_slot) },
     };
     if matches!(request, Request::StaleGet(_)) && !protocol.signs() {
         return Command::Read { to: Some(NodeId(4)), consistency: ReadConsistency::Stale, query: operation.encode() };
@@ -109,7 +111,7 @@ fn command(request: Request, spelling: &Spelling, protocol: ProtocolName) -> Com
 }
 
 /// Sends one request at a time, and isolates n4 after the first. Returns the outcomes, and the ranks in the summary.
-fn run(protocol: ProtocolName, requests: &[Request], spelling: &Spelling) -> (Vec<Outcome>, Vec<usize>) {
+fn run_requests(protocol: ProtocolName, requests: &[Request], spelling: &Spelling) -> (Vec<Outcome>, Vec<usize>) {
     let election = if protocol.signs() { "" } else { "step = [{ at = '1ms', timeout = 'n1' }]" };
     let toml = format!("protocol = '{}'\nnodes = 4\nuntil = '60s'\n{election}", protocol.name());
     let mut run = Run::new(&Scenario::from_toml(&toml).unwrap()).unwrap();
@@ -124,7 +126,7 @@ fn run(protocol: ProtocolName, requests: &[Request], spelling: &Spelling) -> (Ve
         if position == 1 {
             run.command(Command::Partition(vec![[1, 2, 3].map(NodeId).into(), vec![NodeId(4)]])).unwrap();
         }
-        run.command(command(*request, spelling, protocol)).unwrap();
+        run.command(to_command(*request, spelling, protocol)).unwrap();
         now = now + TimeDelta::from_millis(200);
         run.run_until(now);
         for record in run.take_records() {
@@ -150,32 +152,39 @@ proptest! {
     #![proptest_config(quorumscope_testing::property_config!(12))]
 
     #[test]
-    fn spelling_does_not_change_outcomes(spelling in spelling(), later in prop::collection::vec(request(), 4)) {
-        let plain = Spelling { keys: ["x", "y"].map(String::from).into(), values: ["a", "b", "c"].map(String::from).into() };
+    fn spelling_does_not_change_outcomes(
+        spelling in arbitrary_spelling(),
+        later_requests in prop::collection::vec(arbitrary_request(), 4),
+    ) {
+        let plain_spelling = Spelling {
+            keys: ["x", "y"].map(String::from).into(),
+            values: ["a", "b", "c"].map(String::from).into(),
+        };
+
         // Every run has a stale read under Raft, and a rejected write.
         let mut requests = vec![Request::Set(0, 0), Request::Set(0, 1), Request::StaleGet(0), Request::SetIfAbsent(0, 2)];
-        requests.extend(later);
+        requests.extend(later_requests);
         for protocol in [ProtocolName::Raft, ProtocolName::Pbft] {
-            let (outcomes, ranks) = run(protocol, &requests, &spelling);
+            let (outcomes, ranks) = run_requests(protocol, &requests, &spelling);
             prop_assert_eq!(outcomes[2].stale_mark, (protocol == ProtocolName::Raft).then_some(true));
             prop_assert!(outcomes[3].is_rejection);
-            prop_assert_eq!((outcomes, ranks), run(protocol, &requests, &plain));
+            prop_assert_eq!((outcomes, ranks), run_requests(protocol, &requests, &plain_spelling));
         }
     }
 }
 
 /// Writes a key, reads it, overwrites it, and reads the old value from an isolated follower.
-fn assert_stale_read_is_narrated_and_drawn(key: &str, old: &str, new: &str) {
+fn assert_stale_read_is_narrated_and_drawn(key: &str, old_value: &str, new_value: &str) {
     let toml = format!(
         r#"protocol = "raft"
         nodes = 3
         until = "3s"
         step = [
             {{ at = "10ms", timeout = "n1" }},
-            {{ at = "500ms", propose = {{ to = "n1", set = {{ key = "{key}", value = "{old}" }} }} }},
+            {{ at = "500ms", propose = {{ to = "n1", set = {{ key = "{key}", value = "{old_value}" }} }} }},
             {{ at = "800ms", propose = {{ to = "n1", get = "{key}" }} }},
             {{ at = "1s", partition = [["n1", "n2"], ["n3"]] }},
-            {{ at = "1.2s", propose = {{ to = "n1", set = {{ key = "{key}", value = "{new}" }} }} }},
+            {{ at = "1.2s", propose = {{ to = "n1", set = {{ key = "{key}", value = "{new_value}" }} }} }},
             {{ at = "2s", read = {{ to = "n3", key = "{key}", how = "stale" }} }},
         ]"#
     );
@@ -187,8 +196,11 @@ fn assert_stale_read_is_narrated_and_drawn(key: &str, old: &str, new: &str) {
         summary.push(&record, ProtocolName::Raft);
     }
     let lines: Vec<String> = summary.finish().into_iter().map(|event| event.text).collect();
-    assert!(lines.contains(&format!("c1: “get {key}” succeeded: {key} is {old}")), "{lines:?}");
-    assert!(lines.contains(&format!("c1: “set {key} = {new}” succeeded; {key} was {old} before")), "{lines:?}");
+    assert!(lines.contains(&format!("c1: “get {key}” succeeded: {key} is {old_value}")), "{lines:?}");
+    assert!(
+        lines.contains(&format!("c1: “set {key} = {new_value}” succeeded; {key} was {old_value} before")),
+        "{lines:?}"
+    );
 
     let at = Time(2_500_000);
     let mut figure = Figure::new(Script::read(&toml, &Overrides::default()).unwrap()).unwrap();

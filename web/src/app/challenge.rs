@@ -112,7 +112,7 @@ impl App {
         let label = &game.attempt.turns[index + 1].label;
         let move_number = game.challenge.score(&moves[..=index]);
         let title =
-            if game.challenge.counts(latest_move) { words::numbered(move_number, label) } else { label.clone() };
+            if game.challenge.is_scored(latest_move) { words::numbered(move_number, label) } else { label.clone() };
         let (text, action) = if finished_turns < moves.len() {
             (words::SKIP, ChallengeAction::Skip)
         } else {

@@ -46,7 +46,7 @@ fn lesson_target(source: &str) -> Result<Target, String> {
     let (text, page) = if is_file(source) {
         (source.to_owned(), 0)
     } else {
-        let (built_in, page) = lessons::link::open(source)?;
+        let (built_in, page) = lessons::link::parse(source)?;
         (built_in.file.text.clone(), page)
     };
     let lesson = Lesson::read(&text).map_err(|error| error.to_string())?;
@@ -59,7 +59,7 @@ fn challenge_target(source: &str) -> Result<Target, String> {
         Arc::new(Challenge::read(source).map_err(|error| error.to_string())?)
     } else {
         let link = format!("{}{source}", challenges::link::PREFIX);
-        let (challenge, _) = challenges::link::open(&link)?;
+        let (challenge, _) = challenges::link::parse(&link)?;
         challenge
     };
     Ok(Target::Challenge(challenge, String::new()))
@@ -184,7 +184,7 @@ impl App {
             return;
         }
         let moves = &game.attempt.moves;
-        if game.attempt.last().status != Status::Solved {
+        if game.attempt.last_turn().status != Status::Solved {
             embedding.has_reported_solution = false;
         } else if !embedding.has_reported_solution && screen.finished_turns() == moves.len() {
             embedding.has_reported_solution = true;

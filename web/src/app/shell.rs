@@ -126,11 +126,11 @@ impl App {
 /// Opens the page with the embed code of the challenge, the lesson or the run that is on the screen.
 fn open_snippets(model: &Model) {
     if let Some(game) = model.game() {
-        let link = challenges::link::make(&game.challenge, &[]);
+        let link = challenges::link::fragment(&game.challenge, &[]);
         return js::files::open_snippets(&[("challenge", link.trim_start_matches(challenges::link::PREFIX))]);
     }
     if let Some(state) = model.lesson() {
-        let link = lessons::link::make(&state.lesson, state.page);
+        let link = lessons::link::fragment(&state.lesson, state.page);
         return js::files::open_snippets(&[("lesson", link.trim_start_matches(lessons::link::PREFIX))]);
     }
 

@@ -6,7 +6,7 @@ use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Highlights};
 use quorumscope_figure::draw::still_image;
-use quorumscope_figure::shape::{Shape, faults};
+use quorumscope_figure::shape::{Shape, legibility_faults};
 use quorumscope_figure::{FrameOptions, Theme};
 use quorumscope_lab::presentation::view_model::{self, LogSlot};
 use quorumscope_lab::scenario::Scenario;
@@ -72,7 +72,7 @@ fn play_until(page: &mut Page, is_done: impl Fn(&Page) -> bool) -> f64 {
 fn picture(page: &Page, size: Size) -> Vec<Shape> {
     let details = details(Pace::Smooth);
     let view = &page.home().view;
-    let layout = Layout::scrollable(space(size), &details.cast(view));
+    let layout = Layout::scrollable(space(size), &details.participants(view));
     let cluster = ClusterPicture::new(view, layout, details, false);
     [cluster.background(view, None), cluster.nodes(&Highlights::default())].concat()
 }
@@ -117,7 +117,7 @@ fn every_protocol_commits_through_each_fault() {
                 let shapes = picture(&page, size);
                 let view = &page.home().view;
                 let case = format!("{} after {fault:?} in {size:?}", view.name);
-                assert_eq!(faults(&shapes, size, &[]), [""; 0], "{case}");
+                assert_eq!(legibility_faults(&shapes, size, &[]), [""; 0], "{case}");
                 assert_eq!(count_logs(&shapes), view.nodes.len(), "{case}");
             }
         }
@@ -128,7 +128,7 @@ fn every_protocol_commits_through_each_fault() {
 fn count_logs(shapes: &[Shape]) -> usize {
     let mut total = 0;
     for shape in shapes {
-        if shape.hooks.as_ref().is_some_and(|hooks| hooks.class == "log-tail") {
+        if shape.interaction.as_ref().is_some_and(|hooks| hooks.class == "log-tail") {
             total += 1;
         }
         total += count_logs(shape.children());

@@ -94,7 +94,7 @@ impl ChallengeScreen {
     /// Creates the screen at the end of `attempt`. [`Self::start`] requests its run.
     pub(super) fn new(player: Player, challenge: Arc<Challenge>, attempt: Attempt) -> Self {
         let game = Game {
-            link: Shared::new(link::make(&challenge, &attempt.moves)),
+            link: Shared::new(link::fragment(&challenge, &attempt.moves)),
             challenge,
             attempt: Shared::new(attempt),
             hints: 0,
@@ -108,7 +108,7 @@ impl ChallengeScreen {
 
     pub(super) fn start(&mut self) -> Vec<Effect> {
         let Self { player, game } = self;
-        let last = game.attempt.last();
+        let last = game.attempt.last_turn();
         let effects = player.start(game.attempt.scenario.clone().into(), Some(CursorPosition::at(end_of(last))));
         player.playback.speed = player.playback.speed.faster();
         player.tool = empty_selection(&game.challenge);
@@ -207,7 +207,7 @@ impl ChallengeScreen {
         if let Some(other) = nodes.iter().find(|node| !selectable.contains(node)) {
             game.rejection = Some(words::not_selectable(*other));
         }
-        let is_playable = game.own.is_none() && game.attempt.last().status == Status::Open;
+        let is_playable = game.own.is_none() && game.attempt.last_turn().status == Status::Open;
         nodes.retain(|node| is_playable && selectable.contains(node));
         self.player.tool = Tool::Partition(nodes);
     }
@@ -216,12 +216,12 @@ impl ChallengeScreen {
     fn make_move(&mut self, next: Move, solved: &mut String) -> Vec<Effect> {
         let game = &mut self.game;
         // The previous move may have ended the attempt while its turn is still playing.
-        if game.own.is_some() || game.attempt.last().status != Status::Open {
+        if game.own.is_some() || game.attempt.last_turn().status != Status::Open {
             self.skip_to_end();
             return Vec::new();
         }
-        let start = end_of(game.attempt.last());
-        let is_instant = game.challenge.is_hard() && game.challenge.counts(&next);
+        let start = end_of(game.attempt.last_turn());
+        let is_instant = game.challenge.is_hard() && game.challenge.is_scored(&next);
         let mut moves = game.attempt.moves.clone();
         moves.push(next);
         let attempt = match game.challenge.play(&moves) {
@@ -231,7 +231,7 @@ impl ChallengeScreen {
                 return Vec::new();
             }
         };
-        let is_new_solution = attempt.last().status == Status::Solved && !is_solved(solved, &game.challenge);
+        let is_new_solution = attempt.last_turn().status == Status::Solved && !is_solved(solved, &game.challenge);
         let play_from = if is_instant { None } else { Some(start) };
         let mut effects = self.show_attempt(Shared::new(attempt), None, play_from);
         if is_instant {
@@ -261,7 +261,7 @@ impl ChallengeScreen {
     fn watch_solution(&mut self) -> Vec<Effect> {
         let game = &self.game;
         let solution = game.challenge.play(&game.challenge.solution).ok();
-        let Some(solution) = solution.filter(|attempt| attempt.last().status == Status::Solved) else {
+        let Some(solution) = solution.filter(|attempt| attempt.last_turn().status == Status::Solved) else {
             self.player.report_error(words::BAD_SOLUTION.into());
             return Vec::new();
         };
@@ -279,11 +279,11 @@ impl ChallengeScreen {
         from: Option<Micros>,
     ) -> Vec<Effect> {
         let Self { player, game } = self;
-        player.step_access = StepAccess::Until(attempt.last().end);
-        let end = end_of(attempt.last());
+        player.step_access = StepAccess::Until(attempt.last_turn().end);
+        let end = end_of(attempt.last_turn());
         let scenario = attempt.scenario.clone().into();
         let linked_attempt = user_attempt.as_ref().unwrap_or(&attempt);
-        game.link = Shared::new(link::make(&game.challenge, &linked_attempt.moves));
+        game.link = Shared::new(link::fragment(&game.challenge, &linked_attempt.moves));
         game.pause_ms = if user_attempt.is_some() { MOVE_PAUSE_MS } else { 0.0 };
         game.attempt = attempt;
         game.own = user_attempt;
@@ -297,7 +297,7 @@ impl ChallengeScreen {
     }
 
     fn skip_to_end(&mut self) {
-        self.move_cursor(end_of(self.game.attempt.last()), false);
+        self.move_cursor(end_of(self.game.attempt.last_turn()), false);
     }
 
     /// Moves the cursor within the attempt, or changes its destination if the records have not arrived yet.
@@ -373,7 +373,7 @@ impl ChallengeScreen {
         let run = self.player.run_mut();
         let Cursor { timeline, position, view, .. } = &run.cursor;
         // Waiting is not a move, so it keeps the failures of the move before it.
-        let current = game.attempt.moves.iter().take(finished + 1).rposition(|played| game.challenge.counts(played));
+        let current = game.attempt.moves.iter().take(finished + 1).rposition(|played| game.challenge.is_scored(played));
         let is_under_way = finished < game.attempt.moves.len()
             || (game.challenge.is_hard() && view.messages.values().any(|message| !message.held));
         let failures = match current.map(|index| game.attempt.turns[index].end) {

@@ -44,7 +44,7 @@ fn turn_plays_to_its_end_before_it_is_judged() {
     assert_eq!(page.challenge().finished_turns(), 1);
     play_until_paused(&mut page);
     assert_eq!(page.challenge().finished_turns(), 2);
-    assert_eq!(page.model.run().cursor.time, end_of(game(&page).attempt.last()));
+    assert_eq!(page.model.run().cursor.time, end_of(game(&page).attempt.last_turn()));
     assert_eq!(page.model.run().cursor.view.leader(), Some(NodeId(2)));
     assert_eq!(page.model.preferences.solved, "two-leaders");
     assert_eq!(

@@ -457,7 +457,7 @@ impl Cursor {
             {
                 recent.decided.push((index, term, at));
             }
-            recent.losses.extend(Loss::of(record, &self.timeline));
+            recent.losses.extend(Loss::from_record(record, &self.timeline));
         }
         if let Some((index, term, _)) = recent.decided.last() {
             let newest_first = (position.saturating_sub(RECENT_LIMIT)..position).rev();
@@ -480,7 +480,7 @@ impl Cursor {
 /// Converts a cursor time to the time type of records.
 #[must_use]
 pub fn instant(time: Micros) -> Time {
-    Time(time.whole())
+    Time(time.whole_micros())
 }
 
 /// Returns the log entries that a `WriteBegan` record appends.

@@ -260,7 +260,7 @@ impl Player {
 
     /// The time at which the built-in scenario with this name opens, if it specifies one.
     fn key_moment(&self, name: &str) -> Option<Micros> {
-        let at_ms = scenarios::by_name(name)?.at;
+        let at_ms = scenarios::by_name(name)?.key_moment_ms;
         if at_ms == 0 {
             return None;
         }

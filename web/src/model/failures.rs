@@ -176,7 +176,7 @@ fn stalled_request(operation: &OperationView, view: &View, weakened: bool) -> Op
     }
     let groups = ring::groups(view);
     let side = groups.iter().find(|side| side.contains(&operation.to))?;
-    if !sides::verdict(view, side, weakened).has_quorum {
+    if !sides::check_quorum(view, side, weakened).has_quorum {
         return Some(failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
     }
     if let Some(leader) = view.leader().filter(|leader| ring::is_cut(view, operation.to, *leader)) {

@@ -84,7 +84,7 @@ impl Laboratory {
     pub fn short_link_id(&self) -> Option<&'static str> {
         let run = self.paper_run()?;
         let stage = run.stages.get(self.current_stage()?)?;
-        let is_at_opening = stage.at_ms == run.scenario.at;
+        let is_at_opening = stage.at_ms == run.scenario.key_moment_ms;
         let has_extras = !self.player.note.is_empty() || !self.player.stepper_link().is_empty();
         if !is_at_opening || self.player.views != Views::named(run.view) || has_extras {
             return None;

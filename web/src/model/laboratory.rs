@@ -72,7 +72,7 @@ impl Laboratory {
         if playback.playing || playback.key != Some(cursor.time) || self.paper_run().is_some() {
             return None;
         }
-        scenarios::by_name(&cursor.view.name)?.tries.first().copied()
+        scenarios::by_name(&cursor.view.name)?.suggestions.first().copied()
     }
 
     /// Whether a check or an expectation has failed by the time of the cursor. A live cluster has no checks.

@@ -281,13 +281,13 @@ fn playback_keeps_normal_speed_after_last_event() {
 
 #[test]
 fn scenarios_open_at_key_moment_with_hint() {
-    for built_in in scenarios::embeddable().filter(|built_in| built_in.at > 0).step_by(crate::sweep::stride()) {
+    for built_in in scenarios::embeddable().filter(|built_in| built_in.key_moment_ms > 0).step_by(crate::sweep::stride()) {
         let mut page = Page::open();
         page.run(Action::Open { scenario: Document::from(built_in.toml).prolonged(), at: None });
-        let before = Micros::from_millis(f64::from(built_in.at)) - page.model.run().cursor.time;
+        let before = Micros::from_millis(f64::from(built_in.key_moment_ms)) - page.model.run().cursor.time;
         assert!(before > Micros::ZERO, "{}: {before:?}", built_in.title);
         assert!(before <= page.model.player().playback.speed.span(1_000.0), "{}: {before:?}", built_in.title);
-        assert_eq!(page.model.laboratory.first_suggestion(), Some(built_in.tries[0]));
+        assert_eq!(page.model.laboratory.first_suggestion(), Some(built_in.suggestions[0]));
         page.run(Action::StepForward);
         assert_eq!(page.model.laboratory.first_suggestion(), None, "{}", built_in.title);
     }

@@ -269,7 +269,7 @@ impl Model {
         let mut items = Vec::new();
         for kind in 0..game.challenge.file.moves.len() {
             let next = Move::new(kind, nodes.clone());
-            if game.challenge.allows(&game.attempt.moves, &next).is_ok() {
+            if game.challenge.check_allowed(&game.attempt.moves, &next).is_ok() {
                 let action = Action::Challenge(ChallengeAction::Move(next.clone()));
                 items.push(item("menu-move", &game.challenge.label(&next), action));
             }

@@ -29,7 +29,7 @@ impl Model {
                     && offer.nodes == [from.min(to), from.max(to)]
             }),
             Selection::Message(id, copy) => {
-                let name = MessageName::of(&self.run().cursor.view, (id, copy))?;
+                let name = MessageName::for_key(&self.run().cursor.view, (id, copy))?;
                 self.offered_moves(game, &|offer, _| offer.message == Some(name))
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
@@ -60,7 +60,7 @@ impl Model {
         for offer in &game.attempt.offers {
             if is_wanted(offer, &game.challenge.file.moves[offer.kind]) {
                 let action = Action::Challenge(ChallengeAction::Move(offer.clone()));
-                items.push(item("menu-move", &game.challenge.label_in(offer, &self.run().cursor.view), action));
+                items.push(item("menu-move", &game.challenge.label_in_view(offer, &self.run().cursor.view), action));
             }
         }
         items

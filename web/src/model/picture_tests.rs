@@ -2,7 +2,7 @@
 
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::logs;
-use quorumscope_figure::shape::{Geometry, Shape, faults};
+use quorumscope_figure::shape::{Geometry, Shape, legibility_faults};
 use quorumscope_figure::{Figure, Overrides, Panel, Script, challenges, glossary, lessons};
 use quorumscope_lab::view::View;
 
@@ -25,9 +25,9 @@ fn open_challenge(id: &str, moves: &str) -> Page {
 
 /// Draws the cluster, and checks that nothing covers a label.
 fn picture(view: &View, details: Details) -> Vec<Shape> {
-    let layout = Layout::new(Size::default().into(), &details.cast(view));
+    let layout = Layout::new(Size::default().into(), &details.participants(view));
     let shapes = ClusterPicture::new(view, layout, details, false).nodes(&Highlights::default());
-    assert_eq!(faults(&shapes, Size::default(), &[]), [""; 0]);
+    assert_eq!(legibility_faults(&shapes, Size::default(), &[]), [""; 0]);
     shapes
 }
 
@@ -38,7 +38,7 @@ fn contents(shapes: &[Shape]) -> String {
         if let Geometry::Text(_, text, _) = &shape.geometry {
             lines.extend([text, "\n"]);
         }
-        if let Some(id) = shape.hooks.as_ref().and_then(|hooks| hooks.test.as_deref()) {
+        if let Some(id) = shape.interaction.as_ref().and_then(|hooks| hooks.test_id.as_deref()) {
             lines.extend([id, "\n"]);
         }
         lines += &contents(shape.children());
@@ -80,7 +80,7 @@ fn failed_move_names_its_reason() {
 fn every_wrong_attempt_leaves_an_explanation() {
     for built_in in challenges::all() {
         for moves in &built_in.wrong {
-            let link = challenges::link::make(&built_in, moves);
+            let link = challenges::link::fragment(&built_in, moves);
             let page = open_challenge(built_in.id().expect("an id"), link.split_once('/').expect("moves").1);
             assert!(page.challenge().turn_outcome().is_some(), "{link}");
             let model = &page.model;
@@ -148,7 +148,7 @@ fn hints_name_no_shape_of_a_single_view() {
         assert!(!text.contains("on the right"), "{text}");
         assert!(!text.contains("on the left"), "{text}");
     };
-    for suggestion in scenarios::all().flat_map(|built_in| built_in.tries) {
+    for suggestion in scenarios::all().flat_map(|built_in| built_in.suggestions) {
         check(suggestion);
     }
     for id in scenarios::all().map(|built_in| built_in.id).step_by(sweep::stride()).chain(["paxos-duelling-proposers"])

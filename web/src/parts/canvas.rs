@@ -80,7 +80,7 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
         }
     }
 
-    if let Some(hooks) = &shape.hooks {
+    if let Some(hooks) = &shape.interaction {
         tag.key = hooks.key.as_deref().map(Into::into);
         for (name, value) in &hooks.attributes {
             set(name, AttrValue::Rc(value.as_str().into()));
@@ -88,7 +88,7 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
         if !hooks.class.is_empty() {
             set("class", AttrValue::Rc(hooks.class.as_str().into()));
         }
-        if let Some(test_id) = &hooks.test {
+        if let Some(test_id) = &hooks.test_id {
             set("data-testid", AttrValue::Rc(test_id.as_str().into()));
         }
 
@@ -162,7 +162,7 @@ pub fn choosing(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
 }
 
 fn memoized(shape: Shape, on: &Callback<Action>, is_choosing: bool) -> Html {
-    let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
+    let key = shape.interaction.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
     keyed_part(key, (shape, on.clone(), is_choosing), |&(ref shape, ref on, is_choosing)| {
         let on = on.reform(move |selection| match selection {
             Selection::Node(node) if is_choosing => Action::Choose(node),

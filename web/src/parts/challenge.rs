@@ -34,7 +34,7 @@ impl PanelProps {
 
     /// The judgement of the last turn that has played to its end.
     fn turn(&self) -> &Turn {
-        self.game.attempt.turns.get(self.finished).unwrap_or(self.game.attempt.last())
+        self.game.attempt.turns.get(self.finished).unwrap_or(self.game.attempt.last_turn())
     }
 }
 
@@ -57,7 +57,7 @@ pub fn panel(props: &PanelProps) -> Html {
     };
     let mut history = Vec::new();
     for (index, played_move) in attempt.moves.iter().enumerate().take(props.finished + 1) {
-        if challenge.counts(played_move) {
+        if challenge.is_scored(played_move) {
             let label = &attempt.turns[index + 1].label;
             history.push(html! { <li aria-current={(index == props.finished).then_some("step")}>{ label }</li> });
         }
@@ -97,7 +97,7 @@ fn goals(props: &PanelProps) -> Html {
     let [reached, open, kept, broken] = words::STATES;
     let mut items = Vec::new();
     for (index, goal) in file.goals.iter().enumerate() {
-        let (class, label) = if index < turn.reached { ("reached", reached) } else { ("open", open) };
+        let (class, label) = if index < turn.goals_reached { ("reached", reached) } else { ("open", open) };
         items.push(condition_item(&goal.statement, class, label, "aloud"));
     }
     for (index, condition) in file.keep.iter().enumerate() {
@@ -144,7 +144,7 @@ fn move_buttons(props: &PanelProps) -> Html {
         let is_ready = if challenge.is_hard() {
             attempt.offers.contains(&next_move)
         } else {
-            challenge.allows(&attempt.moves, &next_move).is_ok()
+            challenge.check_allowed(&attempt.moves, &next_move).is_ok()
         };
         let labelled_move = if is_ready { next_move.clone() } else { Move::new(index, Vec::new()) };
         html! {
@@ -180,7 +180,7 @@ fn result(props: &PanelProps) -> Html {
         Status::Open => return Html::default(),
         Status::Solved => None,
         Status::Broken(index) => file.keep.get(index).map(|condition| words::broken(&condition.statement)),
-        Status::OutOfMoves => file.goals.get(turn.reached).map(|goal| words::out_of_moves(&goal.statement)),
+        Status::OutOfMoves => file.goals.get(turn.goals_reached).map(|goal| words::out_of_moves(&goal.statement)),
     };
     if let Some(problem) = problem {
         return html! {
@@ -201,7 +201,7 @@ fn result(props: &PanelProps) -> Html {
             <p>{ prose(&file.explanation.text) }if !file.source.is_empty() { { " " }<cite>{ &file.source }</cite> }</p>
             <div class="onward">
                 if own.is_none() {
-                    if let Some(next) = next { <a href={link::make(&next, &[])} data-testid="next-challenge">{ words::NEXT }</a> }
+                    if let Some(next) = next { <a href={link::fragment(&next, &[])} data-testid="next-challenge">{ words::NEXT }</a> }
                     <button data-testid="copy-solution" onclick={emits(&props.on, Action::Share { lecture: false })}>{ words::COPY }</button>
                 }
                 <button class="plain" data-testid="to-laboratory" onclick={emits(&props.on, open_in_laboratory)}>{ learn::LEAVE }</button>
@@ -246,7 +246,7 @@ pub struct ListProps {
 pub fn list(props: &ListProps) -> Html {
     let card = |(number, challenge): (usize, Arc<Challenge>)| {
         html! {
-            <li><a href={link::make(&challenge, &[])} data-testid={challenge.id().map(|id| format!("challenge-{id}"))}>
+            <li><a href={link::fragment(&challenge, &[])} data-testid={challenge.id().map(|id| format!("challenge-{id}"))}>
                 <i>{ number }</i><b>{ &challenge.file.name }</b><span>{ &challenge.file.about }</span>
                 <small>{ challenge.scenario.protocol.presentation().title }
                     if let Some(par) = challenge.file.par { { " · " }<em>{ words::hard(par) }</em> }
@@ -288,6 +288,6 @@ pub fn card() -> Html {
 pub fn after_lesson(lesson: Option<&str>) -> Html {
     let Some(challenge) = lesson.and_then(challenges::after_lesson) else { return Html::default() };
     html! {
-        <a class="to-challenge" href={link::make(&challenge, &[])} data-testid="to-challenge">{ words::from_lesson(&challenge.file.name) }</a>
+        <a class="to-challenge" href={link::fragment(&challenge, &[])} data-testid="to-challenge">{ words::from_lesson(&challenge.file.name) }</a>
     }
 }

@@ -131,7 +131,7 @@ pub fn lanes(props: &Props) -> Html {
                 }
                 <button class="axis" {title} data-testid="lanes-axis" onclick={emits(on, Action::Views(other_view))}>{ text }</button>
             </div>
-            <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.selected_flight().map(wording::flight) }</p>
+            <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.selected_flight().map(wording::describe_flight) }</p>
         </div>
     }
 }
@@ -147,7 +147,7 @@ fn in_real_time(Props { view, lanes, window, time, selection, on, .. }: &Props, 
     let cursor = canvas(&in_time::cursor(&layout, *time), &Callback::noop());
     let names =
         part((view.clone(), layout, selection.and_then(Selection::node), on.clone()), |(view, layout, node, on)| {
-            resting(names::names(view, layout, *node), on)
+            resting(names::draw(view, layout, *node), on)
         });
     html! { <g>{ axis }{ static_layer }{ cursor }{ names }</g> }
 }
@@ -159,7 +159,7 @@ fn by_phase(
     tools_width: f64,
 ) -> Html {
     let steps = RoundLayout::new(size, tools_width, view, chart, *time);
-    let mut overlay = round::filled(chart, &steps, *time, *pace);
+    let mut overlay = round::progress_layer(chart, &steps, *time, *pace);
     if let Some(compared) = compared {
         overlay.append(&mut round::counted_votes(chart, &steps, compared));
     }

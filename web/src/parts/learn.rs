@@ -71,7 +71,7 @@ pub fn page(props: &PageProps) -> Html {
     let is_first_question = lesson.number == Some(0) && *page == 0 && *phase == Phase::Asked;
 
     html! {
-        <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-link={lessons::link::make(lesson, *page)} data-phase={state}>
+        <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-link={lessons::link::fragment(lesson, *page)} data-phase={state}>
             <div class="place">
                 <p>{ words::place(lesson.number, page + 1, lesson.slides.len()) }</p>
                 <button class="plain" data-testid="search-lessons" onclick={open_search}>{ words::SEARCH }</button>

@@ -101,7 +101,7 @@ fn about(props: &Props) -> Html {
             <>
                 <h2>{ words::scenario(built_in.protocol()) }</h2><h3>{ built_in.title }</h3>
                 <p>{ with_moments(&description(&props.scenario, built_in.toml), &props.on) }</p>
-                { suggestion_list(built_in.tries, &props.on) }{ steps(&props.steps, &props.on) }
+                { suggestion_list(built_in.suggestions, &props.on) }{ steps(&props.steps, &props.on) }
             </>
         },
         None => html! {

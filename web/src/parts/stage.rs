@@ -12,7 +12,7 @@ use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{message, node, wording};
 use quorumscope_figure::shape::colour::{BAD, FOREGROUND, MUTED};
-use quorumscope_figure::shape::{Bounds, Shape, extent, stroke};
+use quorumscope_figure::shape::{Bounds, Shape, bounding_box, stroke};
 use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::presentation::view_model::{self, MessageKind};
 use quorumscope_lab::view::View;
@@ -30,7 +30,7 @@ use crate::model::menu::Menu;
 use crate::model::selection::{Selection, Tool};
 use crate::model::{Action, hint};
 use crate::parts::emits;
-use crate::scene::geometry::{Point, inside};
+use crate::scene::geometry::{Point, polygon_contains};
 use crate::scene::glide::{LayoutInputs, Transition};
 use crate::scene::glyph::cross;
 use crate::scene::layout::Space;
@@ -175,9 +175,9 @@ fn action_menu(props: &Props, cluster: &ClusterPicture, traffic: &[Shape], scrol
         visible.to.x -= SCROLL_BAR;
     }
 
-    let is_subject = |shape: &&Shape| shape.hooks.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
+    let is_subject = |shape: &&Shape| shape.interaction.as_ref().is_some_and(|hooks| hooks.selects == Some(menu.subject));
     let message_shape = traffic.iter().flat_map(Shape::children).find(is_subject);
-    let message = message_shape.map(core::slice::from_ref).and_then(extent);
+    let message = message_shape.map(core::slice::from_ref).and_then(bounding_box);
     let mut surroundings = Surroundings::new(&cluster.layout, menu.subject, message, visible)?;
     // Labels without a log change with each role, and would make the menu jump.
     if cluster.details.entries {
@@ -227,7 +227,7 @@ fn lasso_handlers(
         let on = on.clone();
         Callback::from(move |_: PointerEvent| {
             let enclosed: BTreeSet<NodeId> = small_sort::set(
-                cluster.layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node),
+                cluster.layout.nodes().filter(|(_, place)| polygon_contains(&lasso, *place)).map(|(node, _)| node),
             );
             // A short drag is a click on a node, which chooses it by itself.
             if lasso.len() > MAX_CLICK_POINTS && !enclosed.is_empty() {
@@ -264,7 +264,7 @@ fn nodes(StaticLayerProps { cluster, view, selection, tool, on, .. }: &StaticLay
 /// Draws the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
 fn traffic(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) -> [Shape; 4] {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
-    let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
+    let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, fade_duration: *linger, selection: *selection };
     let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.by, strength));
     let highlights = match &props.compared {
         Some(compared) => cluster.compared_nodes(compared),
@@ -289,10 +289,10 @@ fn copies(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
         return None;
     }
     if let Some((index, support)) = &props.insight.support {
-        return Some(cluster.copies(*index, support, 1.0));
+        return Some(cluster.copy_badges(*index, support, 1.0));
     }
     let (index, strength) = fading_commit(props)?;
-    Some(cluster.copies(index, &props.recent.support, strength))
+    Some(cluster.copy_badges(index, &props.recent.support, strength))
 }
 
 /// Announces the entry that has just been committed.
@@ -308,7 +308,7 @@ fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
         Some(entry) if details.entries => words::committed(&view_model::entry(entry.borrowed()).label),
         Some(_) | None => view.decided_caption(index),
     };
-    cluster.commit([&caption, &recent.support.words], &recent.support.by, strength)
+    cluster.commit_notice([&caption, &recent.support.words], &recent.support.by, strength)
 }
 
 #[derive(PartialEq)]

@@ -95,7 +95,7 @@ mod tests {
             let scenario = Scenario::from_toml(built_in.toml).expect("it can be read");
             let until = Micros::from(scenario.until);
             let linked_times = core::iter::once(&*scenario.about)
-                .chain(built_in.tries.iter().copied())
+                .chain(built_in.suggestions.iter().copied())
                 .flat_map(pieces)
                 .filter_map(|(_, time)| time);
             let steps = scenario.steps.iter().map(|step| Micros::from(step.at));

@@ -122,7 +122,7 @@ impl Component for LogTable {
             });
         let mut overlay = logs::moving(view, size, self.scroll, *time, *pace);
         if let Some(compared) = &context.props().compared {
-            overlay.append(&mut logs::frames(view, size, self.scroll, compared));
+            overlay.append(&mut logs::compared_frames(view, size, self.scroll, compared));
         }
         let moving = canvas(&overlay, &Callback::noop());
 

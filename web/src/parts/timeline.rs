@@ -22,7 +22,7 @@ use crate::model::speed::Speed;
 use crate::model::zoom::{Gesture, ZoomAction};
 use crate::parts::emits;
 use crate::scene::motion::Micros;
-use crate::scene::ring::working_hue;
+use crate::scene::ring::non_grey_hue;
 use crate::scene::ruler::{Ruler, label};
 use crate::shared::Shared;
 use crate::words::{marks as texts, time as words};
@@ -156,7 +156,7 @@ pub fn TimelineBar(props: &Props) -> Html {
         )
     };
     let inspected_side = props.second.as_ref().map_or(Side::A, |second| second.inspected);
-    let difference = props.second.as_ref().and_then(|second| second.difference).filter(|at| ruler.shows(*at));
+    let difference = props.second.as_ref().and_then(|second| second.difference).filter(|at| ruler.contains(*at));
     html! {
         <>
             { part(ControlsProps { playing: props.playing, speed: props.speed, following: props.following, on: props.on.clone() }, controls) }
@@ -175,7 +175,7 @@ pub fn TimelineBar(props: &Props) -> Html {
                             <path d={format!("M0 0V{:.0}", height - AXIS_HEIGHT)} /><g><rect x="-8" y="77" width="16" height="16" rx="4" /><text y="89.5">{ "≠" }</text></g>
                         </g>
                     }
-                    if ruler.shows(props.time) {
+                    if ruler.contains(props.time) {
                         <g class="cursor" transform={format!("translate({x:.1} 0)")}>
                             <path d={format!("M0 8V{:.0}", height - AXIS_HEIGHT)} /><circle cy="8" r="5" />
                         </g>
@@ -307,7 +307,7 @@ fn ticks(&((from, to), width, height): &((Micros, Micros), f64, f64)) -> Html {
 
 /// The pixel positions of the search hits, at most one for every two pixels.
 fn hit_positions(hits: &[Time], ruler: &Ruler) -> Vec<i64> {
-    let shown = hits.iter().filter(|hit| ruler.shows(Micros::from(**hit)));
+    let shown = hits.iter().filter(|hit| ruler.contains(Micros::from(**hit)));
     let mut positions: Vec<i64> = shown.map(|hit| (ruler.x(Micros::from(*hit)) / 2.0) as i64 * 2).collect();
     positions.dedup();
     positions
@@ -334,7 +334,7 @@ fn render_band(band: &TermBand, protocol: ProtocolName, order: Ordering, height:
         labels.into_iter().skip(skipped).find(|text| (text.chars().count() + 2) as f64 * CHARACTER_WIDTH < width);
     let class = classes!("band", band.term.0.is_multiple_of(2).then_some("even"));
     Some(html! {
-        <g {class} data-hue={working_hue(band.term).to_string()} key={format!("{}-{}", band.term.0, band.from.0)}>
+        <g {class} data-hue={non_grey_hue(band.term).to_string()} key={format!("{}-{}", band.term.0, band.from.0)}>
             <rect x={px(x)} y={px(BAND_TOP)} width={px((width - 1.5).max(1.0))} height={px(height)} rx="4" />
             if order.is_le() { <title>{ full_label }</title> }
             if let Some(text) = text { <text x={px(x + 9.0)} y={px(BAND_TOP + height / 2.0 + 4.0)}>{ text }</text> }
@@ -348,7 +348,7 @@ fn thin_marks<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     /// The minimum distance between two marks, in pixels.
     const MARK_SPACING: f64 = 15.0;
     let mut shown: Vec<(&Mark, f64)> = Vec::new();
-    for mark in marks.iter().filter(|mark| ruler.shows(Micros::from(mark.at))) {
+    for mark in marks.iter().filter(|mark| ruler.contains(Micros::from(mark.at))) {
         let x = ruler.x(Micros::from(mark.at));
         match shown.last_mut() {
             Some((previous, previous_x)) if x - *previous_x < MARK_SPACING => {
@@ -457,6 +457,6 @@ mod tests {
         let band = TermBand { term: Term(1), epoch: 0, leader: NodeId(1), from: Time(0), to: None };
         assert_eq!(texts::band(ProtocolName::Paxos, &band), "ballot 1 · n1 proposes");
         assert_eq!(texts::band(ProtocolName::Raft, &band), "term 1 · n1 leads");
-        assert!(![0, working_hue(Term(1))].contains(&working_hue(Term(0))));
+        assert!(![0, non_grey_hue(Term(1))].contains(&non_grey_hue(Term(0))));
     }
 }

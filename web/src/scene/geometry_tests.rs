@@ -12,7 +12,7 @@ use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{lanes, round};
 use quorumscope_figure::lessons::{self, PageDisplay, Panels};
 use quorumscope_figure::scene::route::route;
-use quorumscope_figure::shape::{Bounds, Geometry, Selection, Shape, coverage, faults};
+use quorumscope_figure::shape::{Bounds, Geometry, Selection, Shape, coverage, legibility_faults};
 use quorumscope_figure::{Figure, Overrides, Script, names, pages};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
 use quorumscope_lab::presentation::lanes::Lanes;
@@ -22,7 +22,7 @@ use quorumscope_lab::view::{ClientView, Liveness, NodeView, View};
 
 use super::geometry::Point;
 use super::lanes::{LanesLayout, window};
-use super::layout::{Layout, RIM, Size, Space};
+use super::layout::{Layout, RIM_WIDTH, Size, Space};
 use super::menu::{Surroundings, grid_sizes};
 use super::motion::{Micros, Pace, position};
 use super::viewport::Viewport;
@@ -58,7 +58,7 @@ fn count_texts(shapes: &[Shape], class: &str) -> usize {
     let mut total = 0;
     for shape in shapes {
         let is_text = matches!(shape.geometry, Geometry::Text(..));
-        if is_text && shape.hooks.as_ref().is_some_and(|hooks| hooks.class == class) {
+        if is_text && shape.interaction.as_ref().is_some_and(|hooks| hooks.class == class) {
             total += 1;
         }
         total += count_texts(shape.children(), class);
@@ -74,7 +74,7 @@ fn is_dot(message: &Shape) -> bool {
 fn message_shapes(cluster: &ClusterPicture, view: &View, time: Micros) -> Vec<Shape> {
     cluster.messages(
         view,
-        TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: Micros::ZERO, selection: None },
+        TrafficFrame { time, pace: Pace::Smooth, losses: &[], fade_duration: Micros::ZERO, selection: None },
         &[],
     )
 }
@@ -96,7 +96,7 @@ impl LabelCoverage {
         if view.messages.is_empty() {
             return;
         }
-        let layout = Layout::scrollable(self.space, &self.details.cast(view));
+        let layout = Layout::scrollable(self.space, &self.details.participants(view));
         let cluster = ClusterPicture::new(view, layout, self.details, false);
         let mut shapes = message_shapes(&cluster, view, time);
         let count = shapes.len();
@@ -123,7 +123,7 @@ impl LabelCoverage {
 
 /// Returns all layout defects in the cluster picture of a view.
 fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
-    let cluster = ClusterPicture::new(view, Layout::scrollable(space, &details.cast(view)), details, false);
+    let cluster = ClusterPicture::new(view, Layout::scrollable(space, &details.participants(view)), details, false);
     let space = cluster.layout.space;
     let layout = &cluster.layout;
     let time = Micros::from(time);
@@ -134,9 +134,9 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
     let dots_are_behind = !from_first_label.any(is_dot);
     shapes.extend(messages);
     shapes.extend(cluster.nodes(&Highlights::default()));
-    shapes.extend(cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
+    shapes.extend(cluster.commit_notice(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
     let legend = Bounds::new(Point::default(), space.size.width, space.reserved.0);
-    let mut flaws = faults(&shapes, space.size, &[legend]);
+    let mut flaws = legibility_faults(&shapes, space.size, &[legend]);
     let mut require = |holds: bool, flaw: String| {
         if !holds {
             flaws.push(flaw);
@@ -156,11 +156,11 @@ fn cluster_flaws(view: &View, time: Time, space: Space, details: Details) -> Vec
         require(side.bounds.is_within(space.size) && !side.bounds.overlaps(legend), "a side is cut off".into());
     }
     // Without timers and selections, only the leader's thick outline reaches beyond a node.
-    let rim = if details.timers || details.controls { RIM } else { 2.5 };
+    let rim = if details.timers || details.controls { RIM_WIDTH } else { 2.5 };
     for (node, at) in layout.nodes() {
-        let home = layout.home(node).0;
-        let disc = Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM);
-        require(home.with(disc) == home, format!("{node} leaves its side"));
+        let home = layout.group_region(node).0;
+        let disc = Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM_WIDTH);
+        require(home.union(disc) == home, format!("{node} leaves its side"));
         let mut others = layout.nodes().filter(|(other, _)| *other != node);
         require(
             others.all(|(_, other)| other.distance(at) > 2.0 * (layout.radius + rim)),
@@ -219,8 +219,8 @@ fn key_moments(script: &Script, events: impl Iterator<Item = Time>) -> Vec<Time>
 fn truncated_headings(shapes: &[Shape], is_in_heading: bool) -> Vec<String> {
     let mut reports = Vec::new();
     for shape in shapes {
-        let has_heading_hook = shape.hooks.as_ref().is_some_and(|hooks| {
-            hooks.class == "name" || matches!(hooks.test.as_deref(), Some("phase" | "step" | "round-title"))
+        let has_heading_hook = shape.interaction.as_ref().is_some_and(|hooks| {
+            hooks.class == "name" || matches!(hooks.test_id.as_deref(), Some("phase" | "step" | "round-title"))
         });
         let is_heading = is_in_heading || has_heading_hook;
         match &shape.geometry {
@@ -247,7 +247,7 @@ fn flaws_of_lanes(
         STAGES.into_iter().zip(LESSON_PICTURES).map(|((_, lecture, _), picture)| (size(picture), lecture));
     let mut reports = Vec::new();
     let mut check = |name: &str, size: Size, shapes: &[Shape]| {
-        for flaw in [faults(shapes, size, &[]), truncated_headings(shapes, false)].concat() {
+        for flaw in [legibility_faults(shapes, size, &[]), truncated_headings(shapes, false)].concat() {
             reports.push(format!("{name} in {:.0}x{:.0}: {flaw}", size.width, size.height));
         }
     };
@@ -285,7 +285,7 @@ fn round_and_lane_labels_are_never_obscured() {
             let time = Micros::from(at);
             let span = window(Micros::from(at), Micros(120_000.0), Micros::ZERO);
             chart = charts.follow(&timeline, at).unwrap_or(chart);
-            let time_lanes = timeline.lanes(Time(span.0.whole()), Time(span.1.whole()));
+            let time_lanes = timeline.lanes(Time(span.0.whole_micros()), Time(span.1.whole_micros()));
             let new_flaws =
                 flaws_of_lanes(timeline.view_at(timeline.position_at(at)), &chart, (&time_lanes, span), time);
             flaws.extend(new_flaws.iter().map(|flaw| format!("{name} at {}us, {flaw}", at.0)));
@@ -351,16 +351,16 @@ fn commit_text_fits_its_background() {
     let view = figure.view(at);
     for space in spaces() {
         let cluster =
-            ClusterPicture::new(view, Layout::new(space, &Details::default().cast(view)), Details::default(), false);
+            ClusterPicture::new(view, Layout::new(space, &Details::default().participants(view)), Details::default(), false);
         let flash =
-            cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0).expect("it has room");
+            cluster.commit_notice(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0).expect("it has room");
         let Geometry::Rect(corner, (width, height), _) = flash.children()[0].geometry else {
             panic!("no plate: {flash:?}")
         };
         let plate = Bounds::new(corner, width, height);
         for shape in flash.children() {
             let Geometry::Text(at, text, font) = &shape.geometry else { continue };
-            assert_eq!(plate.with(Bounds::of_text(*at, text, *font)), plate, "{text}");
+            assert_eq!(plate.union(Bounds::of_text(*at, text, *font)), plate, "{text}");
         }
     }
 }
@@ -386,7 +386,7 @@ fn partition_sides_never_overlap() {
                         }
                     }
                 }
-                assert_eq!(Details::default().cast(&view).groups.len(), 2);
+                assert_eq!(Details::default().participants(&view).groups.len(), 2);
                 flaws.extend(flaws_in_all_windows(&format!("{protocol}, {nodes} nodes, {split:b}"), &view, at));
             }
         }
@@ -406,7 +406,7 @@ fn broadcast_messages_do_not_overlap_at_departure() {
     let at = (0..1_000).find_map(|ms| departed(&mut figure, ms)).expect("a node asks for votes");
     let view = figure.view(at);
     for space in spaces() {
-        let layout = Layout::new(space, &Details::default().cast(view));
+        let layout = Layout::new(space, &Details::default().participants(view));
         let shapes = message_shapes(
             &ClusterPicture::new(view, layout.clone(), Details::default(), false),
             view,
@@ -425,7 +425,7 @@ fn broadcast_messages_do_not_overlap_at_departure() {
                 places[..index].iter().all(|other| other.distance(*place) > COPY_HEIGHT),
                 "{places:.0?} in {space:?}"
             );
-            assert!(layout.nodes().all(|(_, node)| node.distance(*place) > layout.radius + RIM), "{space:?}");
+            assert!(layout.nodes().all(|(_, node)| node.distance(*place) > layout.radius + RIM_WIDTH), "{space:?}");
         }
     }
 }
@@ -458,7 +458,7 @@ proptest! {
         let window = Size { width: f64::from(width), height: f64::from(height) };
         let picture = Size { width: (window.width * share).max(360.0), height: window.height * share };
         let details = Details { entries, ..Details::default() };
-        let layout = Layout::scrollable(Viewport::new(window, lecture).space(picture, details), &details.cast(&view));
+        let layout = Layout::scrollable(Viewport::new(window, lecture).space(picture, details), &details.participants(&view));
         prop_assert!(layout.radius >= 22.0, "the radius is {}", layout.radius);
         for (node, at) in layout.nodes() {
             prop_assert!(Bounds::new(at, 0.0, 0.0).grown(layout.radius).is_within(layout.space.size));

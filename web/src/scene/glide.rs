@@ -6,7 +6,7 @@
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details};
 use quorumscope_lab::view::View;
 
-use super::layout::{GLIDE_MS, Layout, Participants, Space};
+use super::layout::{TRANSITION_MS, Layout, Participants, Space};
 use super::motion::Pace;
 use crate::shared::Shared;
 
@@ -60,7 +60,7 @@ impl Transition {
             return render.cluster.clone();
         }
 
-        let participants = inputs.details.cast(&inputs.view);
+        let participants = inputs.details.participants(&inputs.view);
         let space = inputs.space;
         let target = match self.target.take() {
             Some(target) if target.participants == participants && target.space == space => target,
@@ -78,11 +78,11 @@ impl Transition {
             }
         };
 
-        self.animation = self.animation.take().filter(|animation| now - animation.start_ms < GLIDE_MS);
+        self.animation = self.animation.take().filter(|animation| now - animation.start_ms < TRANSITION_MS);
         let layout = match &self.animation {
             Some(animation) => {
-                let progress = (now - animation.start_ms) / GLIDE_MS;
-                target.layout.coming_from(&animation.start_layout, progress)
+                let progress = (now - animation.start_ms) / TRANSITION_MS;
+                target.layout.interpolated_from(&animation.start_layout, progress)
             }
             None => target.layout.clone(),
         };
@@ -135,10 +135,10 @@ mod tests {
     fn partition_animates_then_caches_layout() {
         let mut transition = Transition::default();
         let partitioned = two_nodes(true);
-        let first = transition.cluster(two_nodes(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
-        assert_eq!(transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), first);
+        let first = transition.cluster(two_nodes(false), Pace::Smooth, 0.0).layout.node_position(NodeId(1));
+        assert_eq!(transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node_position(NodeId(1)), first);
         assert!(transition.is_moving());
-        let last = transition.cluster(partitioned.clone(), Pace::Smooth, 10.0 + GLIDE_MS);
+        let last = transition.cluster(partitioned.clone(), Pace::Smooth, 10.0 + TRANSITION_MS);
         assert!(!transition.is_moving() && transition.cluster(partitioned.clone(), Pace::Smooth, 9e9) == last);
         assert_eq!(last.layout, Transition::default().cluster(partitioned, Pace::Smooth, 0.0).layout);
     }
@@ -147,6 +147,6 @@ mod tests {
     fn reduced_motion_skips_partition_animation() {
         let mut transition = Transition::default();
         transition.cluster(two_nodes(false), Pace::Steps, 0.0);
-        assert_eq!(transition.cluster(two_nodes(true), Pace::Steps, 0.0).layout.settled, 1.0);
+        assert_eq!(transition.cluster(two_nodes(true), Pace::Steps, 0.0).layout.transition_progress, 1.0);
     }
 }

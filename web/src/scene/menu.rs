@@ -8,7 +8,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_figure::shape::{Bounds, Selection};
 
 use super::geometry::Point;
-use super::layout::{Layout, RIM, RING_LIMIT, Size};
+use super::layout::{Layout, RIM_WIDTH, MAX_RING_NODES, Size};
 
 /// The height of a button, in pixels. `menu.css` has the same value.
 const BUTTON_HEIGHT: f64 = 44.0;
@@ -62,7 +62,7 @@ fn square(centre: Point, half_side: f64) -> Bounds {
 fn along_link(layout: &Layout, from: NodeId, to: NodeId, segments: u8) -> Vec<Bounds> {
     const HALF_WIDTH: f64 = 8.0;
     let Some(lane) = layout.lane(Endpoint::Node(from), Endpoint::Node(to)) else { return Vec::new() };
-    (1..segments).map(|step| square(lane.at(f64::from(step) / f64::from(segments)), HALF_WIDTH)).collect()
+    (1..segments).map(|step| square(lane.point_at(f64::from(step) / f64::from(segments)), HALF_WIDTH)).collect()
 }
 
 impl Surroundings {
@@ -72,7 +72,7 @@ impl Surroundings {
     pub fn new(layout: &Layout, selection: Selection, message: Option<Bounds>, visible: Bounds) -> Option<Self> {
         let mut shapes = Vec::from_iter(layout.banner);
         for (_, at) in layout.clients() {
-            shapes.push(square(at, layout.client));
+            shapes.push(square(at, layout.client_radius));
         }
         for side in &layout.sides {
             shapes.push(Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y), ..side.bounds });
@@ -81,15 +81,15 @@ impl Surroundings {
         let mut links = Vec::new();
         let subject = match selection {
             Selection::Node(node) => {
-                for (other, _) in layout.nodes().filter(|(other, _)| *other != node).take(RING_LIMIT) {
+                for (other, _) in layout.nodes().filter(|(other, _)| *other != node).take(MAX_RING_NODES) {
                     links.append(&mut along_link(layout, node, other, NODE_LINK_SEGMENTS));
                 }
-                vec![square(layout.goal(node)?, layout.radius + RIM)]
+                vec![square(layout.final_position(node)?, layout.radius + RIM_WIDTH)]
             }
             Selection::Link(from, to) => along_link(layout, from, to, SELECTED_LINK_SEGMENTS),
             Selection::Message(..) => {
                 let message = message?.grown(MESSAGE_OUTLINE);
-                vec![message.with(square(message.center(), BUTTON_HEIGHT / 2.0))]
+                vec![message.union(square(message.center(), BUTTON_HEIGHT / 2.0))]
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
         };
@@ -97,7 +97,7 @@ impl Surroundings {
         let anchor = subject.get(subject.len() / 2)?.grown(GAP);
         let mut region = visible.grown(-BORDERS);
         region.from.y = region.from.y.max(layout.space.reserved.0);
-        let nodes = layout.nodes().filter_map(|(node, _)| layout.goal(node)).collect();
+        let nodes = layout.nodes().filter_map(|(node, _)| layout.final_position(node)).collect();
         Some(Self { region, anchor, subject, links, nodes, radius: layout.radius, shapes })
     }
 
@@ -149,7 +149,7 @@ impl Surroundings {
         let mut cost = SUBJECT_COST * covered(&self.subject) + SHAPE_COST * covered(&self.shapes);
         cost += LINK_COST * covered(&self.links);
         for node in &self.nodes {
-            let depth = (1.0 - menu.distance(*node) / (self.radius + RIM)).max(0.0);
+            let depth = (1.0 - menu.distance(*node) / (self.radius + RIM_WIDTH)).max(0.0);
             cost += NODE_COST * depth * depth;
         }
         cost
@@ -189,7 +189,7 @@ mod tests {
         ) {
             let (one, other): (Vec<_>, Vec<_>) = (1..=nodes).map(NodeId).partition(|node| node.0 <= first_side);
             let groups = [one, other].into_iter().filter(|side| !side.is_empty()).collect();
-            let participants = Participants { groups, clients: vec![ClientId(1)], lines: 1, banner: None };
+            let participants = Participants { groups, clients: vec![ClientId(1)], label_lines: 1, banner: None };
             let space = Space { size: Size { width, height }, reserved: (0.0, 0.0), font_size: 12.0 };
             let layout = Layout::scrollable(space, &participants);
             let visible = Bounds::new(Point::new(0.0, scrolled * (layout.space.size.height - height)), width, height);
@@ -203,7 +203,7 @@ mod tests {
             ] {
                 let surroundings = Surroundings::new(&layout, selection, Some(message), visible).expect("it is drawn");
                 let menu = surroundings.place(&grid_sizes(count, 84.0));
-                prop_assert_eq!(visible.with(menu), visible);
+                prop_assert_eq!(visible.union(menu), visible);
                 prop_assert!(surroundings.subject.iter().all(|part| !part.overlaps(menu)), "{selection:?}: {menu:?}");
             }
         }

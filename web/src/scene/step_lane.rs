@@ -61,7 +61,7 @@ impl Handle {
 pub fn handles(times: impl Iterator<Item = Option<Time>>, ruler: &Ruler) -> Vec<Handle> {
     let mut steps: Vec<Handle> = Vec::new();
     for (index, at) in times.enumerate() {
-        if let Some(at) = at.filter(|at| ruler.shows(Micros::from(*at))) {
+        if let Some(at) = at.filter(|at| ruler.contains(Micros::from(*at))) {
             // A step that waits may run after later ones.
             let position = steps.partition_point(|other| other.at <= at);
             steps.insert(position, Handle { index, at, x: ruler.x(Micros::from(at)), width: MIN_WIDTH, row: 0 });
@@ -95,7 +95,7 @@ fn arrange(steps: &[Handle], min_width: f64, lane_width: f64) -> Vec<Handle> {
 pub fn dragged(from: Time, pixels: f64, ruler: &Ruler) -> Time {
     let time_per_pixel = (ruler.to - ruler.from) / ruler.width;
     let grid = [1_000, 10_000].into_iter().find(|grid| *grid as f64 >= time_per_pixel.0).unwrap_or(100_000);
-    let time = ruler.time(ruler.x(Micros::from(from)) + pixels).whole();
+    let time = ruler.time(ruler.x(Micros::from(from)) + pixels).whole_micros();
     Time((time + grid / 2) / grid * grid)
 }
 

@@ -26,7 +26,7 @@ impl Pictures {
 
         let mut log_svg = None;
         if self.cluster.is_none() || self.log != log {
-            log_svg = Some(tab::log(&log, cluster.era));
+            log_svg = Some(tab::log(&log, cluster.term_word));
             self.log = log;
         }
 
@@ -64,7 +64,7 @@ fn known_cluster(screen: &Screen) -> Option<KnownCluster> {
         peers: screen.voters.iter().filter(|voter| **voter != id).map(|voter| known_node(screen, *voter)).collect(),
         is_voter: screen.voters.contains(&id),
         term: Term(screen.term),
-        era: if pbft.is_some() { "view" } else { "term" },
+        term_word: if pbft.is_some() { "view" } else { "term" },
         is_bft: pbft.is_some(),
     })
 }

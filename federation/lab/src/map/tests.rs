@@ -49,7 +49,7 @@ fn answers(lesson: &str) -> Vec<String> {
         assert!(time <= next_time, "the run reveals the next answer");
         // The numbers in these lessons are the federation's constants, which no fact states.
         let is_name = |word: &SpannedString| word.text.starts_with(char::is_alphabetic);
-        assert_eq!(question.page.unverified(choice).into_iter().find(is_name), None, "no event names it");
+        assert_eq!(question.page.unverified_words(choice).into_iter().find(is_name), None, "no event names it");
         answers.push(question.page.choices[choice].statement.clone());
     }
     answers

@@ -25,14 +25,14 @@ pub(super) fn read(text: &str) -> ParseResult<Scenario> {
     let events = lesson.pages.iter().flat_map(|page| &page.events);
     let all_choices = lesson.pages.iter().flat_map(|page| &page.choices);
     for claim in events.chain(all_choices.clone()) {
-        script.expect(claim);
+        script.push_expectation(claim);
     }
 
     // An error's offset is in the generated script, so translate it to the lesson file.
     let mut scenario =
         parse(&script.text).and_then(|file| scenario(&file)).map_err(|ParseError(offset, message)| {
             let line = script.text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
-            ParseError(script.offset(line), message)
+            ParseError(script.source_offset(line), message)
         })?;
 
     // The expectations of the choices come last, and belong to the questions.

@@ -16,7 +16,7 @@ use crate::{Script, SourceFile, SpannedString};
 pub const MAX_MOVES: usize = 40;
 
 /// The lines of one TOML table.
-type Table = Vec<SpannedString>;
+type TableLines = Vec<SpannedString>;
 
 /// A challenge file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ pub struct Condition {
     /// The byte offset in the file.
     pub offset: usize,
     /// The condition holds if all facts of one of these tables hold.
-    alternatives: Vec<Table>,
+    alternatives: Vec<TableLines>,
 }
 
 /// A move that the file allows.
@@ -93,7 +93,7 @@ pub struct MoveKind {
     pub by: Option<SpannedString>,
     /// The action that the host performs instead of steps.
     pub control: Option<Control>,
-    steps: Vec<Table>,
+    steps: Vec<TableLines>,
 }
 
 /// A move that every hard challenge has.
@@ -128,7 +128,7 @@ pub enum Control {
 impl MoveKind {
     /// Whether the move counts towards the limit and the par.
     #[must_use]
-    pub fn counts(&self) -> bool {
+    pub fn is_scored(&self) -> bool {
         !matches!(self.control, Some(Control::Step | Control::Run))
     }
 
@@ -157,45 +157,55 @@ impl Challenge {
     #[must_use]
     pub fn script(&self, until: &str) -> Script {
         let mut script = Script::default();
-        script.line(&format!("until = \"{until}\""), 0);
-        script.layer(&self.layer);
+        script.push_line(&format!("until = \"{until}\""), 0);
+        script.push_layer(&self.layer);
         script
     }
 
     /// Returns the file without its solution and its wrong attempts, for homework.
     #[must_use]
     pub fn without_answers(&self) -> String {
-        let is_kept = |offset: &usize| self.answers.iter().all(|range| !range.contains(offset));
-        self.text.char_indices().filter(|(offset, _)| is_kept(offset)).map(|(_, letter)| letter).collect()
+        let mut text = String::new();
+        for (offset, character) in self.text.char_indices() {
+            let is_in_answer = self.answers.iter().any(|range| range.contains(&offset));
+            if !is_in_answer {
+                text.push(character);
+            }
+        }
+        text
     }
 }
 
 impl Script {
     /// Appends one `[[expect]]` for each alternative of `condition`.
-    pub fn condition(&mut self, condition: &Condition) {
+    pub fn push_condition(&mut self, condition: &Condition) {
         for facts in &condition.alternatives {
-            self.line("[[expect]]\nalways = true", condition.offset);
+            self.push_line("[[expect]]\nalways = true", condition.offset);
             for fact in facts {
-                self.line(&fact.text, fact.offset);
+                self.push_line(&fact.text, fact.offset);
             }
         }
     }
 
     /// Appends the steps of a move at `at_us` microseconds. `selected` and `others` are the names of the nodes that
     /// the player did and did not select.
-    pub fn play(&mut self, kind: &MoveKind, at_us: u64, selected: &[String], others: &[String]) {
+    pub fn push_move(&mut self, kind: &MoveKind, at_us: u64, selected: &[String], others: &[String]) {
         let quoted = |name: &String| format!("\"{name}\"");
-        let list = |names: &[String]| format!("[{}]", names.iter().map(quoted).collect::<Vec<_>>().join(", "));
-        let first = selected.first().map(quoted).unwrap_or_default();
-        let values = [("$nodes", list(selected)), ("$others", list(others)), ("$node", first)];
+        let toml_array = |names: &[String]| format!("[{}]", names.iter().map(quoted).collect::<Vec<_>>().join(", "));
+        let first_selected = selected.first().map(quoted).unwrap_or_default();
+        let placeholders =
+            [("$nodes", toml_array(selected)), ("$others", toml_array(others)), ("$node", first_selected)];
+
         for step in &kind.steps {
-            self.line(&format!("[[step]]\nat = \"{at_us}us\""), step.first().unwrap_or(&kind.id).offset);
+            let step_offset = step.first().unwrap_or(&kind.id).offset;
+            self.push_line(&format!("[[step]]\nat = \"{at_us}us\""), step_offset);
             for line in step {
                 let mut text = line.text.clone();
-                for (name, value) in &values {
-                    text = text.replace(&format!("\"{name}\""), value).replace(&format!("'{name}'"), value);
+                for (placeholder, value) in &placeholders {
+                    text = text.replace(&format!("\"{placeholder}\""), value);
+                    text = text.replace(&format!("'{placeholder}'"), value);
                 }
-                self.line(&text, line.offset);
+                self.push_line(&text, line.offset);
             }
         }
     }

@@ -5,13 +5,13 @@ use core::ops::RangeInclusive;
 use toml::Spanned;
 use toml::de::DeValue;
 
-use super::{Challenge, Condition, Control, MAX_MOVES, MoveKind, Table};
-use crate::read::{ParseResult, Value, parse};
+use super::{Challenge, Condition, Control, MAX_MOVES, MoveKind, TableLines};
+use crate::read::{ParseResult, Value, parse_toml};
 use crate::script::{Entry, Layer};
 use crate::{Error, MAX_BYTES, SpannedString};
 
 /// The top-level keys that do not belong to the scenario.
-const KEYS: [&str; 14] = [
+const CHALLENGE_KEYS: [&str; 14] = [
     "task", "start", "turn", "limit", "par", "show", "given", "goals", "keep", "moves", "hints", "solution", "wrong",
     "why",
 ];
@@ -57,22 +57,24 @@ impl Challenge {
     /// Returns the first error in the file.
     pub fn read(text: &str) -> Result<Self, Error> {
         if text.len() > MAX_BYTES {
-            return Err(Error::at(text, 0, format!("a challenge must not exceed {MAX_BYTES} bytes")));
+            return Err(Error::at_offset(text, 0, format!("a challenge must not exceed {MAX_BYTES} bytes")));
         }
-        let tree = Spanned::new(0..0, DeValue::Table(parse(text)?));
-        let file = Value { file: text, key: "a challenge", tree: &tree };
+
+        let toml = Spanned::new(0..0, DeValue::Table(parse_toml(text)?));
+        let file = Value { file: text, key: "a challenge", toml: &toml };
         let table = file.table("")?;
         for (key, advice) in REJECTED_KEYS {
             if let Some(value) = file.get(key) {
                 return Err(value.error(format!("a challenge cannot have \"{key}\"; {advice}")));
             }
         }
+
         let require = |key, meaning| file.require("a challenge", key, meaning);
-        let turn = require("turn", "how long the run plays on after a move")?.word()?;
-        let par = file.get("par").map(number).transpose()?;
-        let mut moves = file.get("par").map(|par| controls(par.offset(), &turn)).unwrap_or_default();
-        for value in items(Some(require("moves", "the moves that the player can make")?))? {
-            let kind = move_kind(value, &turn)?;
+        let turn = require("turn", "how long the run plays on after a move")?.string()?;
+        let par = file.get("par").map(read_move_count).transpose()?;
+        let mut moves = file.get("par").map(|par| control_moves(par.offset(), &turn)).unwrap_or_default();
+        for value in bounded_items(Some(require("moves", "the moves that the player can make")?))? {
+            let kind = read_move_kind(value, &turn)?;
             if let Some(existing) = moves.iter().find(|existing| existing.id.text == kind.id.text) {
                 let advice =
                     if existing.control.is_some() { "remove it, because \"par\" adds it" } else { "rename one" };
@@ -83,33 +85,34 @@ impl Challenge {
             }
             moves.push(kind);
         }
+
         let answers = table.iter().filter(|(key, _)| matches!(&**key.get_ref(), "solution" | "wrong"));
         Ok(Self {
-            name: require("name", "its title")?.word()?.text,
-            about: file.optional("about")?.unwrap_or_default().text,
-            task: require("task", "the text that states the goal")?.word()?,
-            start: require("start", "the time of the first move")?.word()?,
-            limit: number(require("limit", "the maximum number of moves")?)?,
+            name: require("name", "its title")?.string()?.text,
+            about: file.optional_string("about")?.unwrap_or_default().text,
+            task: require("task", "the text that states the goal")?.string()?,
+            start: require("start", "the time of the first move")?.string()?,
+            limit: read_move_count(require("limit", "the maximum number of moves")?)?,
             par,
-            show: words(file.get("show"))?,
-            given: conditions(file.get("given"), false)?,
-            goals: conditions(Some(require("goals", "what the player must reach")?), true)?,
-            keep: conditions(file.get("keep"), true)?,
+            show: optional_strings(file.get("show"))?,
+            given: read_conditions(file.get("given"), false)?,
+            goals: read_conditions(Some(require("goals", "what the player must reach")?), true)?,
+            keep: read_conditions(file.get("keep"), true)?,
             moves,
-            hints: words(file.get("hints"))?,
-            solution: words(file.get("solution"))?,
-            wrong: items(file.get("wrong"))?.into_iter().map(attempt).collect::<ParseResult<_>>()?,
-            explanation: require("why", "the explanation of the solution")?.word()?,
-            source: file.optional("source")?.unwrap_or_default().text,
+            hints: optional_strings(file.get("hints"))?,
+            solution: optional_strings(file.get("solution"))?,
+            wrong: bounded_items(file.get("wrong"))?.into_iter().map(read_attempt).collect::<ParseResult<_>>()?,
+            explanation: require("why", "the explanation of the solution")?.string()?,
+            source: file.optional_string("source")?.unwrap_or_default().text,
             text: text.into(),
             answers: answers.map(|(key, value)| key.span().start..value.span().end).collect(),
-            layer: Layer::of(text, table, &[&KEYS[..], &["source"]].concat()),
+            layer: Layer::from_table(text, table, &[&CHALLENGE_KEYS[..], &["source"]].concat()),
         })
     }
 }
 
 /// Returns the items of an optional list, which must have 1 to [`MAX_ITEMS`] of them.
-fn items(list: Option<Value<'_>>) -> ParseResult<Vec<Value<'_>>> {
+fn bounded_items(list: Option<Value<'_>>) -> ParseResult<Vec<Value<'_>>> {
     let Some(list) = list else { return Ok(Vec::new()) };
     let items = list.items();
     if (1..=MAX_ITEMS).contains(&items.len()) {
@@ -119,96 +122,103 @@ fn items(list: Option<Value<'_>>) -> ParseResult<Vec<Value<'_>>> {
     }
 }
 
-fn words(list: Option<Value<'_>>) -> ParseResult<Vec<SpannedString>> {
+fn optional_strings(list: Option<Value<'_>>) -> ParseResult<Vec<SpannedString>> {
     match list {
-        Some(list) => list.words(),
+        Some(list) => list.strings(),
         None => Ok(Vec::new()),
     }
 }
 
-fn attempt(value: Value<'_>) -> ParseResult<Vec<SpannedString>> {
-    match value.tree.get_ref().as_array() {
-        Some(moves) if !moves.is_empty() => value.words(),
+fn read_attempt(value: Value<'_>) -> ParseResult<Vec<SpannedString>> {
+    match value.toml.get_ref().as_array() {
+        Some(moves) if !moves.is_empty() => value.strings(),
         Some(_) | None => Err(value.error("wrong: expected lists of moves, such as [[\"crash n1\", \"heal\"]]")),
     }
 }
 
-fn number(value: Value<'_>) -> ParseResult<usize> {
-    let digits = value.file.get(value.tree.span()).unwrap_or_default();
-    let number = digits.parse().ok().filter(|number| (1..=MAX_MOVES).contains(number));
-    number.ok_or_else(|| value.error(format!("{}: expected a number from 1 to {MAX_MOVES}", value.key)))
+fn read_move_count(value: Value<'_>) -> ParseResult<usize> {
+    let digits = value.file.get(value.toml.span()).unwrap_or_default();
+    match digits.parse::<usize>() {
+        Ok(count) if (1..=MAX_MOVES).contains(&count) => Ok(count),
+        Ok(_) | Err(_) => Err(value.error(format!("{}: expected a number from 1 to {MAX_MOVES}", value.key))),
+    }
 }
 
-fn lines(value: Value<'_>, example: &str, except: &[&str]) -> ParseResult<Table> {
-    Ok(Entry::all(value.file, value.table(example)?, except).iter().map(Entry::line).collect())
+fn table_lines(value: Value<'_>, example: &str, except: &[&str]) -> ParseResult<TableLines> {
+    Ok(Entry::from_table(value.file, value.table(example)?, except).iter().map(Entry::to_line).collect())
 }
 
-fn conditions(list: Option<Value<'_>>, needs_text: bool) -> ParseResult<Vec<Condition>> {
-    items(list)?.into_iter().map(|value| condition(value, needs_text)).collect()
+fn read_conditions(list: Option<Value<'_>>, needs_statement: bool) -> ParseResult<Vec<Condition>> {
+    bounded_items(list)?.into_iter().map(|value| read_condition(value, needs_statement)).collect()
 }
 
-fn condition(value: Value<'_>, needs_text: bool) -> ParseResult<Condition> {
-    let shared_facts = facts(value, &["say", "any", "after_moves"])?;
-    if needs_text {
+fn read_condition(value: Value<'_>, needs_statement: bool) -> ParseResult<Condition> {
+    let shared_facts = read_facts(value, &["say", "any", "after_moves"])?;
+    if needs_statement {
         value.require("a condition", "say", "its text")?;
     }
+
     let mut alternatives = Vec::new();
-    for alternative in items(value.get("any"))? {
-        alternatives.push([shared_facts.clone(), facts(alternative, &[])?].concat());
+    for alternative in bounded_items(value.get("any"))? {
+        alternatives.push([shared_facts.clone(), read_facts(alternative, &[])?].concat());
     }
     if alternatives.is_empty() {
         alternatives.push(shared_facts);
     }
     Ok(Condition {
-        statement: value.optional("say")?.unwrap_or_default().text,
-        after_moves: value.get("after_moves").map_or(Ok(0), number)?,
+        statement: value.optional_string("say")?.unwrap_or_default().text,
+        after_moves: value.get("after_moves").map_or(Ok(0), read_move_count)?,
         offset: value.offset(),
         alternatives,
     })
 }
 
-fn facts(value: Value<'_>, except: &[&str]) -> ParseResult<Table> {
+fn read_facts(value: Value<'_>, except: &[&str]) -> ParseResult<TableLines> {
     match ["at", "by", "always"].into_iter().find_map(|key| value.get(key)) {
         Some(time) => Err(time.error(format!("remove \"{}\": conditions are checked after each move", time.key))),
-        None => lines(value, "{ say = \"n5 is the leader\", leader = \"n5\" }", except),
+        None => table_lines(value, "{ say = \"n5 is the leader\", leader = \"n5\" }", except),
     }
 }
 
 /// Reads a move: the id of a standard move, or a table that defines a move or changes a standard one.
-fn move_kind(value: Value<'_>, turn: &SpannedString) -> ParseResult<MoveKind> {
-    let id = match value.tree.get_ref().as_table() {
+fn read_move_kind(value: Value<'_>, turn: &SpannedString) -> ParseResult<MoveKind> {
+    let id = match value.toml.get_ref().as_table() {
         Some(table) => {
             if let Some(key) = table.keys().find(|key| !MOVE_KEYS.contains(&&**key.get_ref())) {
                 let message = format!("unknown move key \"{}\"; valid keys: {}", key.get_ref(), MOVE_KEYS.join(", "));
-                return Err(Error::at(value.file, key.span().start, message));
+                return Err(Error::at_offset(value.file, key.span().start, message));
             }
-            value.require("a move", "id", "its name in solutions and links")?.word()?
+            value.require("a move", "id", "its name in solutions and links")?.string()?
         }
-        None => value.word()?,
+        None => value.string()?,
     };
     if !id.text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) {
         return Err(value.error("a move's id may contain only lower-case letters, digits and hyphens"));
     }
+
     let standard = STANDARD_MOVES.iter().find(|(name, ..)| *name == id.text);
     let steps = match (value.get("steps"), standard) {
-        (Some(steps), _) => items(Some(steps))?.into_iter().map(step).collect::<ParseResult<_>>()?,
+        (Some(steps), _) => bounded_items(Some(steps))?.into_iter().map(read_step).collect::<ParseResult<_>>()?,
         (None, Some((_, _, ""))) => Vec::new(),
         (None, Some((.., line))) => vec![vec![SpannedString { text: (*line).into(), offset: id.offset }]],
         (None, None) => {
-            let known = STANDARD_MOVES.map(|(name, ..)| name).join(", ");
-            return Err(value.error(format!("the move \"{}\" needs \"steps\"; standard moves: {known}", id.text)));
+            let standard_ids = STANDARD_MOVES.map(|(name, ..)| name).join(", ");
+            return Err(
+                value.error(format!("the move \"{}\" needs \"steps\"; standard moves: {standard_ids}", id.text))
+            );
         }
     };
     let label = match (value.get("say"), standard) {
         (None, Some((_, label, _))) => (*label).into(),
-        (Some(_), _) | (None, None) => value.require("a move", "say", "the label of its button")?.word()?.text,
+        (Some(_), _) | (None, None) => value.require("a move", "say", "the label of its button")?.string()?.text,
     };
+
     let uses_nodes = steps.iter().flatten().any(|line| line.text.contains("$node") || line.text.contains("$others"));
     if uses_nodes != label.contains("$nodes") {
         return Err(value.error("a move's label must contain $nodes if, and only if, its steps use the selection"));
     }
     let select = match value.get("select") {
-        Some(select) if uses_nodes => range(select)?,
+        Some(select) if uses_nodes => read_selection_size(select)?,
         Some(select) => return Err(select.error("remove \"select\", or use \"$nodes\" in the move's steps")),
         None if uses_nodes => 1..=1,
         None => 0..=0,
@@ -217,17 +227,17 @@ fn move_kind(value: Value<'_>, turn: &SpannedString) -> ParseResult<MoveKind> {
         id,
         label,
         select,
-        among: words(value.get("among"))?,
-        uses: value.get("uses").map(number).transpose()?,
-        turn: value.optional("turn")?.unwrap_or_else(|| turn.clone()),
-        by: value.optional("by")?,
+        among: optional_strings(value.get("among"))?,
+        uses: value.get("uses").map(read_move_count).transpose()?,
+        turn: value.optional_string("turn")?.unwrap_or_else(|| turn.clone()),
+        by: value.optional_string("by")?,
         control: None,
         steps,
     })
 }
 
 /// Returns the moves of every hard challenge. `offset` is that of `par`.
-fn controls(offset: usize, turn: &SpannedString) -> Vec<MoveKind> {
+fn control_moves(offset: usize, turn: &SpannedString) -> Vec<MoveKind> {
     let mut moves = Vec::new();
     for (control, id, label, select) in CONTROLS {
         moves.push(MoveKind {
@@ -245,15 +255,15 @@ fn controls(offset: usize, turn: &SpannedString) -> Vec<MoveKind> {
     moves
 }
 
-fn step(value: Value<'_>) -> ParseResult<Table> {
+fn read_step(value: Value<'_>) -> ParseResult<TableLines> {
     match value.get("at") {
         Some(at) => Err(at.error("a move's step runs when the move is made; use \"delay\" instead of \"at\"")),
-        None => lines(value, "{ crash = \"$nodes\" }", &[]),
+        None => table_lines(value, "{ crash = \"$nodes\" }", &[]),
     }
 }
 
-fn range(value: Value<'_>) -> ParseResult<RangeInclusive<usize>> {
-    let bounds: Vec<usize> = value.items().into_iter().map(number).collect::<ParseResult<_>>()?;
+fn read_selection_size(value: Value<'_>) -> ParseResult<RangeInclusive<usize>> {
+    let bounds: Vec<usize> = value.items().into_iter().map(read_move_count).collect::<ParseResult<_>>()?;
     match bounds[..] {
         [count] => Ok(count..=count),
         [min, max] if min <= max => Ok(min..=max),

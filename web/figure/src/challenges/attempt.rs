@@ -8,7 +8,7 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Run, Scenario, Step, StepCommand};
 use quorumscope_lab::view::View;
 
-use super::{Challenge, Condition, Control, Move, names};
+use super::{Challenge, Condition, Control, Move, node_names};
 
 /// The maximum length of an attempt, including the moves that do not count.
 pub(super) const MAX_TURNS: usize = 200;
@@ -51,8 +51,8 @@ pub struct Turn {
     /// The time at which the turn ends and the next move is made.
     pub end: Time,
     /// The number of goals reached so far.
-    pub reached: usize,
-    /// Whether the attempt goes on.
+    pub goals_reached: usize,
+    /// Whether the attempt is open, solved or failed.
     pub status: Status,
     /// The checker's reason why the next goal is not reached, or why a condition is broken. May be empty.
     pub detail: String,
@@ -78,7 +78,7 @@ impl Attempt {
     /// # Panics
     /// Never: `turns` begins with the start.
     #[must_use]
-    pub fn last(&self) -> &Turn {
+    pub fn last_turn(&self) -> &Turn {
         self.turns.last().expect("an attempt has a start")
     }
 }
@@ -92,29 +92,29 @@ impl Challenge {
         Some(max_uses.saturating_sub(use_count))
     }
 
-    /// Checks that the file allows `next` after `moves`. The simulator may still reject it.
+    /// Checks that the file allows `next_move` after `moves`. The simulator may still reject it.
     ///
     /// # Errors
     /// One sentence, without a full stop, that tells the player what to change.
-    pub fn allows(&self, moves: &[Move], next: &Move) -> Result<(), String> {
-        let kind = self.file.moves.get(next.kind).ok_or("unknown move")?;
-        let selectable = &self.kinds[next.kind].selectable;
-        if kind.counts() && self.score(moves) >= self.file.limit {
+    pub fn check_allowed(&self, moves: &[Move], next_move: &Move) -> Result<(), String> {
+        let kind = self.file.moves.get(next_move.kind).ok_or("unknown move")?;
+        let selectable = &self.resolved_kinds[next_move.kind].selectable;
+        if kind.is_scored() && self.score(moves) >= self.file.limit {
             return Err(format!("the limit is {} moves", self.file.limit));
         }
-        if self.uses_left(moves, next.kind) == Some(0) {
+        if self.uses_left(moves, next_move.kind) == Some(0) {
             return Err("this move is used up".into());
         }
-        if !kind.select.contains(&next.nodes.len()) {
+        if !kind.select.contains(&next_move.nodes.len()) {
             return Err(match (*kind.select.start(), *kind.select.end()) {
                 (_, 0) => "this move takes no nodes".into(),
                 (_, 1) => "select one node for this move".into(),
-                (least, most) if least == most => format!("select {most} nodes for this move"),
-                (least, most) => format!("select {least} to {most} nodes for this move"),
+                (min, max) if min == max => format!("select {max} nodes for this move"),
+                (min, max) => format!("select {min} to {max} nodes for this move"),
             });
         }
-        if !next.nodes.iter().all(|node| selectable.contains(node)) {
-            return Err(format!("this move applies only to {}", names(selectable).join(", ")));
+        if !next_move.nodes.iter().all(|node| selectable.contains(node)) {
+            return Err(format!("this move applies only to {}", node_names(selectable).join(", ")));
         }
         Ok(())
     }
@@ -125,25 +125,27 @@ impl Challenge {
     /// Fails if the file or the simulator rejects a move, if a move follows the end of the attempt, or if the run
     /// exceeds the limit on events.
     pub fn play(&self, moves: &[Move]) -> Result<Attempt, MoveError> {
-        let mut play = Play::new(self).map_err(|reason| (0, reason))?;
-        let given =
-            self.file.given.iter().enumerate().map(|(index, condition)| play.why_unmet(condition, index, 0)).collect();
+        let mut play = Playthrough::new(self).map_err(|reason| (0, reason))?;
+        let mut given = Vec::new();
+        for (index, condition) in self.file.given.iter().enumerate() {
+            given.push(play.unmet_reason(condition, index, 0));
+        }
 
         let mut turns = vec![play.turn.clone()];
-        for (number, next) in (1..).zip(moves) {
-            play.make(next).map_err(|reason| (number, reason))?;
+        for (number, next_move) in (1..).zip(moves) {
+            play.make_move(next_move).map_err(|reason| (number, reason))?;
             turns.push(play.turn.clone());
         }
 
         let has_offers = self.is_hard() && play.turn.status == Status::Open;
-        let offers = if has_offers { self.offers(moves, &play.view) } else { Vec::new() };
+        let offers = if has_offers { self.possible_moves(moves, &play.view) } else { Vec::new() };
         Ok(Attempt { scenario: play.run.scenario().clone(), moves: play.moves, turns, offers, given })
     }
 }
 
 /// An attempt in progress. It must not be used after an error.
 #[derive(Clone)]
-pub(super) struct Play<'a> {
+pub(super) struct Playthrough<'a> {
     challenge: &'a Challenge,
     run: Run,
     pub moves: Vec<Move>,
@@ -153,7 +155,7 @@ pub(super) struct Play<'a> {
     pub view: View,
 }
 
-impl<'a> Play<'a> {
+impl<'a> Playthrough<'a> {
     /// Runs the challenge up to its start.
     pub fn new(challenge: &'a Challenge) -> Result<Self, String> {
         let mut run = Run::new(&challenge.scenario).map_err(|error| error.message)?;
@@ -164,20 +166,20 @@ impl<'a> Play<'a> {
     }
 
     /// Makes a move, and plays its turn.
-    pub fn make(&mut self, next: &Move) -> Result<(), String> {
+    pub fn make_move(&mut self, next_move: &Move) -> Result<(), String> {
         let challenge = self.challenge;
-        challenge.allows(&self.moves, next)?;
+        challenge.check_allowed(&self.moves, next_move)?;
         if self.turn.status != Status::Open {
             return Err("the attempt is already over".into());
         }
-        let command = challenge.command(next, &self.view)?;
-        let kind = &challenge.file.moves[next.kind];
-        let turn_length = challenge.kinds[next.kind].turn_length;
-        self.turn.label = challenge.label_in(next, &self.view);
-        self.moves.push(next.clone());
+        let command = challenge.command(next_move, &self.view)?;
+        let kind = &challenge.file.moves[next_move.kind];
+        let turn_length = challenge.resolved_kinds[next_move.kind].turn_length;
+        self.turn.label = challenge.label_in_view(next_move, &self.view);
+        self.moves.push(next_move.clone());
         let score = challenge.score(&self.moves);
 
-        if !kind.counts() {
+        if !kind.is_scored() {
             let hops = if kind.control == Some(Control::Run) { MAX_HOPS } else { 1 };
             for _ in 0..hops {
                 self.finish_turn(TimeDelta(turn_length.0 + MOVE_MARGIN.0), score)?;
@@ -191,11 +193,11 @@ impl<'a> Play<'a> {
         if challenge.is_hard() {
             self.advance(MOVE_MARGIN)?;
         }
-        match (command, &next.nodes[..]) {
+        match (command, &next_move.nodes[..]) {
             (Some(command @ StepCommand::Timeout(_)), &[node]) => self.time_out(node, &command)?,
             (Some(command), _) => self.run.add_step(Step::new(self.turn.end, command)),
             (None, _) => {
-                for step in challenge.steps_of(next, self.turn.end).map_err(|error| error.message)? {
+                for step in challenge.scenario_steps(next_move, self.turn.end).map_err(|error| error.message)? {
                     self.run.add_step(step);
                 }
             }
@@ -222,9 +224,9 @@ impl<'a> Play<'a> {
         self.view.messages.values().all(|message| message.held)
     }
 
-    /// Runs the simulation for `span`, and moves the end of the turn there.
-    fn advance(&mut self, span: TimeDelta) -> Result<(), String> {
-        let end = self.turn.end + span;
+    /// Runs the simulation for `duration`, and moves the end of the turn there.
+    fn advance(&mut self, duration: TimeDelta) -> Result<(), String> {
+        let end = self.turn.end + duration;
         while self.run.next_at().is_some_and(|at| at <= end) {
             self.run.step();
             if self.run.simulation().events() > MAX_EVENTS {
@@ -239,9 +241,9 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// Lets `span` pass, and judges the run. `score` is the number of moves that count.
-    pub fn finish_turn(&mut self, span: TimeDelta, score: usize) -> Result<(), String> {
-        self.advance(span)?;
+    /// Lets `duration` pass, and judges the run. `score` is the number of moves that count.
+    pub fn finish_turn(&mut self, duration: TimeDelta, score: usize) -> Result<(), String> {
+        self.advance(duration)?;
         self.view = self.run.simulation().view();
         let (status, detail) = self.judge(score);
         self.turn.status = status;
@@ -252,29 +254,29 @@ impl<'a> Play<'a> {
     /// Counts the goals that are newly reached. Returns the status and its reason.
     fn judge(&mut self, score: usize) -> (Status, String) {
         let file = &self.challenge.file;
-        let first_goal = file.given.len();
-        let first_kept = first_goal + file.goals.len();
+        let first_goal_index = file.given.len();
+        let first_keep_index = first_goal_index + file.goals.len();
         for (index, condition) in file.keep.iter().enumerate() {
-            if let Some(reason) = self.why_unmet(condition, first_kept + index, score) {
+            if let Some(reason) = self.unmet_reason(condition, first_keep_index + index, score) {
                 return (Status::Broken(index), reason);
             }
         }
 
-        while let Some(goal) = file.goals.get(self.turn.reached) {
-            if let Some(reason) = self.why_unmet(goal, first_goal + self.turn.reached, score) {
+        while let Some(goal) = file.goals.get(self.turn.goals_reached) {
+            if let Some(reason) = self.unmet_reason(goal, first_goal_index + self.turn.goals_reached, score) {
                 // After the last move of a hard challenge, the messages in flight may still arrive.
-                let can_go_on = score < file.limit || (self.challenge.is_hard() && !self.is_quiet());
-                let is_open = can_go_on && self.moves.len() < MAX_TURNS;
+                let can_continue = score < file.limit || (self.challenge.is_hard() && !self.is_quiet());
+                let is_open = can_continue && self.moves.len() < MAX_TURNS;
                 let status = if is_open { Status::Open } else { Status::OutOfMoves };
                 return (status, reason);
             }
-            self.turn.reached += 1;
+            self.turn.goals_reached += 1;
         }
         (Status::Solved, String::new())
     }
 
     /// Returns why `condition`, whose facts are at `index` of the challenge's, does not hold after `score` moves.
-    fn why_unmet(&self, condition: &Condition, index: usize, score: usize) -> UnmetReason {
+    fn unmet_reason(&self, condition: &Condition, index: usize, score: usize) -> UnmetReason {
         if score < condition.after_moves {
             return Some(format!("it needs {} moves", condition.after_moves));
         }

@@ -26,32 +26,33 @@ pub struct MessageName {
 impl MessageName {
     /// Names the message with this key in `view`.
     #[must_use]
-    pub fn of(view: &View, key: (RecordId, u32)) -> Option<Self> {
+    pub fn for_key(view: &View, key: (RecordId, u32)) -> Option<Self> {
         let &MessageView { from, to, .. } = view.messages.get(&key)?;
-        let position = 1 + messages_on_link(view, from, to).position(|(other, _)| *other == key)?;
-        Some(Self { from, to, position })
+        let index = messages_on_link(view, from, to).position(|(other_key, _)| *other_key == key)?;
+        Some(Self { from, to, position: index + 1 })
     }
 
     /// Returns the message's id and the message, if it is in flight.
-    fn find(self, view: &View) -> Option<(RecordId, &MessageView)> {
-        let ((id, _), message) = messages_on_link(view, self.from, self.to).nth(self.position.checked_sub(1)?)?;
+    fn resolve(self, view: &View) -> Option<(RecordId, &MessageView)> {
+        let index = self.position.checked_sub(1)?;
+        let ((id, _), message) = messages_on_link(view, self.from, self.to).nth(index)?;
         Some((*id, message))
     }
 
     /// Parses the sender, the receiver and an optional position.
     pub(super) fn read(words: &[&str], scenario: &Scenario) -> Result<Self, &'static str> {
-        const EXPECTED: &str = "expected a message's sender, receiver and optional position, such as n1 n2 2";
-        let endpoint = |word: &str| {
+        const SYNTAX_ERROR: &str = "expected a message's sender, receiver and optional position, such as n1 n2 2";
+        let parse_endpoint = |word: &str| {
             let nodes = scenario.nodes.iter().map(|node| Endpoint::Node(*node));
             let clients = scenario.clients.iter().map(|client| Endpoint::Client(client.id));
-            nodes.chain(clients).find(|end| end.to_string() == word).ok_or(EXPECTED)
+            nodes.chain(clients).find(|candidate| candidate.to_string() == word).ok_or(SYNTAX_ERROR)
         };
         let (from, to, position) = match words {
             [from, to] => (from, to, 1),
-            [from, to, position] => (from, to, position.parse().map_err(|_| EXPECTED)?),
-            _ => return Err(EXPECTED),
+            [from, to, position] => (from, to, position.parse().map_err(|_| SYNTAX_ERROR)?),
+            _ => return Err(SYNTAX_ERROR),
         };
-        Ok(Self { from: endpoint(from)?, to: endpoint(to)?, position })
+        Ok(Self { from: parse_endpoint(from)?, to: parse_endpoint(to)?, position })
     }
 }
 
@@ -66,20 +67,22 @@ fn messages_on_link(
 impl Challenge {
     /// Like [`label`](Self::label), with the name that the move's message has in `view`: `Drop Commit s1 n4→n3`.
     #[must_use]
-    pub fn label_in(&self, next: &Move, view: &View) -> String {
-        let Some((_, message)) = next.message.and_then(|name| name.find(view)) else { return self.label(next) };
-        let verb = self.label(&Move::new(next.kind, Vec::new()));
+    pub fn label_in_view(&self, next_move: &Move, view: &View) -> String {
+        let Some((_, message)) = next_move.message.and_then(|name| name.resolve(view)) else {
+            return self.label(next_move);
+        };
+        let verb = self.label(&Move::new(next_move.kind, Vec::new()));
         format!("{verb} {} {}→{}", view_model::message(&message.content).name, message.from, message.to)
     }
 
     /// Returns every move that is possible after `moves` have led to `view`. The cost is exponential in the number of
     /// nodes, which a hard challenge limits.
-    pub(super) fn offers(&self, moves: &[Move], view: &View) -> Vec<Move> {
+    pub(super) fn possible_moves(&self, moves: &[Move], view: &View) -> Vec<Move> {
         let mut offers = Vec::new();
-        for (index, (kind, resolved)) in self.file.moves.iter().zip(&self.kinds).enumerate() {
+        for (index, (kind, resolved)) in self.file.moves.iter().zip(&self.resolved_kinds).enumerate() {
             if kind.takes_message() {
                 for key in view.messages.keys() {
-                    offers.push(Move { kind: index, nodes: Vec::new(), message: MessageName::of(view, *key) });
+                    offers.push(Move { kind: index, nodes: Vec::new(), message: MessageName::for_key(view, *key) });
                 }
                 continue;
             }
@@ -89,19 +92,21 @@ impl Challenge {
                 }
             }
         }
-        offers.retain(|next| self.command(next, view).is_ok() && self.allows(moves, next).is_ok());
+        offers
+            .retain(|next_move| self.command(next_move, view).is_ok() && self.check_allowed(moves, next_move).is_ok());
         offers
     }
 
     /// Returns the command of a [`Control`] in `view`, or the reason why the move is impossible. Other moves, and
     /// controls that only let time pass, have no command.
-    pub(super) fn command(&self, next: &Move, view: &View) -> Result<Option<StepCommand>, &'static str> {
-        let Some(control) = self.file.moves[next.kind].control else { return Ok(None) };
-        let targets: Vec<Selector> = next.nodes.iter().copied().map(Selector::Node).collect();
-        let node = next.nodes.first().and_then(|node| view.nodes.get(node));
+    pub(super) fn command(&self, next_move: &Move, view: &View) -> Result<Option<StepCommand>, &'static str> {
+        let Some(control) = self.file.moves[next_move.kind].control else { return Ok(None) };
+        let targets: Vec<Selector> = next_move.nodes.iter().copied().map(Selector::Node).collect();
+        let node = next_move.nodes.first().and_then(|node| view.nodes.get(node));
         let liveness = node.map(|node| node.liveness);
         let find_message = || -> Result<_, &'static str> {
-            let (id, message) = next.message.and_then(|name| name.find(view)).ok_or("this message is not in flight")?;
+            let (id, message) =
+                next_move.message.and_then(|name| name.resolve(view)).ok_or("this message is not in flight")?;
             Ok((MessageTarget::Id(id.sequence), message))
         };
         let command = match control {
@@ -124,10 +129,10 @@ impl Challenge {
                 StepCommand::Partition(Groups::Listed(vec![targets, vec![Selector::Rest]]))
             }
             Control::Cut => {
-                StepCommand::Cut(link_in_state(&next.nodes, view, false).ok_or("this link is already cut")?)
+                StepCommand::Cut(link_in_state(&next_move.nodes, view, false).ok_or("this link is already cut")?)
             }
             Control::HealLink => {
-                StepCommand::HealLink(link_in_state(&next.nodes, view, true).ok_or("this link is not cut")?)
+                StepCommand::HealLink(link_in_state(&next_move.nodes, view, true).ok_or("this link is not cut")?)
             }
             Control::Heal => {
                 require(!view.cut.is_empty(), "no link is cut")?;
@@ -168,14 +173,14 @@ fn subsets(nodes: &[NodeId], size: usize) -> Vec<Vec<NodeId>> {
     subsets
 }
 
-fn require(holds: bool, reason: &'static str) -> Result<(), &'static str> {
-    if holds { Ok(()) } else { Err(reason) }
+fn require(condition: bool, reason: &'static str) -> Result<(), &'static str> {
+    if condition { Ok(()) } else { Err(reason) }
 }
 
-/// Returns both directions of the link between two `nodes`, if at least one is in the state `cut`.
-fn link_in_state(nodes: &[NodeId], view: &View, cut: bool) -> Option<Links> {
+/// Returns both directions of the link between two `nodes`, if at least one is cut (`must_be_cut`) or open (otherwise).
+fn link_in_state(nodes: &[NodeId], view: &View, must_be_cut: bool) -> Option<Links> {
     let &[first, second] = nodes else { return None };
-    if is_cut(view, first, second) != cut && is_cut(view, second, first) != cut {
+    if is_cut(view, first, second) != must_be_cut && is_cut(view, second, first) != must_be_cut {
         return None;
     }
     Some(Links { from: vec![Selector::Node(first)], to: vec![Selector::Node(second)], both_ways: true })

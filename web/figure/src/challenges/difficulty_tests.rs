@@ -2,7 +2,7 @@
 
 use quorumscope_core::rng::Rng;
 
-use super::attempt::Play;
+use super::attempt::Playthrough;
 use super::*;
 
 /// A player who chooses uniformly among the moves that the page offers, until the attempt is over.
@@ -17,46 +17,48 @@ fn hard_challenges() -> impl Iterator<Item = Arc<Challenge>> {
     all().filter(|challenge| challenge.is_hard())
 }
 
-fn random_play<'a>(challenge: &Challenge, start: &Play<'a>, player: Player, seed: u64) -> Play<'a> {
+fn play_randomly<'a>(challenge: &Challenge, start: &Playthrough<'a>, player: Player, seed: u64) -> Playthrough<'a> {
     let mut rng = Rng::new(seed, 0);
     let mut play = start.clone();
     while play.turn.status == Status::Open {
-        let next = if player == Player::Patient && !play.is_quiet() && rng.below(2) == 0 {
+        let next_move = if player == Player::Patient && !play.is_quiet() && rng.below(2) == 0 {
             challenge.read_move("step").expect("a hard challenge has this move")
         } else {
-            let mut offers = challenge.offers(&play.moves, &play.view);
+            let mut offers = challenge.possible_moves(&play.moves, &play.view);
             offers.swap_remove(rng.below(offers.len() as u64) as usize)
         };
         let previous_play = play.clone();
-        if let Err(reason) = play.make(&next) {
+        if let Err(reason) = play.make_move(&next_move) {
             // As on the page, a rejected move costs nothing. A hard challenge offers none.
-            assert!(!challenge.is_hard(), "{}: {reason}", link::make(challenge, &play.moves));
+            assert!(!challenge.is_hard(), "{}: {reason}", link::fragment(challenge, &play.moves));
             play = previous_play;
         }
     }
     play
 }
 
-/// Returns how many of `plays` random plays solve `challenge`.
-fn count_wins(challenge: &Challenge, player: Player, plays: u64) -> u64 {
-    let start = Play::new(challenge).expect("it starts");
+/// Returns how many of `play_count` random plays solve `challenge`.
+fn count_wins(challenge: &Challenge, player: Player, play_count: u64) -> u64 {
+    let start = Playthrough::new(challenge).expect("it starts");
     let mut wins = 0;
-    for seed in 0..plays {
-        let play = random_play(challenge, &start, player, seed);
+    for seed in 0..play_count {
+        let play = play_randomly(challenge, &start, player, seed);
         if play.turn.status == Status::Solved {
             wins += 1;
         }
     }
-    println!("{}: {player:?} solves {wins} of {plays}", challenge.file.name);
+    println!("{}: {player:?} solves {wins} of {play_count}", challenge.file.name);
     wins
 }
 
-fn assert_luck_fails(plays: u64) {
+/// Asserts that fewer than 1 % of random plays solve each hard challenge.
+fn assert_luck_fails(play_count: u64) {
     assert_eq!(hard_challenges().count(), 4);
     for challenge in hard_challenges() {
         assert!(challenge.file.par.is_some_and(|par| challenge.file.limit >= 2 * par));
         for player in [Player::Uniform, Player::Patient] {
-            assert!(100 * count_wins(&challenge, player, plays) < plays, "{}", challenge.file.name);
+            let wins = count_wins(&challenge, player, play_count);
+            assert!(100 * wins < play_count, "{}", challenge.file.name);
         }
     }
 }
@@ -76,18 +78,19 @@ fn thousand_random_plays_rarely_solve() {
 #[test]
 fn random_plays_solve_easy_challenges() {
     assert!(count_wins(&by_id("two-leaders").expect("built in"), Player::Uniform, 50) > 0);
-    let mut easier = Challenge::read(&by_id("late-append").expect("built in").file.text).expect("it is valid");
-    easier.file.goals.truncate(1);
-    assert!(count_wins(&easier, Player::Uniform, 50) > 0);
+    let mut easier_challenge =
+        Challenge::read(&by_id("late-append").expect("built in").file.text).expect("it is valid");
+    easier_challenge.file.goals.truncate(1);
+    assert!(count_wins(&easier_challenge, Player::Uniform, 50) > 0);
 }
 
 /// Plays those of `moves` that are possible, and then lets all messages arrive.
-fn solves(challenge: &Challenge, moves: &[Move]) -> bool {
-    let run = challenge.read_move("run").expect("a hard challenge has this move");
-    let mut play = Play::new(challenge).expect("it starts");
-    for next in moves.iter().chain([&run]) {
-        if play.turn.status == Status::Open && challenge.command(next, &play.view).is_ok() {
-            play.make(next).expect("the move is possible");
+fn is_solved_by(challenge: &Challenge, moves: &[Move]) -> bool {
+    let run_until_quiet = challenge.read_move("run").expect("a hard challenge has this move");
+    let mut play = Playthrough::new(challenge).expect("it starts");
+    for next_move in moves.iter().chain([&run_until_quiet]) {
+        if play.turn.status == Status::Open && challenge.command(next_move, &play.view).is_ok() {
+            play.make_move(next_move).expect("the move is possible");
         }
     }
     play.turn.status == Status::Solved
@@ -96,11 +99,16 @@ fn solves(challenge: &Challenge, moves: &[Move]) -> bool {
 #[test]
 fn solution_needs_each_of_its_moves() {
     for challenge in hard_challenges() {
-        assert!(solves(&challenge, &challenge.solution));
+        assert!(is_solved_by(&challenge, &challenge.solution));
         for index in 0..challenge.solution.len() {
             let mut shorter_solution = challenge.solution.clone();
-            if challenge.counts(&shorter_solution.remove(index)) {
-                assert!(!solves(&challenge, &shorter_solution), "{}", link::make(&challenge, &shorter_solution));
+            let removed_move = shorter_solution.remove(index);
+            if challenge.is_scored(&removed_move) {
+                assert!(
+                    !is_solved_by(&challenge, &shorter_solution),
+                    "{}",
+                    link::fragment(&challenge, &shorter_solution)
+                );
             }
         }
     }
@@ -110,9 +118,9 @@ fn solution_needs_each_of_its_moves() {
 #[test]
 fn solution_fails_against_the_correct_protocol() {
     for challenge in hard_challenges() {
-        let mut correct = Challenge::read(&challenge.file.text).expect("it is valid");
-        correct.scenario.rules_off.clear();
-        assert!(!solves(&correct, &challenge.solution), "{}", challenge.file.name);
+        let mut with_all_rules = Challenge::read(&challenge.file.text).expect("it is valid");
+        with_all_rules.scenario.rules_off.clear();
+        assert!(!is_solved_by(&with_all_rules, &challenge.solution), "{}", challenge.file.name);
     }
 }
 

@@ -26,20 +26,20 @@ const COMPRESSION_LEVEL: u8 = 9;
 
 /// Returns the fragment that opens `challenge` after `moves`.
 #[must_use]
-pub fn make(challenge: &Challenge, moves: &[Move]) -> String {
+pub fn fragment(challenge: &Challenge, moves: &[Move]) -> String {
     let mut link = match challenge.id() {
         Some(id) => format!("{PREFIX}{id}"),
         None => embed(&challenge.file.text),
     };
-    for played in moves {
+    for played_move in moves {
         link.push('/');
-        if let Some(kind) = challenge.file.moves.get(played.kind) {
+        if let Some(kind) = challenge.file.moves.get(played_move.kind) {
             link.push_str(&kind.id.text);
         }
-        for node in &played.nodes {
+        for node in &played_move.nodes {
             link += &format!(".{node}");
         }
-        if let Some(MessageName { from, to, position }) = played.message {
+        if let Some(MessageName { from, to, position }) = played_move.message {
             link += &format!(".{from}.{to}");
             if position != 1 {
                 link += &format!(".{position}");
@@ -60,14 +60,15 @@ pub fn embed(text: &str) -> String {
 ///
 /// # Errors
 /// One line with the problem and its fix.
-pub fn open(link: &str) -> Result<(Arc<Challenge>, &str), String> {
+pub fn parse(link: &str) -> Result<(Arc<Challenge>, &str), String> {
     let (_, text) = link.split_once(PREFIX).ok_or_else(|| format!("expected a link that contains {PREFIX}"))?;
     // Options of the page, such as lecture mode, follow an ampersand.
     let text = text.split('&').next().unwrap_or_default().trim();
     let (name, moves) = text.split_once('/').unwrap_or((text, ""));
     let challenge = match name.strip_prefix('~') {
-        Some(packed) => {
-            let file = unpack(packed).ok_or("this link is damaged or incomplete: copy the entire link")?;
+        Some(encoded) => {
+            let file =
+                decode_embedded_file(encoded).ok_or("this link is damaged or incomplete: copy the entire link")?;
             Arc::new(Challenge::read(&file).map_err(|error| format!("the challenge in this link is invalid: {error}"))?)
         }
         None => by_id(name)?,
@@ -99,8 +100,8 @@ fn describe_rejection(number: usize, reason: &str) -> String {
 }
 
 /// Decodes and decompresses an embedded file. Returns `None` if it is damaged or too large.
-fn unpack(packed: &str) -> Option<String> {
-    let compressed = URL_SAFE_NO_PAD.decode(packed).ok()?;
+fn decode_embedded_file(encoded: &str) -> Option<String> {
+    let compressed = URL_SAFE_NO_PAD.decode(encoded).ok()?;
     let bytes = decompress_to_vec_zlib_with_limit(&compressed, MAX_BYTES).ok()?;
     String::from_utf8(bytes).ok()
 }

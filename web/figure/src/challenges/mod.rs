@@ -30,13 +30,13 @@ use crate::Panel;
 use crate::lessons::{PageDisplay, Panels};
 
 /// The end of a challenge's scenario. The latest start and the longest attempt fit into it.
-const END: &str = "600s";
+const SCENARIO_END: &str = "600s";
 const LATEST_START: TimeDelta = TimeDelta::from_secs(60);
 const LONGEST_TURN: TimeDelta = TimeDelta::from_secs(10);
 /// The longest turn of a hard challenge, in which turns are free.
 const LONGEST_HOP: TimeDelta = TimeDelta::from_millis(200);
 /// The sizes of a hard challenge's cluster. Its menus list every selection of nodes.
-const HARD_NODES: core::ops::RangeInclusive<usize> = 2..=7;
+const HARD_NODE_COUNTS: core::ops::RangeInclusive<usize> = 2..=7;
 /// The maximum number of characters of untrusted text in an error message.
 const MAX_QUOTED_CHARS: usize = 40;
 
@@ -112,8 +112,10 @@ pub fn all() -> impl Iterator<Item = Arc<Challenge>> {
 /// Names the closest id, or lists all of them.
 pub fn by_id(id: &str) -> Result<Arc<Challenge>, String> {
     let challenge = BUILT_IN.iter().position(|entry| entry.id == id).and_then(nth);
-    challenge
-        .ok_or_else(|| unknown("challenge", &shortened(id), BUILT_IN.iter().map(|entry| entry.id).collect::<Vec<_>>()))
+    challenge.ok_or_else(|| {
+        let valid_ids: Vec<_> = BUILT_IN.iter().map(|entry| entry.id).collect();
+        unknown("challenge", &truncate_for_error(id), valid_ids)
+    })
 }
 
 /// Returns the challenge that the built-in lesson with this id leads to.
@@ -139,7 +141,7 @@ pub struct Challenge {
     pub wrong: Vec<Vec<Move>>,
     start: Time,
     /// For each of `file.moves`, the nodes that can be selected and the length of the turn.
-    kinds: Vec<ResolvedKind>,
+    resolved_kinds: Vec<ResolvedKind>,
     /// For each of `file.given`, `file.goals` and `file.keep`, in this order, the facts of its alternatives.
     facts: Vec<Vec<Vec<Fact>>>,
 }
@@ -185,13 +187,14 @@ impl Challenge {
     /// Returns the first error, with its line.
     pub fn read(text: &str) -> Result<Self, Error> {
         let file = File::read(text)?;
-        let scenario = parse_scenario(&file, &file.script(END))?;
+        let scenario = parse_scenario(&file, &file.script(SCENARIO_END))?;
 
         let mut facts = Vec::new();
         for condition in file.given.iter().chain(&file.goals).chain(&file.keep) {
-            let mut script = file.script(END);
-            script.condition(condition);
-            facts.push(parse_scenario(&file, &script)?.expect.into_iter().map(|expect| expect.facts).collect());
+            let mut script = file.script(SCENARIO_END);
+            script.push_condition(condition);
+            let alternatives = parse_scenario(&file, &script)?.expect;
+            facts.push(alternatives.into_iter().map(|alternative| alternative.facts).collect());
         }
 
         for text in [&file.task, &file.explanation].into_iter().chain(&file.hints) {
@@ -203,12 +206,21 @@ impl Challenge {
 
         let show = read_display(&file, &scenario)?;
         let start = Time(read_duration(&file, &file.start, LATEST_START)?.0);
-        let kinds =
+        let resolved_kinds =
             file.moves.iter().map(|kind| resolve_kind(&file, kind, &scenario.nodes)).collect::<Result<_, _>>()?;
-        let mut challenge =
-            Self { index: None, file, scenario, show, solution: Vec::new(), wrong: Vec::new(), start, kinds, facts };
+        let mut challenge = Self {
+            index: None,
+            file,
+            scenario,
+            show,
+            solution: Vec::new(),
+            wrong: Vec::new(),
+            start,
+            resolved_kinds,
+            facts,
+        };
 
-        challenge.parse_each_move()?;
+        challenge.validate_move_steps()?;
         challenge.solution = challenge.read_moves(&challenge.file.solution)?;
         challenge.wrong =
             challenge.file.wrong.iter().map(|moves| challenge.read_moves(moves)).collect::<Result<_, _>>()?;
@@ -229,34 +241,35 @@ impl Challenge {
 
     /// Returns whether `played` counts towards the limit and the par.
     #[must_use]
-    pub fn counts(&self, played: &Move) -> bool {
-        self.file.moves.get(played.kind).is_some_and(MoveKind::counts)
+    pub fn is_scored(&self, played: &Move) -> bool {
+        self.file.moves.get(played.kind).is_some_and(MoveKind::is_scored)
     }
 
     /// Returns how many of `moves` count.
     #[must_use]
     pub fn score(&self, moves: &[Move]) -> usize {
-        moves.iter().filter(|played| self.counts(played)).count()
+        moves.iter().filter(|played| self.is_scored(played)).count()
     }
 
-    /// Returns whether both files are the same, apart from their answers, blank lines, line endings and a byte-order mark.
+    /// Returns whether both files are the same, apart from their answers, blank lines, line endings and a byte-order
+    /// mark.
     #[must_use]
     pub fn is_same_task(&self, other: &Self) -> bool {
-        let this_text = self.file.without_answers();
+        let own_text = self.file.without_answers();
         let other_text = other.file.without_answers();
-        non_blank_lines(&this_text).eq(non_blank_lines(&other_text))
+        non_blank_lines(&own_text).eq(non_blank_lines(&other_text))
     }
 
     /// Returns the nodes that at least one move can select, sorted.
     #[must_use]
     pub fn selectable(&self) -> Vec<NodeId> {
-        small_sort::distinct(self.kinds.iter().flat_map(|kind| kind.selectable.iter().copied()))
+        small_sort::distinct(self.resolved_kinds.iter().flat_map(|kind| kind.selectable.iter().copied()))
     }
 
     /// Returns the move's label, such as `Crash n1, n2`. An ellipsis stands for an empty selection.
     #[must_use]
     pub fn label(&self, played: &Move) -> String {
-        let nodes = if played.nodes.is_empty() { "…".into() } else { names(&played.nodes).join(", ") };
+        let nodes = if played.nodes.is_empty() { "…".into() } else { node_names(&played.nodes).join(", ") };
         let label =
             self.file.moves.get(played.kind).map(|kind| kind.label.replace("$nodes", &nodes)).unwrap_or_default();
         match played.message {
@@ -271,7 +284,7 @@ impl Challenge {
         let id = words.next().unwrap_or_default();
         let ids: Vec<&str> = self.file.moves.iter().map(|kind| kind.id.text.as_str()).collect();
         let Some(kind) = ids.iter().position(|known_id| *known_id == id) else {
-            return Err(format!("\"{}\" is not allowed; the moves are {}", shortened(id), ids.join(", ")));
+            return Err(format!("\"{}\" is not allowed; the moves are {}", truncate_for_error(id), ids.join(", ")));
         };
 
         if self.file.moves[kind].takes_message() {
@@ -283,33 +296,33 @@ impl Challenge {
     }
 
     fn read_moves(&self, texts: &[SpannedString]) -> Result<Vec<Move>, Error> {
-        let read =
+        let read_with_position =
             |text: &SpannedString| self.read_move(&text.text).map_err(|error| self.file.error(text.offset, error));
-        texts.iter().map(read).collect()
+        texts.iter().map(read_with_position).collect()
     }
 
     /// Parses the steps of each move with a sample selection, to report their errors before anybody plays.
-    fn parse_each_move(&self) -> Result<(), Error> {
-        for (index, (kind, resolved)) in self.file.moves.iter().zip(&self.kinds).enumerate() {
+    fn validate_move_steps(&self) -> Result<(), Error> {
+        for (index, (kind, resolved)) in self.file.moves.iter().zip(&self.resolved_kinds).enumerate() {
             if kind.control.is_none() {
                 let nodes = resolved.selectable.iter().copied().take(*kind.select.start()).collect();
-                self.steps_of(&Move::new(index, nodes), self.start)?;
+                self.scenario_steps(&Move::new(index, nodes), self.start)?;
             }
         }
         Ok(())
     }
 
     /// Returns the steps that the file defines for a move at the time `at`.
-    fn steps_of(&self, played: &Move, at: Time) -> Result<Vec<Step>, Error> {
-        let selectable = &self.kinds[played.kind].selectable;
-        let others: Vec<NodeId> = selectable.iter().copied().filter(|node| !played.nodes.contains(node)).collect();
-        let mut script = self.file.script(END);
-        script.play(&self.file.moves[played.kind], at.0, &names(&played.nodes), &names(&others));
+    fn scenario_steps(&self, played: &Move, at: Time) -> Result<Vec<Step>, Error> {
+        let selectable = &self.resolved_kinds[played.kind].selectable;
+        let unselected: Vec<NodeId> = selectable.iter().copied().filter(|node| !played.nodes.contains(node)).collect();
+        let mut script = self.file.script(SCENARIO_END);
+        script.push_move(&self.file.moves[played.kind], at.0, &node_names(&played.nodes), &node_names(&unselected));
         // Steps are sorted by time, and those of the move follow the scenario's own.
-        let first = self.scenario.steps.partition_point(|step| step.at <= at);
+        let first_move_step = self.scenario.steps.partition_point(|step| step.at <= at);
         let mut steps = parse_scenario(&self.file, &script)?.steps;
         steps.truncate(steps.partition_point(|step| step.at <= at));
-        Ok(steps.split_off(first.min(steps.len())))
+        Ok(steps.split_off(first_move_step.min(steps.len())))
     }
 }
 
@@ -325,9 +338,12 @@ fn read_display(file: &File, scenario: &Scenario) -> Result<PageDisplay, Error> 
     }
 
     if file.par.is_some() {
-        if !HARD_NODES.contains(&scenario.nodes.len()) {
-            let message =
-                format!("a challenge with \"par\" needs {} to {} nodes", HARD_NODES.start(), HARD_NODES.end());
+        if !HARD_NODE_COUNTS.contains(&scenario.nodes.len()) {
+            let message = format!(
+                "a challenge with \"par\" needs {} to {} nodes",
+                HARD_NODE_COUNTS.start(),
+                HARD_NODE_COUNTS.end()
+            );
             return Err(file.error(0, message));
         }
         // The player can act on every link and message, so all must be drawn.
@@ -340,7 +356,7 @@ fn read_display(file: &File, scenario: &Scenario) -> Result<PageDisplay, Error> 
 /// Parses the scenario that `script` describes. An error refers to its position in `file`.
 fn parse_scenario(file: &File, script: &Script) -> Result<Scenario, Error> {
     Scenario::from_toml(&script.text).map_err(|error| {
-        let offset = error.line.map_or(0, |line| script.offset(line as usize));
+        let offset = error.line.map_or(0, |line| script.source_offset(line as usize));
         file.error(offset, error.message)
     })
 }
@@ -350,15 +366,16 @@ fn resolve_kind(file: &File, kind: &MoveKind, nodes: &[NodeId]) -> Result<Resolv
     let max_length = if file.par.is_some() { LONGEST_HOP } else { LONGEST_TURN };
     let turn_length = read_duration(file, &kind.turn, max_length)?;
 
-    let read = |word: &SpannedString| read_node(&word.text, nodes).map_err(|error| file.error(word.offset, error));
+    let read_named_node =
+        |name: &SpannedString| read_node(&name.text, nodes).map_err(|error| file.error(name.offset, error));
     if let Some(attacker) = &kind.by {
-        read(attacker)?;
+        read_named_node(attacker)?;
     }
     if *kind.select.end() == 0 {
         return Ok(ResolvedKind { selectable: Vec::new(), turn_length });
     }
 
-    let listed: Vec<NodeId> = kind.among.iter().map(read).collect::<Result<_, _>>()?;
+    let listed: Vec<NodeId> = kind.among.iter().map(read_named_node).collect::<Result<_, _>>()?;
     let selectable = if listed.is_empty() { nodes.to_vec() } else { small_sort::distinct(listed) };
     if selectable.len() < *kind.select.end() {
         return Err(
@@ -368,20 +385,25 @@ fn resolve_kind(file: &File, kind: &MoveKind, nodes: &[NodeId]) -> Result<Resolv
     Ok(ResolvedKind { selectable, turn_length })
 }
 
-fn read_duration(file: &File, word: &SpannedString, longest: TimeDelta) -> Result<TimeDelta, Error> {
-    match parse_duration(&word.text) {
-        Ok(span) if span.0 > 0 && span <= longest => Ok(span),
+fn read_duration(file: &File, value: &SpannedString, max_duration: TimeDelta) -> Result<TimeDelta, Error> {
+    match parse_duration(&value.text) {
+        Ok(duration) if duration.0 > 0 && duration <= max_duration => Ok(duration),
         Ok(_) => {
-            Err(file.error(word.offset, format!("expected a time above 0 and up to {}", format_duration(longest))))
+            Err(file
+                .error(value.offset, format!("expected a time above 0 and up to {}", format_duration(max_duration))))
         }
-        Err(message) => Err(file.error(word.offset, message)),
+        Err(message) => Err(file.error(value.offset, message)),
     }
 }
 
 fn read_node(word: &str, nodes: &[NodeId]) -> Result<NodeId, String> {
     match word.parse::<NodeId>() {
         Ok(node) if nodes.contains(&node) => Ok(node),
-        _ => Err(format!("\"{}\" is not a node; the nodes are {}", shortened(word), names(nodes).join(", "))),
+        _ => Err(format!(
+            "\"{}\" is not a node; the nodes are {}",
+            truncate_for_error(word),
+            node_names(nodes).join(", ")
+        )),
     }
 }
 
@@ -390,11 +412,11 @@ fn non_blank_lines(text: &str) -> impl Iterator<Item = &str> {
     text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty())
 }
 
-fn names(nodes: &[NodeId]) -> Vec<String> {
+fn node_names(nodes: &[NodeId]) -> Vec<String> {
     nodes.iter().map(ToString::to_string).collect()
 }
 
 /// Truncates untrusted text for an error message.
-fn shortened(text: &str) -> String {
+fn truncate_for_error(text: &str) -> String {
     text.chars().take(MAX_QUOTED_CHARS).collect()
 }

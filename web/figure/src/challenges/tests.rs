@@ -3,7 +3,7 @@
 use super::*;
 use crate::lessons;
 
-const FILE: &str = r#"name = "Two"
+const CHALLENGE_FILE: &str = r#"name = "Two"
 task = "Elect n2."
 start = "100ms"
 turn = "100ms"
@@ -18,9 +18,9 @@ nodes = 3
 protocol-config = { election_timeout = ["1000s", "2000s"], pre_vote = false, check_quorum = false }
 "#;
 
-fn read_with_replacement(from: &str, to: &str) -> Result<Challenge, Error> {
-    assert!(FILE.contains(from), "{from}");
-    Challenge::read(&FILE.replace(from, to))
+fn read_with_replacement(original: &str, replacement: &str) -> Result<Challenge, Error> {
+    assert!(CHALLENGE_FILE.contains(original), "{original}");
+    Challenge::read(&CHALLENGE_FILE.replace(original, replacement))
 }
 
 fn built_in(id: &str) -> Arc<Challenge> {
@@ -52,7 +52,7 @@ fn every_file_is_listed_and_lessons_exist() {
 /// Returns every complete attempt that the file and the simulator allow.
 fn all_attempts(challenge: &Challenge, moves: &[Move]) -> Vec<Attempt> {
     let Ok(attempt) = challenge.play(moves) else { return Vec::new() };
-    if attempt.last().status != Status::Open {
+    if attempt.last_turn().status != Status::Open {
         return vec![attempt];
     }
     let nodes = challenge.selectable();
@@ -72,14 +72,16 @@ fn all_attempts(challenge: &Challenge, moves: &[Move]) -> Vec<Attempt> {
 /// The closing explanation says that no choice of moves sells the seat twice.
 #[test]
 fn correct_quorum_survives_every_attack() {
-    let weak = built_in("sell-twice");
-    let correct = built_in("correct-quorum");
-    assert_eq!(weak.kinds, correct.kinds);
-    let attack = Challenge::read(&weak.file.text.replace("\"pbft.quorum\" = false", "")).expect("only a rule changes");
-    assert_eq!(attack.scenario.setup().rules, correct.scenario.setup().rules);
-    let attempts = all_attempts(&attack, &[]);
+    let weak_quorum = built_in("sell-twice");
+    let correct_quorum = built_in("correct-quorum");
+    assert_eq!(weak_quorum.resolved_kinds, correct_quorum.resolved_kinds);
+    let attack_on_correct_quorum =
+        Challenge::read(&weak_quorum.file.text.replace("\"pbft.quorum\" = false", "")).expect("only a rule changes");
+    assert_eq!(attack_on_correct_quorum.scenario.setup().rules, correct_quorum.scenario.setup().rules);
+
+    let attempts = all_attempts(&attack_on_correct_quorum, &[]);
     assert_eq!(attempts.len(), 2 * 6 * 6);
-    assert!(attempts.iter().all(|attempt| attempt.last().status == Status::OutOfMoves));
+    assert!(attempts.iter().all(|attempt| attempt.last_turn().status == Status::OutOfMoves));
 }
 
 #[test]
@@ -95,22 +97,25 @@ fn figure_8_starts_with_the_entry_on_a_majority() {
 
 #[test]
 fn links_round_trip() {
-    for challenge in
-        [built_in("sell-twice"), built_in("late-append"), Arc::new(Challenge::read(FILE).expect("it is valid"))]
-    {
-        let url = format!("https://example.org/{}&lecture", link::make(&challenge, &challenge.solution));
-        let (opened, moves) = link::open(&url).expect(&url);
+    for challenge in [
+        built_in("sell-twice"),
+        built_in("late-append"),
+        Arc::new(Challenge::read(CHALLENGE_FILE).expect("it is valid")),
+    ] {
+        let url = format!("https://example.org/{}&lecture", link::fragment(&challenge, &challenge.solution));
+        let (opened, moves) = link::parse(&url).expect(&url);
         assert_eq!((opened.id(), &opened), (challenge.id(), &challenge));
         assert_eq!(link::replay(&opened, moves).expect(moves).moves, challenge.solution);
     }
-    let embedded = link::embed(FILE);
-    assert!(link::open(&embedded[..embedded.len() - 3]).is_err_and(|error| error.contains("damaged")));
-    assert!(link::open("#challenge=split-vot").is_err_and(|error| error.contains("\"split-vote\"")));
+
+    let embedded = link::embed(CHALLENGE_FILE);
+    assert!(link::parse(&embedded[..embedded.len() - 3]).is_err_and(|error| error.contains("damaged")));
+    assert!(link::parse("#challenge=split-vot").is_err_and(|error| error.contains("\"split-vote\"")));
 }
 
 #[test]
 fn replay_rejects_forbidden_moves() {
-    let challenge = Challenge::read(FILE).expect("it is valid");
+    let challenge = Challenge::read(CHALLENGE_FILE).expect("it is valid");
     for (moves, reason) in [
         ("heal", "move 1 is rejected: \"heal\" is not allowed; the moves are timeout, crash"),
         ("timeout.n9", "move 1 is rejected: \"n9\" is not a node"),
@@ -131,7 +136,7 @@ fn goals_count_in_order_and_keep_ends_the_attempt() {
     let goals = "goals = [{ say = 'a', leader = 'n3' }, { say = 'b', leader = 'n2' }]\n\
         keep = [{ say = 'c', counted = { what = 'crashes', is = 0 } }]\n#";
     let challenge = read_with_replacement("goals = ", goals).expect("it is valid");
-    let status = |moves| link::replay(&challenge, moves).expect(moves).last().status;
+    let status = |moves| link::replay(&challenge, moves).expect(moves).last_turn().status;
     assert_eq!(status("timeout.n3/timeout.n2"), Status::Solved);
     assert_eq!(status("timeout.n2/timeout.n3"), Status::OutOfMoves);
     assert_eq!(status("crash.n1"), Status::Broken(0));
@@ -139,7 +144,7 @@ fn goals_count_in_order_and_keep_ends_the_attempt() {
 
 #[test]
 fn homework_copy_lacks_only_the_answers() {
-    let challenge = Challenge::read(FILE).expect("it is valid");
+    let challenge = Challenge::read(CHALLENGE_FILE).expect("it is valid");
     let homework = Challenge::read(&challenge.file.without_answers()).expect("it is still valid");
     assert!(homework.solution.is_empty() && homework.wrong.is_empty() && !homework.file.text.contains("timeout n"));
     assert!(challenge.is_same_task(&homework));
@@ -149,7 +154,7 @@ fn homework_copy_lacks_only_the_answers() {
 
 #[test]
 fn file_errors_name_their_line() {
-    for (from, to, line, message) in [
+    for (original, replacement, line, message) in [
         ("limit = 2", "limit = 0", 5, "expected a number from 1 to 40"),
         ("limit = 2", "limit = 2\nuntil = '1s'", 6, "cannot have \"until\""),
         ("turn = \"100ms\"", "turn = \"1m\"", 4, "up to 10s"),
@@ -169,15 +174,15 @@ fn file_errors_name_their_line() {
         ("uses = 1", "by = 'n8'", 6, "is not a node"),
         ("task = ", "# ", 1, "needs \"task\""),
     ] {
-        let error = read_with_replacement(from, to).expect_err(to);
-        assert!(error.line == line && error.message.contains(message), "{to}: {error}");
+        let error = read_with_replacement(original, replacement).expect_err(replacement);
+        assert!(error.line == line && error.message.contains(message), "{replacement}: {error}");
     }
 }
 
 #[test]
 fn check_reports_false_claims() {
-    assert_eq!(Challenge::read(FILE).expect("it is valid").check(), []);
-    for (from, to, line, message) in [
+    assert_eq!(Challenge::read(CHALLENGE_FILE).expect("it is valid").check(), []);
+    for (original, replacement, line, message) in [
         ("[\"timeout n2\"]", "[\"timeout n1\"]", 8, "\"n2 leads\" is not reached (n1 leads)"),
         ("[[\"timeout n3\"]]", "[[\"timeout n2\"]]", 9, "this wrong attempt solves"),
         ("[[\"timeout n3\"]]", "[[\"crash n2\"]]", 9, "move 1 is rejected"),
@@ -187,18 +192,20 @@ fn check_reports_false_claims() {
         ("nodes = 3", "nodes = 3\nstep = [{ at = '1ms', crash = 'leader' }]", 3, "cannot start"),
         ("solution = ", "# ", 1, "add a \"solution\""),
     ] {
-        let problems = read_with_replacement(from, to).expect(to).check();
+        let problems = read_with_replacement(original, replacement).expect(replacement).check();
         assert!(
             problems.iter().any(|problem| problem.line == line && problem.message.contains(message)),
-            "{to}: {problems:?}"
+            "{replacement}: {problems:?}"
         );
     }
 }
 
 #[test]
 fn busy_run_is_rejected() {
-    let busy = FILE.replace("pre_vote", "heartbeat = '100us', pre_vote").replace("turn = \"100ms\"", "turn = '10s'");
-    let error = link::replay(&Challenge::read(&busy).expect("it is valid"), "timeout.n1").expect_err("it is too long");
+    let busy_file =
+        CHALLENGE_FILE.replace("pre_vote", "heartbeat = '100us', pre_vote").replace("turn = \"100ms\"", "turn = '10s'");
+    let error =
+        link::replay(&Challenge::read(&busy_file).expect("it is valid"), "timeout.n1").expect_err("it is too long");
     assert!(error.contains("exceeds 50000 events"), "{error}");
 }
 
@@ -225,20 +232,22 @@ fn messages_arrive_after_the_last_move() {
     let challenge = built_in("late-append");
     let moves = "timeout.n1/".repeat(challenge.file.limit);
     let attempt = link::replay(&challenge, &moves).expect("within the limit");
-    assert_eq!((attempt.last().status, attempt.offers.len()), (Status::Open, 2));
-    assert_eq!(link::replay(&challenge, &(moves + "run")).expect("it is free").last().status, Status::OutOfMoves);
+    assert_eq!((attempt.last_turn().status, attempt.offers.len()), (Status::Open, 2));
+    assert_eq!(link::replay(&challenge, &(moves + "run")).expect("it is free").last_turn().status, Status::OutOfMoves);
 }
 
 /// The page runs an attempt's scenario from its text, and must see the run that was judged.
 #[test]
 fn scenario_reproduces_the_attempt() {
     for challenge in all() {
-        let mut play = attempt::Play::new(&challenge).expect("it starts");
-        for next in &challenge.solution {
-            play.make(next).expect("the solution is legal");
+        let mut play = attempt::Playthrough::new(&challenge).expect("it starts");
+        for next_move in &challenge.solution {
+            play.make_move(next_move).expect("the solution is legal");
         }
+
         let text = challenge.play(&challenge.solution).expect("the solution is legal").scenario.to_toml();
-        let mut run = quorumscope_lab::scenario::Run::new(&Scenario::from_toml(&text).expect(&text)).expect(&text);
+        let scenario = Scenario::from_toml(&text).expect(&text);
+        let mut run = quorumscope_lab::scenario::Run::new(&scenario).expect(&text);
         run.run_until(play.turn.end);
         assert!(run.simulation().view() == play.view, "{text}");
     }

@@ -8,7 +8,7 @@ use quorumscope_lab::presentation::snapshots::SnapshotContents;
 use quorumscope_lab::presentation::view_model::{MessageDisplay, ShownValue};
 use quorumscope_lab::view::{MessageView, View};
 
-use super::text_fit::{TINY, first_fit, shrunk};
+use super::text_fit::{MIN_FONT_SIZE, first_fit, shrink_to_fit};
 use super::{lanes, wording};
 use crate::scene::geometry::Point;
 use crate::shape::colour::{BACKGROUND, SOFT};
@@ -17,29 +17,31 @@ use crate::shape::{Colour, Font, Paint, Shape, fill, font, stroke, tint};
 /// The height of a cell with one line, in multiples of its font size.
 pub(super) const CELL_HEIGHT: f64 = 1.8;
 /// From this height on, in multiples of its font size, a cell has two lines.
-pub(super) const TWO_LINES: f64 = 2.8;
+pub(super) const TWO_LINE_HEIGHT: f64 = 2.8;
 /// The size of the term relative to the value, on one line.
-const TERM_SIZE: f64 = 0.8;
+const TERM_SCALE: f64 = 0.8;
 /// The space around and between the texts, in multiples of the font size.
 const PADDING: f64 = 0.28;
 
 /// A cell's upper left corner, and its width and height in pixels.
-pub(super) type Block = (Point, (f64, f64));
+pub(super) type CellRect = (Point, (f64, f64));
 
 /// How safe an entry is, as far as its holder knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum EntryStage {
     InMemory,
     Uncommitted,
     Committed,
 }
 
-impl Stage {
-    /// The paint of a cell whose outline is `weight` times the usual one.
-    pub fn paint(self, hue: Colour, weight: f64) -> Paint {
+impl EntryStage {
+    /// The paint of a cell whose outline is `outline_scale` times the usual one.
+    pub fn paint(self, hue: Colour, outline_scale: f64) -> Paint {
         match self {
-            Self::InMemory => stroke(hue, 1.3 * weight).dashed(0.1, 3.4 * weight),
-            Self::Uncommitted => tint(hue, 0.14).stroke(hue, 1.4 * weight).dashed(3.5 * weight, 3.5 * weight),
+            Self::InMemory => stroke(hue, 1.3 * outline_scale).dashed(0.1, 3.4 * outline_scale),
+            Self::Uncommitted => {
+                tint(hue, 0.14).stroke(hue, 1.4 * outline_scale).dashed(3.5 * outline_scale, 3.5 * outline_scale)
+            }
             Self::Committed => fill(hue).stroke(hue, 1.0),
         }
     }
@@ -49,116 +51,116 @@ impl Stage {
 #[derive(Clone, Copy)]
 pub(super) struct CellStyle {
     /// The protocol's word for a term. `None` omits the terms, for a lesson that has not introduced them.
-    pub era: Option<&'static str>,
+    pub term_word: Option<&'static str>,
     /// The font size in pixels. A text shrinks if its cell is too narrow.
-    pub letters: f64,
+    pub font_size: f64,
 }
 
 impl CellStyle {
     /// The width in pixels that `value` needs on one line.
     pub fn width(self, value: &ShownValue) -> f64 {
-        let [_, term] = self.term(value);
-        let text = self.value_font(value, SOFT).width(wording::value(value));
-        self.indent(&term) + text + 2.0 * PADDING * self.letters
+        let [_, term] = self.term_labels(value);
+        let text = self.value_font(value, SOFT).width(wording::cell_text(value));
+        self.term_width(&term) + text + 2.0 * PADDING * self.font_size
     }
 
     /// Draws an entry that hides whatever lies behind it.
-    pub fn entry(self, value: &ShownValue, stage: Stage, block: Block) -> Shape {
-        self.entry_in(term_colour(value), value, stage, block)
+    pub fn draw_entry(self, value: &ShownValue, stage: EntryStage, rect: CellRect) -> Shape {
+        self.draw_coloured_entry(term_colour(value), value, stage, rect)
     }
 
-    /// Like [`entry`](Self::entry), in the colour `hue`.
-    pub fn entry_in(self, hue: Colour, value: &ShownValue, stage: Stage, block: Block) -> Shape {
-        let mut shapes = vec![plate(block, fill(BACKGROUND))];
-        shapes.extend(self.parts_in(hue, value, stage, block));
-        Shape::group(shapes).class("value").class_if(stage == Stage::Committed, "committed")
+    /// Like [`draw_entry`](Self::draw_entry), in the colour `hue`.
+    pub fn draw_coloured_entry(self, hue: Colour, value: &ShownValue, stage: EntryStage, rect: CellRect) -> Shape {
+        let mut shapes = vec![cell_box(rect, fill(BACKGROUND))];
+        shapes.extend(self.coloured_entry_parts(hue, value, stage, rect));
+        Shape::group(shapes).class("value").class_if(stage == EntryStage::Committed, "committed")
     }
 
     /// Draws an entry's box, and its texts.
-    pub fn parts(self, value: &ShownValue, stage: Stage, block: Block) -> [Shape; 2] {
-        self.parts_in(term_colour(value), value, stage, block)
+    pub fn entry_parts(self, value: &ShownValue, stage: EntryStage, rect: CellRect) -> [Shape; 2] {
+        self.coloured_entry_parts(term_colour(value), value, stage, rect)
     }
 
-    fn parts_in(self, hue: Colour, value: &ShownValue, stage: Stage, block: Block) -> [Shape; 2] {
-        let (corner, (width, height)) = block;
-        let colour = if stage == Stage::Committed { BACKGROUND } else { hue };
-        let padding = PADDING * self.letters;
-        let [long_term, term] = self.term(value);
-        let has_two_lines = height >= TWO_LINES * self.letters;
-        let indent = if has_two_lines { 0.0 } else { self.indent(&term) };
+    fn coloured_entry_parts(self, hue: Colour, value: &ShownValue, stage: EntryStage, rect: CellRect) -> [Shape; 2] {
+        let (corner, (width, height)) = rect;
+        let colour = if stage == EntryStage::Committed { BACKGROUND } else { hue };
+        let padding = PADDING * self.font_size;
+        let [long_term, term] = self.term_labels(value);
+        let has_two_lines = height >= TWO_LINE_HEIGHT * self.font_size;
+        let indent = if has_two_lines { 0.0 } else { self.term_width(&term) };
         let max_width = width - indent - padding * 1.5;
-        let value_font = shrunk(wording::value(value), self.value_font(value, colour), max_width);
-        let text = value_font.fit(wording::value(value), max_width);
+        let value_font = shrink_to_fit(wording::cell_text(value), self.value_font(value, colour), max_width);
+        let text = value_font.fit(wording::cell_text(value), max_width);
 
         let middle = corner.moved(width / 2.0, height / 2.0);
-        let term_font = font(colour, self.letters);
+        let term_font = font(colour, self.font_size);
         let term = if text.is_empty() {
-            fitted(middle, &term, term_font.bold(), width - 2.0)
+            fitted_text(middle, &term, term_font.bold(), width - 2.0)
         } else if has_two_lines {
             let term = if term_font.width(&long_term) <= width * 0.75 { long_term } else { term };
-            fitted(middle.moved(0.0, -height * 0.19), &term, term_font, max_width)
+            fitted_text(middle.moved(0.0, -height * 0.19), &term, term_font, max_width)
         } else {
-            let size = (self.letters * TERM_SIZE).max(self.letters.min(TINY));
-            line(corner.moved(f64::midpoint(indent, padding), height / 2.0), term, font(colour, size))
+            let size = (self.font_size * TERM_SCALE).max(self.font_size.min(MIN_FONT_SIZE));
+            centred_text(corner.moved(f64::midpoint(indent, padding), height / 2.0), term, font(colour, size))
         };
         let value_position = middle.moved(indent / 2.0, if has_two_lines { height * 0.19 } else { 0.0 });
-        let texts = vec![term.class("entry-term"), line(value_position, text, value_font).class("what")];
-        [plate(block, stage.paint(hue, weight((width, height)))), Shape::group(texts)]
+        let texts = vec![term.class("entry-term"), centred_text(value_position, text, value_font).class("what")];
+        [cell_box(rect, stage.paint(hue, outline_scale((width, height)))), Shape::group(texts)]
     }
 
     /// Draws a snapshot with as much of its state as fits. `titles` are its names, longest first.
-    pub fn snapshot(self, titles: &[String], contents: Option<&SnapshotContents>, block: Block) -> Shape {
-        let (corner, (width, height)) = block;
+    pub fn draw_snapshot(self, titles: &[String], contents: Option<&SnapshotContents>, rect: CellRect) -> Shape {
+        let (corner, (width, height)) = rect;
         let middle = corner.moved(width / 2.0, height / 2.0);
         let max_width = width - 6.0;
-        let title_font = font(BACKGROUND, (self.letters * TERM_SIZE).max(self.letters.min(10.0)));
+        let title_font = font(BACKGROUND, (self.font_size * TERM_SCALE).max(self.font_size.min(10.0)));
         let title = |max_width: f64| first_fit(titles.iter().cloned(), title_font, max_width);
-        let bold_font = font(BACKGROUND, self.letters).bold();
+        let bold_font = font(BACKGROUND, self.font_size).bold();
         let smallest_font = Font { size: title_font.size, ..bold_font };
-        let has_two_lines = height >= TWO_LINES * self.letters;
+        let has_two_lines = height >= TWO_LINE_HEIGHT * self.font_size;
         let max_state_width = if has_two_lines {
             max_width
         } else {
-            max_width - title_font.width(&title(max_width / 2.0)) - self.letters / 2.0
+            max_width - title_font.width(&title(max_width / 2.0)) - self.font_size / 2.0
         };
         let state = match contents {
-            Some(contents) => first_fit(wording::contents(contents), smallest_font, max_state_width),
+            Some(contents) => first_fit(wording::snapshot_states(contents), smallest_font, max_state_width),
             None => String::new(),
         };
-        let state_font = shrunk(&state, bold_font, max_state_width);
+        let state_font = shrink_to_fit(&state, bold_font, max_state_width);
 
-        let mut shapes = vec![plate(block, fill(SOFT).stroke(BACKGROUND, 1.0))];
+        let mut shapes = vec![cell_box(rect, fill(SOFT).stroke(BACKGROUND, 1.0))];
         if state.is_empty() {
-            shapes.push(line(middle, title(max_width), title_font));
+            shapes.push(centred_text(middle, title(max_width), title_font));
         } else if has_two_lines {
-            shapes.push(line(middle.moved(0.0, -height * 0.21), title(max_width), title_font));
-            shapes.push(line(middle.moved(0.0, height * 0.18), state, state_font));
+            shapes.push(centred_text(middle.moved(0.0, -height * 0.21), title(max_width), title_font));
+            shapes.push(centred_text(middle.moved(0.0, height * 0.18), state, state_font));
         } else {
-            let state_width = state_font.width(&state) + self.letters / 2.0;
+            let state_width = state_font.width(&state) + self.font_size / 2.0;
             let title = title(max_width - state_width);
-            let indent = if title.is_empty() { 0.0 } else { title_font.width(&title) + self.letters / 2.0 };
-            shapes.push(line(middle.moved(-state_width / 2.0, 0.0), title, title_font));
-            shapes.push(line(middle.moved(indent / 2.0, 0.0), state, state_font));
+            let indent = if title.is_empty() { 0.0 } else { title_font.width(&title) + self.font_size / 2.0 };
+            shapes.push(centred_text(middle.moved(-state_width / 2.0, 0.0), title, title_font));
+            shapes.push(centred_text(middle.moved(indent / 2.0, 0.0), state, state_font));
         }
         Shape::group(shapes).test("snapshot-block")
     }
 
     /// The term in a long and a short form: `term 3` and `t3`.
-    fn term(self, value: &ShownValue) -> [String; 2] {
-        match (self.era, value.term) {
-            (Some(era), Some(term)) => [wording::term(era, term), wording::short_term(era, term)],
+    fn term_labels(self, value: &ShownValue) -> [String; 2] {
+        match (self.term_word, value.term) {
+            (Some(term_word), Some(term)) => [wording::term(term_word, term), wording::short_term(term_word, term)],
             (None, _) | (_, None) => Default::default(),
         }
     }
 
     /// The width in pixels that `term` takes from a cell with one line.
-    fn indent(self, term: &str) -> f64 {
-        if term.is_empty() { 0.0 } else { (font(SOFT, TERM_SIZE).width(term) + PADDING) * self.letters }
+    fn term_width(self, term: &str) -> f64 {
+        if term.is_empty() { 0.0 } else { (font(SOFT, TERM_SCALE).width(term) + PADDING) * self.font_size }
     }
 
     /// Only the first copy of a client's command is bold.
     fn value_font(self, value: &ShownValue, colour: Colour) -> Font {
-        Font { bold: value.client.is_some() && value.retries == 0, ..font(colour, self.letters) }
+        Font { bold: value.client.is_some() && value.retries == 0, ..font(colour, self.font_size) }
     }
 }
 
@@ -184,20 +186,20 @@ pub(super) fn term_colour(value: &ShownValue) -> Colour {
 }
 
 /// Draws the box of a cell.
-pub(super) fn plate((corner, size): Block, paint: Paint) -> Shape {
-    Shape::rect(corner, size, 4.0 * weight(size), paint)
+pub(super) fn cell_box((corner, size): CellRect, paint: Paint) -> Shape {
+    Shape::rect(corner, size, 4.0 * outline_scale(size), paint)
 }
 
 /// The factor by which the outline of a cell of this size, in pixels, is thicker than that of a small one.
-pub(super) fn weight((width, height): (f64, f64)) -> f64 {
+pub(super) fn outline_scale((width, height): (f64, f64)) -> f64 {
     (height / 41.0).min(width / 70.0).clamp(1.0, 1.7)
 }
 
-fn fitted(middle: Point, text: &str, font: Font, max_width: f64) -> Shape {
-    let font = shrunk(text, font, max_width);
-    line(middle, font.fit(text, max_width), font)
+fn fitted_text(middle: Point, text: &str, font: Font, max_width: f64) -> Shape {
+    let font = shrink_to_fit(text, font, max_width);
+    centred_text(middle, font.fit(text, max_width), font)
 }
 
-fn line(middle: Point, text: String, font: Font) -> Shape {
+fn centred_text(middle: Point, text: String, font: Font) -> Shape {
     Shape::text(middle.moved(0.0, font.size * 0.35), text, font)
 }

@@ -8,7 +8,7 @@ use quorumscope_lab::view::View;
 
 use super::text_fit::{LEADING, MARGIN, SMALL, first_fit, label, legend, small};
 use super::{lanes, wording};
-use crate::scene::board::{TreeLayout, place};
+use crate::scene::board::{TreeLayout, lay_out_tree};
 use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::glyph;
 use crate::shape::colour::{BACKGROUND, BAD, FOREGROUND, MUTED, SOFT};
@@ -25,8 +25,8 @@ const MAX_VIEWS: usize = 12;
 /// Draws the tree and its legend, and returns the shapes and their height.
 pub(super) fn draw(view: &View, width: f64) -> (Vec<Shape>, f64) {
     let (mut shapes, height) = without_legend(view, width);
-    let arrow = Shape::group(arrow(Point::new(7.0, 0.0), Point::new(-6.0, 0.0)));
-    shapes.push(legend(vec![(Some(arrow), wording::QC_MEANS)], (MARGIN, height), width, 1));
+    let arrow = Shape::group(draw_arrow(Point::new(7.0, 0.0), Point::new(-6.0, 0.0)));
+    shapes.push(legend(vec![(Some(arrow), wording::QC_LEGEND)], (MARGIN, height), width, 1));
     (shapes, height + LEADING + 4.0)
 }
 
@@ -45,57 +45,58 @@ pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
             );
         }
     };
-    let grid = Grid { placed: place(&tree), pitch, width: pitch - gap };
+
+    let grid = Grid { tree_layout: lay_out_tree(&tree), column_pitch: pitch, block_width: pitch - gap };
     let voter_count = if view.voters.is_empty() { view.nodes.len() } else { view.voters.len() };
-    let mut shapes: Vec<Shape> = bracket(&tree, &grid, width).into_iter().collect();
+    let mut shapes: Vec<Shape> = draw_commit_bracket(&tree, &grid, width).into_iter().collect();
     let mut blocks = Vec::new();
     for (index, block) in tree.blocks.iter().enumerate() {
         let corner = grid.corner(index);
         // Locking a block also locks its ancestors.
         let has_locked_child = tree.blocks.iter().any(|child| child.parent == Some(index) && !child.locked.is_empty());
         let is_locked = !block.locked.is_empty() || has_locked_child;
-        blocks.push(draw_block(block, is_locked, corner, grid.width, voter_count));
+        blocks.push(draw_block(block, is_locked, corner, grid.block_width, voter_count));
         let Some(parent) = block.parent.map(|parent| grid.corner(parent)) else { continue };
         let from = corner.moved(0.0, BLOCK_HEIGHT / 2.0);
-        let to = parent.moved(grid.width + 1.0, BLOCK_HEIGHT / 2.0);
+        let to = parent.moved(grid.block_width + 1.0, BLOCK_HEIGHT / 2.0);
         // An arrow to a parent in another lane follows the child's lane, and bends in the gap next to the parent.
         let bend = Point::new(to.x + gap - 3.0, from.y);
         shapes.push(Shape::line(from, bend, stroke(SOFT, 1.5)));
-        shapes.extend(arrow(bend, to));
+        shapes.extend(draw_arrow(bend, to));
         if from.y == to.y {
             shapes.push(label(from.moved(-gap / 2.0, -11.0), wording::QC, font(SOFT, SMALL)));
         }
     }
     shapes.push(Shape::group(blocks).class("tree").with("role", "list").with("aria-label", wording::TREE));
-    (shapes, HEADER_HEIGHT + grid.placed.lanes as f64 * LANE_HEIGHT)
+    (shapes, HEADER_HEIGHT + grid.tree_layout.lane_count as f64 * LANE_HEIGHT)
 }
 
 /// Maps blocks to pixel positions.
 struct Grid {
-    placed: TreeLayout,
-    pitch: f64,
-    width: f64,
+    tree_layout: TreeLayout,
+    column_pitch: f64,
+    block_width: f64,
 }
 
 impl Grid {
     fn corner(&self, block: usize) -> Point {
-        let (column, lane) = self.placed.at.get(block).copied().unwrap_or_default();
-        Point::new(MARGIN + column as f64 * self.pitch, HEADER_HEIGHT + lane as f64 * LANE_HEIGHT)
+        let (column, lane) = self.tree_layout.positions.get(block).copied().unwrap_or_default();
+        Point::new(MARGIN + column as f64 * self.column_pitch, HEADER_HEIGHT + lane as f64 * LANE_HEIGHT)
     }
 }
 
-fn arrow(from: Point, to: Point) -> Vec<Shape> {
-    vec![Shape::line(from, to, stroke(SOFT, 1.5)), Shape::path(glyph::tip(from, to), fill(SOFT))]
+fn draw_arrow(from: Point, to: Point) -> Vec<Shape> {
+    vec![Shape::line(from, to, stroke(SOFT, 1.5)), Shape::path(glyph::arrowhead(from, to), fill(SOFT))]
 }
 
-fn bracket(tree: &Tree, grid: &Grid, width: f64) -> Option<Shape> {
+fn draw_commit_bracket(tree: &Tree, grid: &Grid, width: f64) -> Option<Shape> {
     let proof = tree.proof.as_ref()?;
-    let from = grid.corner(proof.first).x;
-    let to = grid.corner(proof.last).x + grid.width;
-    let middle = f64::midpoint(from, to);
+    let left = grid.corner(proof.first).x;
+    let right = grid.corner(proof.last).x + grid.block_width;
+    let middle = f64::midpoint(left, right);
     let font = font(FOREGROUND, SMALL).bold();
     let text = first_fit(proof.description.iter().cloned(), font, 2.0 * middle.min(width - middle) - 4.0);
-    let path = format!("M{}v-5H{}v5", Point::new(from, HEADER_HEIGHT - 4.0), FixedDecimal(to, 1));
+    let path = format!("M{}v-5H{}v5", Point::new(left, HEADER_HEIGHT - 4.0), FixedDecimal(right, 1));
     let shapes =
         vec![Shape::path(path, stroke(FOREGROUND, 1.5)), label(Point::new(middle, HEADER_HEIGHT - 18.0), text, font)];
     Some(Shape::group(shapes).test("chain-of-three"))
@@ -121,6 +122,7 @@ fn draw_block(block: &Block, is_locked: bool, corner: Point, width: f64, voter_c
     let view = block.term.within_instance().0;
     let name_font = font(text_colour(if is_twin { BAD } else { SOFT }), SMALL);
     let name = first_fit([format!("view {view}"), view.to_string()], name_font, width);
+
     let command_font = if block.commands.is_empty() {
         font(text_colour(MUTED), SMALL)
     } else {
@@ -129,8 +131,8 @@ fn draw_block(block: &Block, is_locked: bool, corner: Point, width: f64, voter_c
     let commands = match block.commands.as_slice() {
         [] => wording::EMPTY.into(),
         [command] => command_font.fit(command, width - 4.0),
-        all @ [first, rest @ ..] => {
-            let candidates = [all.join(" "), format!("{first} +{}", rest.len()), format!("{} ×", all.len())];
+        all @ [first, later @ ..] => {
+            let candidates = [all.join(" "), format!("{first} +{}", later.len()), format!("{} ×", all.len())];
             first_fit(candidates, command_font, width - 4.0)
         }
     };
@@ -141,7 +143,7 @@ fn draw_block(block: &Block, is_locked: bool, corner: Point, width: f64, voter_c
         label(top_middle.moved(0.0, 11.0), name, name_font),
         label(top_middle.moved(0.0, 27.0), commands, command_font).class("commands"),
         label(top_middle.moved(0.0, BLOCK_HEIGHT + 10.0), state, font(state_colour, SMALL).bold()),
-        label(top_middle.moved(0.0, BLOCK_HEIGHT + 23.0), wording::at(holders, voter_count), font(MUTED, SMALL)),
+        label(top_middle.moved(0.0, BLOCK_HEIGHT + 23.0), wording::holders(holders, voter_count), font(MUTED, SMALL)),
     ];
     let shape = Shape::group(shapes).class("block").class(state).test("block").title(&block.description);
     shape.with("role", "listitem").with("aria-label", &block.description).with("data-view", view.to_string())

@@ -1,10 +1,10 @@
-//! Checks the projector's picture of a class in which agreement is broken.
+//! Checks the projector's picture of a classroom cluster in which agreement is broken.
 
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
-use super::round_tests::{played, tagged, texts};
+use super::round_tests::{find_by_test_id, run_timeline, texts};
 use crate::scene::layout::{Layout, Size, Space};
 use crate::scene::ring::find_conflict;
 use crate::shape::colour::CONFLICT;
@@ -12,31 +12,33 @@ use crate::shape::{Geometry, Shape};
 
 const NAMES: [&str; 4] = ["Ada", "Grace", "Leslie", "Barbara"];
 
-fn forked_class() -> (View, Vec<Shape>) {
-    let mut view = played("pbft-two-faced-primary/3", 600).view_at(u64::MAX).clone();
+fn classroom_with_conflict() -> (View, Vec<Shape>) {
+    let mut view = run_timeline("pbft-two-faced-primary/3", 600).view_at(u64::MAX).clone();
     view.tabs.roster.tabs = view.nodes.keys().copied().zip(NAMES.map(String::from)).collect();
     let details = Details { entries: true, ..Details::default() };
     let space = Space { font_size: 14.0, ..Size { width: 986.0, height: 520.0 }.into() };
-    let picture = ClusterPicture::new(&view, Layout::new(space, &details.cast(&view)), details, false);
+    let picture = ClusterPicture::new(&view, Layout::new(space, &details.participants(&view)), details, false);
     (view, picture.nodes(&Highlights::default()))
 }
 
 /// All shapes within a node's group.
-fn parts(shapes: &[Shape], node: NodeId) -> Vec<&Shape> {
+fn node_shapes(shapes: &[Shape], node: NodeId) -> Vec<&Shape> {
     fn flatten(shape: &Shape) -> Vec<&Shape> {
         shape.children().iter().flat_map(flatten).chain([shape]).collect()
     }
-    flatten(tagged(shapes, &format!("node-{node}"))[0])
+    flatten(find_by_test_id(shapes, &format!("node-{node}"))[0])
 }
 
 #[test]
 fn conflicting_values_of_one_view_differ_in_colour() {
-    let (view, shapes) = forked_class();
+    let (view, shapes) = classroom_with_conflict();
     let sides = find_conflict(&view).expect("a conflict").sides;
     assert_eq!(sides.len(), 2);
     for (side, colour) in sides.iter().zip(CONFLICT) {
-        let is_cell = |shape: &&Shape| shape.hooks.as_ref().is_some_and(|hooks| hooks.class == "value committed");
-        let mut cells = parts(&shapes, side.nodes[0]).into_iter().filter(is_cell);
+        let is_cell = |shape: &&Shape| {
+            shape.interaction.as_ref().is_some_and(|interaction| interaction.class == "value committed")
+        };
+        let mut cells = node_shapes(&shapes, side.nodes[0]).into_iter().filter(is_cell);
         let cell = cells.find(|cell| texts(cell.children()).contains(&side.label)).expect("the value is drawn");
         assert!(cell.children().iter().any(|part| part.paint.fill == Some((colour, 1.0))));
     }
@@ -44,15 +46,15 @@ fn conflicting_values_of_one_view_differ_in_colour() {
 
 #[test]
 fn names_are_more_prominent_than_ids() {
-    let (view, shapes) = forked_class();
-    let banner = texts(tagged(&shapes, "violation-banner")[0].children()).concat();
+    let (view, shapes) = classroom_with_conflict();
+    let banner = texts(find_by_test_id(&shapes, "violation-banner")[0].children()).concat();
     for (id, name) in &view.tabs.roster.tabs {
-        let font_of = |wanted: &str| {
-            let found = parts(&shapes, *id).into_iter().find_map(|shape| {
+        let font_of = |expected_text: &str| {
+            let matching_font = node_shapes(&shapes, *id).into_iter().find_map(|shape| {
                 let Geometry::Text(_, text, font) = &shape.geometry else { return None };
-                (text == wanted).then_some(*font)
+                (text == expected_text).then_some(*font)
             });
-            found.expect(wanted)
+            matching_font.expect(expected_text)
         };
         let id = id.to_string();
         assert!(font_of(name).size > font_of(&id).size && !font_of(&id).bold, "{name}");

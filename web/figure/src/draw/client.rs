@@ -20,33 +20,34 @@ const MIN_TEXT_WIDTH: f64 = 5.6;
 const MAX_TEXT_WIDTH: f64 = 12.0;
 
 /// The name below a client, with its baseline.
-fn name(id: ClientId, center: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
+fn name_label(id: ClientId, center: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
     let shows_id = details.client_ids && layout.space.size.width >= NARROW;
     let text = match view_model::client_name(id) {
         Some(name) if shows_id => format!("{name} ({id})"),
         Some(name) => name.into(),
         None => id.to_string(),
     };
-    let regular = font(FOREGROUND, (layout.space.font_size * 0.9).max(11.0));
-    (center.moved(0.0, layout.client - regular.size * 0.25), text, Font { bold: !shows_id, ..regular })
+    let regular_font = font(FOREGROUND, (layout.space.font_size * 0.9).max(11.0));
+    (center.moved(0.0, layout.client_radius - regular_font.size * 0.25), text, Font { bold: !shows_id, ..regular_font })
 }
 
 /// The space that a client and its name occupy.
 pub(super) fn bounds(id: ClientId, center: Point, layout: &Layout, details: Details) -> Bounds {
-    let (baseline, text, font) = name(id, center, layout, details);
-    Bounds::new(center, 0.0, 0.0).grown(layout.client).with(Bounds::of_text(baseline, &text, font))
+    let (baseline, text, font) = name_label(id, center, layout, details);
+    Bounds::new(center, 0.0, 0.0).grown(layout.client_radius).union(Bounds::of_text(baseline, &text, font))
 }
 
 pub(super) fn draw((id, center): (ClientId, Point), layout: &Layout, details: Details, is_selected: bool) -> Shape {
-    let radius = layout.client;
-    let (baseline, text, font) = name(id, center, layout, details);
+    let radius = layout.client_radius;
+    let (baseline, text, font) = name_label(id, center, layout, details);
     let Bounds { from, to } = bounds(id, center, layout, details);
     let paint = if is_selected { tint(BACKGROUND, 0.0).stroke(ACCENT, 1.5) } else { tint(BACKGROUND, 0.0) };
-    let plate = Shape::rect(from, (to.x - from.x, to.y - from.y), 5.0, paint);
+    let backdrop = Shape::rect(from, (to.x - from.x, to.y - from.y), 5.0, paint);
     let feet = baseline.moved(0.0, -font.size * 0.95);
     let person = Shape::glyph(PERSON, feet, (feet.y - center.y + radius - 1.0) / 21.0, fill(SOFT));
+
     let label = format!("client {text}");
-    let client = Shape::group(vec![plate, person, Shape::text(baseline, text, font).label()]);
+    let client = Shape::group(vec![backdrop, person, Shape::text(baseline, text, font).label()]);
     let client = client.class("client").test(format!("client-{id}")).key(id.to_string());
     let selection = Selection::Client(id);
     if details.controls && details.tools {
@@ -56,17 +57,17 @@ pub(super) fn draw((id, center): (ClientId, Point), layout: &Layout, details: De
     }
 }
 
-/// Draws each client's latest request above or beside it, and reserves the space in `floor`. A request that finds no
-/// space is left out.
-pub(super) fn requests(
+/// Draws each client's latest request above or beside it, and reserves the space in `occupancy`. A request that finds
+/// no space is left out.
+pub(super) fn draw_requests(
     view: &View,
     layout: &Layout,
     details: Details,
     stale: Option<&StaleRead<'_>>,
-    floor: &mut Occupancy,
+    occupancy: &mut Occupancy,
 ) -> Vec<Shape> {
     let mut bubbles = Vec::new();
-    for (id, at) in layout.clients() {
+    for (id, center) in layout.clients() {
         let Some(operation) = view.clients.get(&id).and_then(ClientView::latest_request) else { continue };
         let mut status = view_model::request_status(operation);
         if let Some(stale) = stale
@@ -76,7 +77,7 @@ pub(super) fn requests(
             status.glyph = Some(Glyph::Minus);
             status.state = format!("stale: {}", stale.value_text());
         }
-        let bubble = bubble(&status, bounds(id, at, layout, details), layout, floor);
+        let bubble = draw_bubble(&status, bounds(id, center, layout, details), layout, occupancy);
         if let Some(bubble) = bubble {
             bubbles.push(bubble.class("request").test(format!("request-{id}")).key(format!("request {id}")));
         }
@@ -84,9 +85,14 @@ pub(super) fn requests(
     bubbles
 }
 
-fn bubble(status: &RequestStatus, client: Bounds, layout: &Layout, floor: &mut Occupancy) -> Option<Shape> {
+fn draw_bubble(
+    status: &RequestStatus,
+    client_bounds: Bounds,
+    layout: &Layout,
+    occupancy: &mut Occupancy,
+) -> Option<Shape> {
     let size = layout.space.size;
-    let letters = (layout.space.font_size * 0.9).max(10.5);
+    let font_size = (layout.space.font_size * 0.9).max(10.5);
     let (sign, state_colour) = match status.glyph {
         // A read can succeed and still return a stale value, so its result gets no check mark.
         Some(Glyph::Plus) if status.is_read => ("", FOREGROUND),
@@ -96,38 +102,36 @@ fn bubble(status: &RequestStatus, client: Bounds, layout: &Layout, floor: &mut O
         None => ("", SOFT),
     };
     let ellipsis = if status.glyph.is_none() { "…" } else { "" };
-    let max_text_width = letters * MAX_TEXT_WIDTH;
-    let request_font = font(FOREGROUND, letters).bold();
+
+    let max_text_width = font_size * MAX_TEXT_WIDTH;
+    let request_font = font(FOREGROUND, font_size).bold();
     let request = request_font.fit(&status.request, max_text_width);
-    let state_font = Font { bold: status.glyph.is_some(), ..font(state_colour, letters) };
+    let state_font = Font { bold: status.glyph.is_some(), ..font(state_colour, font_size) };
     let state = state_font.fit(&format!("{sign}{}{ellipsis}", status.state), max_text_width);
     let text_width = request_font.width(&request).max(state_font.width(&state));
-    let width = text_width.max(letters * MIN_TEXT_WIDTH) + letters;
-    let height = letters * 2.75;
+    let width = text_width.max(font_size * MIN_TEXT_WIDTH) + font_size;
+    let height = font_size * 2.75;
 
-    let middle = client.center();
-    let above =
-        Point::new((middle.x - width / 2.0).min(size.width - width - 4.0).max(4.0), client.from.y - height - 5.0);
-    let beside = Point::new(
-        if middle.x < size.width / 2.0 { client.to.x + 5.0 } else { client.from.x - width - 5.0 },
-        middle.y - height / 2.0,
-    );
-    let picture = Bounds {
-        from: Point::new(0.0, layout.area.from.y),
-        to: Point::new(size.width, size.height - layout.space.reserved.1),
-    };
-    let corners = if size.width < NARROW { [beside, above] } else { [above, beside] };
-    let bounds = corners
-        .map(|corner| Bounds::new(corner, width, height))
-        .into_iter()
-        .find(|bounds| floor.is_free(*bounds, picture))?;
-    floor.boxes.push(bounds);
+    let middle = client_bounds.center();
+    let left_if_above = (middle.x - width / 2.0).min(size.width - width - 4.0).max(4.0);
+    let corner_above = Point::new(left_if_above, client_bounds.from.y - height - 5.0);
+    let is_in_left_half = middle.x < size.width / 2.0;
+    let left_if_beside = if is_in_left_half { client_bounds.to.x + 5.0 } else { client_bounds.from.x - width - 5.0 };
+    let corner_beside = Point::new(left_if_beside, middle.y - height / 2.0);
+
+    let (_, reserved_bottom) = layout.space.reserved;
+    let picture =
+        Bounds { from: Point::new(0.0, layout.area.from.y), to: Point::new(size.width, size.height - reserved_bottom) };
+    let corners = if size.width < NARROW { [corner_beside, corner_above] } else { [corner_above, corner_beside] };
+    let candidates = corners.map(|corner| Bounds::new(corner, width, height));
+    let bounds = candidates.into_iter().find(|bounds| occupancy.is_free(*bounds, picture))?;
+    occupancy.boxes.push(bounds);
 
     let paint = fill(BACKGROUND).stroke(SOFT, 1.4);
     let paint = if status.glyph.is_none() { paint.dashed(3.0, 3.5) } else { paint };
-    let baseline = |offset_em: f64| Point::new(bounds.center().x, bounds.from.y + letters * offset_em);
+    let baseline = |offset_em: f64| Point::new(bounds.center().x, bounds.from.y + font_size * offset_em);
     Some(Shape::group(vec![
-        Shape::rect(bounds.from, (width, height), letters * 0.7, paint),
+        Shape::rect(bounds.from, (width, height), font_size * 0.7, paint),
         Shape::text(baseline(1.15), request, request_font).label(),
         Shape::text(baseline(2.3), state, state_font).label(),
     ]))

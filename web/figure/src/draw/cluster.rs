@@ -49,7 +49,7 @@ pub struct ClusterPicture {
     /// Annotations below the messages, and above the nodes.
     below: Vec<Shape>,
     above: Vec<Shape>,
-    verdicts: Vec<QuorumCheck>,
+    quorum_checks: Vec<QuorumCheck>,
     /// Whether each side of a partition has a caption that says if it has a quorum.
     has_captions: bool,
 }
@@ -74,20 +74,20 @@ impl ClusterPicture {
     #[must_use]
     pub fn new(view: &View, layout: Layout, details: Details, weakened: bool) -> Self {
         let shapes = ring::nodes(view, &layout);
-        let fixed = fixed_occupancy(&shapes, &layout, details);
+        let fixed_space = fixed_occupancy(&shapes, &layout, details);
         let logs = details.entries.then(|| LogTailRows::new(view, details));
         let stale = details.stale_read(view);
         let place_labels = |has_notes: bool, has_requests: bool| {
-            let mut occupancy = fixed.clone();
+            let mut occupancy = fixed_space.clone();
             let requests = if has_requests {
-                client::requests(view, &layout, details, stale.as_ref(), &mut occupancy)
+                client::draw_requests(view, &layout, details, stale.as_ref(), &mut occupancy)
             } else {
                 Vec::new()
             };
             let content = LabelContent { details, has_notes, logs: logs.as_ref() };
             let mut labels = Vec::new();
             for shape in &shapes {
-                labels.push(labels::of_node(view, shape, &layout, content, &mut occupancy));
+                labels.push(labels::place_node_label(view, shape, &layout, content, &mut occupancy));
             }
             PlacedLabels { labels, requests, occupancy }
         };
@@ -100,6 +100,7 @@ impl ClusterPicture {
             }
             placed = place_labels(has_notes, has_requests);
         }
+
         let PlacedLabels { labels, requests, mut occupancy } = placed;
         let violation = violation::draw(view, &layout, details, stale.as_ref(), &mut occupancy);
         let sets =
@@ -108,10 +109,10 @@ impl ClusterPicture {
         let failures = failure::draw(view, &layout, &boxes, &mut occupancy);
         let routes = Routes::new(boxes);
         Self {
-            cards: card::all(view, &layout, &routes, details),
+            cards: card::draw_messages(view, &layout, &routes, details),
             routes,
             nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
-            verdicts: layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect(),
+            quorum_checks: layout.sides.iter().map(|side| sides::check_quorum(view, &side.nodes, weakened)).collect(),
             has_captions: details.commits || !weakened,
             below: [sets.below, failures.below, violation.below].concat(),
             above: [requests, sets.above, failures.above, violation.above].concat(),
@@ -124,10 +125,10 @@ impl ClusterPicture {
     /// Draws the background layer: partition sides and links.
     #[must_use]
     pub fn background(&self, view: &View, selection: Option<Selection>) -> Vec<Shape> {
-        let Layout { sides, settled, .. } = &self.layout;
+        let Layout { sides, transition_progress, .. } = &self.layout;
         let mut boxes = Vec::new();
-        for (side, verdict) in sides.iter().zip(&self.verdicts) {
-            boxes.push(self.side_box(side, verdict));
+        for (side, quorum_check) in sides.iter().zip(&self.quorum_checks) {
+            boxes.push(self.side_box(side, quorum_check));
         }
         // Without captions, mark the partition with a cross between the two sides.
         if !self.has_captions
@@ -135,35 +136,40 @@ impl ClusterPicture {
             && left.bounds.to.x < right.bounds.from.x
         {
             let position = Point::new(left.bounds.to.x.midpoint(right.bounds.from.x), left.inside.center().y);
-            let half = ((right.bounds.from.x - left.bounds.to.x) * 0.22).min(12.0);
-            boxes.push(Shape::path(glyph::cross(position, half), stroke(BAD, 3.0)));
+            let half_size = ((right.bounds.from.x - left.bounds.to.x) * 0.22).min(12.0);
+            boxes.push(Shape::path(glyph::cross(position, half_size), stroke(BAD, 3.0)));
         }
         let sides = Shape::group(boxes);
-        let selected = match selection {
+
+        let selected_node = match selection {
             Some(Selection::Node(node) | Selection::Link(node, _)) if self.details.actions => Some(node),
             Some(_) | None => None,
         };
         // Only the selected node shows its open links. Links across a partition are implied by the gap.
         let is_drawn = |link: &LaneShape| match link.state {
-            LaneState::Open | LaneState::Idle => selected == Some(link.from) || selected == Some(link.to),
+            LaneState::Open | LaneState::Idle => selected_node == Some(link.from) || selected_node == Some(link.to),
             LaneState::Cut | LaneState::CutOneWay => true,
             LaneState::Apart => selection == Some(Selection::Link(link.from, link.to)),
         };
-        let links = ring::lanes(view, &self.layout).into_iter().filter(is_drawn);
-        let links = links.map(|shape| link(&shape, selection == Some(Selection::Link(shape.from, shape.to))));
-        let sides = sides.moving(Motion::Opacity(settled * settled));
-        let annotations = Shape::group(self.below.clone()).moving(Motion::Opacity(*settled));
-        [sides, Shape::group(links.collect()), annotations].map(|shape| shape.on(Layer::Background)).into()
+        let mut links = Vec::new();
+        for link in ring::lanes(view, &self.layout).into_iter().filter(is_drawn) {
+            let is_selected = selection == Some(Selection::Link(link.from, link.to));
+            links.push(draw_link(&link, is_selected));
+        }
+
+        let sides = sides.with_motion(Motion::Opacity(transition_progress * transition_progress));
+        let annotations = Shape::group(self.below.clone()).with_motion(Motion::Opacity(*transition_progress));
+        [sides, Shape::group(links), annotations].map(|shape| shape.on_layer(Layer::Background)).into()
     }
 
     /// Draws the box around one side of a partition.
-    fn side_box(&self, side: &PartitionSide, verdict: &QuorumCheck) -> Shape {
+    fn side_box(&self, side: &PartitionSide, quorum_check: &QuorumCheck) -> Shape {
         let Bounds { from, to } = side.bounds;
         let from = if self.has_captions { from } else { Point::new(from.x, side.inside.from.y - 6.0) };
-        let colour = if verdict.has_quorum && self.has_captions { GOOD } else { MUTED };
+        let colour = if quorum_check.has_quorum && self.has_captions { GOOD } else { MUTED };
         // A side with a quorum has a solid outline.
         let paint = tint(colour, 0.07).stroke(colour, 1.4);
-        let paint = if verdict.has_quorum { paint } else { paint.dashed(5.0, 6.0) };
+        let paint = if quorum_check.has_quorum { paint } else { paint.dashed(5.0, 6.0) };
         Shape::rect(from, (to.x - from.x, to.y - from.y), 16.0, paint).class("hull")
     }
 
@@ -173,17 +179,17 @@ impl ClusterPicture {
         let layout = &self.layout;
         let mut shapes = Vec::new();
         for (id, position) in layout.clients() {
-            let selected = highlights.selection == Some(Selection::Client(id));
-            shapes.push(client::draw((id, position), layout, self.details, selected));
+            let is_selected = highlights.selection == Some(Selection::Client(id));
+            shapes.push(client::draw((id, position), layout, self.details, is_selected));
         }
         for (shape, label) in &self.nodes {
-            shapes.push(node::node(shape, label, layout, self.details, highlights));
+            shapes.push(node::draw(shape, label, layout, self.details, highlights));
         }
 
         let mut captions = Vec::new();
-        if layout.settled >= 1.0 && self.has_captions {
-            for (side, verdict) in layout.sides.iter().zip(&self.verdicts) {
-                captions.push(labels::of_side(side, verdict, layout.space.font_size));
+        if layout.transition_progress >= 1.0 && self.has_captions {
+            for (side, quorum_check) in layout.sides.iter().zip(&self.quorum_checks) {
+                captions.push(labels::draw_side_caption(side, quorum_check, layout.space.font_size));
             }
         }
         shapes.push(Shape::group(captions).key("sides"));
@@ -193,22 +199,22 @@ impl ClusterPicture {
 
     /// Draws a badge with `index` on the disk of each node that stores the entry.
     #[must_use]
-    pub fn copies(&self, index: LogIndex, support: &CommitSupport, opacity: f64) -> Shape {
+    pub fn copy_badges(&self, index: LogIndex, support: &CommitSupport, opacity: f64) -> Shape {
         let (offset, scale) = node::disk_position(self.layout.radius);
         let text = index.0.to_string();
         let half_width = 6.0 + 3.5 * text.len() as f64;
         let badge = |position: Point| {
-            let plate = Shape::rect(
+            let backdrop = Shape::rect(
                 Point::new(-half_width, -9.0),
                 (half_width * 2.0, 18.0),
                 4.0,
                 fill(GOOD).stroke(BACKGROUND, 2.0),
             );
             let number = Shape::text(Point::new(0.0, 4.2), &text, font(BACKGROUND, 12.5).bold().mono());
-            Shape::placed(position.moved(offset.x, offset.y), scale.max(0.7), vec![plate, number]).test("copy")
+            Shape::placed(position.moved(offset.x, offset.y), scale.max(0.7), vec![backdrop, number]).test("copy")
         };
-        let copies = support.by.iter().filter_map(|node| self.layout.node(*node)).map(badge);
-        Shape::group(copies.collect()).class("copies").moving(Motion::Opacity(opacity))
+        let copies = support.by.iter().filter_map(|node| self.layout.node_position(*node)).map(badge);
+        Shape::group(copies.collect()).class("copies").with_motion(Motion::Opacity(opacity))
     }
 
     /// Draws the nodes whose copies or votes have just committed an entry, as one set.
@@ -217,17 +223,17 @@ impl ClusterPicture {
         if self.details.quorums || self.layout.banner.is_some() {
             return None;
         }
-        Some(node_set::hull(supporters, &self.layout, GOOD, 0).moving(Motion::Opacity(opacity)))
+        Some(node_set::hull(supporters, &self.layout, GOOD, 0).with_motion(Motion::Opacity(opacity)))
     }
 
     /// Draws a brief commit notice among `supporters`. Returns `None` if its text does not fit, and after a violation,
     /// which must not look like a success.
     #[must_use]
-    pub fn commit(&self, [title, support]: [&str; 2], supporters: &[NodeId], opacity: f64) -> Option<Shape> {
+    pub fn commit_notice(&self, [title, support]: [&str; 2], supporters: &[NodeId], opacity: f64) -> Option<Shape> {
         let Layout { area, space, banner: None, .. } = self.layout else { return None };
         let middle = match supporters.first() {
             Some(node) => {
-                let (_, centroid) = self.layout.home(*node);
+                let (_, centroid) = self.layout.group_region(*node);
                 centroid
             }
             None => area.center(),
@@ -235,9 +241,16 @@ impl ClusterPicture {
         let text_font = font(GOOD, space.font_size * 0.95).bold();
         let width = text_font.width(title).max(text_font.width(support));
         let height = text_font.size * 2.5;
-        let with_tick = Bounds::new(middle.moved(-width / 2.0, -24.0 - height / 2.0), width, height + 48.0);
-        let has_tick = self.occupancy.is_free(with_tick, area);
-        let bounds = if has_tick { with_tick } else { self.occupancy.near(middle, (width, height), area)? };
+
+        let bounds_with_check_mark =
+            Bounds::new(middle.moved(-width / 2.0, -24.0 - height / 2.0), width, height + 48.0);
+        let has_check_mark = self.occupancy.is_free(bounds_with_check_mark, area);
+        let bounds = if has_check_mark {
+            bounds_with_check_mark
+        } else {
+            self.occupancy.find_space_near(middle, (width, height), area)?
+        };
+
         let baseline = Point::new(bounds.center().x, bounds.to.y - text_font.size * 0.3);
         // An opaque background hides the messages that pass beneath the text.
         let corner = Point::new(bounds.from.x - 3.0, bounds.to.y - height);
@@ -246,12 +259,12 @@ impl ClusterPicture {
             Shape::text(baseline.moved(0.0, -text_font.size * 1.25), title, text_font).class("index").label(),
             Shape::text(baseline, support, text_font).class("index").test("support").label(),
         ];
-        if has_tick {
+        if has_check_mark {
             let position = Point::new(baseline.x, bounds.from.y + 22.0);
             shapes.push(Shape::circle(position, 22.0 - 5.0 * opacity, fill(BACKGROUND).stroke(GOOD, 1.6)));
             shapes.push(Shape::path(format!("M{position}m-7 0l5 6 9-12"), stroke(GOOD, 2.6)));
         }
-        Some(Shape::group(shapes).class("decided").moving(Motion::Opacity(opacity)))
+        Some(Shape::group(shapes).class("decided").with_motion(Motion::Opacity(opacity)))
     }
 }
 
@@ -259,8 +272,8 @@ impl ClusterPicture {
 fn fixed_occupancy(nodes: &[NodeShape], layout: &Layout, details: Details) -> Occupancy {
     let mut occupancy = Occupancy::default();
     for shape in nodes {
-        let Some(center) = layout.goal(shape.id) else { continue };
-        for (offset, radius) in node::discs(shape, layout.radius) {
+        let Some(center) = layout.final_position(shape.id) else { continue };
+        for (offset, radius) in node::occupied_discs(shape, layout.radius) {
             occupancy.discs.push((center.moved(offset.x, offset.y), radius));
         }
     }
@@ -275,21 +288,21 @@ fn fixed_occupancy(nodes: &[NodeShape], layout: &Layout, details: Details) -> Oc
 }
 
 /// Draws one direction of a link. A wide, invisible stroke serves as the click target.
-fn link(LaneShape { from, to, lane, state }: &LaneShape, selected: bool) -> Shape {
-    let (paint, blade) = match state {
+fn draw_link(LaneShape { from, to, lane, state }: &LaneShape, is_selected: bool) -> Shape {
+    let (paint, cut_mark) = match state {
         LaneState::Open => (stroke(LINE, 1.0), None),
         LaneState::Idle => (stroke(LINE, 1.0).dashed(1.0, 7.0), None),
         LaneState::Cut | LaneState::Apart => (stroke(FAINT, 1.0).dashed(2.0, 5.0), Some("M0-6v12")),
         LaneState::CutOneWay => (stroke(BAD, 1.1).dashed(2.0, 5.0), Some(glyph::BLADE)),
     };
-    let paint = if selected { paint.stroke(ACCENT, 2.0).opacity(1.0) } else { paint };
+    let paint = if is_selected { paint.stroke(ACCENT, 2.0).opacity(1.0) } else { paint };
     let full_path = lane.path();
-    let line = Shape::path(if blade.is_some() { lane.path_until(0.46) } else { full_path.clone() }, paint);
+    let line = Shape::path(if cut_mark.is_some() { lane.path_until(0.46) } else { full_path.clone() }, paint);
     let mut shapes = vec![Shape::path(full_path, Paint::default()).class("reach"), line.class("line")];
-    if let Some(path) = blade {
+    if let Some(path) = cut_mark {
         let mark = vec![Shape::path(path, stroke(BAD, 1.8))];
-        shapes.push(Shape::turned(lane.at(0.47), lane.heading(0.47), mark).class("blade"));
+        shapes.push(Shape::rotated(lane.point_at(0.47), lane.heading(0.47), mark).class("blade"));
     }
-    let link = Shape::group(shapes).class("lane").class_if(blade.is_some(), "cut").class_if(selected, "selected");
+    let link = Shape::group(shapes).class("lane").class_if(cut_mark.is_some(), "cut").class_if(is_selected, "selected");
     link.key(format!("{from}-{to}")).selects(Selection::Link(*from, *to))
 }

@@ -11,7 +11,7 @@ use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND};
 use crate::shape::{Colour, Shape, fill, font};
 
 /// The colour of the marks at `node`.
-pub(super) fn colour(compared: &Compared, node: NodeId) -> Colour {
+pub(super) fn mark_colour(compared: &Compared, node: NodeId) -> Colour {
     if compared.is_violated && node == compared.node { BAD } else { FOREGROUND }
 }
 
@@ -21,7 +21,7 @@ impl ClusterPicture {
     pub fn compared_nodes(&self, compared: &Compared) -> Vec<Shape> {
         vec![
             node_set::hull(&compared.voters, &self.layout, ACCENT, 0),
-            node_set::hull(&[compared.node], &self.layout, colour(compared, compared.node), 1),
+            node_set::hull(&[compared.node], &self.layout, mark_colour(compared, compared.node), 1),
         ]
     }
 
@@ -29,33 +29,33 @@ impl ClusterPicture {
     #[must_use]
     pub fn compared_tags(&self, view: &View, compared: &Compared) -> Vec<Shape> {
         let mut tags = Vec::new();
-        for (node, state) in view.nodes.iter() {
+        for (node, node_view) in view.nodes.iter() {
             let entries = compared.entries.iter().find(|entries| entries.node == *node);
             if let Some(ComparedEntries { first, last, .. }) = entries {
-                let text = match state.term_at(*first) {
+                let text = match node_view.term_at(*first) {
                     _ if first < last => format!("log[{first}–{last}]"),
                     Some(term) => format!("log[{first}]: {}", wording::term(view.era(), term)),
-                    None if *first < state.base.index => format!("log[{first}]: {}", wording::SNAPSHOT),
+                    None if *first < node_view.base.index => format!("log[{first}]: {}", wording::SNAPSHOT),
                     None => format!("log[{first}]: none"),
                 };
-                tags.extend(self.tag(*node, text, colour(compared, *node), "compared-log"));
+                tags.extend(self.draw_tag(*node, text, mark_colour(compared, *node), "compared-log"));
             } else if compared.voters.contains(node) {
                 let text = if compared.phase.is_empty() { "counted" } else { compared.phase };
-                tags.extend(self.tag(*node, format!("✓ {text}"), ACCENT, "compared-vote"));
+                tags.extend(self.draw_tag(*node, format!("✓ {text}"), ACCENT, "compared-vote"));
             }
         }
         tags
     }
 
-    fn tag(&self, node: NodeId, text: String, colour: Colour, test_id: &str) -> Option<Shape> {
+    fn draw_tag(&self, node: NodeId, text: String, colour: Colour, test_id: &str) -> Option<Shape> {
         let font = font(BACKGROUND, (self.layout.space.font_size * 0.9).max(SMALL)).bold();
         let width = font.width(&text) + font.size;
         let height = font.size * 1.5;
         // The term of a small node reaches almost to its edge.
         let overlap = (self.layout.radius * 0.1).min(height / 2.0);
-        let mut centre = self.layout.node(node)?.moved(0.0, self.layout.radius + height / 2.0 - overlap);
+        let mut centre = self.layout.node_position(node)?.moved(0.0, self.layout.radius + height / 2.0 - overlap);
         centre.x = centre.x.min(self.layout.space.size.width - width / 2.0).max(width / 2.0);
-        let plate = Shape::rect(centre.moved(-width / 2.0, -height / 2.0), (width, height), 5.0, fill(colour));
-        Some(Shape::group(vec![plate, label(centre, text, font)]).class("tag").test(test_id))
+        let backdrop = Shape::rect(centre.moved(-width / 2.0, -height / 2.0), (width, height), 5.0, fill(colour));
+        Some(Shape::group(vec![backdrop, label(centre, text, font)]).class("tag").test(test_id))
     }
 }

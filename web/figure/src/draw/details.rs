@@ -73,7 +73,7 @@ impl Default for Details {
 impl Details {
     /// The details for a lesson page, which has no controls. `shows` returns whether the page enables the named detail.
     #[must_use]
-    pub fn of_lesson(shows: impl Fn(&str) -> bool) -> Self {
+    pub fn for_lesson(shows: impl Fn(&str) -> bool) -> Self {
         Self {
             terms: shows("terms"),
             roles: shows("roles"),
@@ -95,15 +95,15 @@ impl Details {
 
     /// Returns the nodes and clients of `view` that need to be laid out.
     #[must_use]
-    pub fn cast(self, view: &View) -> Participants {
+    pub fn participants(self, view: &View) -> Participants {
         let note_count = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
         // A log is two lines high, and replaces the notes.
-        let mut lines = if self.entries { 3 } else { 1 + note_count };
+        let mut label_lines = if self.entries { 3 } else { 1 + note_count };
         if self.values {
-            lines += 1;
+            label_lines += 1;
         }
         if !view.tabs.roster.tabs.is_empty() {
-            lines += 1;
+            label_lines += 1;
         }
 
         let clients = if self.clients { view.clients.keys().copied().collect() } else { Vec::new() };
@@ -114,7 +114,7 @@ impl Details {
         } else {
             None
         };
-        Participants { groups: ring::groups(view), clients, lines, banner }
+        Participants { groups: ring::groups(view), clients, label_lines, banner }
     }
 
     fn shows_violation(self, view: &View) -> bool {

@@ -4,7 +4,7 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::view::{Failure, View};
 
-use super::cell::{Block, plate};
+use super::cell::{CellRect, cell_box};
 use super::cluster::Layers;
 use super::text_fit::label;
 use crate::scene::geometry::Point;
@@ -15,7 +15,7 @@ use crate::scene::route::route;
 use crate::shape::colour::{BACKGROUND, BAD, FOREGROUND};
 use crate::shape::{Bounds, Shape, fill, font, stroke};
 
-/// Says who did what: `n2, n3 voted no`.
+/// Names the nodes and their action: `n2, n3 voted no`.
 #[must_use]
 pub fn title(failure: &Failure) -> String {
     let names: Vec<String> = failure.nodes.iter().map(ToString::to_string).collect();
@@ -30,16 +30,16 @@ pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], occupancy: &
         let mut anchor = None;
         for node in &failure.nodes {
             let lane = failure.sender.and_then(|sender| route(layout, labels, Endpoint::Node(*node), sender));
-            anchor = lane.map(|lane| lane.at(0.5)).or(layout.goal(*node));
+            anchor = lane.map(|lane| lane.point_at(0.5)).or(layout.final_position(*node));
             let Some(lane) = lane else { continue };
-            let tip = glyph::tip(lane.bend.moved(-lane.to.x, -lane.to.y), Point::default());
+            let arrowhead = glyph::arrowhead(lane.control.moved(-lane.to.x, -lane.to.y), Point::default());
             arrows.push(Shape::path(lane.path_until(0.97), stroke(BAD, 2.0).dashed(5.0, 5.0)));
-            arrows.push(Shape::glyph(&tip, lane.to, 1.6, fill(BAD)));
-            arrows.push(Shape::circle(lane.at(0.1), 8.0, fill(BAD)));
-            arrows.push(Shape::path(glyph::cross(lane.at(0.1), 3.2), stroke(BACKGROUND, 2.0)));
+            arrows.push(Shape::glyph(&arrowhead, lane.to, 1.6, fill(BAD)));
+            arrows.push(Shape::circle(lane.point_at(0.1), 8.0, fill(BAD)));
+            arrows.push(Shape::path(glyph::cross(lane.point_at(0.1), 3.2), stroke(BACKGROUND, 2.0)));
         }
         if let Some(anchor) = anchor
-            && let Some(shape) = callout(failure, anchor, layout, occupancy)
+            && let Some(shape) = draw_callout(failure, anchor, layout, occupancy)
         {
             callouts.push(shape);
         }
@@ -49,20 +49,20 @@ pub(super) fn draw(view: &View, layout: &Layout, labels: &[Bounds], occupancy: &
 }
 
 /// Returns `None` if even a small callout would cover a node or a label.
-fn callout(failure: &Failure, anchor: Point, layout: &Layout, occupancy: &mut Occupancy) -> Option<Shape> {
+fn draw_callout(failure: &Failure, anchor: Point, layout: &Layout, occupancy: &mut Occupancy) -> Option<Shape> {
     let title = title(failure);
     for scale in [1.1, 0.85] {
-        let size = layout.space.font_size * scale;
-        let title_font = font(BAD, size).bold();
-        let reason_font = font(FOREGROUND, size);
+        let font_size = layout.space.font_size * scale;
+        let title_font = font(BAD, font_size).bold();
+        let reason_font = font(FOREGROUND, font_size);
         let text_width = title_font.width(&title).max(reason_font.width(&failure.reason));
-        let extent = (text_width + size, size * 2.9);
-        let Some(bounds) = occupancy.nearest(anchor, extent, layout.area) else { continue };
+        let box_size = (text_width + font_size, font_size * 2.9);
+        let Some(bounds) = occupancy.find_nearest_space(anchor, box_size, layout.area) else { continue };
         occupancy.boxes.push(bounds);
         let shapes = vec![
-            Shape::rect(bounds.from, extent, size * 0.5, fill(BACKGROUND).stroke(BAD, 2.0)),
-            label(bounds.center().moved(0.0, -size * 0.6), title, title_font),
-            label(bounds.center().moved(0.0, size * 0.6), &failure.reason, reason_font),
+            Shape::rect(bounds.from, box_size, font_size * 0.5, fill(BACKGROUND).stroke(BAD, 2.0)),
+            label(bounds.center().moved(0.0, -font_size * 0.6), title, title_font),
+            label(bounds.center().moved(0.0, font_size * 0.6), &failure.reason, reason_font),
         ];
         return Some(Shape::group(shapes).test("failure"));
     }
@@ -75,6 +75,6 @@ pub(super) fn decisive_entry(view: &View, node: NodeId) -> Option<LogIndex> {
 }
 
 /// Draws the frame around the cell of a decisive entry.
-pub(super) fn highlight((corner, (width, height)): Block) -> Shape {
-    plate((corner.moved(-2.5, -2.5), (width + 5.0, height + 5.0)), stroke(BAD, 3.0)).test("decisive-entry")
+pub(super) fn highlight((corner, (width, height)): CellRect) -> Shape {
+    cell_box((corner.moved(-2.5, -2.5), (width + 5.0, height + 5.0)), stroke(BAD, 3.0)).test("decisive-entry")
 }

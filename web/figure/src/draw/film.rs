@@ -3,8 +3,8 @@
 //! A sprite that persists across frames is written once. SMIL shows it during those frames and interpolates its motion.
 //! A renderer without SMIL draws the first frame.
 
-use super::svg::{LAYERS, Sprite, attribute};
-use super::{FrameData, FrameOptions, document};
+use super::svg::{LAYERS, Sprite, motion_attribute};
+use super::{FrameData, FrameOptions, svg_document};
 use crate::scene::geometry::FixedDecimal;
 use crate::shape::Motion;
 
@@ -21,7 +21,7 @@ const FRAME_BYTES: usize = 20;
 /// One sprite over consecutive frames.
 struct Track {
     sprite: Sprite,
-    first: usize,
+    first_frame: usize,
     motions: Vec<Motion>,
 }
 
@@ -30,65 +30,70 @@ struct Track {
 pub struct Film {
     tracks: Vec<Track>,
     /// The indices of the tracks that are visible in the latest frame.
-    live: Vec<usize>,
-    frames: usize,
+    visible_tracks: Vec<usize>,
+    frame_count: usize,
     /// An estimate of the document's size.
-    pub bytes: usize,
+    pub estimated_bytes: usize,
 }
 
 impl Film {
-    pub fn add(&mut self, frame: &FrameData<'_>, options: &FrameOptions) {
-        let mut previous_tracks = core::mem::take(&mut self.live);
+    pub fn add_frame(&mut self, frame: &FrameData<'_>, options: &FrameOptions) {
+        let mut previous_tracks = core::mem::take(&mut self.visible_tracks);
         for sprite in frame.sprites(options) {
             let is_same = |other: &Sprite| other.key == sprite.key && other.markup == sprite.markup;
             let motion = sprite.motion;
             let track = match previous_tracks.iter().position(|track| is_same(&self.tracks[*track].sprite)) {
                 Some(index) => previous_tracks.remove(index),
                 None => {
-                    self.bytes += sprite.markup.len() + TRACK_BYTES;
-                    self.tracks.push(Track { sprite, first: self.frames, motions: Vec::new() });
+                    self.estimated_bytes += sprite.markup.len() + TRACK_BYTES;
+                    self.tracks.push(Track { sprite, first_frame: self.frame_count, motions: Vec::new() });
                     self.tracks.len() - 1
                 }
             };
-            self.bytes += FRAME_BYTES;
+            self.estimated_bytes += FRAME_BYTES;
             self.tracks[track].motions.push(motion);
-            self.live.push(track);
+            self.visible_tracks.push(track);
         }
-        self.frames += 1;
+        self.frame_count += 1;
     }
 
     pub fn svg(&self, options: &FrameOptions, label: &str) -> String {
         let mut body = String::new();
         for layer in LAYERS {
             for track in self.tracks.iter().filter(|track| track.sprite.layer == layer) {
-                let hidden = if track.first > 0 { " display=\"none\"" } else { "" };
-                body.extend(["<g", hidden, &attribute(track.sprite.motion), ">"]);
-                body.extend([&self.visibility(track), &self.motion(track), &track.sprite.markup, "</g>"]);
+                let hidden = if track.first_frame > 0 { " display=\"none\"" } else { "" };
+                body.extend(["<g", hidden, &motion_attribute(track.sprite.motion), ">"]);
+                body.extend([
+                    &self.visibility_animation(track),
+                    &self.motion_animation(track),
+                    &track.sprite.markup,
+                    "</g>",
+                ]);
             }
         }
-        document(options, label, &body)
+        svg_document(options, label, &body)
     }
 
-    fn visibility(&self, track: &Track) -> String {
-        let end = track.first + track.motions.len();
+    fn visibility_animation(&self, track: &Track) -> String {
+        let end_frame = track.first_frame + track.motions.len();
         let mut keyframes: Vec<(usize, String)> = Vec::new();
-        if track.first > 0 {
+        if track.first_frame > 0 {
             keyframes.push((0, "none".into()));
         }
-        keyframes.push((track.first, "inline".into()));
-        if end < self.frames {
-            keyframes.push((end, "none".into()));
+        keyframes.push((track.first_frame, "inline".into()));
+        if end_frame < self.frame_count {
+            keyframes.push((end_frame, "none".into()));
         }
         self.animate("animate calcMode=\"discrete\"", "display", &keyframes)
     }
 
-    fn motion(&self, track: &Track) -> String {
-        let Some((attribute, first)) = smil_attribute(track.sprite.motion) else { return String::new() };
-        let mut keyframes = vec![(0, first)];
+    fn motion_animation(&self, track: &Track) -> String {
+        let Some((attribute, first_value)) = smil_attribute(track.sprite.motion) else { return String::new() };
+        let mut keyframes = vec![(0, first_value)];
         let values = track.motions.iter().filter_map(|motion| smil_attribute(*motion)).map(|(_, value)| value);
-        keyframes.extend((track.first..).zip(values));
-        if let Some((_, last)) = keyframes.last() {
-            keyframes.push((self.frames + HOLD_FRAMES, last.clone()));
+        keyframes.extend((track.first_frame..).zip(values));
+        if let Some((_, last_value)) = keyframes.last() {
+            keyframes.push((self.frame_count + HOLD_FRAMES, last_value.clone()));
         }
         let is_translation = matches!(track.sprite.motion, Motion::At(_));
         let element = if is_translation { "animateTransform type=\"translate\"" } else { "animate" };
@@ -102,13 +107,13 @@ impl Film {
         if keyframes.iter().all(|(_, value)| value == first_value) {
             return String::new();
         }
-        let length = (self.frames + HOLD_FRAMES) as f64;
+        let total_frames = (self.frame_count + HOLD_FRAMES) as f64;
         let times: Vec<_> =
-            keyframes.iter().map(|(frame, _)| FixedDecimal(*frame as f64 / length, 5).to_string()).collect();
+            keyframes.iter().map(|(frame, _)| FixedDecimal(*frame as f64 / total_frames, 5).to_string()).collect();
         let values: Vec<_> = keyframes.iter().map(|(_, value)| value.as_str()).collect();
         format!(
             "<{element} attributeName=\"{attribute}\" dur=\"{}ms\" repeatCount=\"indefinite\" keyTimes=\"{}\" values=\"{}\"/>",
-            FixedDecimal(length * FRAME_MS, 0),
+            FixedDecimal(total_frames * FRAME_MS, 0),
             times.join(";"),
             values.join(";"),
         )
@@ -117,5 +122,5 @@ impl Film {
 
 /// Returns the attribute that `motion` sets, and its value in SMIL syntax.
 fn smil_attribute(motion: Motion) -> Option<(&'static str, String)> {
-    if let Motion::At(at) = motion { Some(("transform", at.to_string())) } else { motion.attribute() }
+    if let Motion::At(position) = motion { Some(("transform", position.to_string())) } else { motion.attribute() }
 }

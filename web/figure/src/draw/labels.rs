@@ -12,7 +12,7 @@ use super::cluster::Details;
 use super::log_tail::LogTailRows;
 use super::node;
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Layout, NARROW, PartitionSide, RIM, Space};
+use crate::scene::layout::{Anchor, Layout, NARROW, PartitionSide, RIM_WIDTH, Space};
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::NodeShape;
 use crate::scene::sides::QuorumCheck;
@@ -20,7 +20,7 @@ use crate::shape::colour::{BAD, FOREGROUND, GOOD, MUTED, SOFT};
 use crate::shape::{Bounds, Font, Shape, font};
 
 /// The line height, as a multiple of the font size.
-const LEADING: f64 = 1.22;
+const LINE_HEIGHT: f64 = 1.22;
 
 /// The maximum number of state machine values shown next to a node.
 const MAX_VALUES: usize = 2;
@@ -53,11 +53,11 @@ pub(super) struct LabelContent<'a> {
     pub logs: Option<&'a LogTailRows>,
 }
 
-/// One way to set a label.
+/// One way to lay out a label.
 #[derive(Clone, Copy)]
 struct LabelForm {
     /// Whether the label may face the middle of the ring.
-    inward: bool,
+    may_face_inward: bool,
     /// Whether long lines are split.
     wrap: bool,
     scale: f64,
@@ -65,19 +65,19 @@ struct LabelForm {
 
 /// The forms of a label, in order of preference.
 const FORMS: [LabelForm; 9] = [
-    LabelForm { inward: false, wrap: false, scale: 1.0 },
-    LabelForm { inward: false, wrap: true, scale: 1.0 },
-    LabelForm { inward: false, wrap: false, scale: 0.9 },
-    LabelForm { inward: false, wrap: true, scale: 0.9 },
-    LabelForm { inward: true, wrap: false, scale: 1.0 },
-    LabelForm { inward: true, wrap: false, scale: 0.9 },
-    LabelForm { inward: true, wrap: true, scale: 0.9 },
-    LabelForm { inward: true, wrap: false, scale: 0.78 },
-    LabelForm { inward: true, wrap: true, scale: 0.78 },
+    LabelForm { may_face_inward: false, wrap: false, scale: 1.0 },
+    LabelForm { may_face_inward: false, wrap: true, scale: 1.0 },
+    LabelForm { may_face_inward: false, wrap: false, scale: 0.9 },
+    LabelForm { may_face_inward: false, wrap: true, scale: 0.9 },
+    LabelForm { may_face_inward: true, wrap: false, scale: 1.0 },
+    LabelForm { may_face_inward: true, wrap: false, scale: 0.9 },
+    LabelForm { may_face_inward: true, wrap: true, scale: 0.9 },
+    LabelForm { may_face_inward: true, wrap: false, scale: 0.78 },
+    LabelForm { may_face_inward: true, wrap: true, scale: 0.78 },
 ];
 
 /// Lays out a node's label relative to the node's centre, and reserves its space in `occupancy`.
-pub(super) fn of_node(
+pub(super) fn place_node_label(
     view: &View,
     shape: &NodeShape,
     layout: &Layout,
@@ -86,7 +86,7 @@ pub(super) fn of_node(
 ) -> NodeLabel {
     let logs = content.logs;
     let lines = shown_lines(view, shape, layout, content);
-    let center = match layout.goal(shape.id) {
+    let center = match layout.final_position(shape.id) {
         Some(center) if !lines.is_empty() || logs.is_some() => center,
         Some(_) | None => return NodeLabel { shapes: Vec::new(), bounds: None, is_complete: true },
     };
@@ -96,18 +96,21 @@ pub(super) fn of_node(
     let min_lines = if logs.is_some() { 0 } else { 1 };
     for line_count in (min_lines..=lines.len()).rev() {
         let (kept, omitted) = lines.split_at(line_count);
-        for LabelForm { inward, wrap, scale } in FORMS {
+        for LabelForm { may_face_inward, wrap, scale } in FORMS {
             let font_size = layout.space.font_size * scale;
             let (log_width, log_height) = logs.map_or((0.0, 0.0), |logs| logs.size(font_size));
-            let set_lines: Vec<LabelLine> = kept.iter().flat_map(|line| line.set(wrap, scale)).collect();
-            let width = set_lines.iter().map(|line| line.font.width(&line.text)).fold(log_width, f64::max);
-            let height = set_lines.iter().map(|line| line.font.size * LEADING).sum::<f64>() + log_height;
-            let Some(bounds) = occupancy.beside(PlacementRequest { inward, ..request }, (width, height)) else {
+            let wrapped_lines: Vec<LabelLine> =
+                kept.iter().flat_map(|line| line.scaled_and_wrapped(wrap, scale)).collect();
+            let width = wrapped_lines.iter().map(|line| line.font.width(&line.text)).fold(log_width, f64::max);
+            let height = wrapped_lines.iter().map(|line| line.font.size * LINE_HEIGHT).sum::<f64>() + log_height;
+            let Some(bounds) =
+                occupancy.find_space_beside(PlacementRequest { may_face_inward, ..request }, (width, height))
+            else {
                 continue;
             };
 
             occupancy.boxes.push(bounds);
-            let mut shapes = draw_lines(set_lines, bounds, center, shape, layout);
+            let mut shapes = draw_lines(wrapped_lines, bounds, center, shape, layout);
             if let Some(logs) = logs {
                 let corner =
                     Point::new(bounds.center().x - log_width / 2.0 - center.x, bounds.to.y - log_height - center.y);
@@ -145,8 +148,14 @@ fn placement_request(
     center: Point,
     has_log: bool,
 ) -> PlacementRequest {
-    let (within, middle) = layout.home(shape.id);
-    let request = PlacementRequest { at: center, reach: layout.radius + RIM + 1.0, middle, within, inward: false };
+    let (region, ring_center) = layout.group_region(shape.id);
+    let request = PlacementRequest {
+        center,
+        distance: layout.radius + RIM_WIDTH + 1.0,
+        ring_center,
+        region,
+        may_face_inward: false,
+    };
     let is_partitioned = !layout.sides.is_empty();
     let is_centred = has_log && (view.tabs.roster.tabs.len() <= MAX_CENTRED_TABS || is_partitioned);
     if !is_centred {
@@ -155,14 +164,14 @@ fn placement_request(
 
     // Logs are easiest to compare if they are centred on their nodes: above the top node, and below the others.
     // The sides of a partition are narrow, so all their upper nodes count as top nodes.
-    let is_central = (center.x - middle.x).abs() < layout.radius || is_partitioned;
-    let is_top = center.y < middle.y - layout.radius && is_central;
+    let is_central = (center.x - ring_center.x).abs() < layout.radius || is_partitioned;
+    let is_top = center.y < ring_center.y - layout.radius && is_central;
     // A log below a node at the side moves outwards, away from the link to the next node.
-    let is_at_side = !is_top && center.y < middle.y + layout.radius && !is_partitioned;
-    let shift = if is_at_side { (layout.radius * 1.1).copysign(center.x - middle.x) } else { 0.0 };
+    let is_at_side = !is_top && center.y < ring_center.y + layout.radius && !is_partitioned;
+    let shift = if is_at_side { (layout.radius * 1.1).copysign(center.x - ring_center.x) } else { 0.0 };
     PlacementRequest {
-        at: center.moved(shift, 0.0),
-        middle: center.moved(shift, if is_top { 1.0 } else { -1.0 }),
+        center: center.moved(shift, 0.0),
+        ring_center: center.moved(shift, if is_top { 1.0 } else { -1.0 }),
         ..request
     }
 }
@@ -181,7 +190,7 @@ fn draw_lines(lines: Vec<LabelLine>, bounds: Bounds, center: Point, shape: &Node
     let mut shapes = Vec::new();
     let mut y = bounds.from.y;
     for (index, LabelLine { text, font, class }) in lines.into_iter().enumerate() {
-        y += font.size * LEADING;
+        y += font.size * LINE_HEIGHT;
         let baseline = Point::new(x - center.x, y - font.size * 0.33 - center.y);
         let font = Font { anchor, halo: layout.sides.is_empty(), ..font };
         let mut line = Shape::text(baseline, text, font).class(class).label();
@@ -197,33 +206,33 @@ fn all_lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> 
     let font_size = space.font_size;
     let value_scale = if space.size.width < NARROW { 1.1 } else { 1.5 };
     let mut lines = Vec::new();
-    let mut add = |text, font, class| lines.push(LabelLine { text, font, class });
+    let mut add_line = |text, font, class| lines.push(LabelLine { text, font, class });
     let is_down = shape.role_display.ring == RingStyle::Crossed;
     if details.roles || is_down {
-        let role = match shape.role_display.ring {
+        let role_font = match shape.role_display.ring {
             _ if is_down || shape.is_byzantine => font(BAD, font_size),
             RingStyle::Crowned => font(FOREGROUND, font_size).bold(),
             RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused | RingStyle::Crossed => {
                 font(MUTED, font_size)
             }
         };
-        add(shape.status_label(), role, "role");
+        add_line(shape.status_label(), role_font, "role");
     }
-    if let Some(differs) = &shape.differs
+    if let Some(conflict_label) = &shape.conflict_label
         && details.commits
         && !details.values
     {
-        add(differs.clone(), font(BAD, font_size).bold(), "role differs");
+        add_line(conflict_label.clone(), font(BAD, font_size).bold(), "role differs");
     }
     for note in &shape.notes {
-        add(note.clone(), font(if is_down { MUTED } else { FOREGROUND }, font_size), "role note");
+        add_line(note.clone(), font(if is_down { MUTED } else { FOREGROUND }, font_size), "role note");
     }
     if details.values
         && let Some((_, rows)) = state_of(view, shape.id, |_| None)
     {
         for (name, value) in rows.iter().take(MAX_VALUES) {
             let font = font(FOREGROUND, font_size * value_scale).bold();
-            add(font.fit(&format!("{name} = {value}"), font_size * 11.0), font, "role value");
+            add_line(font.fit(&format!("{name} = {value}"), font_size * 11.0), font, "role value");
         }
     }
     lines
@@ -231,7 +240,7 @@ fn all_lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> 
 
 impl LabelLine {
     /// Scales this line. If `wrap` is true, splits a long line at a space near its middle, preferably after a comma.
-    fn set(&self, wrap: bool, scale: f64) -> Vec<Self> {
+    fn scaled_and_wrapped(&self, wrap: bool, scale: f64) -> Vec<Self> {
         const MAX_UNWRAPPED_BYTES: usize = 12;
         let font = Font { size: self.font.size * scale, ..self.font };
         let line = |text: &str| Self { text: text.into(), font, class: self.class };
@@ -256,19 +265,20 @@ fn best_break(text: &str) -> Option<usize> {
 }
 
 /// Draws the quorum caption at the top of a side's box, on one or two lines.
-pub(super) fn of_side(side: &PartitionSide, verdict: &QuorumCheck, font_size: f64) -> Shape {
-    let QuorumCheck { count, label, has_quorum } = verdict;
+pub(super) fn draw_side_caption(side: &PartitionSide, quorum_check: &QuorumCheck, font_size: f64) -> Shape {
+    let QuorumCheck { count, label, has_quorum } = quorum_check;
     let max_width = side.bounds.to.x - side.bounds.from.x - 12.0;
     let top = side.bounds.from.y + 3.0;
     let full_size_font = font(if *has_quorum { GOOD } else { SOFT }, font_size * 1.08).bold();
     let has_two_lines = side.inside.from.y - top > font_size * 2.7;
     let lines = if has_two_lines { vec![count.clone(), (*label).into()] } else { vec![format!("{count}: {label}")] };
-    let line = |(index, text): (usize, String)| {
-        let font = Font {
-            size: full_size_font.size * (max_width / full_size_font.width(&text)).clamp(0.0, 1.0),
-            ..full_size_font
-        };
-        Shape::text(Point::new(side.bounds.center().x, top + font_size * 1.25 * (index + 1) as f64), text, font)
-    };
-    Shape::group(lines.into_iter().enumerate().map(line).collect()).label().test("quorum")
+
+    let mut shapes = Vec::new();
+    for (index, text) in lines.into_iter().enumerate() {
+        let scale = (max_width / full_size_font.width(&text)).clamp(0.0, 1.0);
+        let font = Font { size: full_size_font.size * scale, ..full_size_font };
+        let baseline = Point::new(side.bounds.center().x, top + font_size * 1.25 * (index + 1) as f64);
+        shapes.push(Shape::text(baseline, text, font));
+    }
+    Shape::group(shapes).label().test("quorum")
 }

@@ -11,80 +11,82 @@ use quorumscope_lab::presentation::lanes::{Flight, FlightEnd, Lanes, Round, Stat
 use quorumscope_lab::presentation::view_model::{Glyph, MessageDisplay, MessageKind, VoteTags};
 use quorumscope_lab::view::{Liveness, View};
 
-use super::text_fit::{SMALL, label, shrunk, small};
+use super::text_fit::{SMALL, label, shrink_to_fit, small};
 use super::{card, names, wording};
 use crate::scene::geometry::Point;
-use crate::scene::lanes::{LanesLayout, MessageLine, ROW};
+use crate::scene::lanes::{LanesLayout, MessageLine, PHASE_ROW_HEIGHT};
 use crate::scene::layout::Anchor;
 use crate::scene::motion::Micros;
-use crate::scene::ring::working_hue;
+use crate::scene::ring::non_grey_hue;
 use crate::scene::{glyph, ruler};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, GOOD, LINE, MUTED, SOFT, SURFACE, TERMS};
-use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, extent, fill, font, stroke, tint};
+use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, bounding_box, fill, font, stroke, tint};
 
 /// Above this number of messages, only their lines are drawn, without names.
-const MAX_NAMED: usize = 260;
+const MAX_NAMED_MESSAGES: usize = 260;
 /// The places for a message's name, as shares of its line, in order of preference.
-const NAME_PLACES: [f64; 5] = [0.5, 0.7, 0.3, 0.85, 0.15];
+const NAME_POSITIONS: [f64; 5] = [0.5, 0.7, 0.3, 0.85, 0.15];
 /// The minimum width of a phase for its name to be shown, in pixels.
 const MIN_NAMED_WIDTH: f64 = 12.0;
 
 /// Draws the whole diagram, with a cursor if `time` is given.
 #[must_use]
-pub fn draw(view: &View, lanes: &Lanes, frame: &LanesLayout, time: Option<Micros>) -> Vec<Shape> {
-    let mut shapes = static_layer(lanes, frame, None);
+pub fn draw(view: &View, lanes: &Lanes, layout: &LanesLayout, time: Option<Micros>) -> Vec<Shape> {
+    let mut shapes = static_layer(lanes, layout, None);
     if let Some(time) = time {
-        shapes.extend(cursor(frame, time));
+        shapes.extend(cursor(layout, time));
     }
-    shapes.extend(names::names(view, frame, None));
+    shapes.extend(names::draw(view, layout, None));
     shapes
 }
 
 /// The colour of a term. Term 0 gets a colour too, because otherwise all of its lines would be grey.
 pub(super) fn colour(term: Term) -> Colour {
-    TERMS[working_hue(term) as usize]
+    TERMS[non_grey_hue(term) as usize]
 }
 
 /// Draws everything that does not depend on the cursor.
 #[must_use]
-pub fn static_layer(lanes: &Lanes, frame: &LanesLayout, selection: Option<Selection>) -> Vec<Shape> {
-    let mut background = round_labels(&lanes.rounds, frame);
-    background.extend(axis(frame));
-    background.extend(lanes.intervals.iter().filter_map(|interval| state_segment(interval, frame)));
+pub fn static_layer(lanes: &Lanes, layout: &LanesLayout, selection: Option<Selection>) -> Vec<Shape> {
+    let mut background = draw_round_labels(&lanes.rounds, layout);
+    background.extend(draw_time_axis(layout));
+    background.extend(lanes.intervals.iter().filter_map(|interval| draw_state_segment(interval, layout)));
 
     let mut arrows = Vec::new();
     for flight in &lanes.flights {
-        let Some(line) = frame.visible(flight) else { continue };
+        let Some(line) = layout.visible_line(flight) else { continue };
         let (record, copy) = flight.key;
         let is_selected = selection == Some(Selection::Message(record, copy));
-        arrows.push(arrow(flight, line, flight.display.term.map_or(SOFT, colour), is_selected));
+        arrows.push(draw_arrow(flight, line, flight.display.term.map_or(SOFT, colour), is_selected));
     }
 
     let mut symbols = Vec::new();
     for (node, index, time) in &lanes.learned {
-        let Some(y) = frame.y(Endpoint::Node(*node)) else { continue };
-        let center = Point::new(clamped_x(frame, Some(*time)), y);
+        let Some(y) = layout.y(Endpoint::Node(*node)) else { continue };
+        let center = Point::new(clamped_x(layout, Some(*time)), y);
         let circle = Shape::circle(center, 5.3, fill(BACKGROUND).stroke(GOOD, 1.3));
         let check_mark = Shape::path(format!("M{center}m-2.4 0l1.8 2 3-4"), stroke(GOOD, 1.5));
-        symbols.push(Shape::group(vec![circle, check_mark]).class("learned").title(wording::learned(*node, *index)));
+        symbols.push(
+            Shape::group(vec![circle, check_mark]).class("learned").title(wording::commit_learned(*node, *index)),
+        );
     }
-    if lanes.flights.len() <= MAX_NAMED {
-        add_message_names(&lanes.flights, frame, &mut symbols);
+    if lanes.flights.len() <= MAX_NAMED_MESSAGES {
+        add_message_names(&lanes.flights, layout, &mut symbols);
     }
     if lanes.omitted > 0 {
-        let position = Point::new(frame.size.width - 12.0, frame.ends.1 - 3.0);
+        let position = Point::new(layout.size.width - 12.0, layout.bottom - 3.0);
         let font = font(SOFT, 11.0).anchor(Anchor::End).halo();
-        symbols.push(Shape::text(position, wording::left_out(lanes.omitted), font));
+        symbols.push(Shape::text(position, wording::omitted_messages(lanes.omitted), font));
     }
-    [background, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Background)).into()
+    [background, arrows, symbols].map(|shapes| Shape::group(shapes).on_layer(Layer::Background)).into()
 }
 
 /// Draws the phases of `rounds` in the rows above the lanes.
-fn round_labels(rounds: &[Round], frame: &LanesLayout) -> Vec<Shape> {
-    let rows = frame.rows(rounds);
+fn draw_round_labels(rounds: &[Round], layout: &LanesLayout) -> Vec<Shape> {
+    let rows = layout.assign_rows(rounds);
     let x_range = |round: &Round| {
         let (start, end) = round.span();
-        clamped_x(frame, Some(start))..clamped_x(frame, end)
+        clamped_x(layout, Some(start))..clamped_x(layout, end)
     };
 
     let mut shapes = Vec::new();
@@ -96,45 +98,51 @@ fn round_labels(rounds: &[Round], frame: &LanesLayout) -> Vec<Shape> {
         let left = match previous {
             Some((_, previous)) => x_range(previous).end.midpoint(range.start),
             None if *row == 0 => 0.0,
-            None => frame.gutter,
+            None => layout.gutter,
         };
         let right = match next {
             Some((_, next)) => x_range(next).start.midpoint(range.end),
-            None => frame.size.width,
+            None => layout.size.width,
         };
-        shapes.extend(phases(*row, round, frame, left..right));
+        shapes.extend(draw_phases(*row, round, layout, left..right));
     }
     shapes
 }
 
 /// Adds the names of messages to `shapes`, wherever they cover none of those. A broadcast has one name, and a heartbeat
 /// has none.
-fn add_message_names(flights: &[Flight], frame: &LanesLayout, shapes: &mut Vec<Shape>) {
+fn add_message_names(flights: &[Flight], layout: &LanesLayout, shapes: &mut Vec<Shape>) {
     let tags = VoteTags::of(flights.iter().map(|flight| &flight.display));
-    let mut taken: Vec<Bounds> = shapes.chunks(1).filter_map(extent).collect();
+    let mut occupied: Vec<Bounds> = shapes.chunks(1).filter_map(bounding_box).collect();
     let mut last_named = None;
     for flight in flights.iter().filter(|flight| !flight.display.letter.is_empty()) {
-        let Some(line) = frame.visible(flight) else { continue };
+        let Some(line) = layout.visible_line(flight) else { continue };
         let display = &flight.display;
         let broadcast = Some((flight.from, flight.departed, &display.name, &display.vote_tag));
         if broadcast == last_named {
             continue;
         }
+
         // Only label a vote with its subject if votes conflict.
         let tag = tags.conflict_tag(display);
         let name = short_name(display);
-        let name = tag.map_or_else(|| name.into(), |(tag, _)| format!("{name} {tag}"));
-        let (pill, (width, height)) = card::pill(&name, display, display.term.map_or(SOFT, colour), SMALL);
-        let around =
+        let name = match tag {
+            Some((tag, _)) => format!("{name} {tag}"),
+            None => String::from(name),
+        };
+        let (pill, (width, height)) = card::draw_pill(&name, display, display.term.map_or(SOFT, colour), SMALL);
+
+        let bounds_at =
             |share| Bounds::new(line.from.towards(line.to, share).moved(-width / 2.0, -height / 2.0), width, height);
         let is_free = |bounds: &Bounds| {
-            let is_inside = bounds.from.x > frame.gutter && bounds.to.x < frame.size.width;
-            is_inside && !taken.iter().any(|other| other.overlaps(bounds.grown(2.0)))
+            let is_inside = bounds.from.x > layout.gutter && bounds.to.x < layout.size.width;
+            is_inside && !occupied.iter().any(|other| other.overlaps(bounds.grown(2.0)))
         };
-        if let Some(bounds) = NAME_PLACES.into_iter().map(around).find(is_free) {
-            let selection = Selection::Message(flight.key.0, flight.key.1);
+        if let Some(bounds) = NAME_POSITIONS.into_iter().map(bounds_at).find(is_free) {
+            let (record, copy) = flight.key;
+            let selection = Selection::Message(record, copy);
             shapes.push(Shape::placed(bounds.center(), 1.0, pill).class("flight-name").selects(selection));
-            taken.push(bounds);
+            occupied.push(bounds);
             last_named = broadcast;
         }
     }
@@ -155,39 +163,40 @@ fn short_name(display: &MessageDisplay) -> &str {
 
 /// Draws the cursor and an overlay that dims everything after it.
 #[must_use]
-pub fn cursor(frame: &LanesLayout, time: Micros) -> Vec<Shape> {
-    let top = Point::new(0.0, frame.ends.0 - 16.0);
-    let bottom = Point::new(0.0, frame.ends.1);
-    let overlay = Shape::rect(top, (frame.size.width, bottom.y - top.y), 0.0, tint(BACKGROUND, 0.62)).class("future");
+pub fn cursor(layout: &LanesLayout, time: Micros) -> Vec<Shape> {
+    let top = Point::new(0.0, layout.top - 16.0);
+    let bottom = Point::new(0.0, layout.bottom);
+    let overlay = Shape::rect(top, (layout.size.width, bottom.y - top.y), 0.0, tint(BACKGROUND, 0.62)).class("future");
     let line = Shape::line(top, bottom, stroke(ACCENT, 1.4)).class("cursor");
-    let motion = Motion::At(Point::new(frame.x(time).max(frame.gutter), 0.0));
-    let (window_start, _) = frame.window();
-    let key = window_start.whole().to_string();
-    vec![Shape::group(vec![overlay, line]).on(Layer::Moving).moving(motion).key(key)]
+    let motion = Motion::At(Point::new(layout.x(time).max(layout.gutter), 0.0));
+    let (window_start, _) = layout.window();
+    let key = window_start.whole_micros().to_string();
+    vec![Shape::group(vec![overlay, line]).on_layer(Layer::Moving).with_motion(motion).key(key)]
 }
 
 /// The x coordinate of `time`, clamped to the window. `None` means the end of the window.
-fn clamped_x(frame: &LanesLayout, time: Option<Time>) -> f64 {
-    let (from, to) = frame.window();
-    frame.x(time.map_or(to, |time| Micros::from(time).max(from).min(to)))
+fn clamped_x(layout: &LanesLayout, time: Option<Time>) -> f64 {
+    let (from, to) = layout.window();
+    layout.x(time.map_or(to, |time| Micros::from(time).max(from).min(to)))
 }
 
-fn axis(frame: &LanesLayout) -> Vec<Shape> {
+fn draw_time_axis(layout: &LanesLayout) -> Vec<Shape> {
     let mut shapes = Vec::new();
-    for lane in frame.lanes().iter().filter(|lane| matches!(lane, Endpoint::Client(_))) {
-        let Some(y) = frame.y(*lane) else { continue };
-        let from = Point::new(clamped_x(frame, Some(Time(0))), y);
-        let to = Point::new(clamped_x(frame, None), y);
+    for lane in layout.lanes().iter().filter(|lane| matches!(lane, Endpoint::Client(_))) {
+        let Some(y) = layout.y(*lane) else { continue };
+        let from = Point::new(clamped_x(layout, Some(Time(0))), y);
+        let to = Point::new(clamped_x(layout, None), y);
         shapes.push(Shape::line(from, to, stroke(LINE, 1.2).dashed(2.0, 4.0)));
     }
-    let ticks = frame.ticks();
+
+    let ticks = layout.ticks();
     let font = font(MUTED, SMALL);
     let step = if let [first, second, ..] = ticks[..] { second - first } else { Micros(1_000.0) };
     for tick in ticks {
-        let position = Point::new(frame.x(tick), frame.ends.1 - 3.0);
+        let position = Point::new(layout.x(tick), layout.bottom - 3.0);
         let text = ruler::label(tick, step);
         shapes.push(Shape::line(position, position.moved(0.0, 4.0), stroke(MUTED, 1.0)));
-        if position.x + font.width(&text) / 2.0 < frame.size.width {
+        if position.x + font.width(&text) / 2.0 < layout.size.width {
             shapes.push(label(position.moved(0.0, 13.0), text, font));
         }
     }
@@ -196,35 +205,35 @@ fn axis(frame: &LanesLayout) -> Vec<Shape> {
 
 /// Draws a round's phases as a row of labels. Phases in the first row also get a shaded column behind the lanes.
 ///
-/// The first and last label may extend into the x range `free` around the round. A label that still does not fit
+/// The first and last label may extend into the x range `free_range` around the round. A label that still does not fit
 /// appears only in the tooltip.
-fn phases(row: usize, round: &Round, frame: &LanesLayout, free: Range<f64>) -> Vec<Shape> {
-    let top = frame.head + row as f64 * ROW;
+fn draw_phases(row: usize, round: &Round, layout: &LanesLayout, free_range: Range<f64>) -> Vec<Shape> {
+    let top = layout.header_top + row as f64 * PHASE_ROW_HEIGHT;
     let font = small(SOFT);
     let mut shapes = Vec::new();
     for (index, phase) in round.phases.iter().enumerate() {
         let is_first = index == 0;
         let is_last = index + 1 == round.phases.len();
-        let left = clamped_x(frame, Some(phase.from));
-        let width = clamped_x(frame, phase.to) - left - 1.5;
+        let left = clamped_x(layout, Some(phase.from));
+        let width = clamped_x(layout, phase.to) - left - 1.5;
         let full_name = format!("{} {}", round.name, phase.name);
         let shows_round = is_first && font.width(&full_name) <= width - 5.0;
         let text = if shows_round { full_name.clone() } else { phase.name.into() };
 
-        let min_x = if is_first { free.start + 1.5 } else { left + 1.5 };
-        let max_x = if is_last { free.end - 1.5 } else { left + width };
-        let font = shrunk(&text, font, max_x - min_x);
+        let min_x = if is_first { free_range.start + 1.5 } else { left + 1.5 };
+        let max_x = if is_last { free_range.end - 1.5 } else { left + width };
+        let font = shrink_to_fit(&text, font, max_x - min_x);
         let start = (left + 3.0).min(max_x - font.width(&text));
         let fits = start >= min_x && width >= MIN_NAMED_WIDTH;
         let text = if fits { text } else { String::new() };
 
         let mut parts = vec![
-            Shape::rect(Point::new(left, top), (width, ROW - 3.0), 3.0, fill(SURFACE)),
-            label(Point::new(start, top + ROW / 2.0 - 1.5), text, font),
+            Shape::rect(Point::new(left, top), (width, PHASE_ROW_HEIGHT - 3.0), 3.0, fill(SURFACE)),
+            label(Point::new(start, top + PHASE_ROW_HEIGHT / 2.0 - 1.5), text, font),
         ];
         if row == 0 {
-            let height = frame.ends.1 - frame.ends.0 + 7.0;
-            parts.push(Shape::rect(Point::new(left, frame.ends.0 - 12.0), (width, height), 3.0, tint(SURFACE, 0.7)));
+            let height = layout.bottom - layout.top + 7.0;
+            parts.push(Shape::rect(Point::new(left, layout.top - 12.0), (width, height), 3.0, tint(SURFACE, 0.7)));
         }
         shapes.push(Shape::group(parts).test("step").with("data-step", full_name.clone()).title(full_name));
     }
@@ -232,10 +241,10 @@ fn phases(row: usize, round: &Round, frame: &LanesLayout, free: Range<f64>) -> V
 }
 
 /// Draws the part of a node's lane during which its state is constant, with an icon at the start.
-fn state_segment(interval: &StateInterval, frame: &LanesLayout) -> Option<Shape> {
-    let y = frame.y(Endpoint::Node(interval.node))?;
-    let from = Point::new(clamped_x(frame, Some(interval.from)), y);
-    let to = Point::new(clamped_x(frame, interval.to), y);
+fn draw_state_segment(interval: &StateInterval, layout: &LanesLayout) -> Option<Shape> {
+    let y = layout.y(Endpoint::Node(interval.node))?;
+    let from = Point::new(clamped_x(layout, Some(interval.from)), y);
+    let to = Point::new(clamped_x(layout, interval.to), y);
     let state = interval.state;
     let colour = colour(interval.state.term);
     let (name, paint) = match state.liveness {
@@ -260,26 +269,26 @@ fn state_segment(interval: &StateInterval, frame: &LanesLayout) -> Option<Shape>
     Some(shape.with("data-of", interval.node.to_string()).with("data-state", name))
 }
 
-fn arrow(
+fn draw_arrow(
     flight: &Flight,
-    MessageLine { from, to, lost, open }: MessageLine,
+    MessageLine { from, to, is_lost, is_in_flight }: MessageLine,
     colour: Colour,
     is_selected: bool,
 ) -> Shape {
     let (colour, width) = if is_selected { (ACCENT, 3.0) } else { (colour, 1.2) };
     let opacity = if flight.display.letter.is_empty() && !is_selected { 0.45 } else { 1.0 };
     let paint = stroke(colour, width).opacity(opacity);
-    let mut shapes = vec![Shape::line(from, to, if lost { paint.dashed(3.0, 4.0) } else { paint }).class("line")];
-    if lost {
+    let mut shapes = vec![Shape::line(from, to, if is_lost { paint.dashed(3.0, 4.0) } else { paint }).class("line")];
+    if is_lost {
         shapes.push(Shape::path(glyph::cross(to, 3.5), stroke(BAD, 1.8)));
-    } else if !open {
-        shapes.push(Shape::path(glyph::tip(from, to), tint(colour, opacity)));
+    } else if !is_in_flight {
+        shapes.push(Shape::path(glyph::arrowhead(from, to), tint(colour, opacity)));
     }
-    selectable(flight, (from, to), shapes, is_selected)
+    selectable_message(flight, (from, to), shapes, is_selected)
 }
 
 /// Groups the shapes of a message, and adds a tooltip and a wide, invisible click target.
-pub(super) fn selectable(
+pub(super) fn selectable_message(
     flight: &Flight,
     (from, to): (Point, Point),
     mut shapes: Vec<Shape>,
@@ -292,6 +301,6 @@ pub(super) fn selectable(
         .class_if(matches!(flight.end, FlightEnd::Lost(..)), "lost")
         .class_if(is_selected, "selected")
         .test("flight")
-        .title(wording::flight(flight))
+        .title(wording::describe_flight(flight))
         .selects(Selection::Message(record, copy))
 }

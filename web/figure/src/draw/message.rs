@@ -9,16 +9,16 @@ use crate::shape::colour::{BACKGROUND, FOREGROUND, MUTED, SOFT};
 use crate::shape::{Colour, Shape, fill, font};
 
 /// The radius of a message symbol at full scale, in pixels.
-pub const REACH: f64 = 13.5;
+pub const SYMBOL_RADIUS: f64 = 13.5;
 
 /// Draws the symbol of a message in `colour`.
 #[must_use]
 pub fn symbol(display: &MessageDisplay, colour: Colour, position: Point, scale: f64) -> Shape {
     let letter = display.glyph.map_or(display.letter, |sign| sign.text());
     let shapes = if display.kind == MessageKind::Snapshot {
-        chunk(letter)
+        draw_chunk(letter)
     } else {
-        outline(display.shape, letter, display.filled, colour)
+        draw_outlined_letter(display.shape, letter, display.filled, colour)
     };
     Shape::placed(position, scale, shapes).class("glyph")
 }
@@ -35,19 +35,23 @@ pub fn tag(subject: impl Into<String>) -> Shape {
 pub fn sample(kind: MessageKind, position: Point, scale: f64) -> Shape {
     let (shape, letter, is_filled) = kind.appearance();
     let letter = if kind.is_response() && !letter.is_empty() { "±" } else { letter };
-    let shapes = if kind == MessageKind::Snapshot { chunk(letter) } else { outline(shape, letter, is_filled, MUTED) };
+    let shapes = if kind == MessageKind::Snapshot {
+        draw_chunk(letter)
+    } else {
+        draw_outlined_letter(shape, letter, is_filled, MUTED)
+    };
     Shape::placed(position, scale, shapes)
 }
 
 /// Draws a snapshot chunk, grey like a snapshot in a log.
-fn chunk(letter: &str) -> Vec<Shape> {
+fn draw_chunk(letter: &str) -> Vec<Shape> {
     vec![
         Shape::rect(Point::new(-14.0, -10.0), (28.0, 20.0), 4.0, fill(SOFT)),
         Shape::text(Point::new(0.0, 4.2), letter, font(BACKGROUND, 12.5).bold()),
     ]
 }
 
-fn outline(shape: view_model::Shape, letter: &str, is_filled: bool, colour: Colour) -> Vec<Shape> {
+fn draw_outlined_letter(shape: view_model::Shape, letter: &str, is_filled: bool, colour: Colour) -> Vec<Shape> {
     let (fill_colour, text_colour) = if is_filled { (colour, BACKGROUND) } else { (BACKGROUND, colour) };
     let paint = fill(fill_colour).stroke(colour, 1.9);
     let body = match shape {

@@ -178,9 +178,8 @@ impl FrameOptions {
     /// Returns the node positions for `view`, or `None` if the cluster panel is not shown.
     #[must_use]
     pub fn layout(&self, view: &View, details: cluster::Details) -> Option<Layout> {
-        self.panel_sizes()
-            .find(|(panel, _)| *panel == Panel::Cluster)
-            .map(|(_, size)| ring::layout(view, size, details))
+        let (_, size) = self.panel_sizes().find(|(panel, _)| *panel == Panel::Cluster)?;
+        Some(ring::layout(view, size, details))
     }
 }
 
@@ -188,10 +187,10 @@ impl FrameOptions {
 pub(crate) struct FrameData<'a> {
     pub view: &'a View,
     pub time: Micros,
-    /// Recently dropped messages. Their markers are shown for `linger`.
+    /// Recently dropped messages. Their markers are shown for `fade_duration`.
     pub losses: Vec<Loss>,
-    pub linger: Micros,
-    pub outlook: RingInputs,
+    pub fade_duration: Micros,
+    pub ring_inputs: RingInputs,
     /// The events in `window`.
     pub lanes: &'a Lanes,
     pub window: (Micros, Micros),
@@ -202,31 +201,31 @@ pub(crate) struct FrameData<'a> {
 impl FrameData<'_> {
     /// Renders this frame as a static SVG document.
     pub fn svg(&self, options: &FrameOptions) -> String {
-        let body = svg::layered(&self.sprites(options));
-        let mut label = format!("{} at {}", self.view.name, self.clock());
-        let layout = ring::layout(self.view, options.size(), self.outlook.details);
+        let body = svg::layered_markup(&self.sprites(options));
+        let mut label = format!("{} at {}", self.view.name, self.clock_text());
+        let layout = ring::layout(self.view, options.size(), self.ring_inputs.details);
         for node in crate::scene::ring::nodes(self.view, &layout) {
             label += ". ";
             label += &node.label();
         }
-        document(options, &label, &body)
+        svg_document(options, &label, &body)
     }
 
-    fn clock(&self) -> String {
+    fn clock_text(&self) -> String {
         format!("{} ms", FixedDecimal(self.time.0 / 1_000.0, 0))
     }
 
     fn sprites(&self, options: &FrameOptions) -> Vec<Sprite> {
         let figure_size = options.size();
         let mut corner = Point::default();
-        let background =
-            Shape::rect(corner, (figure_size.width, figure_size.height), 0.0, fill(BACKGROUND)).on(Layer::Background);
+        let background = Shape::rect(corner, (figure_size.width, figure_size.height), 0.0, fill(BACKGROUND))
+            .on_layer(Layer::Background);
         let mut sprites: Vec<Sprite> = svg::sprites(vec![background], corner, options.theme).collect();
         for (panel, size) in options.panel_sizes() {
-            let mut shapes = self.panel(panel, size, options);
+            let mut shapes = self.draw_panel(panel, size, options);
             if corner.y > 0.0 {
                 let separator = Shape::line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(LINE, 0.6));
-                shapes.push(separator.on(Layer::Background));
+                shapes.push(separator.on_layer(Layer::Background));
             }
             sprites.extend(svg::sprites(shapes, corner, options.theme));
             corner.y += size.height;
@@ -234,19 +233,20 @@ impl FrameData<'_> {
         sprites
     }
 
-    fn panel(&self, panel: Panel, size: Size, options: &FrameOptions) -> Vec<Shape> {
+    fn draw_panel(&self, panel: Panel, size: Size, options: &FrameOptions) -> Vec<Shape> {
         let Self { view, time, .. } = *self;
         match panel {
-            Panel::Cluster => ring::shapes(self, size, options),
+            Panel::Cluster => ring::draw(self, size, options),
             Panel::Logs => {
                 [logs::draw(view, size, None, None), logs::moving(view, size, None, time, options.pace)].concat()
             }
             Panel::Lanes => {
-                let frame = LanesLayout::compact(size, view, self.window);
-                lanes::draw(view, self.lanes, &frame, options.window.is_none().then_some(time))
+                let layout = LanesLayout::compact(size, view, self.window);
+                let cursor = if options.window.is_none() { Some(time) } else { None };
+                lanes::draw(view, self.lanes, &layout, cursor)
             }
             Panel::Round => round::draw(view, self.chart, size, 0.0, time, options.pace),
-            Panel::Timers => timers::draw(view, size, time, self.outlook.details),
+            Panel::Timers => timers::draw(view, size, time, self.ring_inputs.details),
             Panel::Board => board::within(view, size, None),
         }
     }
@@ -256,10 +256,10 @@ impl FrameData<'_> {
 #[must_use]
 pub fn still_image(shapes: Vec<Shape>, options: &FrameOptions, label: &str) -> String {
     let sprites: Vec<Sprite> = svg::sprites(shapes, Point::default(), options.theme).collect();
-    document(options, label, &svg::layered(&sprites))
+    svg_document(options, label, &svg::layered_markup(&sprites))
 }
 
-fn document(options: &FrameOptions, label: &str, body: &str) -> String {
+fn svg_document(options: &FrameOptions, label: &str, body: &str) -> String {
     let size = options.size();
     let width = FixedDecimal(size.width, 0);
     let height = FixedDecimal(size.height, 0);

@@ -5,7 +5,7 @@ use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::presentation::view_model;
 use quorumscope_lab::view::{NodeView, View};
 
-use super::text_fit::{SMALL, label, shrunk};
+use super::text_fit::{SMALL, label, shrink_to_fit};
 use crate::scene::geometry::Point;
 use crate::scene::lanes::LanesLayout;
 use crate::scene::layout::Anchor;
@@ -19,52 +19,53 @@ const ROLES_MIN_PITCH: f64 = 28.0;
 
 /// Draws the names of all lanes.
 #[must_use]
-pub fn names(view: &View, frame: &LanesLayout, selected: Option<NodeId>) -> Vec<Shape> {
+pub fn draw(view: &View, layout: &LanesLayout, selected: Option<NodeId>) -> Vec<Shape> {
     let mut shapes = Vec::new();
-    for lane in frame.lanes() {
-        let Some(y) = frame.y(*lane) else { continue };
-        let position = Point::new(frame.gutter - 8.0, y);
+    for lane in layout.lanes() {
+        let Some(y) = layout.y(*lane) else { continue };
+        let position = Point::new(layout.gutter - 8.0, y);
         let shape = match *lane {
             Endpoint::Node(id) => {
                 let Some(node) = view.nodes.get(&id) else { continue };
-                node_name(view, id, node, frame, position, selected == Some(id))
+                draw_node_name(view, id, node, layout, position, selected == Some(id))
             }
-            Endpoint::Client(id) => client_name(id, frame, position),
+            Endpoint::Client(id) => draw_client_name(id, layout, position),
         };
         shapes.push(shape.class("lane-name").test(format!("lane-{lane}")).key(lane.to_string()));
     }
     shapes
 }
 
-fn client_name(id: ClientId, frame: &LanesLayout, position: Point) -> Shape {
-    let font = font(SOFT, frame.pitch().min(12.0)).bold().anchor(Anchor::End);
+fn draw_client_name(id: ClientId, layout: &LanesLayout, position: Point) -> Shape {
+    let font = font(SOFT, layout.pitch().min(12.0)).bold().anchor(Anchor::End);
     let name = match view_model::client_name(id) {
-        Some(name) if font.width(name) <= frame.gutter - 9.0 => String::from(name),
+        Some(name) if font.width(name) <= layout.gutter - 9.0 => String::from(name),
         Some(_) | None => id.to_string(),
     };
-    let button = background(frame, position, Paint::default()).button(Selection::Client(id), name.clone(), false);
+    let button =
+        button_background(layout, position, Paint::default()).button(Selection::Client(id), name.clone(), false);
     Shape::group(vec![button, label(position, name, font).class("name").aria_hidden()]).selects(Selection::Client(id))
 }
 
-fn background(frame: &LanesLayout, position: Point, paint: Paint) -> Shape {
-    let height = frame.pitch().min(30.0);
-    Shape::rect(Point::new(2.0, position.y - height / 2.0), (frame.gutter - 6.0, height), 5.0, paint).class("back")
+fn button_background(layout: &LanesLayout, position: Point, paint: Paint) -> Shape {
+    let height = layout.pitch().min(30.0);
+    Shape::rect(Point::new(2.0, position.y - height / 2.0), (layout.gutter - 6.0, height), 5.0, paint).class("back")
 }
 
-fn node_name(
+fn draw_node_name(
     view: &View,
     id: NodeId,
     node: &NodeView,
-    frame: &LanesLayout,
+    layout: &LanesLayout,
     position: Point,
     is_selected: bool,
 ) -> Shape {
-    let is_wide = frame.gutter >= ROLES_MIN_GUTTER;
-    let has_two_lines = frame.pitch() >= ROLES_MIN_PITCH;
-    let max_width = frame.gutter - 10.0;
-    let fitting_size = (frame.gutter - 9.0) / font(FOREGROUND, 1.0).bold().width(&id.to_string());
-    let font_size = frame.pitch().min(13.0).min(fitting_size);
-    let colour = |usual| if node.is_byzantine { BAD } else { usual };
+    let is_wide = layout.gutter >= ROLES_MIN_GUTTER;
+    let has_two_lines = layout.pitch() >= ROLES_MIN_PITCH;
+    let max_width = layout.gutter - 10.0;
+    let fitting_size = (layout.gutter - 9.0) / font(FOREGROUND, 1.0).bold().width(&id.to_string());
+    let font_size = layout.pitch().min(13.0).min(fitting_size);
+    let colour = |honest_colour| if node.is_byzantine { BAD } else { honest_colour };
     let name_font = font(colour(FOREGROUND), font_size).bold().anchor(Anchor::End);
     let role_font = font(colour(MUTED), SMALL).anchor(Anchor::End);
 
@@ -84,18 +85,19 @@ fn node_name(
     } else {
         conviction_mark.into()
     };
-    let role_font = shrunk(&role, role_font, max_width);
+    let role_font = shrink_to_fit(&role, role_font, max_width);
     let role = role_font.fit(&role, max_width);
-    let rise = if role.is_empty() { 0.0 } else { 6.0 };
+    let name_offset = if role.is_empty() { 0.0 } else { 6.0 };
     let texts = vec![
-        label(position.moved(0.0, -rise), name, name_font).class("name"),
+        label(position.moved(0.0, -name_offset), name, name_font).class("name"),
         label(position.moved(0.0, 7.0), role, role_font).class("role"),
     ];
 
     let status = view_model::status_label(view.role_display(node), view.member_status(id));
     let status = view_model::marked(&status, node.is_byzantine, is_convicted);
     let paint = if is_selected { fill(SURFACE) } else { Paint::default() };
-    let button = background(frame, position, paint).button(Selection::Node(id), format!("{id}, {status}"), is_selected);
+    let button =
+        button_background(layout, position, paint).button(Selection::Node(id), format!("{id}, {status}"), is_selected);
     Shape::group(vec![button, Shape::group(texts).aria_hidden()])
         .selects(Selection::Node(id))
         .with("data-node", id.to_string())

@@ -9,7 +9,7 @@ use quorumscope_lab::presentation::view_model::{self, RingStyle};
 use super::cluster::{Details, Highlights};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Layout, MIN_RADIUS, RIM};
+use crate::scene::layout::{Layout, MIN_RADIUS, RIM_WIDTH};
 use crate::scene::ring::{NodeShape, VoteDot, status_name};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, MUTED, SOFT, SURFACE, TERMS};
 use crate::shape::{Colour, Font, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
@@ -17,13 +17,16 @@ use crate::shape::{Colour, Font, Layer, Motion, Paint, Selection, Shape, fill, f
 const CENTER: Point = Point::new(0.0, 0.0);
 
 /// The corner of the node in which each icon is drawn.
-const DISK: (f64, f64) = (1.0, 1.0);
-const METER: (f64, f64) = (-1.0, 1.0);
-const BADGE: (f64, f64) = (1.0, -1.0);
-const SEAL: (f64, f64) = (-1.0, -1.0);
+const DISK_CORNER: (f64, f64) = (1.0, 1.0);
+const METER_CORNER: (f64, f64) = (-1.0, 1.0);
+const BADGE_CORNER: (f64, f64) = (1.0, -1.0);
+const SEAL_CORNER: (f64, f64) = (-1.0, -1.0);
+
+/// A timer with less than this share left is drawn thicker.
+const EXPIRING_SHARE: f64 = 0.12;
 
 /// Draws a node and its label. The circle is the button, and its accessible name describes the node's state.
-pub(super) fn node(
+pub(super) fn draw(
     shape: &NodeShape,
     label: &[Shape],
     layout: &Layout,
@@ -40,9 +43,10 @@ pub(super) fn node(
     let colour = TERMS[if details.terms { shape.hue as usize } else { 1 }];
     let radius =
         if ring == RingStyle::Small { (full_radius * 0.88).max(full_radius.min(MIN_RADIUS)) } else { full_radius };
+
     let is_selected = highlights.selection.and_then(Selection::node) == Some(id);
     let is_chosen = highlights.chosen.contains(&id);
-    let is_in_violation = shape.differs.is_some() && layout.banner.is_some();
+    let is_in_violation = shape.conflict_label.is_some() && layout.banner.is_some();
     let halo_paint = if is_chosen {
         stroke(ACCENT, 2.5).dashed(5.0, 5.0)
     } else if is_selected {
@@ -52,7 +56,8 @@ pub(super) fn node(
     } else {
         Paint::default()
     };
-    let mut body = Shape::circle(CENTER, radius, outline(ring, shape.part, colour)).class("body");
+
+    let mut body = Shape::circle(CENTER, radius, outline_paint(ring, shape.membership, colour)).class("body");
     body = if details.controls {
         body.button(Selection::Node(id), shape.label(), is_selected)
     } else {
@@ -62,21 +67,24 @@ pub(super) fn node(
         body = body.with("aria-describedby", definition);
     }
 
-    let mut contents = interior(shape, ring, colour, radius, layout, details, highlights);
-    contents.extend(icons(shape, colour, full_radius, details));
+    let mut contents = draw_interior(shape, ring, colour, radius, layout, details, highlights);
+    contents.extend(draw_icons(shape, colour, full_radius, details));
     contents.extend_from_slice(label);
     let background = Shape::circle(CENTER, radius, fill(BACKGROUND));
-    let halo = Shape::circle(CENTER, full_radius + RIM - 1.0, halo_paint).class("halo");
+    let halo = Shape::circle(CENTER, full_radius + RIM_WIDTH - 1.0, halo_paint).class("halo");
 
     let mut node = Shape::group(vec![background, halo, body, Shape::group(contents).aria_hidden()]).class("node");
     node = node.class_if(is_selected, "selected").class_if(is_chosen, "chosen").class_if(shape.is_byzantine, "liar");
     node = node.with("data-node", id.to_string()).with("data-role", shape.role.name());
-    node = node.with("data-part", membership_name(shape.part)).with("data-term", shape.term.0.to_string());
+    node = node.with("data-part", membership_name(shape.membership)).with("data-term", shape.term.0.to_string());
     node = node.with("data-status", status_name(shape.liveness));
     if let Some(threat) = &shape.threat {
         node = node.with("data-threat", threat.level);
     }
-    node.test(format!("node-{id}")).key(id.to_string()).selects(Selection::Node(id)).moving(Motion::At(shape.position))
+    node.test(format!("node-{id}"))
+        .key(id.to_string())
+        .selects(Selection::Node(id))
+        .with_motion(Motion::At(shape.position))
 }
 
 /// Draws the timer around the node at `center`, with the share `remaining`. It is a circle with one long dash, so
@@ -84,14 +92,14 @@ pub(super) fn node(
 pub(super) fn timer(center: Point, node_radius: f64, colour: Colour, remaining: f64) -> Shape {
     let radius = node_radius + 6.0;
     let circumference = core::f64::consts::TAU * radius;
-    let is_about_to_expire = remaining < 0.12;
+    let is_about_to_expire = remaining < EXPIRING_SHARE;
     let paint = if is_about_to_expire { stroke(colour, 4.2) } else { stroke(colour, 2.8).opacity(0.75) };
     let circle = Shape::circle(CENTER, radius, paint.dashed(circumference, circumference + 8.0));
-    let timer = Shape::turned(center, -90.0, vec![circle]).class("timer");
-    timer.moving(Motion::DashOffset(circumference * (1.0 - remaining))).on(Layer::Background)
+    let timer = Shape::rotated(center, -90.0, vec![circle]).class("timer");
+    timer.with_motion(Motion::DashOffset(circumference * (1.0 - remaining))).on_layer(Layer::Background)
 }
 
-fn outline(ring: RingStyle, membership: MemberStatus, colour: Colour) -> Paint {
+fn outline_paint(ring: RingStyle, membership: MemberStatus, colour: Colour) -> Paint {
     let plain = tint(colour, 0.14).stroke(colour, 2.0);
     let paint = match ring {
         RingStyle::Plain => plain,
@@ -121,7 +129,7 @@ fn small_font(layout: &Layout) -> Font {
 }
 
 /// Draws the inside of a node. From top to bottom: the role icon, the name, the role and the term.
-fn interior(
+fn draw_interior(
     shape: &NodeShape,
     ring: RingStyle,
     colour: Colour,
@@ -140,7 +148,7 @@ fn interior(
     let has_role = has_role_inside(shape, layout, details);
     let term_label = if details.terms { shape.short_term_label.as_ref() } else { None };
     // In multiples of the radius: the size of the name, its baseline, and the height of the icon above the centre.
-    let (name_scale, baseline, icon) = match (has_role, term_label.is_some()) {
+    let (name_scale, baseline, icon_height) = match (has_role, term_label.is_some()) {
         (true, true) => (0.42, -0.11, 0.7),
         (false, false) => (0.5, 0.2, 0.6),
         (true, false) | (false, true) => (0.5, 0.08, 0.62),
@@ -159,9 +167,9 @@ fn interior(
         position.y += detail_font.size * 1.05;
     }
     if let Some(label) = term_label {
-        let chord = 2.0 * (radius * radius - position.y * position.y).max(0.0).sqrt();
+        let available_width = 2.0 * (radius * radius - position.y * position.y).max(0.0).sqrt();
         let number = shape.term.within_instance().0.to_string();
-        let term = if detail_font.width(label) <= chord { label.as_str() } else { number.as_str() };
+        let term = if detail_font.width(label) <= available_width { label.as_str() } else { number.as_str() };
         let text = Shape::text(position, term, detail_font).class("term");
         shapes.push(match &highlights.term {
             Some((word, _)) => text.with("data-word", word).with("data-drawn", ""),
@@ -169,8 +177,8 @@ fn interior(
         });
     }
 
-    let icon_position = Point::new(0.0, -radius * icon);
-    if let Some(icon) = role_icon(ring, shape.part, icon_position, radius, colour) {
+    let icon_position = Point::new(0.0, -radius * icon_height);
+    if let Some(icon) = role_icon(ring, shape.membership, icon_position, radius, colour) {
         shapes.push(icon);
     }
     if ring == RingStyle::Dashed {
@@ -218,62 +226,67 @@ fn vote_dot(vote: &VoteDot, center: Point, radius: f64, colour: Colour) -> Shape
 }
 
 /// The position and scale of the icon in a corner of a node.
-fn corner((x, y): (f64, f64), radius: f64) -> (Point, f64) {
+fn icon_placement((x, y): (f64, f64), radius: f64) -> (Point, f64) {
     let offset = (radius + 6.0) * 0.71;
     (Point::new(x * offset, y * offset), (radius / 38.0).clamp(0.5, 1.0))
 }
 
 /// The position and scale of a node's disk icon.
 pub(super) fn disk_position(radius: f64) -> (Point, f64) {
-    corner(DISK, radius)
+    icon_placement(DISK_CORNER, radius)
 }
 
 /// The circles that a node and its icons occupy, as centre and radius.
-pub(super) fn discs(shape: &NodeShape, radius: f64) -> impl Iterator<Item = (Point, f64)> {
-    let has_badge = shape.is_byzantine || badge(shape.part).is_some();
+pub(super) fn occupied_discs(shape: &NodeShape, radius: f64) -> impl Iterator<Item = (Point, f64)> {
+    let has_badge = shape.is_byzantine || membership_badge(shape.membership).is_some();
     let corners = [
-        (DISK, true),
-        (METER, shape.threat.is_some() || shape.is_tab),
-        (BADGE, has_badge),
-        (SEAL, shape.verdict.is_some()),
+        (DISK_CORNER, true),
+        (METER_CORNER, shape.threat.is_some() || shape.is_tab),
+        (BADGE_CORNER, has_badge),
+        (SEAL_CORNER, shape.conviction.is_some()),
     ];
-    let icon_corners =
-        corners.into_iter().filter(|(_, is_shown)| *is_shown).map(move |(direction, _)| corner(direction, radius));
-    icon_corners.map(|(center, scale)| (center, 13.0 * scale)).chain([(CENTER, radius + RIM)])
+    let icon_corners = corners
+        .into_iter()
+        .filter(|(_, is_shown)| *is_shown)
+        .map(move |(direction, _)| icon_placement(direction, radius));
+    icon_corners.map(|(center, scale)| (center, 13.0 * scale)).chain([(CENTER, radius + RIM_WIDTH)])
 }
 
-fn icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) -> Vec<Shape> {
+fn draw_icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) -> Vec<Shape> {
     let in_corner = |direction, shapes| {
-        let (position, scale) = corner(direction, radius);
+        let (position, scale) = icon_placement(direction, radius);
         Shape::placed(position, scale, shapes)
     };
     let mut icon_shapes = Vec::new();
     if details.disks && shape.is_writing {
-        icon_shapes.push(in_corner(DISK, disk()).class("disk"));
+        icon_shapes.push(in_corner(DISK_CORNER, disk_icon()).class("disk"));
     }
     if let Some(threat) = &shape.threat {
-        icon_shapes.push(in_corner(METER, meter(threat.step)).class("meter"));
+        icon_shapes.push(in_corner(METER_CORNER, meter(threat.step)).class("meter"));
     } else if shape.is_tab {
-        icon_shapes.push(in_corner(METER, browser_tab()).test(format!("tab-{}", shape.id)));
+        icon_shapes.push(in_corner(METER_CORNER, browser_tab()).test(format!("tab-{}", shape.id)));
     }
     // Byzantine protocols have no joining or leaving voters, so the mask can reuse the corner of the membership badge.
     if shape.is_byzantine {
         let rim = Shape::circle(CENTER, 13.0, fill(BACKGROUND).stroke(BAD, 1.6)).solid();
         let mask = Shape::path(glyph::MASK, fill(BAD));
         let eyes = Shape::path(glyph::MASK_EYES, stroke(BACKGROUND, 1.8));
-        icon_shapes.push(in_corner(BADGE, vec![rim, mask, eyes]).class("mask").test(format!("liar-{}", shape.id)));
-    } else if let Some(letter) = badge(shape.part) {
+        icon_shapes
+            .push(in_corner(BADGE_CORNER, vec![rim, mask, eyes]).class("mask").test(format!("liar-{}", shape.id)));
+    } else if let Some(letter) = membership_badge(shape.membership) {
         let rim = Shape::circle(CENTER, 10.0, fill(BACKGROUND).stroke(colour, 1.6)).solid();
         let text = Shape::text(Point::new(0.0, 5.0), letter, font(FOREGROUND, 15.0).bold().mono());
-        icon_shapes.push(in_corner(BADGE, vec![rim, text]));
+        icon_shapes.push(in_corner(BADGE_CORNER, vec![rim, text]));
     }
-    if let Some(verdict) = &shape.verdict {
-        icon_shapes.push(in_corner(SEAL, seal()).class("seal").title(verdict).test(format!("convicted-{}", shape.id)));
+    if let Some(conviction) = &shape.conviction {
+        icon_shapes.push(
+            in_corner(SEAL_CORNER, seal()).class("seal").title(conviction).test(format!("convicted-{}", shape.id)),
+        );
     }
     icon_shapes
 }
 
-fn badge(membership: MemberStatus) -> Option<&'static str> {
+fn membership_badge(membership: MemberStatus) -> Option<&'static str> {
     match membership {
         MemberStatus::Joining => Some("+"),
         MemberStatus::Leaving => Some("−"),
@@ -288,7 +301,7 @@ fn badge(membership: MemberStatus) -> Option<&'static str> {
 }
 
 /// Draws the icon of a disk write in progress.
-fn disk() -> Vec<Shape> {
+fn disk_icon() -> Vec<Shape> {
     let side = fill(SOFT).stroke(SOFT, 1.2);
     let top = fill(BACKGROUND).stroke(SOFT, 1.2);
     vec![Shape::path("M-9-3v6a9 3 0 0 0 18 0v-6", side), Shape::path("M-9-3a9 3 0 0 0 18 0a9 3 0 0 0-18 0", top)]
@@ -317,8 +330,8 @@ pub fn meter(step: u8) -> Vec<Shape> {
 /// Draws the § badge, centred on the origin, that marks a node proven to be Byzantine.
 #[must_use]
 pub fn seal() -> Vec<Shape> {
-    let plate = Shape::rect(Point::new(-10.0, -10.0), (20.0, 20.0), 4.0, fill(FOREGROUND).stroke(BACKGROUND, 2.0));
-    vec![plate, Shape::text(Point::new(0.0, 5.0), "§", font(BACKGROUND, 16.0).bold().mono())]
+    let backdrop = Shape::rect(Point::new(-10.0, -10.0), (20.0, 20.0), 4.0, fill(FOREGROUND).stroke(BACKGROUND, 2.0));
+    vec![backdrop, Shape::text(Point::new(0.0, 5.0), "§", font(BACKGROUND, 16.0).bold().mono())]
 }
 
 fn membership_name(membership: MemberStatus) -> &'static str {

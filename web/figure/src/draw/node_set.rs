@@ -7,7 +7,7 @@ use quorumscope_lab::view::View;
 
 use super::cluster::{Details, Layers};
 use crate::scene::geometry::{Point, atan2};
-use crate::scene::layout::{Layout, RIM};
+use crate::scene::layout::{Layout, RIM_WIDTH};
 use crate::scene::occupancy::Occupancy;
 use crate::shape::colour::{BACKGROUND, FOREGROUND};
 use crate::shape::{Bounds, Colour, Shape, fill, font, stroke};
@@ -28,13 +28,14 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
         // Rival candidates and conflicting values can share a term. Any hue would suggest another term.
         colours.push(if colours.contains(&colour) { FOREGROUND } else { colour });
         layers.below.push(hull(nodes, layout, colours[rank], rank));
+
         let text = format!("{} of {voter_count} {predicate}", nodes.len());
         // A caption belongs to the part of its set that the other set does not cover.
         let is_shared = |node: &&NodeId| sets.len() > 1 && sets.iter().all(|set| set.nodes.contains(node));
         let unshared: Vec<NodeId> = nodes.iter().filter(|node| !is_shared(node)).copied().collect();
         let own_centroid = centroid(if unshared.is_empty() { nodes } else { &unshared }, layout);
         let position = centroid(nodes, layout).towards(own_centroid, 0.6);
-        if let Some(caption) = caption(&text, colours[rank], position, nodes, layout, occupancy) {
+        if let Some(caption) = draw_caption(&text, colours[rank], position, nodes, layout, occupancy) {
             layers.above.push(caption);
         }
     }
@@ -44,7 +45,7 @@ pub(super) fn draw(view: &View, layout: &Layout, details: Details, occupancy: &m
         let text = if shared.is_empty() { "no node in both".into() } else { format!("in both: {}", names.join(", ")) };
         let middle = layout.area.center();
         let position = if shared.is_empty() { middle } else { centroid(&shared, layout).towards(middle, 0.45) };
-        if let Some(caption) = caption(&text, FOREGROUND, position, &[], layout, occupancy) {
+        if let Some(caption) = draw_caption(&text, FOREGROUND, position, &[], layout, occupancy) {
             layers.above.push(caption);
         }
     }
@@ -58,28 +59,29 @@ pub(super) fn hull(nodes: &[NodeId], layout: &Layout, colour: Colour, rank: usiz
     let middle = centroid(nodes, layout);
     let mut corners: Vec<(f64, Point)> = nodes
         .iter()
-        .filter_map(|node| layout.node(*node))
+        .filter_map(|node| layout.node_position(*node))
         .map(|position| (atan2(position.y - middle.y, position.x - middle.x), position))
         .collect();
     small_sort::sort(&mut corners, |(angle, _), (other_angle, _)| angle < other_angle);
+
     let Some((_, first)) = corners.first() else { return Shape::group(Vec::new()) };
-    let reach = layout.radius + RIM - 1.0 + 4.0 * rank as f64;
-    // A wide stroke with round joins grows the polygon by `reach`.
+    let ring_radius = layout.radius + RIM_WIDTH - 1.0 + 4.0 * rank as f64;
+    // A wide stroke with round joins grows the polygon by `ring_radius`.
     let mut outline = format!("M{first}");
     for (_, corner) in &corners {
         outline += &format!("L{corner}");
     }
     outline.push('Z');
-    let mut shapes = vec![Shape::path(outline, fill(colour).stroke(colour, 2.0 * reach).opacity(0.13))];
+    let mut shapes = vec![Shape::path(outline, fill(colour).stroke(colour, 2.0 * ring_radius).opacity(0.13))];
     let ring = if rank == 0 { stroke(colour, 2.2) } else { stroke(colour, 3.0).dashed(9.0, 8.0) };
-    shapes.extend(corners.iter().map(|(_, position)| Shape::circle(*position, reach, ring)));
+    shapes.extend(corners.iter().map(|(_, position)| Shape::circle(*position, ring_radius, ring)));
     Shape::group(shapes).class("node-set")
 }
 
 fn centroid(nodes: &[NodeId], layout: &Layout) -> Point {
     let mut sum = Point::default();
     let mut count = 0.0_f64;
-    for position in nodes.iter().filter_map(|node| layout.node(*node)) {
+    for position in nodes.iter().filter_map(|node| layout.node_position(*node)) {
         sum = sum.moved(position.x, position.y);
         count += 1.0;
     }
@@ -88,7 +90,7 @@ fn centroid(nodes: &[NodeId], layout: &Layout) -> Point {
 
 /// Draws a caption near `position`, or else near one of `members`. If there are members, the closest node is one of
 /// them: beside another node, the caption would seem to describe that node.
-fn caption(
+fn draw_caption(
     text: &str,
     colour: Colour,
     position: Point,
@@ -96,22 +98,25 @@ fn caption(
     layout: &Layout,
     occupancy: &mut Occupancy,
 ) -> Option<Shape> {
-    let bold = font(colour, (layout.space.font_size * 0.9).max(10.5)).bold();
-    let size = (bold.width(text) + bold.size * 0.8, bold.size * 1.6);
-    let is_clear =
-        |bounds: &Bounds| members.is_empty() || closest(*bounds, layout).is_some_and(|node| members.contains(&node));
-    let mut starts = core::iter::once(position).chain(members.iter().filter_map(|node| layout.node(*node)));
-    let bounds = starts.find_map(|start| occupancy.free_positions(start, size, layout.area).find(is_clear))?;
+    let bold_font = font(colour, (layout.space.font_size * 0.9).max(10.5)).bold();
+    let size = (bold_font.width(text) + bold_font.size * 0.8, bold_font.size * 1.6);
+    let is_clear = |bounds: &Bounds| {
+        members.is_empty() || closest_node_to(*bounds, layout).is_some_and(|node| members.contains(&node))
+    };
+    let mut search_origins =
+        core::iter::once(position).chain(members.iter().filter_map(|node| layout.node_position(*node)));
+    let bounds =
+        search_origins.find_map(|origin| occupancy.free_positions(origin, size, layout.area).find(is_clear))?;
     occupancy.boxes.push(bounds);
-    let plate = Shape::rect(bounds.from, size, 5.0, fill(BACKGROUND).stroke(colour, 1.0));
+    let backdrop = Shape::rect(bounds.from, size, 5.0, fill(BACKGROUND).stroke(colour, 1.0));
     Some(Shape::group(vec![
-        plate,
-        Shape::text(bounds.center().moved(0.0, bold.size * 0.35), text, bold).test("node-set").label(),
+        backdrop,
+        Shape::text(bounds.center().moved(0.0, bold_font.size * 0.35), text, bold_font).test("node-set").label(),
     ]))
 }
 
 /// The node that is closest to the centre of `bounds`.
-fn closest(bounds: Bounds, layout: &Layout) -> Option<NodeId> {
+fn closest_node_to(bounds: Bounds, layout: &Layout) -> Option<NodeId> {
     let mut closest_node = None;
     let mut min_distance = f64::INFINITY;
     for (node, position) in layout.nodes() {
@@ -130,32 +135,33 @@ mod tests {
 
     use super::*;
     use crate::draw::cluster::{ClusterPicture, Highlights};
-    use crate::draw::round_tests::{played, tagged};
+    use crate::draw::round_tests::{find_by_test_id, run_timeline};
     use crate::scene::layout::{Size, Space};
     use crate::shape::Geometry;
 
     #[test]
     fn caption_is_closest_to_a_member_of_its_set() {
         let details = Details { quorums: true, values: true, ..Details::default() };
-        let mut checked = 0;
+        let mut checked_count = 0;
         for (page, ms) in [(1, 548), (2, 544), (3, 552)] {
-            let mut timeline = played(&format!("pbft-two-faced-primary/{page}"), ms);
+            let mut timeline = run_timeline(&format!("pbft-two-faced-primary/{page}"), ms);
             let view = timeline.view_at(timeline.position_at(Time(ms * 1_000)));
             for (width, height, font_size) in [(795.0, 638.0, 14.0), (488.0, 368.0, 14.0), (390.0, 354.0, 11.5)] {
                 let space = Space { size: Size { width, height }, reserved: (2.0, 2.0), font_size };
-                let picture = ClusterPicture::new(view, Layout::new(space, &details.cast(view)), details, false);
+                let picture =
+                    ClusterPicture::new(view, Layout::new(space, &details.participants(view)), details, false);
                 let shapes = picture.nodes(&Highlights::default());
                 let sets = view_model::node_sets(view);
-                for caption in tagged(&shapes, "node-set") {
+                for caption in find_by_test_id(&shapes, "node-set") {
                     let Geometry::Text(position, text, font) = &caption.geometry else { continue };
                     let Some(set) = sets.iter().find(|set| text.ends_with(&set.predicate)) else { continue };
                     let centre = Bounds::new(position.moved(0.0, -font.size * 0.35), 0.0, 0.0);
-                    let node = closest(centre, &picture.layout).expect("a node");
+                    let node = closest_node_to(centre, &picture.layout).expect("a node");
                     assert!(set.nodes.contains(&node), "page {page} at {width}: `{text}` is beside {node}");
-                    checked += 1;
+                    checked_count += 1;
                 }
             }
         }
-        assert!(checked >= 15, "only {checked} of 18 captions are drawn");
+        assert!(checked_count >= 15, "only {checked_count} of 18 captions are drawn");
     }
 }

@@ -29,47 +29,54 @@ pub(crate) struct RingInputs {
     pub details: Details,
     /// The partition sides after the next link change, and the progress of the transition to them from 0 to 1. The
     /// transition ends at the time of the change.
-    pub coming: Option<(Vec<Vec<NodeId>>, f64)>,
+    pub next_partition: Option<(Vec<Vec<NodeId>>, f64)>,
 }
 
-fn space(size: Size) -> Space {
+fn cluster_space(size: Size) -> Space {
     Space { size, reserved: (2.0, LEGEND_HEIGHT), font_size: 11.5 }
 }
 
 pub(super) fn layout(view: &View, size: Size, details: Details) -> Layout {
-    Layout::new(space(size), &details.cast(view))
+    Layout::new(cluster_space(size), &details.participants(view))
 }
 
-pub(super) fn shapes(frame: &FrameData<'_>, size: Size, options: &FrameOptions) -> Vec<Shape> {
-    let details = frame.outlook.details;
+pub(super) fn draw(frame: &FrameData<'_>, size: Size, options: &FrameOptions) -> Vec<Shape> {
+    let details = frame.ring_inputs.details;
     let view = frame.view;
-    let participants = details.cast(frame.view);
-    let mut layout = Layout::new(space(size), &participants);
-    if let Some((groups, share)) = &frame.outlook.coming
+    let participants = details.participants(frame.view);
+    let mut layout = Layout::new(cluster_space(size), &participants);
+    if let Some((groups, share)) = &frame.ring_inputs.next_partition
         && *groups != participants.groups
     {
-        let next_layout = Layout::new(space(size), &Participants { groups: groups.clone(), ..participants });
-        layout = next_layout.coming_from(&layout, *share);
+        let next_layout = Layout::new(cluster_space(size), &Participants { groups: groups.clone(), ..participants });
+        layout = next_layout.interpolated_from(&layout, *share);
     }
-    let cluster = ClusterPicture::new(view, layout, details, frame.outlook.weakened);
+
+    let cluster = ClusterPicture::new(view, layout, details, frame.ring_inputs.weakened);
     let selection = options.selected.map(Selection::Node);
-    let traffic =
-        TrafficFrame { time: frame.time, pace: options.pace, losses: &frame.losses, linger: frame.linger, selection };
+    let traffic = TrafficFrame {
+        time: frame.time,
+        pace: options.pace,
+        losses: &frame.losses,
+        fade_duration: frame.fade_duration,
+        selection,
+    };
+
     let mut shapes = cluster.background(view, None);
     shapes.extend(cluster.timers(view, frame.time));
     shapes.extend(cluster.messages(view, traffic, &[]));
     shapes.extend(cluster.losses(traffic));
     shapes.extend(cluster.nodes(&Highlights { selection, ..Highlights::default() }));
     if details.legend || details.commits {
-        shapes.extend(legend(view, &cluster, size));
+        shapes.extend(draw_legend(view, &cluster, size));
     }
     let corner = Point::new(size.width - 10.0, size.height - 9.0);
-    shapes.push(Shape::text(corner, frame.clock(), font(MUTED, 11.0).anchor(Anchor::End)).label());
+    shapes.push(Shape::text(corner, frame.clock_text(), font(MUTED, 11.0).anchor(Anchor::End)).label());
     shapes
 }
 
 /// Draws as many of the latest terms and of the message symbols in the picture as fit.
-fn legend(view: &View, cluster: &ClusterPicture, size: Size) -> Vec<Shape> {
+fn draw_legend(view: &View, cluster: &ClusterPicture, size: Size) -> Vec<Shape> {
     let mut items: Vec<(Shape, String)> = Vec::new();
     let max_terms = if cluster.details.terms { (size.width / 200.0) as usize } else { 0 };
     for term in table::legend_terms(view, max_terms) {
@@ -85,13 +92,13 @@ fn legend(view: &View, cluster: &ClusterPicture, size: Size) -> Vec<Shape> {
     let mut position = Point::new(10.0, size.height - 9.0);
     let mut shapes = Vec::new();
     for (symbol, text) in items {
-        let next = position.moved(text_font.width(&text) + 29.0, 0.0);
-        if next.x > max_width + 12.0 {
+        let next_position = position.moved(text_font.width(&text) + 29.0, 0.0);
+        if next_position.x > max_width + 12.0 {
             break;
         }
         let text = Shape::text(Point::new(17.0, 0.0), text, text_font).label();
         shapes.push(Shape::placed(position, 1.0, vec![symbol, text]));
-        position = next;
+        position = next_position;
     }
     shapes
 }

@@ -1,8 +1,8 @@
 //! Draws a round as in the papers: a lane for each client and node, and an equal-width column for each phase.
 //!
 //! Every arrow spans its column, regardless of the message's latency. [`static_layer`] draws the whole round faintly,
-//! and [`filled`] overlays the part up to the cursor. `tally` adds each node's vote counts. Shapes that reveal future
-//! events have the class `ahead`, so that a lesson can hide them.
+//! and [`progress_layer`] overlays the part up to the cursor. `tally` adds each node's vote counts. Shapes that reveal
+//! future events have the class `ahead`, so that a lesson can hide them.
 
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::NodeId;
@@ -12,8 +12,8 @@ use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::presentation::view_model::{Glyph, VoteTags};
 use quorumscope_lab::view::View;
 
-use super::lanes::{colour as term_colour, selectable};
-use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, shrunk};
+use super::lanes::{colour as term_colour, selectable_message};
+use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, shrink_to_fit};
 use super::{names, tally, wording};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
@@ -33,65 +33,69 @@ const CROWDED_COLUMN: usize = 30;
 /// Draws the whole round, leaving `reserved` pixels free to the right of the title.
 #[must_use]
 pub fn draw(view: &View, chart: &Chart, size: Size, reserved: f64, time: Micros, pace: Pace) -> Vec<Shape> {
-    let steps = RoundLayout::new(size, reserved, view, chart, time);
-    let mut shapes = static_layer(chart, &steps, None);
-    shapes.extend(filled(chart, &steps, time, pace));
-    shapes.extend(state_layer(view, chart, &steps, None));
+    let layout = RoundLayout::new(size, reserved, view, chart, time);
+    let mut shapes = static_layer(chart, &layout, None);
+    shapes.extend(progress_layer(chart, &layout, time, pace));
+    shapes.extend(state_layer(view, chart, &layout, None));
     shapes
 }
 
 /// Draws the parts that depend on `view`: the lane names and each node's vote tally.
 #[must_use]
-pub fn state_layer(view: &View, chart: &Chart, steps: &RoundLayout, selection: Option<Selection>) -> Vec<Shape> {
-    let mut shapes = names::names(view, &steps.frame, selection.and_then(Selection::node));
+pub fn state_layer(view: &View, chart: &Chart, layout: &RoundLayout, selection: Option<Selection>) -> Vec<Shape> {
+    let mut shapes = names::draw(view, &layout.frame, selection.and_then(Selection::node));
     for (id, _) in view.nodes.iter().filter(|(_, node)| node.is_byzantine) {
-        let Some(y) = steps.frame.y(Endpoint::Node(*id)) else { continue };
-        let from = Point::new(steps.x(0), y);
-        let to = Point::new(steps.x(steps.shown.len()), y);
-        shapes.push(Shape::line(from, to, stroke(BAD, 1.8).dashed(7.0, 5.0)).on(Layer::Background).class("future"));
+        let Some(y) = layout.frame.y(Endpoint::Node(*id)) else { continue };
+        let from = Point::new(layout.x(0), y);
+        let to = Point::new(layout.x(layout.shown.len()), y);
+        shapes
+            .push(Shape::line(from, to, stroke(BAD, 1.8).dashed(7.0, 5.0)).on_layer(Layer::Background).class("future"));
     }
-    shapes.extend(tally::draw(view, chart, steps));
+    shapes.extend(tally::draw(view, chart, layout));
     shapes
 }
 
 /// Draws the columns, the lanes, and a faint arrow for every message.
 #[must_use]
-pub fn static_layer(chart: &Chart, steps: &RoundLayout, selection: Option<Selection>) -> Vec<Shape> {
-    let subjects = VoteTags::of(chart.flights().map(|flight| &flight.display));
+pub fn static_layer(chart: &Chart, layout: &RoundLayout, selection: Option<Selection>) -> Vec<Shape> {
+    let vote_tags = VoteTags::of(chart.flights().map(|flight| &flight.display));
     let mut background = Vec::new();
     let mut arrows = Vec::new();
     if chart.columns.is_empty() {
-        let position = Point::new(MARGIN, steps.frame.head);
+        let position = Point::new(MARGIN, layout.frame.header_top);
         background.push(label(position, wording::NO_ROUND, font(MUTED, 12.0).anchor(Anchor::Start)));
-        background.extend(lanes(steps, (0, 1), None, &[]));
+        background.extend(draw_lanes(layout, (0, 1), None, &[]));
     }
-    for (index, column) in steps.columns(chart) {
-        background.push(heading(column, steps, index));
-        let previous = index.checked_sub(1).and_then(|previous| chart.columns.get(steps.shown.start + previous));
-        background.extend(lanes(steps, (index, index + 1), previous, &column.down));
+    for (index, column) in layout.columns(chart) {
+        background.push(draw_heading(column, layout, index));
+        let previous = index.checked_sub(1).and_then(|previous| chart.columns.get(layout.shown.start + previous));
+        background.extend(draw_lanes(layout, (index, index + 1), previous, &column.down));
         for flight in &column.flights {
-            let Some(arrow) = Arrow::of(flight, steps, index, &subjects) else { continue };
+            let Some(arrow) = Arrow::new(flight, layout, index, &vote_tags) else { continue };
             let (record, copy) = flight.key;
             let is_selected = selection == Some(Selection::Message(record, copy));
             let (colour, width, opacity) =
-                if is_selected { (ACCENT, 4.0, 1.0) } else { (colour(column), 1.2, UNSENT_OPACITY) };
-            let arrowhead = if arrow.lost { String::new() } else { arrow.end() };
+                if is_selected { (ACCENT, 4.0, 1.0) } else { (column_colour(column), 1.2, UNSENT_OPACITY) };
+            let arrowhead = if arrow.is_lost { String::new() } else { arrow.head_path() };
             let shapes = vec![
                 Shape::line(arrow.from, arrow.to, stroke(colour, width).opacity(opacity)).class("line"),
                 Shape::path(arrowhead, tint(colour, opacity)),
             ];
-            arrows.push(selectable(flight, (arrow.from, arrow.to), shapes, is_selected));
+            arrows.push(selectable_message(flight, (arrow.from, arrow.to), shapes, is_selected));
         }
     }
-    vec![Shape::group(background).on(Layer::Background), Shape::group(arrows).class("ahead").on(Layer::Background)]
+    vec![
+        Shape::group(background).on_layer(Layer::Background),
+        Shape::group(arrows).class("ahead").on_layer(Layer::Background),
+    ]
 }
 
 /// Emphasizes the messages whose votes a rule has counted.
 #[must_use]
-pub fn counted_votes(chart: &Chart, steps: &RoundLayout, compared: &Compared) -> Vec<Shape> {
-    let subjects = VoteTags::of(chart.flights().map(|flight| &flight.display));
+pub fn counted_votes(chart: &Chart, layout: &RoundLayout, compared: &Compared) -> Vec<Shape> {
+    let vote_tags = VoteTags::of(chart.flights().map(|flight| &flight.display));
     let mut shapes = Vec::new();
-    for (index, column) in steps.columns(chart) {
+    for (index, column) in layout.columns(chart) {
         let is_phase = column.phase.replace('-', " ") == compared.phase.replace('-', " ");
         for flight in &column.flights {
             let is_to_node = flight.to == Endpoint::Node(compared.node);
@@ -99,8 +103,8 @@ pub fn counted_votes(chart: &Chart, steps: &RoundLayout, compared: &Compared) ->
             let is_same_sequence = flight.display.vote_tag.as_ref().map(|tag| tag.number) == compared.sequence;
             let is_counted = is_phase && is_to_node && is_from_voter && is_same_sequence;
             if is_counted
-                && let Some(arrow) = Arrow::of(flight, steps, index, &subjects)
-                && !arrow.lost
+                && let Some(arrow) = Arrow::new(flight, layout, index, &vote_tags)
+                && !arrow.is_lost
             {
                 let band = Shape::line(arrow.from, arrow.to, stroke(ACCENT, 10.0).opacity(0.3));
                 shapes.push(band.class("tag").test("compared-vote"));
@@ -110,7 +114,7 @@ pub fn counted_votes(chart: &Chart, steps: &RoundLayout, compared: &Compared) ->
     shapes
 }
 
-fn colour(column: &PhaseColumn) -> Colour {
+fn column_colour(column: &PhaseColumn) -> Colour {
     column.term.map_or(SOFT, term_colour)
 }
 
@@ -119,15 +123,15 @@ fn is_rejection(flight: &Flight) -> bool {
 }
 
 /// Draws a column's background, phase name and round name.
-fn heading(column: &PhaseColumn, steps: &RoundLayout, index: usize) -> Shape {
-    let colour = colour(column);
-    let left = steps.x(index);
-    let width = steps.width;
-    let top = steps.top;
+fn draw_heading(column: &PhaseColumn, layout: &RoundLayout, index: usize) -> Shape {
+    let colour = column_colour(column);
+    let left = layout.x(index);
+    let width = layout.width;
+    let top = layout.top;
     let middle = left + width / 2.0;
-    let (_, lanes_bottom) = steps.frame.ends;
+    let lanes_bottom = layout.frame.bottom;
     let bottom = lanes_bottom - 2.0;
-    let is_rejected = !steps.is_ahead(index) && !column.flights.is_empty() && column.flights.iter().all(is_rejection);
+    let is_rejected = !layout.is_ahead(index) && !column.flights.is_empty() && column.flights.iter().all(is_rejection);
     let name = if is_rejected { wording::REJECTED } else { column.phase };
     let mut shapes = vec![
         Shape::rect(Point::new(left + 1.0, top), (width - 2.0, bottom - top), 5.0, tint(colour, 0.07)),
@@ -135,15 +139,15 @@ fn heading(column: &PhaseColumn, steps: &RoundLayout, index: usize) -> Shape {
     ];
 
     let name_position = Point::new(middle, top + 13.0);
-    let regular = font(colour, steps.font_size);
-    let name_font = if steps.bold { regular.bold() } else { regular };
-    if steps.staggered {
-        let font = shrunk(name, name_font, 2.0 * width - 6.0);
-        let x = middle.min(steps.frame.size.width - font.width(name) / 2.0 - 1.0);
+    let regular_font = font(colour, layout.font_size);
+    let name_font = if layout.is_bold { regular_font.bold() } else { regular_font };
+    if layout.is_staggered {
+        let font = shrink_to_fit(name, name_font, 2.0 * width - 6.0);
+        let x = middle.min(layout.frame.size.width - font.width(name) / 2.0 - 1.0);
         shapes.push(label(Point::new(x, name_position.y + (index % 2) as f64 * 13.0), name, font));
     } else {
         // Columns are sized for the phase names, so the replacement text may need to shrink.
-        let font = if is_rejected { shrunk(name, name_font, width - 2.0) } else { name_font };
+        let font = if is_rejected { shrink_to_fit(name, name_font, width - 2.0) } else { name_font };
         let max_lines = if column.round.is_empty() { 2 } else { 1 };
         shapes.extend(lines(name_position, name, font, width - 2.0, max_lines));
     }
@@ -154,7 +158,7 @@ fn heading(column: &PhaseColumn, steps: &RoundLayout, index: usize) -> Shape {
     let round = first_fit(candidates, round_font, width - 3.0);
     shapes.push(label(name_position.moved(0.0, 13.5), round, round_font));
     // The phases of a round are fixed, but the name of a later round would reveal the future.
-    let reveals_future = !steps.begun || (steps.is_ahead(index) && !column.round.is_empty());
+    let reveals_future = !layout.begun || (layout.is_ahead(index) && !column.round.is_empty());
     Shape::group(shapes)
         .class_if(reveals_future, "ahead")
         .test("phase")
@@ -163,18 +167,18 @@ fn heading(column: &PhaseColumn, steps: &RoundLayout, index: usize) -> Shape {
 }
 
 /// Draws the lane segments between two column boundaries. A cross marks where a node goes down.
-fn lanes(
-    steps: &RoundLayout,
+fn draw_lanes(
+    layout: &RoundLayout,
     (first, last): (usize, usize),
     previous: Option<&PhaseColumn>,
     down_nodes: &[NodeId],
 ) -> Vec<Shape> {
     let mut shapes = Vec::new();
-    let is_ahead = steps.is_ahead(first);
-    for lane in steps.frame.lanes() {
-        let Some(y) = steps.frame.y(*lane) else { continue };
-        let from = Point::new(steps.x(first), y);
-        let to = Point::new(steps.x(last), y);
+    let is_ahead = layout.is_ahead(first);
+    for lane in layout.frame.lanes() {
+        let Some(y) = layout.frame.y(*lane) else { continue };
+        let from = Point::new(layout.x(first), y);
+        let to = Point::new(layout.x(last), y);
         let paint = match lane {
             Endpoint::Node(id) if down_nodes.contains(id) => {
                 let was_up = previous.is_none_or(|previous| !previous.down.contains(id));
@@ -196,16 +200,16 @@ fn lanes(
 struct Arrow {
     from: Point,
     to: Point,
-    lost: bool,
-    rejects: bool,
+    is_lost: bool,
+    is_rejection: bool,
     /// Whether the message refers to a conflicting batch other than the first.
-    rival: bool,
+    is_conflicting: bool,
 }
 
 impl Arrow {
-    fn of(flight: &Flight, steps: &RoundLayout, index: usize, subjects: &VoteTags) -> Option<Self> {
-        let from = Point::new(steps.x(index) + 1.0, steps.frame.y(flight.from)?);
-        let to = Point::new(steps.x(index + 1) - 1.0, steps.frame.y(flight.to)?);
+    fn new(flight: &Flight, layout: &RoundLayout, index: usize, vote_tags: &VoteTags) -> Option<Self> {
+        let from = Point::new(layout.x(index) + 1.0, layout.frame.y(flight.from)?);
+        let to = Point::new(layout.x(index + 1) - 1.0, layout.frame.y(flight.to)?);
         // Stop arrows short of their shared endpoint, so that each arrowhead stays visible.
         let share_stopping_short = |pixels: f64| 1.0 - pixels / from.distance(to).max(2.0 * pixels);
         let share = match flight.end {
@@ -213,20 +217,20 @@ impl Arrow {
             FlightEnd::Lost(..) => LOST_SHARE,
             FlightEnd::Arrived(_) | FlightEnd::InFlight(_) => share_stopping_short(4.0),
         };
-        let rival = subjects.letter(&flight.display).is_some_and(|letter| letter != 'A');
-        let lost = matches!(flight.end, FlightEnd::Lost(..));
-        Some(Self { from, to: from.towards(to, share), lost, rejects: is_rejection(flight), rival })
+        let is_conflicting = vote_tags.letter(&flight.display).is_some_and(|letter| letter != 'A');
+        let is_lost = matches!(flight.end, FlightEnd::Lost(..));
+        Some(Self { from, to: from.towards(to, share), is_lost, is_rejection: is_rejection(flight), is_conflicting })
     }
 
     /// The SVG path of the arrowhead. A rejection ends in a bar instead.
-    fn end(&self) -> String {
-        if !self.rejects {
-            return glyph::tip(self.from, self.to);
+    fn head_path(&self) -> String {
+        if !self.is_rejection {
+            return glyph::arrowhead(self.from, self.to);
         }
         let step = self.from.towards(self.to, 5.0 / self.from.distance(self.to).max(1.0));
-        let x = step.x - self.from.x;
-        let y = step.y - self.from.y;
-        format!("M{}L{}", self.to.moved(-y, x), self.to.moved(y, -x))
+        let step_x = step.x - self.from.x;
+        let step_y = step.y - self.from.y;
+        format!("M{}L{}", self.to.moved(-step_y, step_x), self.to.moved(step_y, -step_x))
     }
 }
 
@@ -265,7 +269,7 @@ impl Strokes {
     fn add_arrow(&mut self, arrow: &Arrow, to: Point, is_lost: bool, colour: Colour, width: f64) {
         let line = if is_lost {
             stroke(colour, width).dashed(1.0, 4.5)
-        } else if arrow.rival {
+        } else if arrow.is_conflicting {
             stroke(colour, width).dashed(6.0, 5.0)
         } else {
             stroke(colour, width)
@@ -275,8 +279,8 @@ impl Strokes {
         if is_lost {
             self.add(stroke(BAD, 1.8), &glyph::cross(to, 3.5));
         } else if arrow.from.distance(to) > 7.0 {
-            let outline_width = if arrow.rejects { 2.0 } else { 0.8 };
-            self.add(fill(colour).stroke(colour, outline_width), &Arrow { to, ..*arrow }.end());
+            let outline_width = if arrow.is_rejection { 2.0 } else { 0.8 };
+            self.add(fill(colour).stroke(colour, outline_width), &Arrow { to, ..*arrow }.head_path());
         }
     }
 
@@ -286,53 +290,56 @@ impl Strokes {
 }
 
 /// Draws the number of messages below the column at `index`.
-fn message_count(steps: &RoundLayout, index: usize, sent: usize, lost: usize) -> Shape {
+fn message_count(layout: &RoundLayout, index: usize, sent: usize, lost: usize) -> Shape {
     let font = font(if lost > 0 { BAD } else { MUTED }, SMALL);
-    let text = if sent > 0 { first_fit(wording::sent(sent, lost), font, steps.width - 4.0) } else { String::new() };
-    let (_, lanes_bottom) = steps.frame.ends;
-    let position = Point::new(steps.x(index) + steps.width / 2.0, lanes_bottom + 7.0);
+    let text =
+        if sent > 0 { first_fit(wording::message_count(sent, lost), font, layout.width - 4.0) } else { String::new() };
+    let lanes_bottom = layout.frame.bottom;
+    let position = Point::new(layout.x(index) + layout.width / 2.0, lanes_bottom + 7.0);
     label(position, text, font).class("count")
 }
 
 /// Draws the title, each message's progress at `time`, and the message count below each phase.
 #[must_use]
-pub fn filled(chart: &Chart, steps: &RoundLayout, time: Micros, pace: Pace) -> Vec<Shape> {
-    let subjects = VoteTags::of(chart.flights().map(|flight| &flight.display));
+pub fn progress_layer(chart: &Chart, layout: &RoundLayout, time: Micros, pace: Pace) -> Vec<Shape> {
+    let vote_tags = VoteTags::of(chart.flights().map(|flight| &flight.display));
     let mut shapes = Vec::new();
     let mut travelling = Strokes::default();
-    let mut has_rival = false;
-    for (index, column) in steps.columns(chart) {
+    let mut has_conflict = false;
+    for (index, column) in layout.columns(chart) {
         let mut finished = Strokes::default();
         let mut sent_count = 0;
         let mut lost_count = 0;
         let width = if column.flights.len() > CROWDED_COLUMN { 0.9 } else { 1.6 };
         for flight in &column.flights {
             let Some(share) = progress(flight, time, pace) else { continue };
-            let Some(arrow) = Arrow::of(flight, steps, index, &subjects) else { continue };
-            let is_lost = arrow.lost && share >= 1.0;
+            let Some(arrow) = Arrow::new(flight, layout, index, &vote_tags) else { continue };
+            let is_lost = arrow.is_lost && share >= 1.0;
             let strokes = if share < 1.0 { &mut travelling } else { &mut finished };
-            strokes.add_arrow(&arrow, arrow.from.towards(arrow.to, share), is_lost, colour(column), width);
+            strokes.add_arrow(&arrow, arrow.from.towards(arrow.to, share), is_lost, column_colour(column), width);
             sent_count += 1;
             if is_lost {
                 lost_count += 1;
             }
-            has_rival |= arrow.rival;
+            has_conflict |= arrow.is_conflicting;
         }
         shapes.push(finished.into_shape());
-        shapes.push(message_count(steps, index, sent_count, lost_count));
+        shapes.push(message_count(layout, index, sent_count, lost_count));
     }
-    shapes.push(travelling.into_shape().on(Layer::Moving));
-    if let Some(column) = chart.columns.get(steps.current) {
+    shapes.push(travelling.into_shape().on_layer(Layer::Moving));
+
+    if let Some(column) = chart.columns.get(layout.current_column) {
         let font = font(FOREGROUND, 12.0).bold().anchor(Anchor::Start);
         let name = column.short_title.as_str();
-        let told = has_rival.then(|| format!("{name} ({})", wording::TWO_BATCHES));
-        let mut forms = told.into_iter().chain([column.title.clone()]);
-        let title = forms.find(|form| font.width(form) <= steps.title).unwrap_or_else(|| name.into());
-        let font = shrunk(&title, font, steps.title);
-        let title = font.fit(&title, steps.title);
+        let title_with_legend = has_conflict.then(|| format!("{name} ({})", wording::TWO_BATCHES));
+        let mut candidates = title_with_legend.into_iter().chain([column.title.clone()]);
+        let fitting_title = candidates.find(|title| font.width(title) <= layout.title_width);
+        let title = fitting_title.unwrap_or_else(|| name.into());
+        let font = shrink_to_fit(&title, font, layout.title_width);
+        let title = font.fit(&title, layout.title_width);
         shapes.push(
-            label(Point::new(MARGIN, steps.frame.head), title, font)
-                .class_if(!steps.begun, "ahead")
+            label(Point::new(MARGIN, layout.frame.header_top), title, font)
+                .class_if(!layout.begun, "ahead")
                 .test("round-title"),
         );
     }

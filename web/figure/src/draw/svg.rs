@@ -23,25 +23,25 @@ pub(super) fn sprites(shapes: Vec<Shape>, origin: Point, theme: Theme) -> impl I
     shapes.into_iter().filter_map(move |shape| {
         let layer = shape.layer;
         let motion = shape.motion;
-        let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.clone());
-        let markup = markup(&Shape::placed(origin, 1.0, vec![shape.moving(Motion::Rest)]), theme);
+        let key = shape.interaction.as_ref().and_then(|interaction| interaction.key.clone());
+        let markup = markup(&Shape::placed(origin, 1.0, vec![shape.with_motion(Motion::Rest)]), theme);
         if markup.is_empty() { None } else { Some(Sprite { layer, key, markup, motion }) }
     })
 }
 
 /// The markup of one frame's sprites, from back to front.
-pub(super) fn layered(sprites: &[Sprite]) -> String {
+pub(super) fn layered_markup(sprites: &[Sprite]) -> String {
     let mut body = String::new();
     for layer in LAYERS {
         for sprite in sprites.iter().filter(|sprite| sprite.layer == layer) {
-            body.extend(["<g", &attribute(sprite.motion), ">", &sprite.markup, "</g>"]);
+            body.extend(["<g", &motion_attribute(sprite.motion), ">", &sprite.markup, "</g>"]);
         }
     }
     body
 }
 
 /// Formats `motion` as an SVG attribute with a leading space.
-pub(super) fn attribute(motion: Motion) -> String {
+pub(super) fn motion_attribute(motion: Motion) -> String {
     match motion.attribute() {
         Some((name, value)) => format!(" {name}=\"{value}\""),
         None => String::new(),
@@ -50,34 +50,36 @@ pub(super) fn attribute(motion: Motion) -> String {
 
 /// Returns the SVG markup of `shape`, or an empty string if the shape is invisible.
 fn markup(shape: &Shape, theme: Theme) -> String {
-    let mut attributes = attribute(shape.motion);
+    let mut attributes = motion_attribute(shape.motion);
     let mut classes = Vec::new();
-    let mut set = |name: &str, value: &str| attributes.extend([" ", name, "=\"", value, "\""]);
-    let name = shape.element(&mut |name, value| set(name, &value));
-    for (property, part) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
-        if let Some((Colour([name, light, dark, token]), _)) = part {
+    let mut set_attribute = |name: &str, value: &str| attributes.extend([" ", name, "=\"", value, "\""]);
+    let name = shape.element(&mut |name, value| set_attribute(name, &value));
+
+    for (property, setting) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
+        if let Some((Colour([name, light, dark, token]), _)) = setting {
             let value = match theme {
                 Theme::Auto | Theme::Light | Theme::Page => light,
                 Theme::Dark => dark,
                 Theme::App => token,
             };
-            set(property, value);
+            set_attribute(property, value);
             classes.push(format!("{property}-{name}"));
         }
     }
     if matches!(theme, Theme::Auto | Theme::Page) && !classes.is_empty() {
-        set("class", &classes.join(" "));
+        set_attribute("class", &classes.join(" "));
     }
-    for (name, value) in shape.hooks.iter().flat_map(|hooks| &hooks.attributes) {
+    for (name, value) in shape.interaction.iter().flat_map(|interaction| &interaction.attributes) {
         if *name == "data-node" {
-            set(name, &escape(value));
+            set_attribute(name, &escape(value));
         }
     }
+
     let content = match &shape.geometry {
         Geometry::Group { shapes, .. } => shapes.iter().map(|shape| markup(shape, theme)).collect(),
         Geometry::Text(_, text, font) => {
             if font.mono {
-                set("font-family", MONO);
+                set_attribute("font-family", MONO);
             }
             escape(text)
         }
@@ -101,7 +103,7 @@ pub(super) fn escape(text: &str) -> String {
             '>' => escaped += "&gt;",
             '"' => escaped += "&quot;",
             '\0'..' ' | '\u{fffe}' | '\u{ffff}' => escaped.push(' '),
-            other => escaped.push(other),
+            plain => escaped.push(plain),
         }
     }
     escaped

@@ -14,13 +14,13 @@ pub use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::presentation::view_model::{RoleDisplay, ShownValue};
 use quorumscope_lab::view::Liveness;
 
-use super::cell::{CELL_HEIGHT, CellStyle, Stage};
+use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
 use super::cluster::{Details, Highlights};
 use super::text_fit::label;
 use super::{FrameOptions, Theme, client, node, still_image, wording};
 use crate::scene::geometry::{Point, sin};
 use crate::scene::glyph;
-use crate::scene::layout::{Anchor, Layout, MIN_RADIUS, RIM, Size, Space};
+use crate::scene::layout::{Anchor, Layout, MIN_RADIUS, RIM_WIDTH, Size, Space};
 use crate::scene::ring::{self, NodeShape};
 use crate::shape::colour::{BAD, FAINT, FOREGROUND, MUTED, SOFT, TERMS};
 use crate::shape::{Shape, fill, font, stroke};
@@ -33,8 +33,8 @@ const FONT_SIZE: f64 = 11.6;
 /// The font size of a name, in pixels.
 const NAME_SIZE: f64 = 14.0;
 /// The space of a node with its name, in pixels.
-const COLUMN: f64 = 94.0;
-const ROW: f64 = 94.0;
+const NODE_WIDTH: f64 = 94.0;
+const NODE_HEIGHT: f64 = 94.0;
 
 /// A node that the tab knows of.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub struct KnownCluster {
     /// The tab's term.
     pub term: Term,
     /// The protocol's word for a term.
-    pub era: &'static str,
+    pub term_word: &'static str,
     /// Whether the protocol is Byzantine, and therefore works in view 0.
     pub is_bft: bool,
 }
@@ -94,7 +94,7 @@ impl KnownCluster {
             description += &format!(", {} ({})", peer.id, peer.name);
         }
         let (shapes, height) = self.shapes();
-        image(shapes, height, &description)
+        to_svg(shapes, height, &description)
     }
 
     /// The picture after the tab has stopped, when it knows nothing current about the others.
@@ -115,11 +115,11 @@ impl KnownCluster {
         let own_position = self.position(self.own.id);
         let mut max_y = own_position.y;
         let mut links = Vec::new();
-        let mut nodes = vec![self.node(&self.own, own_position)];
+        let mut nodes = vec![self.draw_node(&self.own, own_position)];
         for peer in &self.peers {
             let position = self.position(peer.id);
             max_y = max_y.max(position.y);
-            nodes.push(self.node(peer, position));
+            nodes.push(self.draw_node(peer, position));
             if peer.is_cut_off {
                 links.push(Shape::line(own_position, position, stroke(FAINT, 1.0).dashed(2.0, 5.0)));
                 // The cross keeps clear of the upper node's name.
@@ -128,63 +128,63 @@ impl KnownCluster {
             }
         }
         let timer = node::timer(own_position, RADIUS, TERMS[self.hue() as usize], 1.0);
-        (vec![timer, Shape::group(links), Shape::group(nodes)], max_y + RADIUS + RIM + NAME_SIZE)
+        (vec![timer, Shape::group(links), Shape::group(nodes)], max_y + RADIUS + RIM_WIDTH + NAME_SIZE)
     }
 
     fn hue(&self) -> u64 {
-        if self.is_bft { ring::working_hue(self.term) } else { ring::hue(self.term) }
+        if self.is_bft { ring::non_grey_hue(self.term) } else { ring::hue(self.term) }
     }
 
     /// Places the voters clockwise from the top, as on the projector. The ring grows downwards by a row for each pair.
     fn position(&self, id: NodeId) -> Point {
         let voter_count = if self.is_voter { self.peers.len() + 1 } else { self.peers.len() };
-        // The row of the node that is `steps` positions from the top, in either direction.
-        let row = |steps: usize| match steps {
+        // The row of the node that is this many places from the top, in either direction.
+        let row_of = |places_from_top: usize| match places_from_top {
             0 => 0.0,
-            _ if 2 * steps == voter_count => (steps as f64 - 1.0).max(1.0),
-            _ => steps as f64 - 0.5,
+            _ if 2 * places_from_top == voter_count => (places_from_top as f64 - 1.0).max(1.0),
+            _ => places_from_top as f64 - 0.5,
         };
-        let last_row = row(voter_count / 2);
+        let last_row = row_of(voter_count / 2);
         let rows = last_row.max(if self.is_voter { 1.2 } else { 2.0 });
-        let top = Point::new(WIDTH / 2.0, RADIUS + RIM);
+        let top = Point::new(WIDTH / 2.0, RADIUS + RIM_WIDTH);
         if id == self.own.id && !self.is_voter {
-            return top.moved(0.0, if voter_count == 0 { 0.0 } else { ROW * rows / 2.0 });
+            return top.moved(0.0, if voter_count == 0 { 0.0 } else { NODE_HEIGHT * rows / 2.0 });
         }
 
         let mut index = self.peers.iter().filter(|peer| peer.id < id).count();
         if self.is_voter && self.own.id < id {
             index += 1;
         }
-        let steps = index.min(voter_count - index);
-        if steps == 0 {
+        let places_from_top = index.min(voter_count - index);
+        if places_from_top == 0 {
             return top;
         }
-        let ellipse_x = sin(TAU * index as f64 / voter_count as f64) * (WIDTH - COLUMN) / 2.0;
+        let ellipse_x = sin(TAU * index as f64 / voter_count as f64) * (WIDTH - NODE_WIDTH) / 2.0;
         // The distance from the axis that leaves space for the nodes between this one and its mirror image.
-        let clearance = match voter_count - 2 * steps {
+        let clearance = match voter_count - 2 * places_from_top {
             0 => 0.0,
-            1 => COLUMN / 2.0,
-            _ => COLUMN,
+            1 => NODE_WIDTH / 2.0,
+            _ => NODE_WIDTH,
         };
         let offset_x = ellipse_x.abs().max(clearance).copysign(ellipse_x);
-        let offset_y = ROW * rows * row(steps) / last_row;
+        let offset_y = NODE_HEIGHT * rows * row_of(places_from_top) / last_row;
         top.moved(offset_x, offset_y)
     }
 
-    fn node(&self, known: &KnownNode, position: Point) -> Shape {
+    fn draw_node(&self, known: &KnownNode, position: Point) -> Shape {
         let is_own = known.id == self.own.id;
         let has_role = known.role.is_some();
         let radius = if has_role { RADIUS } else { MIN_RADIUS };
         let name_font = if known.is_person { font(FOREGROUND, NAME_SIZE).bold() } else { font(MUTED, FONT_SIZE) };
         let name_position = Point::new(0.0, radius + if is_own { 14.0 } else { 11.0 });
-        let name = label(name_position, name_font.fit(&known.name, COLUMN - 2.0), name_font);
+        let name = label(name_position, name_font.fit(&known.name, NODE_WIDTH - 2.0), name_font);
         if is_own && !has_role {
             let person = Shape::glyph(client::PERSON, Point::new(0.0, radius), 2.0, fill(SOFT));
             return Shape::placed(position, 1.0, vec![person, name]);
         }
 
         let (ring, text) = known.role.unwrap_or((RingStyle::Plain, ""));
-        let term_label = has_role.then(|| wording::term(self.era, self.term));
+        let term_label = has_role.then(|| wording::term(self.term_word, self.term));
         let shape = NodeShape {
             id: known.id,
             position,
@@ -192,12 +192,12 @@ impl KnownCluster {
             liveness: Liveness::Up,
             role: Role::Follower,
             role_display: RoleDisplay { ring, votes: false, text },
-            part: MemberStatus::Voter,
+            membership: MemberStatus::Voter,
             is_byzantine: known.is_byzantine,
             is_tab: false,
             has_name: known.is_person,
-            verdict: known.is_convicted.then(String::new),
-            differs: None,
+            conviction: known.is_convicted.then(String::new),
+            conflict_label: None,
             threat: None,
             term: self.term,
             hue: if has_role { self.hue() } else { 0 },
@@ -207,18 +207,18 @@ impl KnownCluster {
             votes: Vec::new(),
             is_writing: false,
         };
-        let space = Space { font_size: FONT_SIZE, ..Size { width: COLUMN, height: ROW }.into() };
+        let space = Space { font_size: FONT_SIZE, ..Size { width: NODE_WIDTH, height: NODE_HEIGHT }.into() };
         let details = Details { roles: has_role, controls: false, ..Details::default() };
-        node::node(&shape, &[name], &Layout::empty(space, radius), details, &Highlights::default())
+        node::draw(&shape, &[name], &Layout::empty(space, radius), details, &Highlights::default())
     }
 }
 
-/// Draws `entries` as SVG, one in each row. `era` is the protocol's word for a term.
+/// Draws `entries` as SVG, one in each row. `term_word` is the protocol's word for a term.
 #[must_use]
-pub fn log(entries: &[KnownEntry], era: &'static str) -> String {
+pub fn log(entries: &[KnownEntry], term_word: &'static str) -> String {
     const CELL_FONT_SIZE: f64 = 13.0;
     const GAP: f64 = 4.0;
-    let style = CellStyle { era: Some(era), letters: CELL_FONT_SIZE };
+    let style = CellStyle { term_word: Some(term_word), font_size: CELL_FONT_SIZE };
     let index_font = font(MUTED, CELL_FONT_SIZE).anchor(Anchor::End);
     let index_width = entries.iter().map(|entry| index_font.width(&entry.index.to_string())).fold(0.0, f64::max);
     let gutter = index_width + 2.0 * GAP;
@@ -230,20 +230,20 @@ pub fn log(entries: &[KnownEntry], era: &'static str) -> String {
     let mut description = String::from("The log");
     for KnownEntry { index, term, text, is_committed } in entries {
         let (stage, status) = if *is_committed {
-            (Stage::Committed, "committed")
+            (EntryStage::Committed, "committed")
         } else {
-            (Stage::Uncommitted, "not known to be committed")
+            (EntryStage::Uncommitted, "not known to be committed")
         };
         let value = ShownValue { client: None, label: text.clone(), term: Some(*term), retries: 0 };
         shapes.push(label(corner.moved(-1.5 * GAP, cell_height / 2.0), index.to_string(), index_font));
-        shapes.push(style.entry(&value, stage, (corner, (cell_width, cell_height))));
-        description += &format!(". {index}: {text}, {}, {status}", wording::term(era, *term));
+        shapes.push(style.draw_entry(&value, stage, (corner, (cell_width, cell_height))));
+        description += &format!(". {index}: {text}, {}, {status}", wording::term(term_word, *term));
         corner.y += cell_height + GAP;
     }
-    image(shapes, corner.y, &description)
+    to_svg(shapes, corner.y, &description)
 }
 
-fn image(shapes: Vec<Shape>, height: f64, description: &str) -> String {
+fn to_svg(shapes: Vec<Shape>, height: f64, description: &str) -> String {
     let options = FrameOptions {
         width: WIDTH,
         height: Some(height),
@@ -257,57 +257,65 @@ fn image(shapes: Vec<Shape>, height: f64, description: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::draw::round_tests::{tagged, texts};
-    use crate::shape::faults;
+    use crate::draw::round_tests::{find_by_test_id, texts};
+    use crate::shape::legibility_faults;
 
-    /// A cluster in term 3 whose voters are n1 to n`voters`.
-    fn cluster(voters: u32, own: u32, leader: u32, name: &str) -> KnownCluster {
+    /// A cluster in term 3 whose voters are n1 to n`voter_count`.
+    fn cluster(voter_count: u32, own_id: u32, leader_id: u32, name: &str) -> KnownCluster {
         let node = |id: u32| KnownNode {
             id: NodeId(id),
             name: name.into(),
             is_person: true,
-            role: (id == leader).then_some((RingStyle::Crowned, "leader")),
+            role: (id == leader_id).then_some((RingStyle::Crowned, "leader")),
             is_byzantine: false,
             is_convicted: false,
             is_cut_off: false,
         };
         KnownCluster {
-            own: KnownNode { name: "you".into(), role: Some((RingStyle::Plain, "follower")), ..node(own) },
-            peers: (1..=voters).filter(|id| *id != own).map(node).collect(),
-            is_voter: own <= voters,
+            own: KnownNode { name: "you".into(), role: Some((RingStyle::Plain, "follower")), ..node(own_id) },
+            peers: (1..=voter_count).filter(|id| *id != own_id).map(node).collect(),
+            is_voter: own_id <= voter_count,
             term: Term(3),
-            era: "term",
+            term_word: "term",
             is_bft: false,
         }
     }
 
-    fn words(cluster: &KnownCluster, node: &str) -> String {
-        texts(tagged(&cluster.shapes().0, &format!("node-{node}"))[0].children()).join("|")
+    fn node_texts(cluster: &KnownCluster, node: &str) -> String {
+        let (shapes, _) = cluster.shapes();
+        let node_shape = find_by_test_id(&shapes, &format!("node-{node}"))[0];
+        texts(node_shape.children()).join("|")
     }
 
     #[test]
     fn only_known_roles_and_terms_are_drawn() {
         let running = cluster(3, 2, 1, "Ada");
-        assert_eq!(words(&running, "n1"), "n1|leader|term 3|Ada");
-        assert_eq!(words(&running, "n2"), "n2|follower|term 3|you");
-        assert_eq!(words(&running, "n3"), "n3|Ada");
+        assert_eq!(node_texts(&running, "n1"), "n1|leader|term 3|Ada");
+        assert_eq!(node_texts(&running, "n2"), "n2|follower|term 3|you");
+        assert_eq!(node_texts(&running, "n3"), "n3|Ada");
         let crashed = running.crashed();
-        assert_eq!(words(&crashed, "n1"), "n1|Ada");
-        assert_eq!(words(&crashed, "n2"), "n2|crashed|term 3|you");
+        assert_eq!(node_texts(&crashed, "n1"), "n1|Ada");
+        assert_eq!(node_texts(&crashed, "n2"), "n2|crashed|term 3|you");
     }
 
     #[test]
     fn nodes_and_long_names_never_overlap() {
-        for voters in 0..=13 {
-            for (own, leader) in (1..=voters + 1).flat_map(|own| (0..=voters).map(move |leader| (own, leader))) {
-                let cluster = cluster(voters, own, leader, "Wolfgang Amadeus");
-                let case = format!("n{own} follows n{leader} of {voters}");
+        for voter_count in 0..=13 {
+            for (own_id, leader_id) in
+                (1..=voter_count + 1).flat_map(|own_id| (0..=voter_count).map(move |leader_id| (own_id, leader_id)))
+            {
+                let cluster = cluster(voter_count, own_id, leader_id, "Wolfgang Amadeus");
+                let case = format!("n{own_id} follows n{leader_id} of {voter_count}");
                 let (shapes, height) = cluster.shapes();
-                assert_eq!(faults(&shapes, Size { width: WIDTH, height }, &[]), [""; 0], "{case}");
-                let at = cluster.position(NodeId(own));
+                assert_eq!(legibility_faults(&shapes, Size { width: WIDTH, height }, &[]), [""; 0], "{case}");
+                let own_position = cluster.position(NodeId(own_id));
                 for peer in &cluster.peers {
-                    let other = cluster.position(peer.id);
-                    assert!((at.x - other.x).abs() > COLUMN - 0.1 || (at.y - other.y).abs() > ROW - 0.1, "{case}");
+                    let peer_position = cluster.position(peer.id);
+                    assert!(
+                        (own_position.x - peer_position.x).abs() > NODE_WIDTH - 0.1
+                            || (own_position.y - peer_position.y).abs() > NODE_HEIGHT - 0.1,
+                        "{case}"
+                    );
                 }
             }
         }

@@ -107,7 +107,7 @@ impl Tallies {
     fn place_beside(self, layout: &RoundLayout, left: f64) -> Vec<Shape> {
         let mut shapes = vec![Shape::placed(Point::new(left, layout.top + 13.0), 1.0, self.heading).test("tallies")];
         if let Some(legend) = self.legend {
-            let (_, lanes_bottom) = layout.frame.ends;
+            let lanes_bottom = layout.frame.bottom;
             shapes.push(Shape::placed(Point::new(left, lanes_bottom + 7.0), 1.0, legend).test("half-cell"));
         }
         for (node, parts) in self.nodes {

@@ -8,7 +8,7 @@ use crate::shape::{Colour, Font, Paint, Shape, font};
 /// The smallest regular font size, in pixels.
 pub(super) const SMALL: f64 = 10.5;
 /// The minimum font size for text that is shrunk instead of truncated.
-pub(super) const TINY: f64 = 8.5;
+pub(super) const MIN_FONT_SIZE: f64 = 8.5;
 /// The height of a line of small text.
 pub(super) const LEADING: f64 = 15.0;
 /// The left and right margin of a picture, in pixels.
@@ -29,11 +29,11 @@ pub(super) fn first_fit(texts: impl IntoIterator<Item = String>, font: Font, max
     texts.into_iter().find(|text| font.width(text) <= max_width).unwrap_or_default()
 }
 
-/// Shrinks `font` so that `text` fits into `max_width` pixels. The size stops at `TINY`, so the text may still
+/// Shrinks `font` so that `text` fits into `max_width` pixels. The size stops at `MIN_FONT_SIZE`, so the text may still
 /// overflow.
-pub(super) fn shrunk(text: &str, font: Font, max_width: f64) -> Font {
+pub(super) fn shrink_to_fit(text: &str, font: Font, max_width: f64) -> Font {
     let fitting_size = font.size * (max_width - 0.01) / font.width(text).max(1.0);
-    Font { size: fitting_size.max(TINY).min(font.size), ..font }
+    Font { size: fitting_size.max(MIN_FONT_SIZE).min(font.size), ..font }
 }
 
 /// Wraps `text` to lines of `max_width` pixels. Each line but the last keeps its trailing space.
@@ -52,8 +52,8 @@ pub(super) fn wrap(text: &str, font: Font, max_width: f64) -> Vec<String> {
 pub(super) fn lines(position: Point, text: &str, font: Font, max_width: f64, max_lines: usize) -> Vec<Shape> {
     let mut lines = wrap(text, font, max_width);
     let last_line = lines.len().min(max_lines.max(1)).saturating_sub(1);
-    let rest = lines.split_off(last_line).concat();
-    lines.push(font.fit(&rest, max_width));
+    let remaining_text = lines.split_off(last_line).concat();
+    lines.push(font.fit(&remaining_text, max_width));
 
     let line_height = font.size + 2.0;
     let mut shapes = Vec::new();
@@ -100,9 +100,9 @@ pub(super) fn legend(
 
 /// Scales a picture and moves its upper left corner to `position`. Wraps each shape separately to keep its layer.
 pub(super) fn scaled(shapes: Vec<Shape>, position: Point, scale: f64) -> Vec<Shape> {
-    let place = |shape: Shape| {
+    let transform = |shape: Shape| {
         let layer = shape.layer;
-        Shape::placed(position, scale, vec![shape]).on(layer)
+        Shape::placed(position, scale, vec![shape]).on_layer(layer)
     };
-    shapes.into_iter().map(place).collect()
+    shapes.into_iter().map(transform).collect()
 }

@@ -23,6 +23,7 @@ pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> V
     while view.nodes.values().any(|node| timer_left(node, time).is_some_and(|(_, timeout)| timeout > scale)) {
         scale *= 2.0;
     }
+
     let width = size.width - MARGIN - NAME_WIDTH - LABEL_WIDTH;
     let pitch = (size.height - MARGIN) / view.nodes.len().max(1) as f64;
     let thickness = (pitch * 0.45).min(10.0);
@@ -32,13 +33,14 @@ pub(super) fn draw(view: &View, size: Size, time: Micros, details: Details) -> V
         shapes.push(label(start.moved(-NAME_WIDTH, 0.0), id.to_string(), small(FOREGROUND).bold()));
         let Some(timer) = node.status.timer else { continue };
         let Some((remaining, timeout)) = timer_left(node, time) else { continue };
+
         let end = start.moved(timeout * width / scale, 0.0);
         let length = end.x - start.x;
         let paint = stroke(details.colour(view, Some(node.status.term)), thickness).dashed(length, width * 2.0);
         let bar = Shape::group(vec![Shape::line(start, end, paint)]);
         let text = format!("{} ms {}", FixedDecimal(timeout.0 / 1_000.0, 0), view_model::timer_label(timer.kind));
-        shapes.push(Shape::line(start, end, stroke(LINE, thickness)).on(Layer::Background));
-        shapes.push(bar.moving(Motion::DashOffset(length - remaining * width / scale)));
+        shapes.push(Shape::line(start, end, stroke(LINE, thickness)).on_layer(Layer::Background));
+        shapes.push(bar.with_motion(Motion::DashOffset(length - remaining * width / scale)));
         shapes.push(label(end.moved(10.0, 0.0), text, small(SOFT)));
     }
     shapes
@@ -49,23 +51,24 @@ mod tests {
     use quorumscope_core::types::Time;
 
     use super::*;
-    use crate::shape::{Geometry, faults};
+    use crate::shape::{Geometry, legibility_faults};
     use crate::{Figure, Overrides, Script};
 
     /// The distance in pixels between the ends of the shortest and the longest of five bars.
-    fn spread(longest_ms: u32, width: f64) -> f64 {
+    fn bar_spread(longest_ms: u32, width: f64) -> f64 {
         let source = format!("nodes = 5\nseed = 5\nprotocol-config.election_timeout = ['150ms', '{longest_ms}ms']");
         let mut figure = Figure::new(Script::read(&source, &Overrides::default()).expect("a script")).expect("a run");
         while !figure.prepare(Time(130_000)) {}
         let size = Size { width, height: 110.0 };
         let shapes = draw(figure.view(Time(130_000)), size, Micros(130_000.0), Details::default());
-        assert_eq!(faults(&shapes, size, &[]), [""; 0]);
+        assert_eq!(legibility_faults(&shapes, size, &[]), [""; 0]);
+
         let mut ends = Vec::new();
         for shape in &shapes {
-            if let Geometry::Text(at, text, _) = &shape.geometry
+            if let Geometry::Text(position, text, _) = &shape.geometry
                 && text.ends_with("election timeout")
             {
-                ends.push(at.x);
+                ends.push(position.x);
             }
         }
         assert_eq!(ends.len(), 5);
@@ -76,9 +79,9 @@ mod tests {
     #[test]
     fn random_timeouts_pull_the_bars_apart() {
         for width in [280.0, 720.0] {
-            let spreads = [150, 160, 200, 300].map(|longest_ms| spread(longest_ms, width));
+            let spreads = [150, 160, 200, 300].map(|longest_ms| bar_spread(longest_ms, width));
             assert!(spreads[0] < 0.01 && spreads.is_sorted_by(|a, b| a < b), "{spreads:?}");
-            assert!(spread(9_000, width) > 0.0);
+            assert!(bar_spread(9_000, width) > 0.0);
         }
     }
 }

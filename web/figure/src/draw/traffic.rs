@@ -14,7 +14,7 @@ use crate::scene::motion::{self, Loss, Micros, Pace};
 use crate::scene::occupancy::Occupancy;
 use crate::scene::route::displace;
 use crate::shape::colour::{ACCENT, BAD, FOREGROUND};
-use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, extent, fill, font, stroke};
+use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, bounding_box, fill, font, stroke};
 
 /// The most labels that are moved apart in one frame. More would find no space.
 const MAX_DISPLACED: usize = 32;
@@ -31,7 +31,7 @@ pub struct TrafficFrame<'a> {
     /// Recently dropped messages.
     pub losses: &'a [Loss],
     /// How long the marker of a dropped message stays visible.
-    pub linger: Micros,
+    pub fade_duration: Micros,
     /// The selection.
     pub selection: Option<Selection>,
 }
@@ -44,9 +44,9 @@ impl ClusterPicture {
         if !self.details.timers {
             return shapes;
         }
-        for (id, remaining) in motion::timers(view, time) {
+        for (id, remaining) in motion::remaining_timer_shares(view, time) {
             let Some(node) = view.nodes.get(&id) else { continue };
-            let Some(center) = self.layout.node(id) else { continue };
+            let Some(center) = self.layout.node_position(id) else { continue };
             let colour = self.details.colour(view, Some(node.status.term));
             shapes.push(node::timer(center, self.layout.radius, colour, remaining));
         }
@@ -64,39 +64,44 @@ impl ClusterPicture {
         let discs = self.layout.nodes().map(|(_, position)| (position, self.layout.radius + 1.0)).collect();
         let mut occupancy = Occupancy { discs, boxes: self.occupancy.boxes.clone() };
         for shape in overlay {
-            occupancy.boxes.extend(extent(core::slice::from_ref(shape)));
+            occupancy.boxes.extend(bounding_box(core::slice::from_ref(shape)));
         }
         let size = self.layout.space.size;
         let picture =
             Bounds { from: Point::new(0.0, self.layout.area.from.y), to: Point::new(size.width, size.height) };
+
         let mut displaced_count = 0;
-        let mut unlabelled: Vec<Point> = Vec::new();
+        let mut unlabelled_positions: Vec<Point> = Vec::new();
         for card in &self.cards {
             let Some(message) = view.messages.get(&card.key) else { continue };
             let (id, copy) = card.key;
             let selection = Selection::Message(id, copy);
             let key = format!("{id}/{copy}");
             let is_selected = frame.selection == Some(selection);
-            let arrow =
-                if is_selected { Some((ACCENT, 0.9)) } else { card.arrow.map(|opacity| (card.colour, opacity)) };
+            let arrow = if is_selected {
+                Some((ACCENT, 0.9))
+            } else {
+                card.arrow_opacity.map(|opacity| (card.colour, opacity))
+            };
             if let Some((colour, opacity)) = arrow {
-                arrows.push(self.arrow(message, &card.lane, colour, opacity).key(format!("way {key}")));
+                arrows.push(self.draw_arrow(message, &card.lane, colour, opacity).key(format!("way {key}")));
             }
 
             let (card_width, _) = card.size;
-            let mut parts = outlines(card.size, message.held, is_selected);
+            let mut parts = draw_outlines(card.size, message.held, is_selected);
             let mut position = motion::position(message, &card.lane, frame.time, frame.pace);
             // Messages that travel together go side by side, so that the user can select each.
-            if self.details.controls && card.label.is_none() && unlabelled.len() < MAX_DISPLACED {
+            if self.details.controls && card.label_bounds.is_none() && unlabelled_positions.len() < MAX_DISPLACED {
                 let Lane { from, to, .. } = card.lane;
-                let companions = unlabelled.iter().filter(|other| other.distance(position) < 0.5).count();
-                let shift = companions.min(MAX_COMPANIONS) as f64 * card_width / from.distance(to).max(1.0);
-                unlabelled.push(position);
+                let companion_count =
+                    unlabelled_positions.iter().filter(|other| other.distance(position) < 0.5).count();
+                let shift = companion_count.min(MAX_COMPANIONS) as f64 * card_width / from.distance(to).max(1.0);
+                unlabelled_positions.push(position);
                 position = position.moved((from.y - to.y) * shift, (to.x - from.x) * shift);
             }
 
             let mut is_crowded_out = false;
-            if let Some(label) = card.label
+            if let Some(label) = card.label_bounds
                 && displaced_count < MAX_DISPLACED
             {
                 displaced_count += 1;
@@ -118,8 +123,8 @@ impl ClusterPicture {
             }
             let shape = Shape::group(parts).class("message").class_if(is_selected, "selected");
             let shape = shape.class_if(message.held, "held").test("message").key(key).selects(selection);
-            let layer = if card.label.is_some() && !is_crowded_out { &mut cards } else { &mut symbols };
-            layer.push(shape.moving(Motion::At(position)).on(Layer::Background).beneath());
+            let layer = if card.label_bounds.is_some() && !is_crowded_out { &mut cards } else { &mut symbols };
+            layer.push(shape.with_motion(Motion::At(position)).on_layer(Layer::Background).beneath());
         }
         arrows.extend(symbols);
         arrows.extend(cards);
@@ -133,34 +138,34 @@ impl ClusterPicture {
     }
 
     /// Draws a message's path as an arrow, dashed for client messages.
-    fn arrow(&self, message: &MessageView, lane: &Lane, colour: Colour, opacity: f64) -> Shape {
+    fn draw_arrow(&self, message: &MessageView, lane: &Lane, colour: Colour, opacity: f64) -> Shape {
         let scale = (self.layout.radius / 30.0).clamp(0.9, 1.8);
-        let between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
+        let is_between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
         let line = stroke(colour, 1.2 * scale);
-        let line = if between_nodes { line } else { line.dashed(2.0, 4.0 * scale) };
+        let line = if is_between_nodes { line } else { line.dashed(2.0, 4.0 * scale) };
         // The arrowhead ends outside the receiver's timer.
         let end = (1.0 - 6.0 / lane.from.distance(lane.to).max(1.0)).max(0.5);
-        let tip_position = lane.at(end);
-        let tip = Shape::glyph(
-            &glyph::tip(lane.bend.moved(-tip_position.x, -tip_position.y), Point::default()),
+        let tip_position = lane.point_at(end);
+        let arrowhead = Shape::glyph(
+            &glyph::arrowhead(lane.control.moved(-tip_position.x, -tip_position.y), Point::default()),
             tip_position,
             1.25 * scale,
             fill(colour),
         );
-        let arrow = vec![Shape::path(lane.path_until(end - (1.0 - end) * scale), line), tip];
-        Shape::group(arrow).class("way").moving(Motion::Opacity(opacity)).on(Layer::Background)
+        let arrow = vec![Shape::path(lane.path_until(end - (1.0 - end) * scale), line), arrowhead];
+        Shape::group(arrow).class("way").with_motion(Motion::Opacity(opacity)).on_layer(Layer::Background)
     }
 
     /// Draws a cross for each recently dropped message. The latest one is labelled with the reason if there is space.
     #[must_use]
     pub fn losses(&self, frame: TrafficFrame<'_>) -> Vec<Shape> {
-        let marks = motion::losses(frame.losses, &self.layout, &self.routes, frame.time, frame.linger);
+        let marks = motion::loss_marks(frame.losses, &self.layout, &self.routes, frame.time, frame.fade_duration);
         let label_font = font(BAD, self.layout.space.font_size * 0.95).anchor(Anchor::Start).halo();
         let mut shapes = Vec::new();
         for (index, loss) in marks.iter().enumerate() {
-            let mut parts = vec![Shape::path(glyph::cross(loss.at, 6.0), stroke(BAD, 2.4))];
-            let position = loss.at.moved(12.0, 4.0);
-            let text = reason(loss.reason);
+            let mut parts = vec![Shape::path(glyph::cross(loss.position, 6.0), stroke(BAD, 2.4))];
+            let position = loss.position.moved(12.0, 4.0);
+            let text = drop_reason_text(loss.reason);
             let is_latest = index + 1 == marks.len();
             // During a partition, the gap between the sides already shows that the link is cut.
             let is_obvious = loss.reason == DropReason::Cut && !self.layout.sides.is_empty();
@@ -168,15 +173,15 @@ impl ClusterPicture {
             if needs_label && self.occupancy.is_free(Bounds::of_text(position, text, label_font), self.layout.area) {
                 parts.push(Shape::text(position, text, label_font));
             }
-            let mark = Shape::group(parts).class("loss").moving(Motion::Opacity(loss.strength.sqrt()));
-            shapes.push(mark.on(Layer::Background).beneath());
+            let mark = Shape::group(parts).class("loss").with_motion(Motion::Opacity(loss.strength.sqrt()));
+            shapes.push(mark.on_layer(Layer::Background).beneath());
         }
         shapes
     }
 }
 
 /// Draws the click target around a card of the given size, and a rim if its message is held or selected.
-fn outlines((card_width, card_height): (f64, f64), is_held: bool, is_selected: bool) -> Vec<Shape> {
+fn draw_outlines((card_width, card_height): (f64, f64), is_held: bool, is_selected: bool) -> Vec<Shape> {
     let width = card_width + 9.0;
     let height = card_height + 9.0;
     let outline = |paint| Shape::rect(Point::new(-width / 2.0, -height / 2.0), (width, height), height / 2.0, paint);
@@ -189,7 +194,7 @@ fn outlines((card_width, card_height): (f64, f64), is_held: bool, is_selected: b
     shapes
 }
 
-fn reason(reason: DropReason) -> &'static str {
+fn drop_reason_text(reason: DropReason) -> &'static str {
     match reason {
         DropReason::Loss => "lost",
         DropReason::Cut => "link is cut",

@@ -7,7 +7,7 @@ use quorumscope_lab::presentation::view_model::{self, Conflict, ConflictSide};
 use quorumscope_lab::view::View;
 
 use super::cluster::{Details, Layers};
-use super::text_fit::{label, shrunk};
+use super::text_fit::{label, shrink_to_fit};
 use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::layout::{Anchor, Layout};
 use crate::scene::occupancy::Occupancy;
@@ -40,21 +40,21 @@ pub(super) fn draw(
     if let Some(stale) = stale {
         let title =
             if is_allowed { "Stale read: this read mode allows it" } else { "Stale read: linearizability is violated" };
-        above.push(heading(banner, title, font_size));
+        above.push(draw_heading(banner, title, font_size));
         let panel = Bounds { from: banner.from.moved(2.0, font_size * 1.9), to: banner.to.moved(-2.0, -2.0) };
-        above.extend(intervals(stale, panel, font_size));
+        above.extend(draw_intervals(stale, panel, font_size));
     } else if let Some(violation) = main_violation(view) {
         let title = format!("Violated: {}", violation.property);
         let fits_detail = height > font_size * 3.0;
         if fits_detail {
             let detail = match &conflict {
-                Some(conflict) => disagreement(view, conflict, details),
+                Some(conflict) => describe_disagreement(view, conflict, details),
                 None => violation.detail.clone(),
             };
-            above.push(banner_line(banner, &title, font(BACKGROUND, font_size * 1.35).bold(), font_size * 1.7));
-            above.push(banner_line(banner, &detail, font(BACKGROUND, font_size), font_size * 3.25));
+            above.push(draw_banner_line(banner, &title, font(BACKGROUND, font_size * 1.35).bold(), font_size * 1.7));
+            above.push(draw_banner_line(banner, &detail, font(BACKGROUND, font_size), font_size * 3.25));
         } else {
-            above.push(heading(banner, &title, font_size));
+            above.push(draw_heading(banner, &title, font_size));
         }
     }
 
@@ -67,7 +67,7 @@ pub(super) fn draw(
     {
         let radius = (layout.radius * 0.42).max(11.0);
         let halfway = from.towards(to, 0.5);
-        let symbol_bounds = occupancy.near(halfway, (2.0 * radius, 2.0 * radius), layout.area);
+        let symbol_bounds = occupancy.find_space_near(halfway, (2.0 * radius, 2.0 * radius), layout.area);
         let middle = symbol_bounds.map_or(halfway, Bounds::center);
         below.push(Shape::path(format!("M{from}L{middle}L{to}"), stroke(BAD, radius * 0.25)));
         if let Some(bounds) = symbol_bounds {
@@ -83,12 +83,12 @@ pub(super) fn draw(
 }
 
 /// Draws a title in the first line of `banner`.
-fn heading(banner: Bounds, text: &str, font_size: f64) -> Shape {
-    banner_line(banner, text, font(BACKGROUND, font_size * 1.15).bold(), font_size * 1.35)
+fn draw_heading(banner: Bounds, text: &str, font_size: f64) -> Shape {
+    draw_banner_line(banner, text, font(BACKGROUND, font_size * 1.15).bold(), font_size * 1.35)
 }
 
 /// Draws a centred line whose baseline is `y` pixels below the top of `banner`.
-fn banner_line(banner: Bounds, text: &str, font: Font, y: f64) -> Shape {
+fn draw_banner_line(banner: Bounds, text: &str, font: Font, y: f64) -> Shape {
     let width = banner.to.x - banner.from.x;
     // Shrink a long line slightly before truncating it.
     let scale = ((width - 17.0) / font.width(text)).clamp(0.85, 1.0);
@@ -97,51 +97,60 @@ fn banner_line(banner: Bounds, text: &str, font: Font, y: f64) -> Shape {
 }
 
 /// Draws the write and the read to scale on one time axis, each from its request to its response.
-fn intervals(stale: &StaleRead<'_>, panel: Bounds, letters: f64) -> Vec<Shape> {
+fn draw_intervals(stale: &StaleRead<'_>, panel: Bounds, font_size: f64) -> Vec<Shape> {
     let StaleRead { write, read, key, .. } = stale;
     let value = stale.value_text();
     let size = (panel.to.x - panel.from.x, panel.to.y - panel.from.y);
-    let length = (size.0 - letters * 3.0).min(letters * 36.0);
-    let left = panel.center().moved(-length / 2.0, letters * 0.1);
-    let right = left.moved(length, 0.0);
-    let first = write.operation.invoked_at.0 as f64;
-    let position = |micros: f64| left.towards(right, (micros - first) / (read.end.0 as f64 - first).max(1.0));
-    let small = font(SOFT, letters * 0.85);
+    let (panel_width, _) = size;
+    let axis_length = (panel_width - font_size * 3.0).min(font_size * 36.0);
+    let left = panel.center().moved(-axis_length / 2.0, font_size * 0.1);
+    let right = left.moved(axis_length, 0.0);
+    let start_micros = write.operation.invoked_at.0 as f64;
+    let point_at =
+        |micros: f64| left.towards(right, (micros - start_micros) / (read.end.0 as f64 - start_micros).max(1.0));
+    let small_font = font(SOFT, font_size * 0.85);
     let mut shapes = vec![
         Shape::rect(panel.from, size, 5.0, fill(BACKGROUND)),
-        Shape::path(format!("M{left}L{}m-5-4l5 4-5 4", right.moved(letters, 0.0)), stroke(SOFT, 1.2)),
-        label(left.moved(length / 2.0, letters), "time", small),
+        Shape::path(format!("M{left}L{}m-5-4l5 4-5 4", right.moved(font_size, 0.0)), stroke(SOFT, 1.2)),
+        label(left.moved(axis_length / 2.0, font_size), "time", small_font),
     ];
-    let name = |of: &Interval<'_>| view_model::client_name(of.client).map_or_else(|| of.client.to_string(), Into::into);
+
+    let client_name = |interval: &Interval<'_>| match view_model::client_name(interval.client) {
+        Some(name) => String::from(name),
+        None => interval.client.to_string(),
+    };
     let change = if stale.is_delete {
         format!("deleted {key}")
     } else {
         format!("wrote {}", view_model::request_status(write.operation).request)
     };
     for (interval, text, colour, edge, anchor) in [
-        (write, format!("{} {change} ✓", name(write)), GOOD, left, Anchor::Start),
-        (read, format!("then {} read {key}={value}", name(read)), BAD, right, Anchor::End),
+        (write, format!("{} {change} ✓", client_name(write)), GOOD, left, Anchor::Start),
+        (read, format!("then {} read {key}={value}", client_name(read)), BAD, right, Anchor::End),
     ] {
         let start = interval.operation.invoked_at.0 as f64;
         let end = interval.end.0 as f64;
-        let bar = ((position(end).x - position(start).x).max(3.0), letters * 0.8);
-        shapes.push(Shape::rect(position(start).moved(0.0, -bar.1 / 2.0), bar, 2.0, fill(colour)).test("interval"));
-        let bold = shrunk(&text, font(colour, letters * 1.05).bold().anchor(anchor), length * 0.49);
-        shapes.push(label(edge.moved(0.0, -letters * 1.15), bold.fit(&text, length * 0.49), bold));
+        let bar_width = (point_at(end).x - point_at(start).x).max(3.0);
+        let bar_height = font_size * 0.8;
+        let bar_corner = point_at(start).moved(0.0, -bar_height / 2.0);
+        shapes.push(Shape::rect(bar_corner, (bar_width, bar_height), 2.0, fill(colour)).test("interval"));
+
+        let bold_font = shrink_to_fit(&text, font(colour, font_size * 1.05).bold().anchor(anchor), axis_length * 0.49);
+        shapes.push(label(edge.moved(0.0, -font_size * 1.15), bold_font.fit(&text, axis_length * 0.49), bold_font));
         let times = format!("{}–{} ms", FixedDecimal(start / 1_000.0, 0), FixedDecimal(end / 1_000.0, 0));
-        shapes.push(label(edge.moved(0.0, letters * 1.05), times, small.anchor(anchor)));
+        shapes.push(label(edge.moved(0.0, font_size * 1.05), times, small_font.anchor(anchor)));
     }
     shapes
 }
 
 /// The positions of the closest two nodes that disagree. A line between others could cross a node.
 fn closest_pair(conflict: &Conflict, layout: &Layout) -> Option<(Point, Point)> {
-    let positions = |side: usize| conflict.sides[side].nodes.iter().filter_map(|node| layout.node(*node));
+    let positions = |side: usize| conflict.sides[side].nodes.iter().filter_map(|node| layout.node_position(*node));
     let pairs = positions(0).flat_map(|from| positions(1).map(move |to| (from, to)));
     pairs.min_by_key(|(from, to)| from.distance(*to) as u32)
 }
 
-fn disagreement(view: &View, conflict: &Conflict, details: Details) -> String {
+fn describe_disagreement(view: &View, conflict: &Conflict, details: Details) -> String {
     let name = |node: &NodeId| view.tabs.name(Endpoint::Node(*node)).map_or_else(|| node.to_string(), String::from);
     let nodes = |side: &ConflictSide| Vec::from_iter(side.nodes.iter().map(name)).join(", ");
     // The first entry that differs need not be the one that wrote the values in the picture.

@@ -17,20 +17,20 @@ pub(super) const COUNTS_SHORT: &str = "from the previous phase";
 pub(super) const TWO_BATCHES: &str = "solid: batch A, dashed: batch B";
 
 pub(super) const INDEX: &str = "index";
-pub(super) const LEADS: &str = "leader";
+pub(super) const LEADER: &str = "leader";
 pub(super) const COMMIT_INDEX: &str = "commitIndex";
 pub(super) const SNAPSHOT: &str = "snapshot";
 pub(super) const RETAINED: &str = "also in the snapshot";
 pub(super) const SNAPSHOT_PART: &str = "part of snapshot";
-pub(super) const REPEATS: &str = ", repeats an earlier entry";
+pub(super) const RETRY_REMARK: &str = ", repeats an earlier entry";
 pub(super) const BYZANTINE: &str = "Byzantine";
 pub(super) const NOT_ON_DISK: &str = "not on disk";
-pub(super) const ARRIVING: &str = "the node is receiving a snapshot";
-pub(super) const DIFFERS: &str = ", conflicts with other nodes";
+pub(super) const RECEIVING_SNAPSHOT: &str = "the node is receiving a snapshot";
+pub(super) const CONFLICT_REMARK: &str = ", conflicts with other nodes";
 pub(super) const COMMITTED: &str = "committed";
-pub(super) const NOT_KNOWN: &str = "on disk, not known to be committed";
-pub(super) const NEXT: &str = "nextIndex";
-pub(super) const MATCHED: &str = "matchIndex";
+pub(super) const NOT_KNOWN_COMMITTED: &str = "on disk, not known to be committed";
+pub(super) const NEXT_INDEX: &str = "nextIndex";
+pub(super) const MATCH_INDEX: &str = "matchIndex";
 
 pub(super) const DOWN: &str = "not running";
 pub(super) const NOTHING: &str = "nothing has been proposed yet";
@@ -49,7 +49,7 @@ pub(super) const CONFLICT: [&str; 3] = ["≠ committed: conflict", "≠ conflict
 pub(super) const TREE: &str = "Block tree";
 pub(super) const EMPTY: &str = "empty";
 pub(super) const QC: &str = "QC";
-pub(super) const QC_MEANS: &str = "QC: a quorum's votes for the parent";
+pub(super) const QC_LEGEND: &str = "QC: a quorum's votes for the parent";
 pub(super) const PROPOSED: &str = "proposed";
 pub(super) const PREPARED: &str = "prepared";
 pub(super) const LOCKED: &str = "locked";
@@ -68,7 +68,7 @@ pub fn kind(view: &View, kind: MessageKind) -> &'static str {
 
 /// Describes a message and whether it arrived.
 #[must_use]
-pub fn flight(flight: &Flight) -> String {
+pub fn describe_flight(flight: &Flight) -> String {
     let Flight { from, to, departed, end, display, .. } = flight;
     let outcome = match end {
         FlightEnd::Arrived(time) => format!("arrived at {}", format_time(*time)),
@@ -86,38 +86,38 @@ fn format_time(time: Time) -> String {
     }
 }
 
-pub(super) fn learned(node: NodeId, index: LogIndex) -> String {
+pub(super) fn commit_learned(node: NodeId, index: LogIndex) -> String {
     format!("{node} knows that the log up to entry {} is committed", index.0)
 }
 
 pub(super) fn next_index(index: LogIndex) -> String {
-    format!("{NEXT} {}", index.0)
+    format!("{NEXT_INDEX} {}", index.0)
 }
 
 /// Compares the term of a follower's entry with the term of the leader's.
-pub(super) fn comparison(era: &str, found: Option<Term>, expected: Term) -> String {
-    let Some(found) = found else { return "no entry".into() };
-    let sign = if found == expected { "=" } else { "≠" };
-    format!("{} {sign} {}", short_term(era, found), short_term(era, expected))
+pub(super) fn term_comparison(term_word: &str, follower_term: Option<Term>, leader_term: Term) -> String {
+    let Some(follower_term) = follower_term else { return "no entry".into() };
+    let sign = if follower_term == leader_term { "=" } else { "≠" };
+    format!("{} {sign} {}", short_term(term_word, follower_term), short_term(term_word, leader_term))
 }
 
 /// The accessible name of a tally below a log.
 pub(super) fn log_tally(tally: &Tally) -> String {
     let mut text = format!("{}: ", tally.title);
-    for (name, counts) in &tally.items {
+    for (name, is_counted) in &tally.items {
         text += name;
-        text += if *counts { " ✓, " } else { ", " };
+        text += if *is_counted { " ✓, " } else { ", " };
     }
     text += &tally.result;
     text.trim_end_matches(", ").into()
 }
 
-pub(super) fn left_out(count: u64) -> String {
+pub(super) fn omitted_messages(count: u64) -> String {
     format!("{count} more messages are not drawn")
 }
 
 /// The message count below a phase, in a long and a short form.
-pub(super) fn sent(sent: usize, lost: usize) -> [String; 2] {
+pub(super) fn message_count(sent: usize, lost: usize) -> [String; 2] {
     match lost {
         0 => [format!("{sent} sent"), sent.to_string()],
         _ => [format!("{sent} sent, {lost} lost"), format!("{lost} lost")],
@@ -158,9 +158,9 @@ pub(super) fn of(column: &VoteColumn) -> String {
 
 /// The accessible description of one column of a vote grid.
 pub(super) fn aria_label(column: &VoteColumn, nodes: &[NodeId]) -> String {
-    let nodes = if nodes.is_empty() { "nobody".into() } else { names(nodes) };
-    let end = if column.full { ", quorum reached" } else { "" };
-    format!("{}: received from {nodes}; {} needed{end}", column.name, column.needed)
+    let nodes = if nodes.is_empty() { "nobody".into() } else { node_list(nodes) };
+    let suffix = if column.full { ", quorum reached" } else { "" };
+    format!("{}: received from {nodes}; {} needed{suffix}", column.name, column.needed)
 }
 
 pub(super) fn batch(words: &str, letter: char) -> String {
@@ -172,22 +172,22 @@ pub(super) fn grid(node: NodeId) -> String {
 }
 
 /// Describes a subset of `total` nodes: `at all`, `at n1, n2` or `at 3 of 5`.
-pub(super) fn at(nodes: &[NodeId], total: usize) -> String {
+pub(super) fn holders(nodes: &[NodeId], total: usize) -> String {
     match nodes.len() {
         0 => String::new(),
         count if count >= total => "at all".into(),
-        1 | 2 => format!("at {}", names(nodes)),
+        1 | 2 => format!("at {}", node_list(nodes)),
         count => format!("at {count} of {total}"),
     }
 }
 
-fn names(nodes: &[NodeId]) -> String {
+fn node_list(nodes: &[NodeId]) -> String {
     nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// The badge character for a membership status, if it has one.
-pub(super) fn part(part: MemberStatus) -> Option<&'static str> {
-    match part {
+pub(super) fn membership_badge(membership: MemberStatus) -> Option<&'static str> {
+    match membership {
         MemberStatus::Voter | MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired => None,
         MemberStatus::Joining => Some("+"),
         MemberStatus::Leaving => Some("−"),
@@ -197,23 +197,23 @@ pub(super) fn part(part: MemberStatus) -> Option<&'static str> {
     }
 }
 
-/// A term, view or ballot with its number. `era` is the protocol's word for it.
-pub(super) fn term(era: &str, term: Term) -> String {
-    format!("{era} {}", term.within_instance().0)
+/// A term, view or ballot with its number. `term_word` is the protocol's word for it.
+pub(super) fn term(term_word: &str, term: Term) -> String {
+    format!("{term_word} {}", term.within_instance().0)
 }
 
 /// The abbreviation of [`term`]: `t3`.
-pub(super) fn short_term(era: &str, term: Term) -> String {
-    format!("{}{}", era.get(..1).unwrap_or_default(), term.within_instance().0)
+pub(super) fn short_term(term_word: &str, term: Term) -> String {
+    format!("{}{}", term_word.get(..1).unwrap_or_default(), term.within_instance().0)
 }
 
 /// The legend of a small log cell.
-pub(super) fn cell_key(era: &str) -> String {
-    format!("{}: {}", short_term(era, Term(1)), term(era, Term(1)))
+pub(super) fn cell_legend(term_word: &str) -> String {
+    format!("{}: {}", short_term(term_word, Term(1)), term(term_word, Term(1)))
 }
 
 /// The text of a cell. A retry omits its command, which would look like a second write.
-pub(super) fn value(value: &ShownValue) -> &str {
+pub(super) fn cell_text(value: &ShownValue) -> &str {
     match value.retries {
         0 => &value.label,
         1 => "retry",
@@ -222,7 +222,7 @@ pub(super) fn value(value: &ShownValue) -> &str {
 }
 
 /// The state in a snapshot, from the longest form to the shortest: `x=3 y=2`, `x=3 (+1)`, `2 keys`.
-pub(super) fn contents(SnapshotContents { values, more }: &SnapshotContents) -> impl Iterator<Item = String> {
+pub(super) fn snapshot_states(SnapshotContents { values, more }: &SnapshotContents) -> impl Iterator<Item = String> {
     (0..=values.len()).rev().map(move |shown| match (shown, values.len() - shown + more) {
         (0, 1) => "1 key".into(),
         (0, hidden) => format!("{hidden} keys"),
@@ -232,19 +232,19 @@ pub(super) fn contents(SnapshotContents { values, more }: &SnapshotContents) -> 
 }
 
 /// The heading of a folded range, from the longest form to the shortest.
-pub(super) fn range(first: LogIndex, last: LogIndex) -> [String; 2] {
+pub(super) fn folded_range(first: LogIndex, last: LogIndex) -> [String; 2] {
     [format!("{}–{}", first.0, last.0), format!("…{}", last.0)]
 }
 
 /// The number of entries that a node holds in a folded range, from the longest form to the shortest.
-pub(super) fn folded(count: u64, is_agreed: bool) -> [String; 2] {
+pub(super) fn folded_count(count: u64, is_agreed: bool) -> [String; 2] {
     let (word, sign) = if is_agreed { ("equal", "=") } else { ("more", "+") };
     [format!("{count} {word}"), format!("{sign}{count}")]
 }
 
 /// The entries that a live node has left out of its report, from the longest form to the shortest.
-pub(super) fn unrecorded(through: LogIndex) -> [String; 3] {
-    [format!("{} not recorded", entries(through)), "not recorded".into(), "?".into()]
+pub(super) fn unrecorded(last_index: LogIndex) -> [String; 3] {
+    [format!("{} not recorded", entries_up_to(last_index)), "not recorded".into(), "?".into()]
 }
 
 pub(super) fn voted(candidate: NodeId) -> String {
@@ -252,24 +252,24 @@ pub(super) fn voted(candidate: NodeId) -> String {
 }
 
 /// The entries from the start of the log to `last`.
-fn entries(last: LogIndex) -> String {
+fn entries_up_to(last: LogIndex) -> String {
     if last.0 == 1 { "entry 1".into() } else { format!("entries 1–{}", last.0) }
 }
 
 /// The entries that a snapshot covers, from the longest form to the shortest.
-pub(super) fn covers(through: LogIndex) -> [String; 3] {
-    [format!("snapshot 1–{}", through.0), SNAPSHOT.into(), format!("1–{}", through.0)]
+pub(super) fn snapshot_titles(last_index: LogIndex) -> [String; 3] {
+    [format!("snapshot 1–{}", last_index.0), SNAPSHOT.into(), format!("1–{}", last_index.0)]
 }
 
 pub(super) fn discarded(base: LogIndex) -> String {
-    format!("{} discarded", entries(base))
+    format!("{} discarded", entries_up_to(base))
 }
 
-/// Describes a snapshot that ends at `through`, in a log that has discarded the entries up to `base`.
-pub(super) fn snapshot(through: LogIndex, base: LogIndex, state: Option<&SnapshotContents>) -> String {
-    let state = state.and_then(|state| contents(state).next()).unwrap_or_else(|| "contents not known".into());
-    let log = if base == LogIndex::ZERO { "no entry".into() } else { entries(base) };
-    format!("snapshot of {}: {state}; the log has discarded {log}", entries(through))
+/// Describes a snapshot that ends at `last_index`, in a log that has discarded the entries up to `base`.
+pub(super) fn describe_snapshot(last_index: LogIndex, base: LogIndex, state: Option<&SnapshotContents>) -> String {
+    let state = state.and_then(|state| snapshot_states(state).next()).unwrap_or_else(|| "contents not known".into());
+    let log = if base == LogIndex::ZERO { "no entry".into() } else { entries_up_to(base) };
+    format!("snapshot of {}: {state}; the log has discarded {log}", entries_up_to(last_index))
 }
 
 /// The heading of the view-change messages inside a new-view message.
@@ -279,16 +279,16 @@ pub(super) fn new_view(view: Term) -> [String; 2] {
 }
 
 pub(super) fn signed(nodes: &[NodeId]) -> String {
-    format!("signed by {}", names(nodes))
+    format!("signed by {}", node_list(nodes))
 }
 
-pub(super) fn arriving(offset: u64, total: u64) -> [String; 3] {
+pub(super) fn transfer_progress(offset: u64, total: u64) -> [String; 3] {
     let bytes = format!("{offset} of {total} bytes");
     [format!("snapshot: {bytes}"), bytes, format!("{}%", offset.saturating_mul(100) / total.max(1))]
 }
 
 /// The notice for entries that are committed without any running node knowing it yet.
-pub(super) fn unknown(first: LogIndex, last: LogIndex) -> String {
+pub(super) fn unknown_commits(first: LogIndex, last: LogIndex) -> String {
     if first == last {
         format!("entry {} is committed, but no node knows it yet", first.0)
     } else {
@@ -296,7 +296,7 @@ pub(super) fn unknown(first: LogIndex, last: LogIndex) -> String {
     }
 }
 
-pub(super) fn state(committed: bool, durable: bool) -> &'static str {
+pub(super) fn entry_state(committed: bool, durable: bool) -> &'static str {
     match (committed, durable) {
         (true, true) => "committed, on disk",
         (true, false) => "committed, not on this disk yet",

@@ -16,10 +16,10 @@ use crate::glossary::plain;
 
 /// How long the check plays on after a page stops. It covers retries and several elections or view changes at the
 /// default timeouts.
-const PLAY_ON: TimeDelta = TimeDelta::from_secs(2);
+const EXTRA_PLAY_TIME: TimeDelta = TimeDelta::from_secs(2);
 
-/// The number of evenly spaced instants at which the answer is evaluated again: every 20 ms of [`PLAY_ON`].
-const SAMPLES: u64 = 100;
+/// The number of evenly spaced instants at which the answer is evaluated again: every 20 ms of [`EXTRA_PLAY_TIME`].
+const SAMPLE_COUNT: u64 = 100;
 
 /// The result of checking one page.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ pub struct PageCheck {
     pub problems: Vec<Error>,
 }
 
-fn met_at(result: &ExpectationResult) -> Option<Time> {
+fn time_when_met(result: &ExpectationResult) -> Option<Time> {
     if result.held == Some(true) { result.settled } else { None }
 }
 
@@ -45,53 +45,58 @@ impl Lesson {
     }
 
     fn check_page(&self, page: &Page, slide: &Slide) -> PageCheck {
-        let failed = |message: String| PageCheck {
+        let failed_check = |message: String| PageCheck {
             problems: vec![self.file.error(page.at.offset, message)],
             ..PageCheck::default()
         };
         let choice_count = page.choices.len();
         let mut run = match Run::new(&Scenario { expect: slide.claims.clone(), ..slide.scenario.clone() }) {
             Ok(run) => run,
-            Err(error) => return failed(error.message),
+            Err(error) => return failed_check(error.message),
         };
-        let outcome = |run: &Run| slide.outcome(run.expectations().iter().take(choice_count).map(met_at));
+        let outcome = |run: &Run| slide.outcome(run.expectations().iter().take(choice_count).map(time_when_met));
         let end_time = |run: &Run| {
             let (_, end) = outcome(run);
             end
         };
+
+        // Run until the page stops.
         let mut records = Vec::new();
         // An answer can only move the end to an earlier time.
-        while let Some(next) = run.next_at()
-            && next <= end_time(&run)
+        while let Some(next_time) = run.next_at()
+            && next_time <= end_time(&run)
             && !run.finished()
         {
-            run.run_until(next);
+            run.run_until(next_time);
             records.extend(run.take_records());
             if records.len() as u64 > MAX_RECORDS {
-                return failed(format!("this page exceeds {MAX_RECORDS} records: end it earlier"));
+                return failed_check(format!("this page exceeds {MAX_RECORDS} records: end it earlier"));
             }
         }
         // A run evaluates an instant only when it advances past it.
         run.run_until(Time(end_time(&run).0 + 1));
         if let Some(error) = run.error() {
-            return failed(error.to_string());
+            return failed_check(error.to_string());
         }
         let (answer, end) = outcome(&run);
         let mut check =
-            PageCheck { answer, end, lines: lines(&records, slide.scenario.protocol), problems: Vec::new() };
+            PageCheck { answer, end, lines: narration_lines(&records, slide.scenario.protocol), problems: Vec::new() };
+
         let mut report = |offset: usize, message: String| check.problems.push(self.file.error(offset, message));
 
         match answer {
             None => report(page.question.offset, "none of the choices becomes true".into()),
-            Some(answer) if run.expectations().get(answer).and_then(met_at) < Some(slide.start) => {
+            Some(answer) if run.expectations().get(answer).and_then(time_when_met) < Some(slide.start) => {
                 report(page.choices[answer].offset, "this choice is already true before the page begins".into());
             }
             Some(answer) => {
-                for word in page.unverified(answer) {
+                for word in page.unverified_words(answer) {
                     report(word.offset, format!("no event of this page names \"{}\"; add one that does", word.text));
                 }
             }
         }
+
+        // Each event must have occurred.
         let events_with_facts = page.events.iter().filter(|event| event.has_facts());
         for (event, result) in events_with_facts.zip(run.expectations().iter().skip(choice_count)) {
             match result.held {
@@ -100,22 +105,31 @@ impl Lesson {
                 None => report(event.offset, "this event has not occurred when the page stops".into()),
             }
         }
-        let timed_events =
-            || page.events.iter().filter_map(|event| Some((event, read_time(&self.file, event.at.as_ref()?).ok()?)));
-        for (event, at) in timed_events() {
-            let previous_time = timed_events().map(|(_, other)| other).filter(|other| *other < at).max();
-            let lines_since_previous =
-                || check.lines.iter().filter(|(time, _)| previous_time < Some(*time) && *time <= at);
-            for words in
-                event.lines.iter().filter(|words| !lines_since_previous().any(|(_, line)| line.contains(*words)))
-            {
-                report(event.offset, format!("no line since the previous event contains \"{words}\""));
+
+        // An event's lines must be logged after the previous event, and no later than the event itself.
+        let timed_events = || {
+            page.events.iter().filter_map(|event| {
+                let time = read_time(&self.file, event.at.as_ref()?).ok()?;
+                Some((event, time))
+            })
+        };
+        for (event, event_time) in timed_events() {
+            let previous_time = timed_events().map(|(_, time)| time).filter(|time| *time < event_time).max();
+            let is_since_previous = |time: Time| previous_time < Some(time) && time <= event_time;
+            for expected in &event.lines {
+                let is_logged =
+                    check.lines.iter().any(|(time, line)| is_since_previous(*time) && line.contains(expected));
+                if !is_logged {
+                    report(event.offset, format!("no line since the previous event contains \"{expected}\""));
+                }
             }
         }
-        if let Some(word) = &page.holds_until
+
+        // The answer must stay true as the run continues.
+        if let Some(holds_until) = &page.holds_until
             && slide.holds_until < Some(end)
         {
-            report(word.offset, "the answer must hold until the page stops: choose a later time".into());
+            report(holds_until.offset, "the answer must hold until the page stops: choose a later time".into());
         } else if let Some(answer) = answer
             && let Some((at, detail)) = slide.first_contradiction(answer, end)
         {
@@ -133,21 +147,23 @@ impl Lesson {
 impl Slide {
     /// Plays the run on from `end`. Returns the first sampled instant at which choice `answer` is false, and why.
     fn first_contradiction(&self, answer: usize, end: Time) -> Option<(Time, String)> {
-        let last = self.holds_until.unwrap_or(end + PLAY_ON).min(self.scenario.until);
+        let last_time = self.holds_until.unwrap_or(end + EXTRA_PLAY_TIME).min(self.scenario.until);
         let choice = self.claims.get(answer)?;
-        let instant = |sample: u64| Time(end.0 + last.0.saturating_sub(end.0) * sample / SAMPLES);
-        let expect = (0..=SAMPLES).map(|sample| Expect { when: When::At(instant(sample)), ..choice.clone() });
-        let mut run = Run::new(&Scenario { expect: expect.collect(), ..self.scenario.clone() }).ok()?;
+        let sample_time = |sample: u64| Time(end.0 + last_time.0.saturating_sub(end.0) * sample / SAMPLE_COUNT);
+        let expectations =
+            (0..=SAMPLE_COUNT).map(|sample| Expect { when: When::At(sample_time(sample)), ..choice.clone() });
+
+        let mut run = Run::new(&Scenario { expect: expectations.collect(), ..self.scenario.clone() }).ok()?;
         run.set_recording(false);
-        run.run_until(Time(last.0 + 1));
-        let mut samples = (0..=SAMPLES).zip(run.expectations());
+        run.run_until(Time(last_time.0 + 1));
+        let mut samples = (0..=SAMPLE_COUNT).zip(run.expectations());
         let (sample, result) = samples.find(|(_, result)| result.held == Some(false))?;
-        Some((instant(sample), result.detail.clone()))
+        Some((sample_time(sample), result.detail.clone()))
     }
 }
 
 /// The sentences that `quorumscope trace show --reasons` prints.
-fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
+fn narration_lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     // The simulator numbers its records in order.
     let lookup = |id| records.get(records.binary_search_by_key(&id, |record| record.id).ok()?);
     let is_printed =

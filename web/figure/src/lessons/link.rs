@@ -24,7 +24,7 @@ const MAX_QUOTED_CHARS: usize = 40;
 
 /// The fragment that opens a page of a lesson. `page` counts from 0.
 #[must_use]
-pub fn make(lesson: &Lesson, page: usize) -> String {
+pub fn fragment(lesson: &Lesson, page: usize) -> String {
     let name = match lesson.id() {
         Some(id) => id.to_owned(),
         None => {
@@ -39,11 +39,12 @@ pub fn make(lesson: &Lesson, page: usize) -> String {
 ///
 /// # Errors
 /// One line with the problem and its fix.
-pub fn open(text: &str) -> Result<(Arc<Lesson>, usize), String> {
+pub fn parse(text: &str) -> Result<(Arc<Lesson>, usize), String> {
     let (name, page) = text.split_once('/').unwrap_or((text, "1"));
     let lesson = match name.strip_prefix('~') {
-        Some(packed) => {
-            let file = unpack(packed).ok_or("this link is damaged or incomplete: copy the entire link")?;
+        Some(encoded) => {
+            let file =
+                decode_embedded_file(encoded).ok_or("this link is damaged or incomplete: copy the entire link")?;
             Arc::new(Lesson::read(&file).map_err(|error| format!("the lesson in this link cannot run: {error}"))?)
         }
         None => by_id(name).ok_or_else(|| {
@@ -51,16 +52,16 @@ pub fn open(text: &str) -> Result<(Arc<Lesson>, usize), String> {
             unknown("lesson", &short_name, BUILT_IN.iter().map(|entry| entry.id).collect::<Vec<_>>())
         })?,
     };
-    let pages = lesson.slides.len();
+    let page_count = lesson.slides.len();
     match page.parse::<usize>() {
-        Ok(page) if (1..=pages).contains(&page) => Ok((lesson, page - 1)),
-        Ok(_) | Err(_) => Err(format!("this lesson has pages 1 to {pages}")),
+        Ok(page) if (1..=page_count).contains(&page) => Ok((lesson, page - 1)),
+        Ok(_) | Err(_) => Err(format!("this lesson has pages 1 to {page_count}")),
     }
 }
 
 /// Decodes and decompresses an embedded file. Returns `None` if it is damaged or too large.
-fn unpack(packed: &str) -> Option<String> {
-    let compressed = URL_SAFE_NO_PAD.decode(packed).ok()?;
+fn decode_embedded_file(encoded: &str) -> Option<String> {
+    let compressed = URL_SAFE_NO_PAD.decode(encoded).ok()?;
     let bytes = decompress_to_vec_zlib_with_limit(&compressed, MAX_BYTES).ok()?;
     String::from_utf8(bytes).ok()
 }

@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{Expect, Scenario, When, parse_duration, unknown};
-pub use quorumscope_lesson::{Error, Lesson as File, MAX_BYTES, Page, decide};
+pub use quorumscope_lesson::{Error, Lesson as File, MAX_BYTES, Page, earliest_choice};
 use quorumscope_lesson::{Script, SpannedString};
 
 pub use check::PageCheck;
@@ -147,8 +147,8 @@ impl Lesson {
 
 /// Returns the text of a built-in scenario, extended to `RUN_END` because a page may continue after its end.
 fn built_in_scenario(id: &str) -> Result<String, String> {
-    let ids = || scenarios::all().map(|entry| entry.id).collect::<Vec<_>>();
-    let entry = scenarios::by_id(id).ok_or_else(|| unknown("scenario", id, ids()))?;
+    let valid_ids = || scenarios::all().map(|entry| entry.id).collect::<Vec<_>>();
+    let entry = scenarios::by_id(id).ok_or_else(|| unknown("scenario", id, valid_ids()))?;
     let mut text = String::new();
     for line in entry.toml.lines() {
         text.push_str(if line.starts_with("until = ") { "until = \"600s\"" } else { line });
@@ -157,11 +157,11 @@ fn built_in_scenario(id: &str) -> Result<String, String> {
     Ok(text)
 }
 
-fn read_time(file: &File, word: &SpannedString) -> Result<Time, Error> {
-    let span = parse_duration(&word.text).map_err(|message| file.error(word.offset, message))?;
-    let time = Time(span.0);
+fn read_time(file: &File, value: &SpannedString) -> Result<Time, Error> {
+    let duration = parse_duration(&value.text).map_err(|message| file.error(value.offset, message))?;
+    let time = Time(duration.0);
     if time > RUN_END {
-        return Err(file.error(word.offset, "a page must end within 600 s"));
+        return Err(file.error(value.offset, "a page must end within 600 s"));
     }
     Ok(time)
 }
@@ -173,12 +173,12 @@ fn read_scenario(file: &File, page: &Page) -> Result<(Scenario, Vec<Expect>), Er
     let events_with_facts = page.events.iter().filter(|event| event.has_facts());
     let mut claim_count = 0;
     for claim in page.choices.iter().chain(events_with_facts) {
-        script.expect(claim);
+        script.push_expectation(claim);
         claim_count += 1;
     }
 
     let mut scenario = Scenario::from_toml(&script.text).map_err(|error| {
-        let offset = error.line.map_or(0, |line| script.offset(line as usize));
+        let offset = error.line.map_or(0, |line| script.source_offset(line as usize));
         file.error(offset, error.message)
     })?;
     let claims = scenario.expect.split_off(scenario.expect.len().saturating_sub(claim_count));
@@ -191,10 +191,10 @@ fn read_scenario(file: &File, page: &Page) -> Result<(Scenario, Vec<Expect>), Er
 fn read_captions(file: &File, page: &Page) -> Result<Vec<(Time, String)>, Error> {
     let mut captions: Vec<(Time, String)> = Vec::new();
     for event in &page.events {
-        let Some(word) = &event.at else { continue };
-        let at = read_time(file, word)?;
+        let Some(value) = &event.at else { continue };
+        let at = read_time(file, value)?;
         if !event.statement.is_empty() {
-            let position = captions.partition_point(|(other, _)| *other <= at);
+            let position = captions.partition_point(|(other_time, _)| *other_time <= at);
             captions.insert(position, (at, event.statement.clone()));
         }
     }
@@ -217,24 +217,24 @@ fn read_slide(file: &File, page: &Page) -> Result<Slide, Error> {
                 ));
             }
         }
-        choices.expect(choice);
+        choices.push_expectation(choice);
     }
 
     let captions = read_captions(file, page)?;
     let mut until = match &page.until {
-        Some(word) => read_time(file, word)?,
+        Some(value) => read_time(file, value)?,
         None => start,
     };
     if let Some((last_caption_time, _)) = captions.last() {
         until = until.max(*last_caption_time);
     }
 
-    for word in [&page.text, &page.question, &page.explanation] {
-        if let Some(name) = crate::glossary::unknown(&word.text).first() {
-            return Err(file.error(word.offset, format!("the glossary has no term \"{name}\"; remove its brackets")));
+    for value in [&page.text, &page.question, &page.explanation] {
+        if let Some(name) = crate::glossary::unknown(&value.text).first() {
+            return Err(file.error(value.offset, format!("the glossary has no term \"{name}\"; remove its brackets")));
         }
     }
-    let holds_until = page.holds_until.as_ref().map(|word| read_time(file, word)).transpose()?;
+    let holds_until = page.holds_until.as_ref().map(|value| read_time(file, value)).transpose()?;
     let show = PageDisplay::read(file, &page.show, scenario.protocol)?;
     Ok(Slide { scenario, choices: choices.text, start, until, deadline, holds_until, captions, show, claims })
 }
@@ -242,7 +242,7 @@ fn read_slide(file: &File, page: &Page) -> Result<Slide, Error> {
 impl Slide {
     /// The answer and the time at which the page stops. `choice_times` has each choice's time, if it has come true.
     pub fn outcome(&self, choice_times: impl IntoIterator<Item = Option<Time>>) -> (Option<usize>, Time) {
-        let (answer, decided_at) = match decide(choice_times) {
+        let (answer, decided_at) = match earliest_choice(choice_times) {
             Some((choice, at)) => (Some(choice), at),
             None => (None, self.deadline),
         };

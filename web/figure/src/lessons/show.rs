@@ -57,14 +57,14 @@ pub struct PageDisplay {
 }
 
 impl PageDisplay {
-    pub(crate) fn read(file: &impl SourceFile, words: &[SpannedString], protocol: ProtocolName) -> Result<Self, Error> {
+    pub(crate) fn read(file: &impl SourceFile, names: &[SpannedString], protocol: ProtocolName) -> Result<Self, Error> {
         let valid_names = [PANEL_GROUPS[0], PANEL_GROUPS[1], &DETAILS].concat();
         let mut panels: [Option<&str>; 2] = [None; 2];
-        for SpannedString { text, offset } in words {
+        for SpannedString { text, offset } in names {
             if !valid_names.contains(&text.as_str()) {
                 return Err(file.error(*offset, unknown("panel or detail", text, valid_names)));
             }
-            let Some(group) = PANEL_GROUPS.iter().position(|names| names.contains(&text.as_str())) else { continue };
+            let Some(group) = PANEL_GROUPS.iter().position(|group| group.contains(&text.as_str())) else { continue };
             let previous = panels[group].replace(text.as_str());
             if previous.is_some() {
                 return Err(file.error(
@@ -73,19 +73,22 @@ impl PageDisplay {
                 ));
             }
         }
-        let shows = |name: &str| words.iter().any(|word| word.text == name);
+
+        let shows = |name: &str| names.iter().any(|listed| listed.text == name);
         let [picture, below] = panels.map(|name| Panel::named(name?).ok());
-        let position = |names: &[&str]| words.iter().position(|word| names.contains(&word.text.as_str()));
+        let first_position = |group: &[&str]| names.iter().position(|listed| group.contains(&listed.text.as_str()));
         // A chain of blocks is flat enough to fit below any picture.
         let is_flat = below == Some(Panel::Board) && protocol == ProtocolName::HotStuff;
-        let (large, small) = match PANEL_GROUPS.map(position) {
+        let (large, small) = match PANEL_GROUPS.map(first_position) {
             [_, None] => (Panels::Picture, Panels::Picture),
             [None, Some(_)] => (Panels::Table, Panels::Table),
             [Some(_), Some(_)] if is_flat => (Panels::Both, Panels::Both),
-            [Some(picture), Some(table)] => {
-                (Panels::Both, if picture < table { Panels::Picture } else { Panels::Table })
+            [Some(picture_position), Some(table_position)] if picture_position < table_position => {
+                (Panels::Both, Panels::Picture)
             }
+            [Some(_), Some(_)] => (Panels::Both, Panels::Table),
         };
+
         let [picture_name, table_name] = panels;
         let mut panel_names = vec![picture_name.unwrap_or("cluster")];
         if let Some(name) = table_name {
@@ -98,8 +101,8 @@ impl PageDisplay {
             small,
             timeline: shows("timeline"),
             // A lesson that selects nothing uses the laboratory's defaults.
-            details: Details::of_lesson(|name| {
-                shows(name) || (words.is_empty() && !["values", "entries", "quorums"].contains(&name))
+            details: Details::for_lesson(|name| {
+                shows(name) || (names.is_empty() && !["values", "entries", "quorums"].contains(&name))
             }),
             panels: panel_names.join(" "),
         })

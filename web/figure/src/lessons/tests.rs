@@ -7,10 +7,12 @@ use super::*;
 /// The example of the documentation.
 fn example() -> &'static str {
     let page = include_str!("../../../../docs/how-to/teaching.md");
-    page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("it has an example")
+    let (_, from_example) = page.split_once("```toml\n").expect("the page has an example");
+    let (example, _) = from_example.split_once("```").expect("the example ends");
+    example
 }
 
-fn problems(text: &str) -> Vec<String> {
+fn problem_messages(text: &str) -> Vec<String> {
     let lesson = Lesson::read(text).expect("it is a lesson");
     lesson.check().flat_map(|page| page.problems).map(|problem| problem.message).collect()
 }
@@ -58,13 +60,13 @@ fn lessons_keep_the_papers_timing() {
         Rule::HotStuffKeepTimeout,
         Rule::HotStuffSkipFaultyLeader,
     ];
-    let events = |lesson: &Lesson| Vec::from_iter(lesson.check().map(|page| page.lines));
+    let event_lines = |lesson: &Lesson| Vec::from_iter(lesson.check().map(|page| page.lines));
     for lesson in all().filter(|lesson| lesson.slides[0].scenario.protocol.signs()) {
-        let mut paper = Lesson::read(&lesson.file.text).expect("a valid lesson");
-        for Slide { scenario, .. } in &mut paper.slides {
+        let mut without_extensions = Lesson::read(&lesson.file.text).expect("a valid lesson");
+        for Slide { scenario, .. } in &mut without_extensions.slides {
             scenario.rules_off.extend(extensions.iter().filter(|rule| scenario.protocol.has(**rule)));
         }
-        assert_eq!(events(&lesson), events(&paper), "{:?}", lesson.id());
+        assert_eq!(event_lines(&lesson), event_lines(&without_extensions), "{:?}", lesson.id());
     }
 }
 
@@ -86,16 +88,16 @@ fn verdicts_avoid_bare_values_and_repeated_no() {
 
 #[test]
 fn check_rejects_claims_that_run_contradicts() {
-    assert_eq!(problems(example()), [""; 0]);
-    for (right, wrong, problem) in [
+    assert_eq!(problem_messages(example()), [""; 0]);
+    for (original, replacement, problem) in [
         ("node = \"n2\", is = \"candidate\"", "node = \"n2\", is = \"leader\"", "this event does not occur: n2 is"),
         ("line = \"n1 crashed\"", "line = \"n1 refused\"", "no line since the previous event contains"),
         ("n2 asks for votes.", "n2 asks n7 for votes.", "no event of this page names \"n7\""),
         ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n1\"", "this choice is already true before"),
         ("by = \"300ms\", leader = \"n2\"", "by = \"300ms\", leader = \"n3\"", "none of the choices becomes true"),
     ] {
-        assert!(example().contains(right), "{right}");
-        let messages = problems(&example().replace(right, wrong));
+        assert!(example().contains(original), "{original}");
+        let messages = problem_messages(&example().replace(original, replacement));
         assert!(messages.iter().any(|message| message.starts_with(problem)), "{problem}: {messages:?}");
     }
 }
@@ -107,13 +109,13 @@ fn example_with_steps(steps: &str) -> String {
 
 #[test]
 fn check_rejects_answer_that_stops_being_true() {
-    let crashes = example_with_steps("{ at = '1s', crash = 'n2' }");
-    let at_one_instant = crashes.replace("by = \"300ms\", leader", "at = \"300ms\", leader");
-    let returns = example_with_steps(
+    let leader_crashes = example_with_steps("{ at = '1s', crash = 'n2' }");
+    let at_one_instant = leader_crashes.replace("by = \"300ms\", leader", "at = \"300ms\", leader");
+    let leader_returns = example_with_steps(
         "{ at = '1s', crash = 'n2' }, { at = '1050ms', restart = 'n2' }, { at = '1060ms', timeout = 'n2' }",
     );
-    for lesson in [crashes, at_one_instant, returns] {
-        let messages = problems(&lesson);
+    for lesson in [leader_crashes, at_one_instant, leader_returns] {
+        let messages = problem_messages(&lesson);
         assert!(
             matches!(&messages[..], [problem] if problem.starts_with("this answer does not stay true")),
             "{messages:?}"
@@ -125,7 +127,7 @@ fn check_rejects_answer_that_stops_being_true() {
 fn holds_until_limits_how_long_answer_must_hold() {
     let problems_until = |time: &str| {
         let page = format!("[[page]]\nholds_until = '{time}'");
-        problems(&example_with_steps("{ at = '1s', crash = 'n2' }").replace("[[page]]", &page)).concat()
+        problem_messages(&example_with_steps("{ at = '1s', crash = 'n2' }").replace("[[page]]", &page)).concat()
     };
     assert_eq!(problems_until("900ms"), "");
     assert!(problems_until("1100ms").starts_with("this answer does not stay true"));
@@ -154,7 +156,8 @@ fn position_and_length_do_not_predict_answer() {
         let lengths = |page: &Page| page.choices.iter().map(|choice| choice.statement.len()).collect();
         pages.extend(lesson.file.pages.iter().map(lengths).zip(answers.iter().copied()));
     }
-    let chance: f64 = pages.iter().map(|(lengths, _)| 1.0 / lengths.len() as f64).sum();
+    let chance_score: f64 = pages.iter().map(|(lengths, _)| 1.0 / lengths.len() as f64).sum();
+
     type Strategy = fn(&[usize]) -> Option<usize>;
     let strategies: [(&str, Strategy); 5] = [
         ("first", |_| Some(0)),
@@ -165,7 +168,10 @@ fn position_and_length_do_not_predict_answer() {
     ];
     for (name, pick) in strategies {
         let score = pages.iter().filter(|(lengths, answer)| pick(lengths) == Some(*answer)).count();
-        assert!((score as f64 - chance).abs() <= 3.0, "{name} is right on {score} pages, and chance on {chance:.1}");
+        assert!(
+            (score as f64 - chance_score).abs() <= 3.0,
+            "{name} is right on {score} pages, and chance on {chance_score:.1}"
+        );
     }
 }
 
@@ -184,7 +190,7 @@ fn small_screen_shows_panel_that_is_named_first() {
 
 #[test]
 fn lesson_errors_report_line_number() {
-    for (right, wrong, message) in [
+    for (original, replacement, message) in [
         ("crash = \"n1\"", "crash = \"n9\"", "there is no node n9"),
         ("leader = \"n2\"", "leeder = \"n2\"", "did you mean \"leader\"?"),
         ("\"timers\"", "\"timer\"", "did you mean \"timers\"?"),
@@ -194,22 +200,23 @@ fn lesson_errors_report_line_number() {
         ("at = \"300ms\", leaders", "at = \"1ms\", leaders", "no earlier than the start of its page"),
         ("nodes = 3", "scenario = \"split-vot\"", "did you mean \"split-vote\"?"),
     ] {
-        let line = example().lines().position(|line| line.contains(right)).expect(right) + 1;
-        let error = Lesson::read(&example().replacen(right, wrong, 1)).expect_err(wrong);
-        assert!(error.line == line && error.message.contains(message), "{wrong} in line {line}: {error}");
+        let line = example().lines().position(|line| line.contains(original)).expect(original) + 1;
+        let error = Lesson::read(&example().replacen(original, replacement, 1)).expect_err(replacement);
+        assert!(error.line == line && error.message.contains(message), "{replacement} in line {line}: {error}");
     }
 }
 
 #[test]
 fn link_references_built_in_or_embeds_custom_lesson() {
-    let open = |link: &str| link::open(link.strip_prefix(link::PREFIX).expect("it has the prefix"));
-    let figure = by_id("figure-8").expect("it is built in");
-    assert_eq!(link::make(&figure, 2), "#learn=figure-8/3");
-    assert_eq!(open("#learn=figure-8/3"), Ok((figure, 2)));
-    assert_eq!(open("#learn=figure-8/0"), Err("this lesson has pages 1 to 4".into()));
-    assert!(open("#learn=figur-8").is_err_and(|error| error.ends_with("did you mean \"figure-8\"?")));
+    let parse_link = |link: &str| link::parse(link.strip_prefix(link::PREFIX).expect("it has the prefix"));
+    let figure_8 = by_id("figure-8").expect("it is built in");
+    assert_eq!(link::fragment(&figure_8, 2), "#learn=figure-8/3");
+    assert_eq!(parse_link("#learn=figure-8/3"), Ok((figure_8, 2)));
+    assert_eq!(parse_link("#learn=figure-8/0"), Err("this lesson has pages 1 to 4".into()));
+    assert!(parse_link("#learn=figur-8").is_err_and(|error| error.ends_with("did you mean \"figure-8\"?")));
+
     let custom_lesson = Arc::new(Lesson::read(example()).expect("it is a lesson"));
-    let link = link::make(&custom_lesson, 0);
-    assert_eq!(open(&link), Ok((custom_lesson, 0)));
-    assert!((link::PREFIX.len()..link.len()).step_by(7).all(|end| open(&link[..end]).is_err()));
+    let link = link::fragment(&custom_lesson, 0);
+    assert_eq!(parse_link(&link), Ok((custom_lesson, 0)));
+    assert!((link::PREFIX.len()..link.len()).step_by(7).all(|end| parse_link(&link[..end]).is_err()));
 }

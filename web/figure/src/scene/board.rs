@@ -16,34 +16,34 @@ pub const GROUP_GAP: f64 = 10.0;
 #[derive(Clone, Debug, PartialEq)]
 pub struct TreeLayout {
     /// The column and lane of each block.
-    pub at: Vec<(usize, usize)>,
+    pub positions: Vec<(usize, usize)>,
     /// The number of lanes in use.
-    pub lanes: usize,
+    pub lane_count: usize,
 }
 
 /// The width that a grid needs for names and margins, in pixels.
 const GRID_OVERHEAD: f64 = ROW_NAMES + 14.0;
 
-/// The width needed to show `grids` vote grids in one row, including margins.
+/// The width needed to show `grid_count` vote grids in one row, including margins.
 #[must_use]
-pub fn width_of_row(grids: usize) -> f64 {
-    grids as f64 * (GRID_OVERHEAD + 3.0 * CELL + GROUP_GAP) + 25.0
+pub fn width_of_row(grid_count: usize) -> f64 {
+    grid_count as f64 * (GRID_OVERHEAD + 3.0 * CELL + GROUP_GAP) + 25.0
 }
 
 /// How many grids fit side by side into `width`, and how many groups of three columns fit into each. Uses as few rows
 /// as possible, so that the whole board is visible without scrolling.
 #[must_use]
-pub fn grids_that_fit(width: f64, grids: usize) -> (usize, usize) {
+pub fn grids_that_fit(width: f64, grid_count: usize) -> (usize, usize) {
     let group_width = 3.0 * CELL + GROUP_GAP;
     let max_per_row = ((width / (GRID_OVERHEAD + group_width)).floor() as usize).max(1);
-    let per_row = grids.div_ceil(grids.div_ceil(max_per_row).max(1)).max(1);
+    let per_row = grid_count.div_ceil(grid_count.div_ceil(max_per_row).max(1)).max(1);
     let groups = ((width / per_row as f64 - GRID_OVERHEAD) / group_width).floor().max(1.0) as usize;
     (per_row, groups.min(8))
 }
 
 /// Assigns a column and a lane to each block.
 #[must_use]
-pub fn place(tree: &Tree) -> TreeLayout {
+pub fn lay_out_tree(tree: &Tree) -> TreeLayout {
     let main_blocks = main_chain(&tree.blocks);
     let mut positions: Vec<(usize, usize)> = Vec::new();
     // The first free column of each lane.
@@ -69,7 +69,7 @@ pub fn place(tree: &Tree) -> TreeLayout {
         lane_ends[lane] = column + 1;
         positions.push((column, lane));
     }
-    TreeLayout { lanes: lane_ends.len(), at: positions }
+    TreeLayout { lane_count: lane_ends.len(), positions }
 }
 
 /// The main chain: the newest certified block, its ancestors, and one branch of its descendants.
@@ -122,16 +122,16 @@ mod tests {
                 block(4, Some(2), false),
             ],
         };
-        let placed = place(&tree);
-        assert_eq!(placed.at, [(0, 0), (1, 1), (2, 0), (3, 0)]);
-        assert_eq!(placed.lanes, 2);
+        let layout = lay_out_tree(&tree);
+        assert_eq!(layout.positions, [(0, 0), (1, 1), (2, 0), (3, 0)]);
+        assert_eq!(layout.lane_count, 2);
     }
 
     #[test]
     fn blocks_of_same_view_share_column() {
         let tree =
             Tree { proof: None, blocks: vec![block(1, None, true), block(2, Some(0), false), block(2, Some(0), true)] };
-        assert_eq!(place(&tree).at, [(0, 0), (1, 1), (1, 0)]);
+        assert_eq!(lay_out_tree(&tree).positions, [(0, 0), (1, 1), (1, 0)]);
     }
 
     #[test]

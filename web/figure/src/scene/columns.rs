@@ -11,9 +11,9 @@ use quorumscope_lab::view::{NodeView, View};
 use super::ring::find_conflict;
 
 /// The fewest columns of a folded table: the snapshots, the window, the first divergence, and three folds around them.
-pub const MIN_FOLDED: u64 = 6;
+pub const MIN_FOLDED_COLUMNS: u64 = 6;
 /// From this number of columns on, a folded table has two for the snapshots, and one for the next entry.
-const WIDE: u64 = 8;
+const MIN_WIDE_COLUMNS: u64 = 8;
 
 /// A column of the log table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,27 +57,30 @@ pub struct Divergence {
 impl Divergence {
     /// Compares the logs, in time proportional to their length.
     #[must_use]
-    pub fn of(view: &View) -> Self {
+    pub fn find(view: &View) -> Self {
         // Payloads may be large, and only a fault makes them differ under the same header.
         let has_fault = !view.violations.is_empty() || view.nodes.values().any(|node| node.is_byzantine);
         let header = |entry: &Entry| (entry.term, entry.client, entry.number, entry.log_time);
         let differs = |entry: &Entry| {
-            let Some(other) = view.nodes.values().find_map(|node| node.entry(entry.index)) else { return false };
-            let has_payloads = entry.kind != EntryKind::Elided && other.kind != EntryKind::Elided;
-            header(entry) != header(other) || (has_fault && has_payloads && entry.payload != other.payload)
+            let Some(reference_entry) = view.nodes.values().find_map(|node| node.entry(entry.index)) else {
+                return false;
+            };
+            let has_payloads = entry.kind != EntryKind::Elided && reference_entry.kind != EntryKind::Elided;
+            header(entry) != header(reference_entry)
+                || (has_fault && has_payloads && entry.payload != reference_entry.payload)
         };
         let first_mismatch = |node: &NodeView| node.log.iter().find(|entry| differs(entry)).map(|entry| entry.index);
         let mismatch = view.nodes.values().skip(1).filter_map(first_mismatch).min();
 
         let members = view.members();
-        let last = longest(view);
+        let last = longest_log_length(view);
         let mut first = mismatch;
         for (id, node) in view.nodes.iter() {
             let status = view.member_status_in(*id, &members);
             let is_idle = matches!(status, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired);
-            let missing = node.last_index().next();
-            if !is_idle && missing.0 <= last && first.is_none_or(|first| missing < first) {
-                first = Some(missing);
+            let first_missing = node.last_index().next();
+            if !is_idle && first_missing.0 <= last && first.is_none_or(|first| first_missing < first) {
+                first = Some(first_missing);
             }
         }
         Self { first, mismatch, conflict: find_conflict(view).map(|conflict| conflict.index) }
@@ -96,10 +99,11 @@ pub struct Extent {
 }
 
 impl Extent {
-    /// The extent of a table of `max_columns` columns, or of [`MIN_FOLDED`] if that is more and the logs do not fit.
+    /// The extent of a table of `max_columns` columns, or of [`MIN_FOLDED_COLUMNS`] if that is more and the logs do not
+    /// fit.
     #[must_use]
     pub fn new(view: &View, max_columns: u64) -> Self {
-        let last = longest(view);
+        let last = longest_log_length(view);
         let needed = unfolded_count(view);
         if needed <= max_columns {
             let snapshot_columns = needed - last;
@@ -108,13 +112,13 @@ impl Extent {
         let has_snapshot = view.nodes.values().any(|node| node.snapshot.is_some() || node.base.index.0 > 0);
         let snapshot_columns = if !has_snapshot {
             0
-        } else if max_columns >= WIDE {
+        } else if max_columns >= MIN_WIDE_COLUMNS {
             2
         } else {
             1
         };
         let first = view.nodes.values().map(|node| node.base.index.0).min().unwrap_or(0) + 1;
-        Self { first, last, snapshot_columns, index_columns: max_columns.max(MIN_FOLDED) - snapshot_columns }
+        Self { first, last, snapshot_columns, index_columns: max_columns.max(MIN_FOLDED_COLUMNS) - snapshot_columns }
     }
 
     /// Whether there are more indexes than columns.
@@ -132,29 +136,29 @@ impl Extent {
             return columns;
         }
         let max_columns = self.snapshot_columns + self.index_columns;
-        let last_shown = if max_columns >= WIDE { self.last + 1 } else { self.last };
-        if let Some(column) = span(self.first, last_shown) {
+        let last_shown = if max_columns >= MIN_WIDE_COLUMNS { self.last + 1 } else { self.last };
+        if let Some(column) = column_for_range(self.first, last_shown) {
             columns.push(column);
         }
         let anchor = scroll.map_or(self.last, |index| index.0.clamp(self.first, self.last));
-        let mut show = |index: u64| unfold(&mut columns, index, max_columns as usize);
+        let mut show_index = |index: u64| unfold(&mut columns, index, max_columns as usize);
 
         // The most important indexes come first, because later ones may find no space.
-        show(anchor);
+        show_index(anchor);
         for index in [divergence.first, divergence.conflict, divergence.mismatch].into_iter().flatten() {
-            show(index.0);
+            show_index(index.0);
         }
         // The last entry that all nodes share.
         if let Some(first) = divergence.first
-            && max_columns >= WIDE
+            && max_columns >= MIN_WIDE_COLUMNS
         {
-            show(first.previous().0);
+            show_index(first.previous().0);
         }
         for distance in 1..max_columns {
-            show(anchor.saturating_sub(distance));
+            show_index(anchor.saturating_sub(distance));
         }
         for distance in 1..max_columns {
-            show(anchor + distance);
+            show_index(anchor + distance);
         }
         columns
     }
@@ -164,15 +168,15 @@ impl Extent {
 #[must_use]
 pub fn unfolded_count(view: &View) -> u64 {
     let lacks_space = view.nodes.values().any(|node| node.snapshot.is_some() && node.base.index.0 < 2);
-    longest(view) + if lacks_space { 2 } else { 0 }
+    longest_log_length(view) + if lacks_space { 2 } else { 0 }
 }
 
-fn longest(view: &View) -> u64 {
+fn longest_log_length(view: &View) -> u64 {
     view.nodes.values().map(|node| node.last_index().0).max().unwrap_or(0)
 }
 
 /// The column for the indexes from `first` to `last`, if there are any.
-fn span(first: u64, last: u64) -> Option<Column> {
+fn column_for_range(first: u64, last: u64) -> Option<Column> {
     match last.checked_sub(first)? {
         0 => Some(Column::Index(LogIndex(first))),
         _ => Some(Column::Fold(LogIndex(first), LogIndex(last))),
@@ -184,7 +188,8 @@ fn unfold(columns: &mut Vec<Column>, index: u64, max_columns: usize) {
     let contains = |column: &Column| (column.first().0..=column.last().0).contains(&index);
     let Some(position) = columns.iter().position(contains) else { return };
     let Column::Fold(first, last) = columns[position] else { return };
-    let parts = [span(index + 1, last.0), span(index, index), span(first.0, index - 1)];
+    let parts =
+        [column_for_range(index + 1, last.0), column_for_range(index, index), column_for_range(first.0, index - 1)];
     if columns.len() - 1 + parts.iter().flatten().count() <= max_columns {
         columns.remove(position);
         for part in parts.into_iter().flatten() {

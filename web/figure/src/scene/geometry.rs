@@ -83,7 +83,7 @@ pub struct Lane {
     /// The start point, on the sender's outline.
     pub from: Point,
     /// The control point.
-    pub bend: Point,
+    pub control: Point,
     /// The end point, on the receiver's outline.
     pub to: Point,
 }
@@ -92,58 +92,64 @@ pub struct Lane {
 pub const BEND: f64 = 0.055;
 
 impl Lane {
-    /// Creates the lane between the outlines of two circles. It bends to the right by the fraction `bend` of its length.
+    /// Creates the lane between the outlines of two circles. It bends to the right by the fraction `bend` of its
+    /// length.
     #[must_use]
     pub fn between(from: Point, from_radius: f64, to: Point, to_radius: f64, bend: f64) -> Self {
         let middle = from.towards(to, 0.5);
-        let bend = Point::new(middle.x - (to.y - from.y) * bend * 2.0, middle.y + (to.x - from.x) * bend * 2.0);
-        let start = from.towards(bend, share(from_radius, from.distance(bend)));
-        let end = to.towards(bend, share(to_radius, to.distance(bend)));
-        Self { from: start, bend, to: end }
+        let control = middle.moved(-(to.y - from.y) * bend * 2.0, (to.x - from.x) * bend * 2.0);
+        let start = from.towards(control, share_up_to_half(from_radius, from.distance(control)));
+        let end = to.towards(control, share_up_to_half(to_radius, to.distance(control)));
+        Self { from: start, control, to: end }
     }
 
     /// The point at curve parameter `t`, which is clamped to 0..=1.
     #[must_use]
-    pub fn at(&self, t: f64) -> Point {
+    pub fn point_at(&self, t: f64) -> Point {
         let t = t.clamp(0.0, 1.0);
-        self.from.towards(self.bend, t).towards(self.bend.towards(self.to, t), t)
+        self.from.towards(self.control, t).towards(self.control.towards(self.to, t), t)
     }
 
     /// The direction of travel at curve parameter `t`, in degrees.
     #[must_use]
     pub fn heading(&self, t: f64) -> f64 {
-        let a = self.from.towards(self.bend, t);
-        let b = self.bend.towards(self.to, t);
-        atan2(b.y - a.y, b.x - a.x).to_degrees()
+        let tangent_start = self.from.towards(self.control, t);
+        let tangent_end = self.control.towards(self.to, t);
+        atan2(tangent_end.y - tangent_start.y, tangent_end.x - tangent_start.x).to_degrees()
     }
 
     /// The curve as an SVG path.
     #[must_use]
     pub fn path(&self) -> String {
-        format!("M{}Q{} {}", self.from, self.bend, self.to)
+        format!("M{}Q{} {}", self.from, self.control, self.to)
     }
 
     /// The curve up to `t` as an SVG path. Used for the stub of a cut link.
     #[must_use]
     pub fn path_until(&self, t: f64) -> String {
-        let bend = self.from.towards(self.bend, t);
-        let end = self.at(t);
-        format!("M{}Q{bend} {end}", self.from)
+        let control = self.from.towards(self.control, t);
+        let end = self.point_at(t);
+        format!("M{}Q{control} {end}", self.from)
     }
 }
 
-fn share(part: f64, whole: f64) -> f64 {
+fn share_up_to_half(part: f64, whole: f64) -> f64 {
     if whole > 0.0 { (part / whole).min(0.5) } else { 0.0 }
 }
 
 /// Whether a point lies inside a closed polygon, such as a lasso (even-odd rule).
 #[must_use]
-pub fn inside(polygon: &[Point], point: Point) -> bool {
+pub fn polygon_contains(polygon: &[Point], point: Point) -> bool {
     let mut is_inside = false;
-    for (index, a) in polygon.iter().enumerate() {
-        let b = polygon[(index + 1) % polygon.len()];
-        let spans_y = (a.y > point.y) != (b.y > point.y);
-        if spans_y && point.x < (b.x - a.x) * (point.y - a.y) / (b.y - a.y) + a.x {
+    for (index, edge_start) in polygon.iter().enumerate() {
+        let edge_end = polygon[(index + 1) % polygon.len()];
+        let spans_y = (edge_start.y > point.y) != (edge_end.y > point.y);
+        if !spans_y {
+            continue;
+        }
+        let edge_x =
+            (edge_end.x - edge_start.x) * (point.y - edge_start.y) / (edge_end.y - edge_start.y) + edge_start.x;
+        if point.x < edge_x {
             is_inside = !is_inside;
         }
     }
@@ -155,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fixed_matches_std_formatting() {
+    fn fixed_decimal_matches_std_formatting() {
         for value in [0.0, 0.04, -0.96, 9.996, 1_234.567, -17.03] {
             for decimals in 0..4 {
                 assert_eq!(FixedDecimal(value, decimals).to_string(), format!("{value:.*}", decimals as usize));
@@ -163,35 +169,35 @@ mod tests {
         }
     }
 
-    const A: Point = Point::new(0.0, 0.0);
-    const B: Point = Point::new(200.0, 0.0);
+    const LEFT: Point = Point::new(0.0, 0.0);
+    const RIGHT: Point = Point::new(200.0, 0.0);
 
     #[test]
     fn lane_starts_and_ends_on_node_outlines() {
-        let lane = Lane::between(A, 30.0, B, 20.0, BEND);
-        assert!((lane.at(0.0).distance(A) - 30.0).abs() < 1e-6);
-        assert!((lane.at(1.0).distance(B) - 20.0).abs() < 1e-6);
+        let lane = Lane::between(LEFT, 30.0, RIGHT, 20.0, BEND);
+        assert!((lane.point_at(0.0).distance(LEFT) - 30.0).abs() < 1e-6);
+        assert!((lane.point_at(1.0).distance(RIGHT) - 20.0).abs() < 1e-6);
     }
 
     #[test]
     fn opposite_lanes_do_not_overlap() {
-        let there = Lane::between(A, 30.0, B, 30.0, BEND);
-        let back = Lane::between(B, 30.0, A, 30.0, BEND);
-        assert!(there.at(0.5).distance(back.at(0.5)) > 20.0);
+        let outbound = Lane::between(LEFT, 30.0, RIGHT, 30.0, BEND);
+        let inbound = Lane::between(RIGHT, 30.0, LEFT, 30.0, BEND);
+        assert!(outbound.point_at(0.5).distance(inbound.point_at(0.5)) > 20.0);
     }
 
     #[test]
     fn lane_parameter_is_clamped() {
-        let lane = Lane::between(A, 30.0, B, 30.0, BEND);
-        assert_eq!(lane.at(1.7), lane.at(1.0));
-        assert_eq!(lane.at(-3.0), lane.at(0.0));
+        let lane = Lane::between(LEFT, 30.0, RIGHT, 30.0, BEND);
+        assert_eq!(lane.point_at(1.7), lane.point_at(1.0));
+        assert_eq!(lane.point_at(-3.0), lane.point_at(0.0));
     }
 
     #[test]
     fn polygon_contains_only_interior_points() {
-        let square = [A, B, Point::new(200.0, 200.0), Point::new(0.0, 200.0)];
-        assert!(inside(&square, Point::new(50.0, 50.0)));
-        assert!(!inside(&square, Point::new(250.0, 50.0)));
-        assert!(!inside(&[], Point::new(0.0, 0.0)));
+        let square = [LEFT, RIGHT, Point::new(200.0, 200.0), Point::new(0.0, 200.0)];
+        assert!(polygon_contains(&square, Point::new(50.0, 50.0)));
+        assert!(!polygon_contains(&square, Point::new(250.0, 50.0)));
+        assert!(!polygon_contains(&[], Point::new(0.0, 0.0)));
     }
 }

@@ -20,25 +20,25 @@ pub const TRIANGLE: &str = "M0 -13 13.5 10.5 -13.5 10.5Z";
 pub const BLOCK: &str = "M-9 -13H13V9L9 13H-13V-9ZM-13 -9H9V13M9 -9 13 -13";
 
 /// The length of an arrowhead, in pixels.
-const TIP_LENGTH: f64 = 7.0;
+const ARROWHEAD_LENGTH: f64 = 7.0;
 /// Half the width of an arrowhead, in pixels.
-const TIP_HALF_WIDTH: f64 = 2.8;
+const ARROWHEAD_HALF_WIDTH: f64 = 2.8;
 
-/// A diagonal cross centred on `at` that extends `half` pixels to each side.
+/// A diagonal cross centred on `center` that extends `half_size` pixels to each side.
 #[must_use]
-pub fn cross(at: Point, half: f64) -> String {
-    let stroke = |rise: f64| format!("M{}L{}", at.moved(-half, -rise), at.moved(half, rise));
-    stroke(half) + &stroke(-half)
+pub fn cross(center: Point, half_size: f64) -> String {
+    let diagonal = |rise: f64| format!("M{}L{}", center.moved(-half_size, -rise), center.moved(half_size, rise));
+    diagonal(half_size) + &diagonal(-half_size)
 }
 
 /// The arrowhead for a line from `from` to `to`.
 #[must_use]
-pub fn tip(from: Point, to: Point) -> String {
+pub fn arrowhead(from: Point, to: Point) -> String {
     let length = from.distance(to).max(1.0);
     let unit_x = (to.x - from.x) / length;
     let unit_y = (to.y - from.y) / length;
-    let base = to.moved(-TIP_LENGTH * unit_x, -TIP_LENGTH * unit_y);
-    let right_corner = base.moved(-TIP_HALF_WIDTH * unit_y, TIP_HALF_WIDTH * unit_x);
-    let left_corner = base.moved(TIP_HALF_WIDTH * unit_y, -TIP_HALF_WIDTH * unit_x);
+    let base = to.moved(-ARROWHEAD_LENGTH * unit_x, -ARROWHEAD_LENGTH * unit_y);
+    let right_corner = base.moved(-ARROWHEAD_HALF_WIDTH * unit_y, ARROWHEAD_HALF_WIDTH * unit_x);
+    let left_corner = base.moved(ARROWHEAD_HALF_WIDTH * unit_y, -ARROWHEAD_HALF_WIDTH * unit_x);
     format!("M{to}L{right_corner}L{left_corner}Z")
 }

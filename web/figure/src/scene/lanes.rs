@@ -14,15 +14,15 @@ use super::motion::Micros;
 use super::ruler::Ruler;
 
 /// The height of a row of phase labels above the lanes, in pixels.
-pub const ROW: f64 = 19.0;
+pub const PHASE_ROW_HEIGHT: f64 = 19.0;
 /// The number of rows of phase labels.
-pub const ROWS: usize = 2;
+pub const PHASE_ROW_COUNT: usize = 2;
 /// The height of the legend and the buttons above the lanes. On a phone they have separate rows.
 const LEGEND_HEIGHT: f64 = 46.0;
 /// The height of the time labels below the lanes.
 const FOOTER_HEIGHT: f64 = 34.0;
 /// Below this width the diagram uses the phone layout.
-const NARROW: f64 = 560.0;
+const NARROW_WIDTH: f64 = 560.0;
 
 /// Returns the visible time window for a cursor at `time`. It is `span` long and never starts before `run_start`.
 #[must_use]
@@ -39,10 +39,12 @@ pub struct LanesLayout {
     pub size: Size,
     /// The width of the left margin that holds the lane names, in pixels.
     pub gutter: f64,
-    /// The y coordinates of the top and bottom of the lane area.
-    pub ends: (f64, f64),
+    /// The y coordinate of the top of the lane area.
+    pub top: f64,
+    /// The y coordinate of the bottom of the lane area.
+    pub bottom: f64,
     /// The y coordinate of the top of the phase labels.
-    pub head: f64,
+    pub header_top: f64,
     ruler: Ruler,
     lanes: Vec<Endpoint>,
 }
@@ -55,9 +57,9 @@ pub struct MessageLine {
     /// The point of arrival or loss, or its known position at the end of the window.
     pub to: Point,
     /// Whether the message was dropped.
-    pub lost: bool,
+    pub is_lost: bool,
     /// Whether the message is still in flight.
-    pub open: bool,
+    pub is_in_flight: bool,
 }
 
 impl LanesLayout {
@@ -66,24 +68,26 @@ impl LanesLayout {
     pub fn new(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
         let clients = view.clients.keys().map(|client| Endpoint::Client(*client));
         let lanes: Vec<Endpoint> = clients.chain(view.nodes.keys().map(|node| Endpoint::Node(*node))).collect();
-        let is_narrow = size.width < NARROW;
+        let is_narrow = size.width < NARROW_WIDTH;
         let gutter = if is_narrow { 34.0 } else { 92.0 };
-        let head = if is_narrow { 6.0 } else { LEGEND_HEIGHT };
-        let top = head + ROWS as f64 * ROW + 22.0;
+        let header_top = if is_narrow { 6.0 } else { LEGEND_HEIGHT };
+        let top = header_top + PHASE_ROW_COUNT as f64 * PHASE_ROW_HEIGHT + 22.0;
         let bottom = (size.height - FOOTER_HEIGHT).max(top + 10.0);
-        Self { size, gutter, ends: (top, bottom), head, ruler: Ruler::new(from, to, size.width - gutter), lanes }
+        Self { size, gutter, top, bottom, header_top, ruler: Ruler::new(from, to, size.width - gutter), lanes }
     }
 
     /// Like `new`, but for a figure: one row of phase labels, and node names without roles.
     #[must_use]
     pub fn compact(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
         let gutter = 34.0;
-        let head = 6.0;
-        let ends = (head + ROW + 12.0, size.height - 20.0);
+        let header_top = 6.0;
+        let top = header_top + PHASE_ROW_HEIGHT + 12.0;
+        let bottom = size.height - 20.0;
         Self {
             gutter,
-            head,
-            ends,
+            header_top,
+            top,
+            bottom,
             ruler: Ruler::new(from, to, size.width - gutter),
             ..Self::new(size, view, (from, to))
         }
@@ -92,7 +96,7 @@ impl LanesLayout {
     /// Whether the diagram uses the phone layout.
     #[must_use]
     pub fn is_narrow(&self) -> bool {
-        self.size.width < NARROW
+        self.size.width < NARROW_WIDTH
     }
 
     /// The lanes, from top to bottom.
@@ -105,13 +109,15 @@ impl LanesLayout {
     #[must_use]
     pub fn y(&self, endpoint: Endpoint) -> Option<f64> {
         let index = self.lanes.iter().position(|lane| *lane == endpoint)? as f64;
-        Some(self.ends.0 + self.pitch() * index)
+        Some(self.top + self.pitch() * index)
     }
 
     /// The vertical distance between adjacent lanes, in pixels.
     #[must_use]
     pub fn pitch(&self) -> f64 {
-        ((self.ends.1 - self.ends.0 - 14.0) / self.lanes.len().saturating_sub(1).max(1) as f64).max(1.0)
+        let gap_count = self.lanes.len().saturating_sub(1).max(1);
+        let height = self.bottom - self.top - 14.0;
+        (height / gap_count as f64).max(1.0)
     }
 
     /// The x coordinate of `time`, which may lie outside the diagram.
@@ -134,7 +140,7 @@ impl LanesLayout {
 
     /// Returns the line for a message, or `None` if its sender or receiver has no lane.
     #[must_use]
-    pub fn line(&self, flight: &Flight) -> Option<MessageLine> {
+    pub fn message_line(&self, flight: &Flight) -> Option<MessageLine> {
         let sender_y = self.y(flight.from)?;
         let receiver_y = self.y(flight.to)?;
         let departure = Micros::from(flight.departed);
@@ -147,15 +153,15 @@ impl LanesLayout {
         Some(MessageLine {
             from: Point::new(self.x(departure), sender_y),
             to: Point::new(self.x(end_time), sender_y + (receiver_y - sender_y) * share),
-            lost: matches!(flight.end, FlightEnd::Lost(..)),
-            open: matches!(flight.end, FlightEnd::InFlight(_)),
+            is_lost: matches!(flight.end, FlightEnd::Lost(..)),
+            is_in_flight: matches!(flight.end, FlightEnd::InFlight(_)),
         })
     }
 
     /// Returns the line for a message, clipped to the time window.
     #[must_use]
-    pub fn visible(&self, flight: &Flight) -> Option<MessageLine> {
-        let line = self.line(flight)?;
+    pub fn visible_line(&self, flight: &Flight) -> Option<MessageLine> {
+        let line = self.message_line(flight)?;
         let left = self.x(self.ruler.from);
         let right = self.x(self.ruler.to);
         let point_at = |x: f64| line.from.towards(line.to, (x - line.from.x) / (line.to.x - line.from.x).max(0.01));
@@ -171,8 +177,8 @@ impl LanesLayout {
 
     /// Assigns rounds to the rows above the lanes, without overlaps. A round that fits in no row is omitted.
     #[must_use]
-    pub fn rows<'a>(&self, rounds: &'a [Round]) -> Vec<(usize, &'a Round)> {
-        let mut row_ends = [Micros(f64::NEG_INFINITY); ROWS];
+    pub fn assign_rows<'a>(&self, rounds: &'a [Round]) -> Vec<(usize, &'a Round)> {
+        let mut row_ends = [Micros(f64::NEG_INFINITY); PHASE_ROW_COUNT];
         let mut assignments = Vec::new();
         for round in rounds {
             let (start, end) = round.span();
@@ -187,23 +193,23 @@ impl LanesLayout {
     }
 }
 
-/// Returns the message after `chosen` in `flights`, or the one before it if `forward` is false. If no message is
+/// Returns the message after `selected` in `flights`, or the one before it if `is_forward` is false. If no message is
 /// chosen, returns the one nearest to `time` in that direction.
 #[must_use]
 pub fn neighbour(
     flights: &[&Flight],
-    chosen: Option<(RecordId, u32)>,
+    selected: Option<(RecordId, u32)>,
     time: Micros,
-    forward: bool,
+    is_forward: bool,
 ) -> Option<(RecordId, u32)> {
-    let index = chosen.and_then(|chosen| flights.iter().position(|flight| flight.key == chosen));
-    let next = match (index, forward) {
+    let index = selected.and_then(|selected| flights.iter().position(|flight| flight.key == selected));
+    let next = match (index, is_forward) {
         (Some(index), true) => index + 1,
         (Some(index), false) => index.checked_sub(1)?,
-        (None, true) => flights
-            .iter()
-            .position(|flight| Micros::from(flight.departed) >= time)
-            .or_else(|| flights.len().checked_sub(1))?,
+        (None, true) => match flights.iter().position(|flight| Micros::from(flight.departed) >= time) {
+            Some(index) => index,
+            None => flights.len().checked_sub(1)?,
+        },
         (None, false) => flights.iter().rposition(|flight| Micros::from(flight.departed) <= time).unwrap_or_default(),
     };
     flights.get(next).map(|flight| flight.key)
@@ -219,7 +225,7 @@ mod tests {
 
     use super::*;
 
-    fn frame(width: f64) -> LanesLayout {
+    fn layout_of_width(width: f64) -> LanesLayout {
         let mut view = View::default();
         view.clients.entry(ClientId(1)).or_default();
         for id in 1..=4 {
@@ -261,25 +267,26 @@ mod tests {
 
     #[test]
     fn message_line_connects_lanes_unless_dropped() {
-        let frame = frame(860.0);
-        let top = frame.y(Endpoint::Client(ClientId(1)));
-        let bottom = frame.y(Endpoint::Node(NodeId(4)));
-        let whole = frame.line(&flight(FlightEnd::Arrived(Time(130_000)))).expect("both have lanes");
-        assert_eq!((Some(whole.from.y), Some(whole.to.y)), (top, bottom));
-        assert_eq!((whole.from.x, whole.to.x), (frame.x(Micros(120_000.0)), frame.x(Micros(130_000.0))));
-        let lost = frame.line(&flight(FlightEnd::Lost(Time(120_000), DropReason::Loss))).expect("both have lanes");
-        assert!(lost.lost && lost.to.y > whole.from.y && lost.to.y < whole.to.y && lost.to.x > lost.from.x);
-        assert!(frame.line(&flight(FlightEnd::InFlight(None))).expect("both have lanes").open);
+        let layout = layout_of_width(860.0);
+        let top = layout.y(Endpoint::Client(ClientId(1)));
+        let bottom = layout.y(Endpoint::Node(NodeId(4)));
+        let arrived = layout.message_line(&flight(FlightEnd::Arrived(Time(130_000)))).expect("both have lanes");
+        assert_eq!((Some(arrived.from.y), Some(arrived.to.y)), (top, bottom));
+        assert_eq!((arrived.from.x, arrived.to.x), (layout.x(Micros(120_000.0)), layout.x(Micros(130_000.0))));
+        let lost =
+            layout.message_line(&flight(FlightEnd::Lost(Time(120_000), DropReason::Loss))).expect("both have lanes");
+        assert!(lost.is_lost && lost.to.y > arrived.from.y && lost.to.y < arrived.to.y && lost.to.x > lost.from.x);
+        assert!(layout.message_line(&flight(FlightEnd::InFlight(None))).expect("both have lanes").is_in_flight);
     }
 
     #[test]
     fn lanes_are_ordered_and_in_bounds() {
         for width in [390.0, 860.0, 1_600.0] {
-            let frame = frame(width);
-            let heights: Vec<f64> = frame.lanes().iter().filter_map(|lane| frame.y(*lane)).collect();
+            let layout = layout_of_width(width);
+            let heights: Vec<f64> = layout.lanes().iter().filter_map(|lane| layout.y(*lane)).collect();
             assert_eq!(heights.len(), 5);
-            assert!(heights.is_sorted() && heights.iter().all(|y| *y > 0.0 && *y < frame.size.height));
-            assert_eq!(frame.window(), (Micros(100_000.0), Micros(200_000.0)));
+            assert!(heights.is_sorted() && heights.iter().all(|y| *y > 0.0 && *y < layout.size.height));
+            assert_eq!(layout.window(), (Micros(100_000.0), Micros(200_000.0)));
         }
     }
 
@@ -291,18 +298,18 @@ mod tests {
             phases: vec![Phase { name: "prepare", from: Time(from), to: to.map(Time) }],
         };
         let rounds = [round(110_000, Some(130_000)), round(120_000, None), round(125_000, None), round(130_000, None)];
-        let rows: Vec<usize> = frame(860.0).rows(&rounds).iter().map(|(row, _)| *row).collect();
+        let rows: Vec<usize> = layout_of_width(860.0).assign_rows(&rounds).iter().map(|(row, _)| *row).collect();
         assert_eq!(rows, [0, 1, 0]);
     }
 
     #[test]
     fn navigation_selects_previous_or_next_message() {
-        let of = |sequence, departed| Flight {
+        let sent_at = |sequence, departed| Flight {
             key: (RecordId { origin: NodeId(0), sequence }, 0),
             departed: Time(departed),
             ..flight(FlightEnd::InFlight(None))
         };
-        let flights = [of(1, 10), of(2, 20), of(3, 30)];
+        let flights = [sent_at(1, 10), sent_at(2, 20), sent_at(3, 30)];
         let lanes = flights.each_ref();
         let key = |sequence| Some((RecordId { origin: NodeId(0), sequence }, 0));
         assert_eq!(neighbour(&lanes, None, Micros(15.0), true), key(2));

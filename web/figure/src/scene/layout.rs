@@ -76,7 +76,7 @@ pub struct Participants {
     /// The clients.
     pub clients: Vec<ClientId>,
     /// The number of lines in a node's label.
-    pub lines: usize,
+    pub label_lines: usize,
     /// The report above the nodes.
     pub banner: Option<Banner>,
 }
@@ -111,13 +111,13 @@ pub struct Layout {
     /// A node's radius.
     pub radius: f64,
     /// Half the width and height of a client.
-    pub client: f64,
+    pub client_radius: f64,
     /// The space for the report of a violation, if there is one.
     pub banner: Option<Bounds>,
     /// The sides of the partition, or empty if there is no partition.
     pub sides: Vec<PartitionSide>,
     /// The progress of the transition to this layout, from 0 to 1.
-    pub settled: f64,
+    pub transition_progress: f64,
     nodes: LiteMap<NodeId, NodePosition>,
     clients: LiteMap<ClientId, Point>,
 }
@@ -127,20 +127,20 @@ pub struct Layout {
 struct NodePosition {
     current: Point,
     /// The position at the end of the transition.
-    goal: Point,
+    target: Point,
 }
 
 /// The maximum number of nodes in a ring. Larger groups are arranged in a grid.
-pub const RING_LIMIT: usize = 9;
+pub const MAX_RING_NODES: usize = 9;
 
 /// The smallest radius of a node on the page, in pixels. It makes a touch target of 44 pixels.
 pub const MIN_RADIUS: f64 = 22.0;
 
 /// The duration of the transition when a partition changes, in milliseconds of real time.
-pub const GLIDE_MS: f64 = 600.0;
+pub const TRANSITION_MS: f64 = 600.0;
 
 /// How far a node's timer and selection halo extend beyond its circle, in pixels.
-pub const RIM: f64 = 11.0;
+pub const RIM_WIDTH: f64 = 11.0;
 
 /// Below this width, clients are placed below the nodes instead of beside them.
 pub const NARROW: f64 = 560.0;
@@ -153,14 +153,14 @@ impl Layout {
     /// [`MIN_RADIUS`], the result's `space` is higher than the given one.
     #[must_use]
     pub fn scrollable(mut space: Space, participants: &Participants) -> Self {
-        const STEP: f64 = 24.0;
+        const HEIGHT_STEP: f64 = 24.0;
         const MAX_HEIGHT: f64 = 1_600.0;
         loop {
             let layout = Self::new(space, participants);
-            if layout.radius >= MIN_RADIUS || layout.nodes.len() > RING_LIMIT || space.size.height > MAX_HEIGHT {
+            if layout.radius >= MIN_RADIUS || layout.nodes.len() > MAX_RING_NODES || space.size.height > MAX_HEIGHT {
                 return layout;
             }
-            space.size.height += STEP;
+            space.size.height += HEIGHT_STEP;
         }
     }
 
@@ -186,14 +186,14 @@ impl Layout {
         };
 
         let group_sizes: Vec<usize> = participants.groups.iter().map(Vec::len).collect();
-        let radius = preferred_radius(space, group_sizes.iter().sum(), participants.lines);
-        let extent = NodeExtent { radius, font_size, lines: participants.lines };
+        let radius = preferred_radius(space, group_sizes.iter().sum(), participants.label_lines);
+        let extent = NodeExtent { radius, font_size, label_lines: participants.label_lines };
         let (radius, group_layouts) = arrange::arrange(&group_sizes, area, extent);
         let mut nodes = Vec::new();
         let mut sides = Vec::new();
         for (group, layout) in participants.groups.iter().zip(group_layouts) {
             for (node, position) in group.iter().zip(layout.positions) {
-                nodes.push((*node, NodePosition { current: position, goal: position }));
+                nodes.push((*node, NodePosition { current: position, target: position }));
             }
             if participants.groups.len() > 1 {
                 sides.push(PartitionSide { nodes: group.clone(), bounds: layout.bounds, inside: layout.inside });
@@ -221,10 +221,10 @@ impl Layout {
             space,
             area,
             radius,
-            client: client_radius,
+            client_radius,
             banner,
             sides,
-            settled: 1.0,
+            transition_progress: 1.0,
             nodes: small_sort::map(nodes),
             clients: small_sort::map(clients),
         }
@@ -237,10 +237,10 @@ impl Layout {
             space,
             area: Bounds::new(Point::default(), space.size.width, space.size.height),
             radius,
-            client: 0.0,
+            client_radius: 0.0,
             banner: None,
             sides: Vec::new(),
-            settled: 1.0,
+            transition_progress: 1.0,
             nodes: LiteMap::new(),
             clients: LiteMap::new(),
         }
@@ -248,32 +248,38 @@ impl Layout {
 
     /// Interpolates from `earlier` (`share` = 0) to this layout (`share` = 1) with smoothstep easing.
     #[must_use]
-    pub fn coming_from(&self, earlier: &Self, share: f64) -> Self {
+    pub fn interpolated_from(&self, earlier: &Self, share: f64) -> Self {
         let share = share.clamp(0.0, 1.0);
-        let settled = share * share * (3.0 - 2.0 * share);
-        let radius = earlier.radius + (self.radius - earlier.radius) * settled;
+        let transition_progress = share * share * (3.0 - 2.0 * share);
+        let radius = earlier.radius + (self.radius - earlier.radius) * transition_progress;
         let nodes = self.nodes.iter().map(|(node, position)| {
-            let goal = position.goal;
-            let start = earlier.node(*node).unwrap_or(goal);
-            (*node, NodePosition { current: start.towards(goal, settled), goal })
+            let target = position.target;
+            let start = earlier.node_position(*node).unwrap_or(target);
+            (*node, NodePosition { current: start.towards(target, transition_progress), target })
         });
-        let clients = self.clients().map(|(client, goal)| {
-            let start = earlier.clients.get(&client).unwrap_or(&goal);
-            (client, start.towards(goal, settled))
+        let clients = self.clients().map(|(client, target)| {
+            let start = earlier.clients.get(&client).unwrap_or(&target);
+            (client, start.towards(target, transition_progress))
         });
-        Self { radius, settled, clients: small_sort::map(clients), nodes: small_sort::map(nodes), ..self.clone() }
+        Self {
+            radius,
+            transition_progress,
+            clients: small_sort::map(clients),
+            nodes: small_sort::map(nodes),
+            ..self.clone()
+        }
     }
 
     /// A node's position.
     #[must_use]
-    pub fn node(&self, node: NodeId) -> Option<Point> {
+    pub fn node_position(&self, node: NodeId) -> Option<Point> {
         self.nodes.get(&node).map(|position| position.current)
     }
 
     /// A node's position at the end of the transition.
     #[must_use]
-    pub fn goal(&self, node: NodeId) -> Option<Point> {
-        self.nodes.get(&node).map(|position| position.goal)
+    pub fn final_position(&self, node: NodeId) -> Option<Point> {
+        self.nodes.get(&node).map(|position| position.target)
     }
 
     /// Iterates over all nodes and their positions.
@@ -294,13 +300,13 @@ impl Layout {
 
     /// Returns the region and the centroid of the group that contains `node`.
     #[must_use]
-    pub fn home(&self, node: NodeId) -> (Bounds, Point) {
+    pub fn group_region(&self, node: NodeId) -> (Bounds, Point) {
         let side = self.side(node);
         let mut sum = Point::default();
         let mut count = 0.0;
         for (other, position) in self.nodes.iter() {
             if side.is_none_or(|side| side.nodes.contains(other)) {
-                sum = sum.moved(position.goal.x, position.goal.y);
+                sum = sum.moved(position.target.x, position.target.y);
                 count += 1.0;
             }
         }
@@ -316,12 +322,12 @@ impl Layout {
     /// Like [`lane`](Self::lane), with the `bend` of [`Lane::between`].
     #[must_use]
     pub fn bent_lane(&self, from: Endpoint, to: Endpoint, bend: f64) -> Option<Lane> {
-        let circle = |endpoint| match endpoint {
-            Endpoint::Node(node) => self.node(node).map(|position| (position, self.radius + 4.0)),
-            Endpoint::Client(client) => self.clients.get(&client).map(|position| (*position, self.client + 4.0)),
+        let circle_around = |endpoint| match endpoint {
+            Endpoint::Node(node) => self.node_position(node).map(|position| (position, self.radius + 4.0)),
+            Endpoint::Client(client) => self.clients.get(&client).map(|position| (*position, self.client_radius + 4.0)),
         };
-        let (from_center, from_radius) = circle(from)?;
-        let (to_center, to_radius) = circle(to)?;
+        let (from_center, from_radius) = circle_around(from)?;
+        let (to_center, to_radius) = circle_around(to)?;
         Some(Lane::between(from_center, from_radius, to_center, to_radius, bend))
     }
 }
@@ -329,12 +335,12 @@ impl Layout {
 /// The box of `banner` at the top of the picture.
 fn banner_bounds(banner: Banner, space: Space) -> Bounds {
     let Space { size, reserved: (reserved_top, _), font_size } = space;
-    let lines = match banner {
+    let height_em = match banner {
         Banner::Violation if size.height < font_size * 27.0 => 1.9,
         Banner::Violation => 4.0,
         Banner::StaleRead => 5.8,
     };
-    Bounds::new(Point::new(MARGIN, reserved_top + MARGIN), size.width - 2.0 * MARGIN, font_size * lines)
+    Bounds::new(Point::new(MARGIN, reserved_top + MARGIN), size.width - 2.0 * MARGIN, font_size * height_em)
 }
 
 /// The radius of a node, unless the arrangement has to shrink it.
@@ -373,7 +379,7 @@ pub(super) mod tests {
         let groups = vec![(1..=count).map(NodeId).collect()];
         Layout::new(
             size.into(),
-            &Participants { groups, clients: vec![ClientId(1), ClientId(2)], lines: 1, banner: None },
+            &Participants { groups, clients: vec![ClientId(1), ClientId(2)], label_lines: 1, banner: None },
         )
     }
 
@@ -383,15 +389,17 @@ pub(super) mod tests {
             for count in 1..=25 {
                 let layout = layout(Size { width, height }, count);
                 let case = format!("{count} at {width}×{height}");
-                for (node, at) in layout.nodes() {
+                for (node, position) in layout.nodes() {
                     assert!(
-                        Bounds::new(at, 0.0, 0.0).grown(layout.radius + RIM).is_within(layout.space.size),
+                        Bounds::new(position, 0.0, 0.0).grown(layout.radius + RIM_WIDTH).is_within(layout.space.size),
                         "{case}"
                     );
                     let mut others = layout.nodes().filter(|(other, _)| *other != node);
-                    assert!(others.all(|(_, other)| at.distance(other) > layout.radius * 3.0), "{case}");
+                    assert!(others.all(|(_, other)| position.distance(other) > layout.radius * 3.0), "{case}");
                     assert!(
-                        layout.clients().all(|(_, client)| at.distance(client) > layout.radius + layout.client),
+                        layout
+                            .clients()
+                            .all(|(_, client)| position.distance(client) > layout.radius + layout.client_radius),
                         "{case}"
                     );
                 }
@@ -410,14 +418,15 @@ pub(super) mod tests {
 
     #[test]
     fn transition_interpolates_between_layouts() {
-        let whole = layout(Size::default(), 3);
+        let connected = layout(Size::default(), 3);
         let groups = vec![vec![NodeId(1), NodeId(3)], vec![NodeId(2)]];
-        let apart = Layout::new(whole.space, &Participants { groups, lines: 1, ..Participants::default() });
-        let gap = |share, other: &Layout| {
-            let between = apart.coming_from(&whole, share);
-            between.nodes().zip(other.nodes()).map(|((_, a), (_, b))| a.distance(b)).sum::<f64>()
+        let partitioned =
+            Layout::new(connected.space, &Participants { groups, label_lines: 1, ..Participants::default() });
+        let total_distance = |share, other: &Layout| {
+            let blended = partitioned.interpolated_from(&connected, share);
+            blended.nodes().zip(other.nodes()).map(|((_, a), (_, b))| a.distance(b)).sum::<f64>()
         };
-        assert!(gap(0.0, &whole) < 0.01 && gap(1.0, &apart) < 0.01);
-        assert!(gap(0.5, &whole) > 50.0 && gap(0.5, &apart) > 50.0);
+        assert!(total_distance(0.0, &connected) < 0.01 && total_distance(1.0, &partitioned) < 0.01);
+        assert!(total_distance(0.5, &connected) > 50.0 && total_distance(0.5, &partitioned) > 50.0);
     }
 }

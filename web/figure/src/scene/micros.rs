@@ -63,7 +63,7 @@ impl Micros {
     /// Returns the number of whole microseconds, or 0 for a negative time.
     #[must_use]
     #[inline]
-    pub fn whole(self) -> u64 {
+    pub fn whole_micros(self) -> u64 {
         self.0 as u64
     }
 

@@ -49,13 +49,13 @@ pub enum Pace {
 #[must_use]
 pub fn position(message: &MessageView, lane: &Lane, time: Micros, pace: Pace) -> Point {
     // Lanes from a client in a corner diverge more slowly than lanes from a node, so they need more clearance.
-    let share = |end, clearance: Clearance| {
-        let min_share = if matches!(end, Endpoint::Client(_)) { 0.26 } else { clearance.min_share };
+    let clearance_share = |endpoint, clearance: Clearance| {
+        let min_share = if matches!(endpoint, Endpoint::Client(_)) { 0.26 } else { clearance.min_share };
         (clearance.pixels / lane.from.distance(lane.to).max(1.0)).clamp(min_share, 0.36)
     };
-    let first = share(message.from, SENDER_CLEARANCE);
-    let last = 1.0 - share(message.to, RECEIVER_CLEARANCE);
-    lane.at(first + (last - first) * progress(message, time, pace))
+    let start_share = clearance_share(message.from, SENDER_CLEARANCE);
+    let end_share = 1.0 - clearance_share(message.to, RECEIVER_CLEARANCE);
+    lane.point_at(start_share + (end_share - start_share) * progress(message, time, pace))
 }
 
 /// The fraction of its flight that `message` has completed at `time`, from 0 to 1.
@@ -95,11 +95,11 @@ pub fn timer_left(node: &quorumscope_lab::view::NodeView, time: Micros) -> Optio
 }
 
 /// Returns the remaining fraction of each running node's timer, from 1 down to 0.
-pub fn timers(view: &View, time: Micros) -> impl Iterator<Item = (NodeId, f64)> {
+pub fn remaining_timer_shares(view: &View, time: Micros) -> impl Iterator<Item = (NodeId, f64)> {
     let running = view.nodes.iter().filter(|(_, node)| matches!(node.liveness, Liveness::Up | Liveness::Paused));
     running.filter_map(move |(id, node)| {
-        let (remaining, total) = timer_left(node, time).filter(|(_, total)| *total > Micros::ZERO)?;
-        Some((*id, remaining / total))
+        let (remaining, total) = timer_left(node, time)?;
+        if total > Micros::ZERO { Some((*id, remaining / total)) } else { None }
     })
 }
 
@@ -119,11 +119,11 @@ pub struct Loss {
 impl Loss {
     /// Returns the dropped message that `record` reports, if any.
     #[must_use]
-    pub fn of(record: &Record, timeline: &Timeline) -> Option<Self> {
+    pub fn from_record(record: &Record, timeline: &Timeline) -> Option<Self> {
         Self::with_lookup(record, |id| timeline.record(timeline.find(id)?))
     }
 
-    /// Like [`of`](Self::of), with `find` to look up the record that sent the message.
+    /// Like [`from_record`](Self::from_record), with `find` to look up the record that sent the message.
     #[must_use]
     pub fn with_lookup<'a>(record: &Record, find: impl FnOnce(RecordId) -> Option<&'a Record>) -> Option<Self> {
         let Body::Dropped { message, reason } = record.body else { return None };
@@ -142,45 +142,58 @@ impl Loss {
 #[derive(Clone, Debug, PartialEq)]
 pub struct LossMark {
     /// The position of the marker.
-    pub at: Point,
+    pub position: Point,
     /// The intensity, which fades from 1 to 0.
     pub strength: f64,
     /// Why the message was dropped.
     pub reason: DropReason,
 }
 
-/// Returns markers for the messages dropped less than `linger` before `time`.
+/// Returns markers for the messages dropped less than `fade_duration` before `time`.
 #[must_use]
-pub fn losses(recent: &[Loss], layout: &Layout, routes: &Routes, time: Micros, linger: Micros) -> Vec<LossMark> {
+pub fn loss_marks(
+    recent: &[Loss],
+    layout: &Layout,
+    routes: &Routes,
+    time: Micros,
+    fade_duration: Micros,
+) -> Vec<LossMark> {
     let mut marks = Vec::new();
     for loss in recent {
-        let strength = fade(loss.at, time, linger);
+        let strength = fade(loss.at, time, fade_duration);
         if strength > 0.0
             && let Some(lane) = routes.between(layout, loss.from, loss.to)
         {
             let share = match loss.reason {
                 DropReason::SenderCrashed => 0.15,
-                DropReason::Cut => crossing(&lane, loss.from, layout).unwrap_or(0.5),
+                DropReason::Cut => gap_crossing(&lane, loss.from, layout).unwrap_or(0.5),
                 DropReason::Loss | DropReason::Manual => 0.5,
                 DropReason::ReceiverDown => 0.85,
             };
-            marks.push(LossMark { at: lane.at(share), strength, reason: loss.reason });
+            marks.push(LossMark { position: lane.point_at(share), strength, reason: loss.reason });
         }
     }
     marks
 }
 
 /// Returns the curve parameter at which `lane` reaches the gap outside its sender's side of the partition.
-fn crossing(lane: &Lane, from: Endpoint, layout: &Layout) -> Option<f64> {
+fn gap_crossing(lane: &Lane, from: Endpoint, layout: &Layout) -> Option<f64> {
     let Endpoint::Node(from) = from else { return None };
     let side = layout.side(from)?.bounds;
-    (1..200).map(|step| f64::from(step) / 200.0).find(|share| side.distance(lane.at(*share)) > GAP * 0.42)
+
+    const SAMPLE_COUNT: i32 = 200;
+    let mut shares = (1..SAMPLE_COUNT).map(|step| f64::from(step) / f64::from(SAMPLE_COUNT));
+    shares.find(|share| side.distance(lane.point_at(*share)) > GAP * 0.42)
 }
 
-/// The intensity at `time` of a marker that appeared at `since` and fades from 1 to 0 over `linger`.
+/// The intensity at `time` of a marker that appeared at `appeared_at` and fades from 1 to 0 over `fade_duration`.
 #[must_use]
-pub fn fade(since: Micros, time: Micros, linger: Micros) -> f64 {
-    if time < since || linger <= Micros::ZERO { 0.0 } else { (1.0 - (time - since) / linger).max(0.0) }
+pub fn fade(appeared_at: Micros, time: Micros, fade_duration: Micros) -> f64 {
+    if time < appeared_at || fade_duration <= Micros::ZERO {
+        0.0
+    } else {
+        (1.0 - (time - appeared_at) / fade_duration).max(0.0)
+    }
 }
 
 #[cfg(test)]
@@ -215,11 +228,12 @@ mod tests {
     #[test]
     fn messages_stay_on_their_lane() {
         let layout = layout();
-        let lane = layout.lane(Endpoint::Client(ClientId(1)), Endpoint::Node(NodeId(2))).expect("both ends stand");
+        let lane =
+            layout.lane(Endpoint::Client(ClientId(1)), Endpoint::Node(NodeId(2))).expect("both ends are in the layout");
         for time in [0.0, 1_000.0, 6_000.0, 11_000.0, 99_000.0].map(Micros) {
             let position = position(&message(1_000, Some(11_000)), &lane, time, Pace::Smooth);
-            let mut way = (100..=990).map(|step| lane.at(f64::from(step) / 1_000.0));
-            assert!(way.any(|at| at.distance(position) < 1.0), "at {time:?}");
+            let mut lane_points = (100..=990).map(|step| lane.point_at(f64::from(step) / 1_000.0));
+            assert!(lane_points.any(|at| at.distance(position) < 1.0), "at {time:?}");
         }
     }
 
@@ -239,10 +253,10 @@ mod tests {
     #[test]
     fn reduced_motion_uses_three_positions() {
         let message = message(0, Some(9_000));
-        let mut places: Vec<f64> =
+        let mut shares: Vec<f64> =
             (0..=90).map(|step| progress(&message, Micros(f64::from(step) * 100.0), Pace::Steps)).collect();
-        places.dedup();
-        assert_eq!(places, [0.2, 0.5, 0.8]);
+        shares.dedup();
+        assert_eq!(shares, [0.2, 0.5, 0.8]);
     }
 
     #[test]
@@ -265,7 +279,7 @@ mod tests {
             node.status.timer = Some(timer);
             view.nodes.insert(NodeId(id), node);
         }
-        assert_eq!(timers(&view, Micros::ZERO).collect::<Vec<_>>(), [(NodeId(1), 1.0)]);
+        assert_eq!(remaining_timer_shares(&view, Micros::ZERO).collect::<Vec<_>>(), [(NodeId(1), 1.0)]);
     }
 
     #[test]
@@ -277,9 +291,9 @@ mod tests {
             reason: DropReason::Cut,
         };
         let strength = |time| {
-            losses(std::slice::from_ref(&loss), &layout(), &Routes::default(), time, Micros(100.0))
+            loss_marks(std::slice::from_ref(&loss), &layout(), &Routes::default(), time, Micros(100.0))
                 .first()
-                .map(|m| m.strength)
+                .map(|mark| mark.strength)
         };
         assert_eq!(strength(Micros(99.0)), None);
         assert_eq!(strength(Micros(150.0)), Some(0.5));

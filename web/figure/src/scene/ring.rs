@@ -23,29 +23,29 @@ use quorumscope_lab::view::{Content, Liveness, NodeView, View, Violation};
 
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
-use super::sides::split;
+use super::sides::connected_components;
 
 /// The number of hues that terms cycle through. The term's number is always shown too.
-pub const HUES: u64 = 6;
+pub const HUE_COUNT: u64 = 6;
 
-/// The hue of a term: one of [`HUES`], or 0 before the first term. It depends only on the displayed number, so a
+/// The hue of a term: one of [`HUE_COUNT`], or 0 before the first term. It depends only on the displayed number, so a
 /// tab, which is not told the instance, agrees with the projector.
 #[must_use]
 pub fn hue(term: Term) -> u64 {
-    if term.0 == 0 { 0 } else { (term.within_instance().0 + HUES - 1) % HUES + 1 }
+    if term.0 == 0 { 0 } else { (term.within_instance().0 + HUE_COUNT - 1) % HUE_COUNT + 1 }
 }
 
 /// The hue of a term in the cluster panel. Byzantine protocols do real work in view 0, so that view is not grey.
 #[must_use]
 pub fn hue_in(view: &View, term: Term) -> u64 {
-    if view.is_bft() { working_hue(term) } else { hue(term) }
+    if view.is_bft() { non_grey_hue(term) } else { hue(term) }
 }
 
 /// The hue of a term in which a node leads, sends or appends. Never grey.
 #[must_use]
-pub fn working_hue(term: Term) -> u64 {
+pub fn non_grey_hue(term: Term) -> u64 {
     match hue(term) {
-        0 => HUES,
+        0 => HUE_COUNT,
         hue => hue,
     }
 }
@@ -64,7 +64,7 @@ pub struct NodeShape {
     /// The display style and name of the role.
     pub role_display: RoleDisplay,
     /// The node's membership status, such as voter or learner.
-    pub part: MemberStatus,
+    pub membership: MemberStatus,
     /// Whether the node is Byzantine.
     pub is_byzantine: bool,
     /// Whether the node runs in a browser tab.
@@ -72,9 +72,9 @@ pub struct NodeShape {
     /// Whether a person's name stands beside the node. The id is then drawn small.
     pub has_name: bool,
     /// A description of the node's proven misbehaviour, if any.
-    pub verdict: Option<String>,
+    pub conviction: Option<String>,
     /// If honest nodes have committed conflicting entries, a label for this node's entry at that index.
-    pub differs: Option<String>,
+    pub conflict_label: Option<String>,
     /// The node's threat level, if the protocol has one.
     pub threat: Option<ThreatDisplay>,
     /// The current term, or the persisted term while the node is down.
@@ -98,9 +98,9 @@ impl NodeShape {
     #[must_use]
     pub fn status_label(&self) -> String {
         let status = view_model::marked(
-            &view_model::status_label(self.role_display, self.part),
+            &view_model::status_label(self.role_display, self.membership),
             self.is_byzantine,
-            self.verdict.is_some(),
+            self.conviction.is_some(),
         );
         match &self.threat {
             Some(threat) if threat.step > 0 => format!("{status}, threat {}", threat.level),
@@ -117,7 +117,7 @@ impl NodeShape {
         if !is_down && let Some(term_label) = &self.term_label {
             label += &format!(", {term_label}");
         }
-        for note in self.differs.iter().chain(&self.notes) {
+        for note in self.conflict_label.iter().chain(&self.notes) {
             label += &format!(", {note}");
         }
         label
@@ -144,8 +144,8 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
     let conflict = find_conflict(view);
     let mut shapes = Vec::new();
     for (id, node) in &view.nodes {
-        let Some(position) = layout.node(*id) else { continue };
-        let known_term = term_of(node).or_else(|| initial_term(view, node));
+        let Some(position) = layout.node_position(*id) else { continue };
+        let known_term = current_term(node).or_else(|| initial_term(view, node));
         let term = known_term.unwrap_or_default();
         shapes.push(NodeShape {
             id: *id,
@@ -153,12 +153,12 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             liveness: node.liveness,
             role: node.status.role,
             role_display: view.role_display(node),
-            part: view.member_status_in(*id, &members),
+            membership: view.member_status_in(*id, &members),
             is_byzantine: node.is_byzantine,
             is_tab: view.tabs.contains(*id),
             has_name: view.tabs.name(Endpoint::Node(*id)).is_some(),
-            verdict: view_model::verdict(view, *id).map(|verdict| verdict.text),
-            differs: conflict.as_ref().and_then(|conflict| conflict_label(conflict, *id)),
+            conviction: view_model::verdict(view, *id).map(|verdict| verdict.text),
+            conflict_label: conflict.as_ref().and_then(|conflict| conflict_label(conflict, *id)),
             threat: view_model::threat(view, node),
             term,
             hue: hue_in(view, term),
@@ -184,7 +184,7 @@ fn is_alive(node: &NodeView) -> bool {
 }
 
 /// A running node's term, or the one on the disk of a node that is down.
-fn term_of(node: &NodeView) -> Option<Term> {
+fn current_term(node: &NodeView) -> Option<Term> {
     if is_alive(node) {
         return Some(node.status.term);
     }
@@ -204,8 +204,9 @@ fn term_of(node: &NodeView) -> Option<Term> {
 
 /// The term of a node that has run but never stored one. After a gap, the record of that write may be missing.
 fn initial_term(view: &View, node: &NodeView) -> Option<Term> {
-    let first = if view.protocol_name() == ProtocolName::HotStuff { Term(1) } else { Term(0) };
-    (node.incarnation.0 > 0 && view.gaps == 0).then_some(first)
+    let first_term = if view.protocol_name() == ProtocolName::HotStuff { Term(1) } else { Term(0) };
+    let has_run = node.incarnation.0 > 0;
+    if has_run && view.gaps == 0 { Some(first_term) } else { None }
 }
 
 /// The stored term of the latest of an era's three instances: the two-round protocol, the opening and PBFT.
@@ -217,7 +218,8 @@ fn hybrid_term(hard: &hybrid::HardState) -> Term {
     } else {
         (0, hard.rounds.as_ref().map(|rounds| rounds.term))
     };
-    term.unwrap_or_default().in_instance(hard.era.saturating_mul(3).saturating_add(phase))
+    let instance = hard.era.saturating_mul(3).saturating_add(phase);
+    term.unwrap_or_default().in_instance(instance)
 }
 
 /// Finds a conflict between the committed entries of honest nodes. This scans all logs, so it only runs after a
@@ -258,7 +260,7 @@ fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
 /// The voters that have granted a vote in a message that has not arrived yet.
 fn votes_in_flight(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeId> {
     let reply_kind = if role == Role::PreCandidate { MessageKind::PreVoteReply } else { MessageKind::VoteReply };
-    let grants = |message| {
+    let grants_vote = |message| {
         let display = view_model::peer(message);
         display.kind == reply_kind && display.glyph == Some(Glyph::Plus)
     };
@@ -266,13 +268,13 @@ fn votes_in_flight(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeI
     for message in view.messages.values() {
         if let (Endpoint::Node(from), Content::Peer(content)) = (message.from, &message.content)
             && message.to == Endpoint::Node(candidate)
-            && grants(content)
+            && grants_vote(content)
         {
             voters.insert(from);
         }
     }
     for (id, node) in &view.nodes {
-        if node.waiting.values().any(|waiting| waiting.to == candidate && grants(&waiting.message)) {
+        if node.waiting.values().any(|waiting| waiting.to == candidate && grants_vote(&waiting.message)) {
             voters.insert(*id);
         }
     }
@@ -312,7 +314,8 @@ pub enum LaneState {
 pub fn lanes(view: &View, layout: &Layout) -> Vec<LaneShape> {
     let is_running = |id: &NodeId| view.nodes.get(id).is_some_and(is_alive);
     let groups = groups(view);
-    let are_connected = |a: &NodeId, b: &NodeId| groups.iter().any(|group| group.contains(a) && group.contains(b));
+    let are_connected =
+        |first: &NodeId, second: &NodeId| groups.iter().any(|group| group.contains(first) && group.contains(second));
     let mut lanes = Vec::new();
     for from in view.nodes.keys() {
         for to in view.nodes.keys().filter(|to| *to != from) {
@@ -339,7 +342,7 @@ pub fn is_cut(view: &View, from: NodeId, to: NodeId) -> bool {
 /// The sides of a view's partition, or all its nodes as one group.
 #[must_use]
 pub fn groups(view: &View) -> Vec<Vec<NodeId>> {
-    split(view, &view.cut)
+    connected_components(view, &view.cut)
 }
 
 /// The name of a node's status, for assistive technology and tests.
@@ -359,7 +362,7 @@ mod tests {
     use crate::scene::layout::Size;
     use crate::scene::layout::tests::layout;
 
-    fn view(count: u32) -> View {
+    fn running_cluster(count: u32) -> View {
         let mut view = View::default();
         for id in 1..=count {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
@@ -367,13 +370,13 @@ mod tests {
         view
     }
 
-    fn cut(view: &mut View, from: u32, to: u32) {
+    fn cut_link(view: &mut View, from: u32, to: u32) {
         view.cut.insert((Endpoint::Node(NodeId(from)), Endpoint::Node(NodeId(to))));
     }
 
     #[test]
     fn vote_dots_distinguish_received_from_in_flight() {
-        let mut view = view(4);
+        let mut view = running_cluster(4);
         let candidate = view.nodes.get_mut(&NodeId(1)).expect("n1 is there");
         candidate.status.role = Role::Candidate;
         candidate.status.votes = vec![(NodeId(1), true), (NodeId(2), false)];
@@ -420,17 +423,17 @@ mod tests {
             let end = script.end;
             let mut figure = crate::Figure::new(script).expect(name);
             while !figure.prepare(end) {}
-            let mut compared = 0;
+            let mut compared_count = 0;
             for at in (1..=10).map(|tenth| Time(end.0 * tenth / 10)) {
                 for (id, node) in &figure.view(at).nodes {
                     if node.liveness == Liveness::Up && node.durable_hard.is_some() && node.writing.is_empty() {
                         let crashed = NodeView { liveness: Liveness::Crashed, ..node.clone() };
-                        assert_eq!(term_of(&crashed), Some(node.status.term), "{name}: {id} at {at:?}");
-                        compared += 1;
+                        assert_eq!(current_term(&crashed), Some(node.status.term), "{name}: {id} at {at:?}");
+                        compared_count += 1;
                     }
                 }
             }
-            assert!(compared > 10, "{name}");
+            assert!(compared_count > 10, "{name}");
         }
     }
 
@@ -449,35 +452,35 @@ mod tests {
 
     #[test]
     fn only_voters_get_vote_dots() {
-        let mut view = view(4);
+        let mut view = running_cluster(4);
         view.voters = vec![NodeId(1), NodeId(2), NodeId(3)];
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Candidate;
         let layout = layout(Size::default(), 4);
         let shapes = nodes(&view, &layout);
         assert_eq!(shapes[0].votes.len(), 3);
-        let parts: Vec<MemberStatus> = shapes.iter().map(|shape| shape.part).collect();
-        assert_eq!(parts, [MemberStatus::Voter, MemberStatus::Voter, MemberStatus::Voter, MemberStatus::Spare]);
+        let memberships: Vec<MemberStatus> = shapes.iter().map(|shape| shape.membership).collect();
+        assert_eq!(memberships, [MemberStatus::Voter, MemberStatus::Voter, MemberStatus::Voter, MemberStatus::Spare]);
     }
 
     #[test]
     fn one_way_cut_does_not_split_groups() {
-        let mut view = view(3);
-        cut(&mut view, 1, 2);
+        let mut view = running_cluster(3);
+        cut_link(&mut view, 1, 2);
         assert_eq!(groups(&view).len(), 1);
-        cut(&mut view, 2, 1);
-        cut(&mut view, 1, 3);
-        cut(&mut view, 3, 1);
+        cut_link(&mut view, 2, 1);
+        cut_link(&mut view, 1, 3);
+        cut_link(&mut view, 3, 1);
         assert_eq!(groups(&view), [vec![NodeId(1)], vec![NodeId(2), NodeId(3)]]);
     }
 
     #[test]
     fn lane_state_distinguishes_one_way_cuts() {
-        let mut view = view(2);
-        cut(&mut view, 1, 2);
+        let mut view = running_cluster(2);
+        cut_link(&mut view, 1, 2);
         let layout = layout(Size::default(), 2);
         let states = |view: &View| lanes(view, &layout).iter().map(|lane| lane.state).collect::<Vec<_>>();
         assert_eq!(states(&view), [LaneState::CutOneWay, LaneState::Open]);
-        cut(&mut view, 2, 1);
+        cut_link(&mut view, 2, 1);
         assert_eq!(states(&view), [LaneState::Apart, LaneState::Apart]);
     }
 
@@ -485,9 +488,9 @@ mod tests {
     fn hues_cycle_and_term_zero_is_grey() {
         assert_eq!(hue(Term(0)), 0);
         assert_eq!(hue(Term(1)), 1);
-        assert_eq!(hue(Term(HUES + 1)), 1);
+        assert_eq!(hue(Term(HUE_COUNT + 1)), 1);
         for term in [Term(0), Term(1)] {
-            assert!((1..12).all(|instance| hue(term.in_instance(instance)) == working_hue(term)));
+            assert!((1..12).all(|instance| hue(term.in_instance(instance)) == non_grey_hue(term)));
         }
     }
 }

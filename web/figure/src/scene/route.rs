@@ -5,7 +5,7 @@ use core::cell::RefCell;
 use quorumscope_core::record::Endpoint;
 
 use super::geometry::{BEND, Lane, Point};
-use super::layout::{Layout, RING_LIMIT};
+use super::layout::{Layout, MAX_RING_NODES};
 use super::occupancy::Occupancy;
 use crate::shape::Bounds;
 
@@ -13,7 +13,7 @@ use crate::shape::Bounds;
 const BENDS: [f64; 11] = [BEND, 0.02, 0.14, -0.06, 0.24, -0.15, 0.34, -0.24, -0.34, 0.46, -0.46];
 
 /// The number of segments into which a route is divided to test it.
-const SEGMENTS: u8 = 14;
+const SEGMENT_COUNT: u8 = 14;
 
 /// The routes of one picture. Each is computed once, however many messages and frames use it.
 #[derive(Clone, Debug, Default)]
@@ -55,7 +55,7 @@ impl Routes {
 pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -> Option<Lane> {
     let mut best = layout.lane(from, to)?;
     // A grid of nodes has no clear routes.
-    if layout.nodes().count() > RING_LIMIT {
+    if layout.nodes().count() > MAX_RING_NODES {
         return Some(best);
     }
     let clearance = layout.space.font_size;
@@ -66,16 +66,17 @@ pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -
     {
         region = side.inside;
     }
+
     let mut min_cost = f64::INFINITY;
     for bend in BENDS {
         let lane = layout.bent_lane(from, to, bend)?;
         // The sum of the depths, in pixels, by which the lane enters obstacles. A detour must be worth its length.
         let mut cost = (bend - BEND).abs() * 4.0 * clearance;
-        for step in 1..SEGMENTS {
+        for step in 1..SEGMENT_COUNT {
             if cost >= min_cost {
                 break;
             }
-            let point = lane.at(f64::from(step) / f64::from(SEGMENTS));
+            let point = lane.point_at(f64::from(step) / f64::from(SEGMENT_COUNT));
             cost += 4.0 * region.distance(point);
             for (node, center) in layout.nodes() {
                 if ![from, to].contains(&Endpoint::Node(node)) {
@@ -100,7 +101,7 @@ pub fn route(layout: &Layout, labels: &[Bounds], from: Endpoint, to: Endpoint) -
 /// Obstacles push the label away, so it slides along them as its message moves. Only if it is stuck does it jump.
 #[must_use]
 pub fn displace(label: Bounds, occupancy: &Occupancy, picture: Bounds) -> Option<Bounds> {
-    const ROUNDS: usize = 4;
+    const MAX_PUSH_ROUNDS: usize = 4;
     /// The gap that a push leaves, and the length of the longest jump, in pixels.
     const GAP: f64 = 2.5;
     const MAX_JUMP: f64 = 90.0;
@@ -108,7 +109,7 @@ pub fn displace(label: Bounds, occupancy: &Occupancy, picture: Bounds) -> Option
     const PADDING: f64 = 6.0;
 
     let mut bounds = label;
-    for _ in 0..ROUNDS {
+    for _ in 0..MAX_PUSH_ROUNDS {
         for (disc_center, radius) in &occupancy.discs {
             let depth = radius + GAP - bounds.distance(*disc_center);
             if depth > 0.0 {
@@ -117,11 +118,12 @@ pub fn displace(label: Bounds, occupancy: &Occupancy, picture: Bounds) -> Option
                 bounds = bounds.moved((centre.x - disc_center.x) * scale, (centre.y - disc_center.y) * scale);
             }
         }
-        for other in occupancy.boxes.iter().map(|other| other.grown(GAP)) {
-            if other.overlaps(bounds) {
-                let x = shorter(other.from.x - bounds.to.x, other.to.x - bounds.from.x);
-                let y = shorter(other.from.y - bounds.to.y, other.to.y - bounds.from.y);
-                bounds = if x.abs() < y.abs() { bounds.moved(x, 0.0) } else { bounds.moved(0.0, y) };
+        for obstacle in occupancy.boxes.iter().map(|obstacle| obstacle.grown(GAP)) {
+            if obstacle.overlaps(bounds) {
+                let shift_x = shorter_shift(obstacle.from.x - bounds.to.x, obstacle.to.x - bounds.from.x);
+                let shift_y = shorter_shift(obstacle.from.y - bounds.to.y, obstacle.to.y - bounds.from.y);
+                bounds =
+                    if shift_x.abs() < shift_y.abs() { bounds.moved(shift_x, 0.0) } else { bounds.moved(0.0, shift_y) };
             }
         }
         bounds = bounds.moved((picture.from.x - bounds.from.x).max(0.0), (picture.from.y - bounds.from.y).max(0.0));
@@ -131,19 +133,21 @@ pub fn displace(label: Bounds, occupancy: &Occupancy, picture: Bounds) -> Option
         }
     }
     // If the whole label fits nowhere, it is enough that its text does.
-    for inner in [label, label.grown(-PADDING)] {
-        let size = (inner.to.x - inner.from.x, inner.to.y - inner.from.y);
-        if let Some(free) = occupancy.near(inner.center(), size, picture)
-            && free.from.distance(inner.from) <= MAX_JUMP
+    for required_part in [label, label.grown(-PADDING)] {
+        let size = (required_part.to.x - required_part.from.x, required_part.to.y - required_part.from.y);
+        if let Some(free_bounds) = occupancy.find_space_near(required_part.center(), size, picture)
+            && free_bounds.from.distance(required_part.from) <= MAX_JUMP
         {
-            return Some(label.moved(free.from.x - inner.from.x, free.from.y - inner.from.y));
+            return Some(
+                label.moved(free_bounds.from.x - required_part.from.x, free_bounds.from.y - required_part.from.y),
+            );
         }
     }
     None
 }
 
-fn shorter(one: f64, other: f64) -> f64 {
-    if one.abs() < other.abs() { one } else { other }
+fn shorter_shift(first: f64, second: f64) -> f64 {
+    if first.abs() < second.abs() { first } else { second }
 }
 
 #[cfg(test)]
@@ -154,36 +158,40 @@ mod tests {
 
     #[test]
     fn client_requests_pass_behind_no_node() {
-        let mut obstructed = 0;
+        let mut obstructed_count = 0;
         for count in 3..=7 {
             let layout = layout(Size { width: 1022.0, height: 744.0 }, count);
             let crosses_node = |lane: Lane| {
-                let mut points = (0..=100).map(|step| lane.at(f64::from(step) / 100.0));
+                let mut points = (0..=100).map(|step| lane.point_at(f64::from(step) / 100.0));
                 points.any(|point| layout.nodes().any(|(_, at)| at.distance(point) < layout.radius))
             };
             for from in layout.clients().map(|(client, _)| Endpoint::Client(client)) {
                 for to in layout.nodes().map(|(node, _)| Endpoint::Node(node)) {
                     if layout.lane(from, to).is_some_and(crosses_node) {
-                        obstructed += 1;
+                        obstructed_count += 1;
                     }
                     let lane = route(&layout, &[], from, to).expect("both ends are in the layout");
                     assert!(!crosses_node(lane), "{from:?} to {to:?} of {count}");
                 }
             }
         }
-        assert!(obstructed > 0, "no case needed a detour");
+        assert!(obstructed_count > 0, "no case needed a detour");
     }
 
     #[test]
     fn label_slides_past_a_node() {
         let occupancy = Occupancy { discs: vec![(Point::new(200.0, 200.0), 40.0)], boxes: Vec::new() };
         let picture = Bounds::new(Point::default(), 400.0, 400.0);
-        let at = |x: u16| {
+        let displaced_at = |x: u16| {
             displace(Bounds::new(Point::new(f64::from(x), 160.0), 60.0, 20.0), &occupancy, picture)
                 .expect("there is space")
         };
         for x in 0..300 {
-            assert!(occupancy.is_free(at(x), picture) && at(x).from.distance(at(x + 1).from) < 6.0, "at {x}");
+            assert!(
+                occupancy.is_free(displaced_at(x), picture)
+                    && displaced_at(x).from.distance(displaced_at(x + 1).from) < 6.0,
+                "at {x}"
+            );
         }
     }
 }

@@ -49,7 +49,7 @@ impl Ruler {
 
     /// Whether a time is in the window.
     #[must_use]
-    pub fn shows(&self, time: Micros) -> bool {
+    pub fn contains(&self, time: Micros) -> bool {
         time >= self.from && time <= self.to
     }
 
@@ -60,14 +60,12 @@ impl Ruler {
         const TICK_SPACING: f64 = 74.0;
         let min_step = (self.to - self.from).0 * TICK_SPACING / (self.width - 2.0 * MARGIN).max(1.0);
         let magnitude = 10u64.pow((min_step as u64).max(1).ilog10()) as f64;
-        let step = [1.0, 2.0, 5.0, 10.0]
-            .into_iter()
-            .map(|factor| factor * magnitude)
-            .find(|step| *step >= min_step)
-            .unwrap_or(magnitude * 10.0);
-        let first = (self.from.0 / step).ceil() as u64;
-        let last = (self.to.0 / step).floor() as u64;
-        (first..=last).map(|tick| Micros(tick as f64 * step)).collect()
+        let round_steps = [1.0, 2.0, 5.0, 10.0].map(|factor| factor * magnitude);
+        let step = round_steps.into_iter().find(|step| *step >= min_step).unwrap_or(magnitude * 10.0);
+
+        let first_tick = (self.from.0 / step).ceil() as u64;
+        let last_tick = (self.to.0 / step).floor() as u64;
+        (first_tick..=last_tick).map(|tick| Micros(tick as f64 * step)).collect()
     }
 }
 

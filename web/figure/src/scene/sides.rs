@@ -22,7 +22,7 @@ pub fn is_weakened(scenario: &Scenario) -> bool {
 /// Splits the nodes of `view` into connected components, given the cut links. Two nodes are adjacent if at least one
 /// direction between them is open. A single component means that there is no partition.
 #[must_use]
-pub fn split(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeId>> {
+pub fn connected_components(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeId>> {
     let is_cut = |from, to| cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)));
     let mut remaining: Vec<NodeId> = view.nodes.keys().copied().collect();
     let mut groups = Vec::new();
@@ -53,24 +53,22 @@ pub struct QuorumCheck {
 /// Checks whether `side` has a quorum. Uses the configuration of the side's leader, or else of its node with the most
 /// up-to-date log. Other sides may have a different configuration.
 #[must_use]
-pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
+pub fn check_quorum(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
     let nodes = || side.iter().filter_map(|id| view.nodes.get(id));
     let rank = |node: &&NodeView| {
         let is_up = node.liveness == Liveness::Up;
-        (
-            is_up,
-            (is_up && view.leads(node)).then_some(node.status.term),
-            node.term_at(node.last_index()),
-            node.last_index(),
-        )
+        let led_term = if is_up && view.leads(node) { Some(node.status.term) } else { None };
+        let last_log_term = node.term_at(node.last_index());
+        (is_up, led_term, last_log_term, node.last_index())
     };
     let members = nodes().max_by_key(rank).map(|node| view.members_at(node)).unwrap_or_default();
+
     let can_vote = |id: &&NodeId| {
         side.contains(id)
             && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.abstains(node))
     };
-    let available = |voters: &[NodeId]| voters.iter().filter(can_vote).count() as u32;
-    let needed = |voters: &[NodeId], weakened: bool| {
+    let available_votes = |voters: &[NodeId]| voters.iter().filter(can_vote).count() as u32;
+    let needed_votes = |voters: &[NodeId], weakened: bool| {
         if view.is_bft() {
             ByzantineQuorum::of(voters, weakened).needed()
         } else {
@@ -78,19 +76,22 @@ pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
             if weakened { (size - 1).max(1) } else { size }
         }
     };
-    let new = &members.voters[..];
-    let old = &members.outgoing[..];
+    let new_voters = &members.voters[..];
+    let old_voters = &members.outgoing[..];
     let has_quorum = |weakened| {
-        available(new) >= needed(new, weakened) && (old.is_empty() || available(old) >= needed(old, weakened))
+        available_votes(new_voters) >= needed_votes(new_voters, weakened)
+            && (old_voters.is_empty() || available_votes(old_voters) >= needed_votes(old_voters, weakened))
     };
-    let mut count = format!("{} of {}", available(new), new.len());
+
+    let mut count = format!("{} of {}", available_votes(new_voters), new_voters.len());
     if members.is_joint() {
-        count = format!("{} of {} old, {count} new", available(old), old.len());
+        count = format!("{} of {} old, {count} new", available_votes(old_voters), old_voters.len());
     } else if side.iter().any(|id| members.is_voter(*id) && !can_vote(&id)) {
         count += " can vote";
-    } else if view.nodes.len() != new.len() {
+    } else if view.nodes.len() != new_voters.len() {
         count += " voters";
     }
+
     let label = match (has_quorum(false), view.is_bft() || members.is_joint()) {
         (true, true) => "a quorum",
         (true, false) => "a majority",
@@ -113,12 +114,12 @@ mod tests {
         let weakened = is_weakened(&figure.script().scenario);
         while !figure.prepare(at) {}
         let side: Vec<NodeId> = side.iter().copied().map(NodeId).collect();
-        let QuorumCheck { count, label: words, .. } = verdict(figure.view(at), &side, weakened);
-        format!("{count}: {words}")
+        let QuorumCheck { count, label, .. } = check_quorum(figure.view(at), &side, weakened);
+        format!("{count}: {label}")
     }
 
     #[test]
-    fn verdict_compares_live_voters_with_protocol_quorum() {
+    fn quorum_check_compares_live_voters_with_protocol_quorum() {
         let crash = "[[step]]\nat = '1ms'\ncrash = 'n1'";
         for (source, side, expected) in [
             ("nodes = 5", &[1, 3, 5][..], "3 of 5: a majority"),
@@ -134,7 +135,7 @@ mod tests {
 
     /// Learners do not count towards either majority.
     #[test]
-    fn joint_verdict_requires_both_majorities() {
+    fn joint_quorum_check_requires_both_majorities() {
         let joint = crate::scenarios::by_name("Joint consensus").expect("it is built in").toml;
         assert_eq!(caption(joint, "1490ms", &[2, 4, 5]), "1 of 3 voters: no majority");
         assert_eq!(caption(joint, "1500ms", &[2, 4, 5]), "1 of 3 old, 3 of 3 new: no quorum");

@@ -54,8 +54,8 @@ impl StaleRead<'_> {
 /// client's next request. `view` must have all clients of the run.
 #[must_use]
 pub fn find(view: &View) -> Option<StaleRead<'_>> {
-    let count: usize = view.clients.values().map(|client| client.operations.len()).sum();
-    if view.gaps > 0 || count > MAX_OPERATIONS {
+    let operation_count: usize = view.clients.values().map(|client| client.operations.len()).sum();
+    if view.gaps > 0 || operation_count > MAX_OPERATIONS {
         return None;
     }
     let mut allowed_read = None;
@@ -80,7 +80,7 @@ fn as_stale_read<'a>(view: &'a View, client: ClientId, read: &'a OperationView) 
     let value = value.as_deref();
 
     // The latest time at which the key can have received `value`. At first it has no value.
-    let mut value_written_at = value.is_none().then_some(Time(0));
+    let mut value_written_at = if value.is_none() { Some(Time(0)) } else { None };
     let mut latest_write: Option<Interval<'_>> = None;
     let mut is_delete = false;
     for (writer, history) in &view.clients {
@@ -162,15 +162,15 @@ mod tests {
         Operation::Get { key: key.into() }
     }
 
-    fn command(text: &str) -> Operation {
+    fn parse_operation(text: &str) -> Operation {
         Operation::from_text(text).expect(text)
     }
 
-    fn value(text: &str) -> OperationResult {
+    fn value_result(text: &str) -> OperationResult {
         OperationResult::value(Some(text.into()))
     }
 
-    fn absent() -> OperationResult {
+    fn absent_result() -> OperationResult {
         OperationResult::value(None)
     }
 
@@ -202,43 +202,47 @@ mod tests {
 
     #[test]
     fn read_is_stale_only_if_no_order_explains_it() {
-        let old = completed(set("x", "1"), 1, 3, absent());
-        let new = completed(set("x", "10"), 4, 6, value("1"));
-        let read = completed(get("x"), 7, 9, value("1"));
-        let read_absent = completed(get("x"), 7, 9, absent());
+        let old_write = completed(set("x", "1"), 1, 3, absent_result());
+        let new_write = completed(set("x", "10"), 4, 6, value_result("1"));
+        let read = completed(get("x"), 7, 9, value_result("1"));
+        let read_absent = completed(get("x"), 7, 9, absent_result());
         let delete = Operation::Delete { key: "x".into() };
-        let item = OperationResult::Value { value: Some("1".into()), revision: Some(2), consistency: None };
-        assert!(is_stale(&[&old, &new, &read]));
-        assert!(is_stale(&[&old, &read_absent]));
+        let read_result = OperationResult::Value { value: Some("1".into()), revision: Some(2), consistency: None };
+
+        assert!(is_stale(&[&old_write, &new_write, &read]));
+        assert!(is_stale(&[&old_write, &read_absent]));
         assert!(is_stale(&[
-            &old,
-            &completed(delete.clone(), 4, 6, value("1")),
-            &completed(command("read x"), 7, 9, item)
+            &old_write,
+            &completed(delete.clone(), 4, 6, value_result("1")),
+            &completed(parse_operation("read x"), 7, 9, read_result)
         ]));
-        assert!(is_stale(&[&old, &completed(command("set x = 2 if exists"), 4, 6, WRITTEN), &read]));
+        assert!(is_stale(&[&old_write, &completed(parse_operation("set x = 2 if exists"), 4, 6, WRITTEN), &read]));
+
+        // None of these writes is known to have replaced the value before the read.
         for write in [
-            completed(set("x", "2"), 4, 8, value("1")),
-            completed(set("x", "2"), 2, 6, absent()),
+            completed(set("x", "2"), 4, 8, value_result("1")),
+            completed(set("x", "2"), 2, 6, absent_result()),
             pending(set("x", "2"), 4),
-            completed(set("y", "2"), 4, 6, absent()),
-            completed(set("x (old)", "2"), 4, 6, absent()),
-            completed(set("x y", "2"), 4, 6, absent()),
-            completed(command("set x = 2 if absent"), 4, 6, UNMET),
-            completed(command("renew x for 5 ms"), 4, 6, WRITTEN),
+            completed(set("y", "2"), 4, 6, absent_result()),
+            completed(set("x (old)", "2"), 4, 6, absent_result()),
+            completed(set("x y", "2"), 4, 6, absent_result()),
+            completed(parse_operation("set x = 2 if absent"), 4, 6, UNMET),
+            completed(parse_operation("renew x for 5 ms"), 4, 6, WRITTEN),
         ] {
-            assert!(!is_stale(&[&old, &write, &read]), "{write:?}");
+            assert!(!is_stale(&[&old_write, &write, &read]), "{write:?}");
         }
-        assert!(!is_stale(&[&old, &completed(get("x for Bob"), 7, 9, absent())]));
-        assert!(!is_stale(&[&old, &new, &pending(set("x", "1"), 2), &read]));
-        assert!(!is_stale(&[&old, &pending(delete, 8), &read_absent]));
+
+        assert!(!is_stale(&[&old_write, &completed(get("x for Bob"), 7, 9, absent_result())]));
+        assert!(!is_stale(&[&old_write, &new_write, &pending(set("x", "1"), 2), &read]));
+        assert!(!is_stale(&[&old_write, &pending(delete, 8), &read_absent]));
         let expiring = Operation::SetFor { key: "x".into(), value: "1".into(), ttl: TimeDelta::from_millis(1) };
-        assert!(!is_stale(&[&completed(expiring, 1, 3, absent()), &read_absent]));
+        assert!(!is_stale(&[&completed(expiring, 1, 3, absent_result()), &read_absent]));
     }
 
     #[test]
     fn absent_value_differs_from_its_text() {
-        let write = completed(set("x", OperationResult::ABSENT), 1, 3, absent());
-        assert!(is_stale(&[&write, &completed(get("x"), 7, 9, absent())]));
-        assert!(!is_stale(&[&write, &completed(get("x"), 7, 9, value(OperationResult::ABSENT))]));
+        let write = completed(set("x", OperationResult::ABSENT), 1, 3, absent_result());
+        assert!(is_stale(&[&write, &completed(get("x"), 7, 9, absent_result())]));
+        assert!(!is_stale(&[&write, &completed(get("x"), 7, 9, value_result(OperationResult::ABSENT))]));
     }
 }

@@ -35,12 +35,12 @@ const MAX_FONT_SIZE: f64 = 13.5;
 /// The geometry of a round.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RoundLayout {
-    /// The lane geometry. Its `head` is the y coordinate of the title.
+    /// The lane geometry. Its `header_top` is the y coordinate of the title.
     pub frame: LanesLayout,
     /// The columns of the chart that are shown.
     pub shown: Range<usize>,
     /// The index of the latest column that has started, or 0 if none has.
-    pub current: usize,
+    pub current_column: usize,
     /// Whether any column has begun.
     pub begun: bool,
     /// The width of a column.
@@ -50,11 +50,11 @@ pub struct RoundLayout {
     /// The font size of the phase names.
     pub font_size: f64,
     /// Whether the phase names fit in bold.
-    pub bold: bool,
+    pub is_bold: bool,
     /// Whether the phase names are wider than their columns and therefore alternate between two rows.
-    pub staggered: bool,
+    pub is_staggered: bool,
     /// The maximum width of the title.
-    pub title: f64,
+    pub title_width: f64,
     /// The position of the vote tallies.
     pub aside: TallyPosition,
 }
@@ -94,8 +94,8 @@ impl RoundLayout {
         let column_count = chart.columns.len();
         let has_begun =
             |column: &PhaseColumn| column.flights.first().is_some_and(|first| Micros::from(first.departed) <= time);
-        let latest = chart.columns.iter().rposition(has_begun);
-        let current = latest.unwrap_or(0);
+        let latest_begun = chart.columns.iter().rposition(has_begun);
+        let current_column = latest_begun.unwrap_or(0);
         let rounds: Vec<&str> = chart.columns.iter().map(|column| &*column.round).collect();
         let is_chain = rounds.iter().any(|round| !round.is_empty());
         let plain_font = font(colour::FOREGROUND, MIN_FONT_SIZE);
@@ -103,7 +103,7 @@ impl RoundLayout {
             let name_widths = chart.columns.iter().map(|column| plain_font.width(column.phase) + 4.0);
             let min_width = name_widths.fold(MIN_COLUMN, f64::max);
             let page_length = ((available_width / min_width) as usize).max(2);
-            page(&rounds, page_length, current)
+            page_containing(&rounds, page_length, current_column)
         } else {
             0..column_count
         };
@@ -112,18 +112,31 @@ impl RoundLayout {
 
         // Choose the font of the phase names.
         let columns = &chart.columns[shown.clone()];
-        let bold = widest_name(columns, true) * MIN_FONT_SIZE <= width - 4.0;
-        let name_width = widest_name(columns, bold);
-        let font_size = if bold { ((width - 4.0) / name_width).min(MAX_FONT_SIZE) } else { MIN_FONT_SIZE };
+        let is_bold = widest_name(columns, true) * MIN_FONT_SIZE <= width - 4.0;
+        let name_width = widest_name(columns, is_bold);
+        let font_size = if is_bold { ((width - 4.0) / name_width).min(MAX_FONT_SIZE) } else { MIN_FONT_SIZE };
         let mut words = columns.iter().flat_map(|column| column.phase.split_inclusive([' ', '-']));
-        let staggered = !is_chain && words.any(|word| plain_font.width(word) > width - 2.0);
+        let is_staggered = !is_chain && words.any(|word| plain_font.width(word) > width - 2.0);
 
         let has_two_header_lines = is_chain || name_width * font_size > width - 2.0;
         let lanes_top = top + if has_two_header_lines { 46.0 } else { 36.0 };
-        frame.head = 15.0;
-        frame.ends = (lanes_top, (bottom - 16.0).max(lanes_top + 20.0));
-        let title = size.width - 18.0 - reserved;
-        Self { frame, shown, current, begun: latest.is_some(), width, top, font_size, bold, staggered, title, aside }
+        frame.header_top = 15.0;
+        frame.top = lanes_top;
+        frame.bottom = (bottom - 16.0).max(lanes_top + 20.0);
+        let title_width = size.width - 18.0 - reserved;
+        Self {
+            frame,
+            shown,
+            current_column,
+            begun: latest_begun.is_some(),
+            width,
+            top,
+            font_size,
+            is_bold,
+            is_staggered,
+            title_width,
+            aside,
+        }
     }
 
     /// The left edge of the column at `index` of the current page.
@@ -135,7 +148,7 @@ impl RoundLayout {
     /// Whether the column at `index` of the current page lies ahead of the cursor.
     #[must_use]
     pub fn is_ahead(&self, index: usize) -> bool {
-        !self.begun || self.shown.start + index > self.current
+        !self.begun || self.shown.start + index > self.current_column
     }
 
     /// Iterates over the visible columns and their indices within the page.
@@ -180,20 +193,24 @@ fn tally_position(size: Size, view: &View, spare_height: f64, lane_pitch: f64) -
     }
 }
 
-/// Returns the page of at most `limit` columns that contains `column`. `rounds` names the round of each column. Pages
-/// break at round boundaries if possible.
-fn page(rounds: &[&str], limit: usize, column: usize) -> Range<usize> {
+/// Returns the page of at most `max_columns` columns that contains `column`. `rounds` names the round of each column.
+/// Pages break at round boundaries if possible.
+fn page_containing(rounds: &[&str], max_columns: usize, column: usize) -> Range<usize> {
     let starts_round = |index: &usize| !rounds[..*index].contains(&rounds[*index]);
     let mut first = 0;
-    while first + limit < rounds.len() {
-        let end = (first + limit / 2 + 1..=first + limit).rfind(starts_round).unwrap_or(first + limit);
+    while first + max_columns < rounds.len() {
+        let min_end = first + max_columns / 2 + 1;
+        let max_end = first + max_columns;
+        let end = (min_end..=max_end).rfind(starts_round).unwrap_or(max_end);
         if column < end {
             return first..end;
         }
         first = end;
     }
     // Extend the last page backwards, so that it does not show only one or two columns.
-    (rounds.len().saturating_sub(limit)..first).find(starts_round).unwrap_or(first)..rounds.len()
+    let earliest_start = rounds.len().saturating_sub(max_columns);
+    let start = (earliest_start..first).find(starts_round).unwrap_or(first);
+    start..rounds.len()
 }
 
 #[cfg(test)]
@@ -203,11 +220,16 @@ mod tests {
     #[test]
     fn pages_contain_column_and_start_at_round_boundaries() {
         let rounds = ["1", "2", "3", "4", "5", "6", "7"].map(|round| [round; 3]).concat();
-        for (count, limit) in (1..=rounds.len()).flat_map(|count| (2..14).map(move |limit| (count, limit))) {
+        for (count, max_columns) in
+            (1..=rounds.len()).flat_map(|count| (2..14).map(move |max_columns| (count, max_columns)))
+        {
             for column in 0..count {
-                let page = page(&rounds[..count], limit, column);
-                assert!(page.contains(&column) && page.len() <= limit && page.end <= count, "{count} {limit} {column}");
-                assert!(limit < 5 || page.start.is_multiple_of(3), "{count} {limit} {column}: {page:?}");
+                let page = page_containing(&rounds[..count], max_columns, column);
+                assert!(
+                    page.contains(&column) && page.len() <= max_columns && page.end <= count,
+                    "{count} {max_columns} {column}"
+                );
+                assert!(max_columns < 5 || page.start.is_multiple_of(3), "{count} {max_columns} {column}: {page:?}");
             }
         }
     }

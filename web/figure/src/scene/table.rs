@@ -28,7 +28,7 @@ pub struct Table {
     /// For each column, whether the oracle counts it as committed.
     pub decided: Vec<bool>,
     /// The first and last index that are committed without any running node knowing it yet.
-    pub unknown: Option<(LogIndex, LogIndex)>,
+    pub unknown_commits: Option<(LogIndex, LogIndex)>,
     /// One row per node.
     pub rows: Vec<Row>,
 }
@@ -39,23 +39,25 @@ pub struct Row {
     /// The node.
     pub node: NodeId,
     /// Whether the node is running. If not, the row shows its durable log.
-    pub up: bool,
+    pub is_running: bool,
     /// Whether the node is a leader.
-    pub leads: bool,
+    pub is_leader: bool,
     /// The node's membership status, such as voter or learner.
-    pub part: MemberStatus,
+    pub membership: MemberStatus,
     /// The node's commit index.
     pub commit: LogIndex,
-    /// The number of columns that a snapshot has replaced, and the last replaced index. Those columns have no cells.
-    pub compacted: (u64, LogIndex),
+    /// The number of columns that a snapshot has replaced. Those columns have no cells.
+    pub compacted_columns: u64,
+    /// The last index that the log has discarded.
+    pub base_index: LogIndex,
     /// The last index that the node's snapshot covers; 0 if the node has none.
     pub snapshot: LogIndex,
     /// The state in the snapshot, if it is known.
     pub contents: Option<SnapshotContents>,
     /// The number of columns that the snapshot covers although the log retains their entries.
-    pub retained: u64,
+    pub retained_columns: u64,
     /// A snapshot that is being transferred to the node.
-    pub arriving: Option<IncomingSnapshot>,
+    pub incoming_snapshot: Option<IncomingSnapshot>,
     /// One cell per column.
     pub cells: Vec<Cell>,
 }
@@ -64,9 +66,9 @@ pub struct Row {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IncomingSnapshot {
     /// The number of cells before the snapshot.
-    pub after: usize,
+    pub cells_before: usize,
     /// The number of cells that the snapshot covers.
-    pub cells: usize,
+    pub cell_count: usize,
     /// The progress of the transfer, as known to the leader or, under a Byzantine protocol, to the receiver.
     pub transfer: TransferProgress,
 }
@@ -83,15 +85,15 @@ pub struct Cell {
     /// Whether the node has persisted the entry.
     pub durable: bool,
     /// Whether this is the leader's nextIndex for the node.
-    pub next: bool,
+    pub is_next_index: bool,
     /// Whether this is the leader's matchIndex for the node.
-    pub matched: bool,
+    pub is_match_index: bool,
 }
 
 /// Builds the table. `scroll` is as for [`Extent::columns`].
 #[must_use]
 pub fn table(view: &View, extent: Extent, scroll: Option<LogIndex>) -> Table {
-    let divergence = Divergence::of(view);
+    let divergence = Divergence::find(view);
     let columns = extent.columns(divergence, scroll);
     // Use the leader with the highest term, because a deposed leader may not have stepped down yet.
     let leader = view.leader().and_then(|id| view.nodes.get(&id));
@@ -104,7 +106,7 @@ pub fn table(view: &View, extent: Extent, scroll: Option<LogIndex>) -> Table {
         rows,
         divergence,
         decided: columns.iter().map(|column| view.decided.contains_key(&column.last())).collect(),
-        unknown: unknown_commits(view),
+        unknown_commits: unknown_commits(view),
         columns,
     }
 }
@@ -133,8 +135,8 @@ fn build_row(
             count: last_held.0.saturating_sub(before_first_held.0),
             committed: log.is_committed(index),
             durable: index <= node.durable,
-            next: progress.is_some_and(|progress| progress.next == index),
-            matched: progress.is_some_and(|progress| progress.matched == index),
+            is_next_index: progress.is_some_and(|progress| progress.next == index),
+            is_match_index: progress.is_some_and(|progress| progress.matched == index),
         });
     }
 
@@ -144,18 +146,20 @@ fn build_row(
         transfer = node.status.detail.as_deref().and_then(|detail| detail.transfer());
     }
     let snapshot = node.snapshot.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
-    let leads = node.liveness == Liveness::Up && view.leads(node) && view.role_display(node).ring == RingStyle::Crowned;
+    let is_leader =
+        node.liveness == Liveness::Up && view.leads(node) && view.role_display(node).ring == RingStyle::Crowned;
     Row {
         node: id,
-        up: is_running(node),
-        leads,
-        part: membership,
+        is_running: is_running(node),
+        is_leader,
+        membership,
         commit: node.status.commit,
-        compacted: (compacted_count as u64, node.base.index),
+        compacted_columns: compacted_count as u64,
+        base_index: node.base.index,
         snapshot,
         contents: view.snapshots.of_node(node).cloned(),
-        retained: log_columns.iter().filter(|column| column.last() <= snapshot).count() as u64,
-        arriving: transfer.and_then(|transfer| arriving(transfer, node, log_columns)),
+        retained_columns: log_columns.iter().filter(|column| column.last() <= snapshot).count() as u64,
+        incoming_snapshot: transfer.and_then(|transfer| incoming_snapshot(transfer, node, log_columns)),
         cells,
     }
 }
@@ -169,10 +173,10 @@ fn unknown_commits(view: &View) -> Option<(LogIndex, LogIndex)> {
     if first_unknown <= *last_decided { Some((first_unknown, *last_decided)) } else { None }
 }
 
-fn arriving(transfer: TransferProgress, node: &NodeView, columns: &[Column]) -> Option<IncomingSnapshot> {
-    let after = columns.iter().filter(|column| column.first() <= node.last_index()).count();
-    let cells = columns.iter().skip(after).filter(|column| column.first() <= transfer.index).count();
-    (cells > 0).then_some(IncomingSnapshot { after, cells, transfer })
+fn incoming_snapshot(transfer: TransferProgress, node: &NodeView, columns: &[Column]) -> Option<IncomingSnapshot> {
+    let cells_before = columns.iter().filter(|column| column.first() <= node.last_index()).count();
+    let cell_count = columns.iter().skip(cells_before).filter(|column| column.first() <= transfer.index).count();
+    if cell_count > 0 { Some(IncomingSnapshot { cells_before, cell_count, transfer }) } else { None }
 }
 
 fn is_running(node: &NodeView) -> bool {
@@ -184,7 +188,7 @@ fn is_running(node: &NodeView) -> bool {
 pub fn terms(view: &View) -> Vec<Term> {
     let mut terms = Vec::new();
     for node in view.nodes.values() {
-        terms.extend(node.log.chunk_by(|one, next| one.term == next.term).map(|entries| entries[0].term));
+        terms.extend(node.log.chunk_by(|entry, next| entry.term == next.term).map(|entries| entries[0].term));
         terms.push(node.status.term);
     }
     small_sort::distinct(terms.into_iter().filter(|term| hue_in(view, *term) > 0))
@@ -223,11 +227,11 @@ mod tests {
         assert_eq!(legend_terms(&view, 2), [Term(10), Term(11)]);
     }
 
-    fn table(view: &View, fit: u64) -> Table {
-        super::table(view, Extent::new(view, fit), None)
+    fn table(view: &View, max_columns: u64) -> Table {
+        super::table(view, Extent::new(view, max_columns), None)
     }
 
-    fn view(length: u64, commit: u64) -> View {
+    fn view_with_log(length: u64, commit: u64) -> View {
         let entry = |index| {
             Arc::new(Entry {
                 index: LogIndex(index),
@@ -251,7 +255,7 @@ mod tests {
 
     #[test]
     fn short_log_starts_at_first_column() {
-        let table = table(&view(3, 2), 10);
+        let table = table(&view_with_log(3, 2), 10);
         assert_eq!(table.columns.first(), Some(&Column::Index(LogIndex(1))));
         assert_eq!(table.columns.len(), 10);
         assert_eq!(table.rows[0].cells.iter().filter(|cell| cell.entry.is_some()).count(), 3);
@@ -260,7 +264,7 @@ mod tests {
 
     #[test]
     fn long_log_shows_tail_and_empty_column() {
-        let table = table(&view(30, 30), 10);
+        let table = table(&view_with_log(30, 30), 10);
         assert_eq!(table.columns.last(), Some(&Column::Index(LogIndex(31))));
         assert!(table.rows[0].cells[9].entry.is_none());
         assert!(table.rows[0].cells[8].entry.is_some());
@@ -268,23 +272,23 @@ mod tests {
 
     #[test]
     fn index_zero_has_no_entry() {
-        assert_eq!(view(1, 0).nodes[&NodeId(1)].entry(LogIndex(0)), None);
+        assert_eq!(view_with_log(1, 0).nodes[&NodeId(1)].entry(LogIndex(0)), None);
     }
 
     #[test]
     fn compacted_entries_have_no_cells() {
-        let mut view = view(6, 6);
+        let mut view = view_with_log(6, 6);
         let node = view.nodes.get_mut(&NodeId(1)).expect("the node");
         node.log.drain(..4);
         node.base = LogBase { index: LogIndex(4), term: Term(1) };
         let row = table(&view, 10).rows.remove(0);
-        assert_eq!((row.compacted, row.cells.len()), ((4, LogIndex(4)), 6));
+        assert_eq!((row.compacted_columns, row.base_index, row.cells.len()), (4, LogIndex(4), 6));
         assert_eq!(row.cells[0].entry.as_ref().map(|(entry, _)| entry.index), Some(LogIndex(5)));
     }
 
     #[test]
     fn incoming_snapshot_covers_missing_entries() {
-        let mut view = view(2, 2);
+        let mut view = view_with_log(2, 2);
         let mut leader = NodeView { liveness: Liveness::Up, ..NodeView::default() };
         leader.base = LogBase { index: LogIndex(6), term: Term(1) };
         leader.status.role = Role::Leader;
@@ -295,16 +299,19 @@ mod tests {
             vec![Progress { node: NodeId(1), next, matched, probing: false, snapshot: Some(transfer) }];
         view.nodes.insert(NodeId(2), leader);
         let rows = table(&view, 10).rows;
-        assert_eq!(rows[0].arriving, Some(IncomingSnapshot { after: 2, cells: 4, transfer }));
-        assert_eq!(rows[1].arriving, None);
+        assert_eq!(rows[0].incoming_snapshot, Some(IncomingSnapshot { cells_before: 2, cell_count: 4, transfer }));
+        assert_eq!(rows[1].incoming_snapshot, None);
     }
 
     #[test]
     fn byzantine_replica_shows_its_own_transfer() {
-        let mut view = view(2, 2);
+        let mut view = view_with_log(2, 2);
         let transfer = TransferProgress { index: LogIndex(6), offset: 40, total: 120 };
         let replica = pbft::ReplicaStatus { transfer: Some(transfer), ..Default::default() };
         view.nodes.get_mut(&NodeId(1)).expect("the node").status.detail = Some(Box::new(Detail::Pbft(replica)));
-        assert_eq!(table(&view, 10).rows[0].arriving, Some(IncomingSnapshot { after: 2, cells: 4, transfer }));
+        assert_eq!(
+            table(&view, 10).rows[0].incoming_snapshot,
+            Some(IncomingSnapshot { cells_before: 2, cell_count: 4, transfer })
+        );
     }
 }

@@ -4,6 +4,10 @@ use super::{Font, Footprint, Geometry, Motion, Shape};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
 
+/// The height of a text above its baseline, and its whole height, in multiples of the font size.
+const TEXT_ASCENT: f64 = 0.76;
+const TEXT_HEIGHT: f64 = 0.96;
+
 /// An axis-aligned bounding box.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Bounds {
@@ -20,16 +24,16 @@ impl Bounds {
         Self { from, to: from.moved(width, height) }
     }
 
-    /// Estimates the bounding box of `text` with its baseline at `at`.
+    /// Estimates the bounding box of `text` with its baseline at `position`.
     #[must_use]
-    pub fn of_text(at: Point, text: &str, font: Font) -> Self {
+    pub fn of_text(position: Point, text: &str, font: Font) -> Self {
         let width = font.width(text);
         let left = match font.anchor {
             Anchor::Start => 0.0,
             Anchor::Middle => width / 2.0,
             Anchor::End => width,
         };
-        Self::new(at.moved(-left, -font.size * 0.76), width, font.size * 0.96)
+        Self::new(position.moved(-left, -font.size * TEXT_ASCENT), width, font.size * TEXT_HEIGHT)
     }
 
     /// Returns this box translated by the given offsets.
@@ -46,7 +50,7 @@ impl Bounds {
 
     /// Returns the smallest box that contains both boxes.
     #[must_use]
-    pub fn with(self, other: Self) -> Self {
+    pub fn union(self, other: Self) -> Self {
         let from = Point::new(self.from.x.min(other.from.x), self.from.y.min(other.from.y));
         Self { from, to: Point::new(self.to.x.max(other.to.x), self.to.y.max(other.to.y)) }
     }
@@ -66,7 +70,9 @@ impl Bounds {
     /// The distance to `point`, or 0 if the point is inside the box.
     #[must_use]
     pub fn distance(self, point: Point) -> f64 {
-        point.distance(Point::new(point.x.max(self.from.x).min(self.to.x), point.y.max(self.from.y).min(self.to.y)))
+        let nearest_x = point.x.max(self.from.x).min(self.to.x);
+        let nearest_y = point.y.max(self.from.y).min(self.to.y);
+        point.distance(Point::new(nearest_x, nearest_y))
     }
 
     /// Whether the box lies entirely within a picture of this size.
@@ -76,10 +82,10 @@ impl Bounds {
     }
 }
 
-/// A text or a solid shape in absolute coordinates. A circle is stored as a zero-size box with `reach` as its radius.
+/// A text or a solid shape in absolute coordinates. A circle is stored as a zero-size box with a `radius`.
 struct PlacedShape<'a> {
     bounds: Bounds,
-    reach: f64,
+    radius: f64,
     text: Option<&'a str>,
     footprint: Footprint,
 }
@@ -87,12 +93,14 @@ struct PlacedShape<'a> {
 /// Returns an error message for each label that is clipped or covered. `overlays` are the boxes that lie on top
 /// of the picture.
 #[must_use]
-pub fn faults(shapes: &[Shape], size: Size, overlays: &[Bounds]) -> Vec<String> {
-    let solid = |bounds: &Bounds| PlacedShape { bounds: *bounds, reach: 0.0, text: None, footprint: Footprint::Solid };
-    let mut placed_shapes: Vec<PlacedShape<'_>> = overlays.iter().map(solid).collect();
-    placed_shapes.extend(solids(shapes));
+pub fn legibility_faults(shapes: &[Shape], size: Size, overlays: &[Bounds]) -> Vec<String> {
+    let overlay_shape =
+        |bounds: &Bounds| PlacedShape { bounds: *bounds, radius: 0.0, text: None, footprint: Footprint::Solid };
+    let mut placed_shapes: Vec<PlacedShape<'_>> = overlays.iter().map(overlay_shape).collect();
+    placed_shapes.extend(visible_shapes(shapes));
     placed_shapes
         .retain(|shape| shape.text.is_some() || matches!(shape.footprint, Footprint::Solid | Footprint::Beneath));
+
     let mut faults = Vec::new();
     for (index, label) in placed_shapes.iter().enumerate() {
         let (Some(text), Footprint::Label) = (label.text, label.footprint) else { continue };
@@ -102,7 +110,7 @@ pub fn faults(shapes: &[Shape], size: Size, overlays: &[Bounds]) -> Vec<String> 
         let earlier = placed_shapes[..index].iter().filter(|other| other.footprint != Footprint::Beneath);
         let later = &placed_shapes[index + 1..];
         for other in earlier.chain(later) {
-            if label.bounds.overlaps(other.bounds) || label.bounds.distance(other.bounds.from) < other.reach {
+            if label.bounds.overlaps(other.bounds) || label.bounds.distance(other.bounds.from) < other.radius {
                 let obstacle = other.text.unwrap_or("a shape");
                 let position = other.bounds.center();
                 faults.push(format!("\"{text}\" at {} is covered by {obstacle} at {position}", label.bounds.center()));
@@ -114,8 +122,8 @@ pub fn faults(shapes: &[Shape], size: Size, overlays: &[Bounds]) -> Vec<String> 
 
 /// Returns the box around the texts, circles and rectangles in `shapes`, or `None` if there are none.
 #[must_use]
-pub fn extent(shapes: &[Shape]) -> Option<Bounds> {
-    solids(shapes).iter().map(|shape| shape.bounds.grown(shape.reach)).reduce(Bounds::with)
+pub fn bounding_box(shapes: &[Shape]) -> Option<Bounds> {
+    visible_shapes(shapes).iter().map(|shape| shape.bounds.grown(shape.radius)).reduce(Bounds::union)
 }
 
 /// Returns the largest share, from 0 to 1, of a text in `label` that `others` overlap. Returns `None` if `label` has no
@@ -123,25 +131,31 @@ pub fn extent(shapes: &[Shape]) -> Option<Bounds> {
 #[must_use]
 pub fn coverage(label: &[Shape], others: &[Shape]) -> Option<f64> {
     /// Each text is sampled on a square grid with this many points per side.
-    const SIDE: u8 = 8;
-    let others = solids(others);
+    const GRID_SIZE: u8 = 8;
+    let others = visible_shapes(others);
     let covered_share = |text: &PlacedShape<'_>| {
         let Bounds { from, to } = text.bounds;
         let overlapping: Vec<_> =
-            others.iter().filter(|other| other.bounds.grown(other.reach).overlaps(text.bounds)).collect();
-        let diagonal_point = |step: u8| from.towards(to, (f64::from(step) + 0.5) / f64::from(SIDE));
-        let points =
-            (0..SIDE * SIDE).map(|index| Point::new(diagonal_point(index % SIDE).x, diagonal_point(index / SIDE).y));
-        let covered =
-            points.filter(|point| overlapping.iter().any(|other| other.bounds.distance(*point) <= other.reach));
-        covered.count() as f64 / f64::from(SIDE * SIDE)
+            others.iter().filter(|other| other.bounds.grown(other.radius).overlaps(text.bounds)).collect();
+        let diagonal_point = |step: u8| from.towards(to, (f64::from(step) + 0.5) / f64::from(GRID_SIZE));
+
+        let mut covered_count = 0_u32;
+        for row in 0..GRID_SIZE {
+            for column in 0..GRID_SIZE {
+                let point = Point::new(diagonal_point(column).x, diagonal_point(row).y);
+                if overlapping.iter().any(|other| other.bounds.distance(point) <= other.radius) {
+                    covered_count += 1;
+                }
+            }
+        }
+        f64::from(covered_count) / f64::from(GRID_SIZE * GRID_SIZE)
     };
     let is_label = |shape: &&PlacedShape<'_>| shape.text.is_some_and(|text| text.chars().count() > 1);
-    solids(label).iter().filter(is_label).map(covered_share).reduce(f64::max)
+    visible_shapes(label).iter().filter(is_label).map(covered_share).reduce(f64::max)
 }
 
 /// The texts and the filled circles and rectangles in `shapes`.
-fn solids(shapes: &[Shape]) -> Vec<PlacedShape<'_>> {
+fn visible_shapes(shapes: &[Shape]) -> Vec<PlacedShape<'_>> {
     let mut placed_shapes = Vec::new();
     flatten(shapes, Point::default(), 1.0, Footprint::Free, &mut placed_shapes);
     placed_shapes
@@ -156,28 +170,34 @@ fn flatten<'a>(
     placed_shapes: &mut Vec<PlacedShape<'a>>,
 ) {
     for shape in shapes {
-        let origin = if let Motion::At(at) = shape.motion { origin.moved(at.x * scale, at.y * scale) } else { origin };
-        let absolute = |at: Point| origin.moved(at.x * scale, at.y * scale);
+        let origin = if let Motion::At(position) = shape.motion {
+            origin.moved(position.x * scale, position.y * scale)
+        } else {
+            origin
+        };
+        let to_absolute = |position: Point| origin.moved(position.x * scale, position.y * scale);
         let footprint = if shape.footprint == Footprint::Free { footprint } else { shape.footprint };
         let is_filled = shape.paint.fill.is_some();
-        let mut add = |Bounds { from, to }, reach, text| {
+        let mut add = |Bounds { from, to }, radius, text| {
             placed_shapes.push(PlacedShape {
-                bounds: Bounds { from: absolute(from), to: absolute(to) },
-                reach,
+                bounds: Bounds { from: to_absolute(from), to: to_absolute(to) },
+                radius,
                 text,
                 footprint,
             });
         };
         match &shape.geometry {
-            Geometry::Group { at, scale: group_scale, shapes, .. } => {
-                flatten(shapes, absolute(*at), scale * group_scale, footprint, placed_shapes)
+            Geometry::Group { at: position, scale: group_scale, shapes, .. } => {
+                flatten(shapes, to_absolute(*position), scale * group_scale, footprint, placed_shapes)
             }
-            Geometry::Text(at, text, font) if !text.is_empty() => {
-                add(Bounds::of_text(*at, text, *font), 0.0, Some(text.as_str()));
+            Geometry::Text(position, text, font) if !text.is_empty() => {
+                add(Bounds::of_text(*position, text, *font), 0.0, Some(text.as_str()));
             }
-            Geometry::Circle(at, radius) if is_filled => add(Bounds::new(*at, 0.0, 0.0), radius * scale, None),
-            Geometry::Rect(at, (width, height), _) if is_filled => {
-                add(Bounds::new(*at, *width, *height), 0.0, None);
+            Geometry::Circle(position, radius) if is_filled => {
+                add(Bounds::new(*position, 0.0, 0.0), radius * scale, None)
+            }
+            Geometry::Rect(position, (width, height), _) if is_filled => {
+                add(Bounds::new(*position, *width, *height), 0.0, None);
             }
             Geometry::Text(..) | Geometry::Circle(..) | Geometry::Rect(..) | Geometry::Path(_) => {}
         }
@@ -201,19 +221,21 @@ mod tests {
     /// A label is reported if it crosses the edge, or overlaps other text, a solid shape or an overlay.
     #[test]
     fn audit_reports_clipped_and_covered_labels() {
-        let at = Point::new(50.0, 50.0);
+        let position = Point::new(50.0, 50.0);
         let size = Size { width: 100.0, height: 100.0 };
-        let name = |at| Shape::text(at, "n1", font(FOREGROUND, 12.0));
-        let count = |other: Shape, taken: &[Bounds]| faults(&[name(at).label(), other], size, taken).len();
+        let name_at = |position| Shape::text(position, "n1", font(FOREGROUND, 12.0));
+        let fault_count = |other_shape: Shape, overlays: &[Bounds]| {
+            legibility_faults(&[name_at(position).label(), other_shape], size, overlays).len()
+        };
         let dot = Shape::circle(Point::default(), 4.0, fill(FOREGROUND));
-        assert_eq!(count(dot.clone().moving(Motion::At(at)), &[]), 0);
-        assert_eq!(count(dot.clone().solid(), &[]), 0);
-        assert_eq!(count(dot.clone().solid().moving(Motion::At(at)), &[]), 1);
-        assert_eq!(count(Shape::placed(at.moved(0.0, 20.0), 6.0, vec![dot.clone()]).solid(), &[]), 1);
-        assert_eq!(count(name(at).beneath(), &[]), 1);
-        assert!(faults(&[name(at).beneath(), name(at).label()], size, &[]).is_empty());
-        assert_eq!(count(name(at.moved(9.0, 4.0)), &[]), 1);
-        assert_eq!(count(name(Point::new(98.0, 90.0)).label(), &[]), 1);
-        assert_eq!(count(dot, &[Bounds::new(at, 30.0, 30.0)]), 1);
+        assert_eq!(fault_count(dot.clone().with_motion(Motion::At(position)), &[]), 0);
+        assert_eq!(fault_count(dot.clone().solid(), &[]), 0);
+        assert_eq!(fault_count(dot.clone().solid().with_motion(Motion::At(position)), &[]), 1);
+        assert_eq!(fault_count(Shape::placed(position.moved(0.0, 20.0), 6.0, vec![dot.clone()]).solid(), &[]), 1);
+        assert_eq!(fault_count(name_at(position).beneath(), &[]), 1);
+        assert!(legibility_faults(&[name_at(position).beneath(), name_at(position).label()], size, &[]).is_empty());
+        assert_eq!(fault_count(name_at(position.moved(9.0, 4.0)), &[]), 1);
+        assert_eq!(fault_count(name_at(Point::new(98.0, 90.0)).label(), &[]), 1);
+        assert_eq!(fault_count(dot, &[Bounds::new(position, 30.0, 30.0)]), 1);
     }
 }

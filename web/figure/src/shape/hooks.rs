@@ -40,7 +40,7 @@ pub struct Interaction {
     /// Space-separated CSS classes. Style sheet rules override the shape's paint.
     pub class: String,
     /// The `data-testid` attribute.
-    pub test: Option<String>,
+    pub test_id: Option<String>,
     /// The tooltip text.
     pub title: Option<String>,
     /// The item that a click selects.
@@ -52,21 +52,21 @@ pub struct Interaction {
 }
 
 impl Shape {
-    fn hook(&mut self) -> &mut Interaction {
-        self.hooks.get_or_insert_default()
+    fn interaction_mut(&mut self) -> &mut Interaction {
+        self.interaction.get_or_insert_default()
     }
 
     /// Sets the key, which must be unique among the shape's siblings.
     #[must_use]
     pub fn key(mut self, key: impl Into<String>) -> Self {
-        self.hook().key = Some(key.into());
+        self.interaction_mut().key = Some(key.into());
         self
     }
 
     /// Adds CSS classes.
     #[must_use]
     pub fn class(mut self, class: &str) -> Self {
-        let classes = &mut self.hook().class;
+        let classes = &mut self.interaction_mut().class;
         if !classes.is_empty() {
             classes.push(' ');
         }
@@ -83,14 +83,14 @@ impl Shape {
     /// Sets the `data-testid` attribute.
     #[must_use]
     pub fn test(mut self, name: impl Into<String>) -> Self {
-        self.hook().test = Some(name.into());
+        self.interaction_mut().test_id = Some(name.into());
         self
     }
 
     /// Sets the tooltip.
     #[must_use]
     pub fn title(mut self, title: impl Into<String>) -> Self {
-        self.hook().title = Some(title.into());
+        self.interaction_mut().title = Some(title.into());
         self
     }
 
@@ -98,14 +98,14 @@ impl Shape {
     /// shapes.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
-        self.hook().attributes.push((name, value.into()));
+        self.interaction_mut().attributes.push((name, value.into()));
         self
     }
 
     /// Sets the item that a click on the shape selects.
     #[must_use]
     pub fn selects(mut self, selection: Selection) -> Self {
-        self.hook().selects = Some(selection);
+        self.interaction_mut().selects = Some(selection);
         self
     }
 
@@ -113,7 +113,7 @@ impl Shape {
     /// `selects` on the shape or an enclosing group.
     #[must_use]
     pub fn button(mut self, selection: Selection, name: impl Into<String>, pressed: bool) -> Self {
-        self.hook().button = Some(selection);
+        self.interaction_mut().button = Some(selection);
         let shape = self.with("tabindex", "0").with("role", "button").with("data-keys", "");
         shape.with("aria-label", name).with("aria-pressed", if pressed { "true" } else { "false" })
     }

@@ -2,14 +2,14 @@
 //!
 //! A picture is a list of [`Shape`]s in paint order, produced by `draw`. Two renderers consume the list: one writes SVG
 //! text for figures and animations, and the web app builds DOM elements. Both get the geometry from [`Shape::element`],
-//! so they cannot disagree. [`faults`] checks the same list for illegible labels.
+//! so they cannot disagree. [`legibility_faults`] checks the same list for illegible labels.
 
 mod audit;
 pub mod colour;
 mod hooks;
 mod paint;
 
-pub use audit::{Bounds, coverage, extent, faults};
+pub use audit::{Bounds, bounding_box, coverage, legibility_faults};
 pub use colour::Colour;
 pub use hooks::{Interaction, Selection};
 pub use paint::{Font, Paint, fill, font, stroke, tint};
@@ -27,10 +27,10 @@ pub struct Shape {
     pub motion: Motion,
     /// The z-order of a top-level shape in SVG output. Animations need it, because shapes appear and disappear.
     pub layer: Layer,
-    /// How [`faults`] treats this shape or, for a group, all of its children.
+    /// How [`legibility_faults`] treats this shape or, for a group, all of its children.
     pub footprint: Footprint,
     /// Interactive properties for the web app.
-    pub hooks: Option<Box<Interaction>>,
+    pub interaction: Option<Box<Interaction>>,
 }
 
 /// The geometry of a shape.
@@ -43,7 +43,7 @@ pub enum Geometry {
         /// The scale factor.
         scale: f64,
         /// The clockwise rotation, in degrees.
-        turn: f64,
+        degrees: f64,
         /// The children, in paint order.
         shapes: Vec<Shape>,
     },
@@ -84,7 +84,7 @@ pub enum Layer {
 /// How the label overlap check treats a shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Footprint {
-    /// No constraint of its own. The shape inherits the claim of its parent group.
+    /// No constraint of its own. The shape inherits the footprint of its parent group.
     Free,
     /// The shape's text must lie within the picture and must not overlap other text or solid shapes.
     Label,
@@ -108,14 +108,14 @@ impl Motion {
 }
 
 impl Shape {
-    fn new(form: Geometry, paint: Paint) -> Self {
+    fn new(geometry: Geometry, paint: Paint) -> Self {
         Self {
-            geometry: form,
+            geometry,
             paint,
             motion: Motion::Rest,
             layer: Layer::Nodes,
             footprint: Footprint::Free,
-            hooks: None,
+            interaction: None,
         }
     }
 
@@ -127,26 +127,26 @@ impl Shape {
 
     /// A group with its own origin and scale.
     #[must_use]
-    pub fn placed(at: Point, scale: f64, shapes: Vec<Self>) -> Self {
-        Self::new(Geometry::Group { at, scale, turn: 0.0, shapes }, Paint::default())
+    pub fn placed(origin: Point, scale: f64, shapes: Vec<Self>) -> Self {
+        Self::new(Geometry::Group { at: origin, scale, degrees: 0.0, shapes }, Paint::default())
     }
 
-    /// A group with its own origin, rotated clockwise by `turn` degrees.
+    /// A group with its own origin, rotated clockwise by `degrees`.
     #[must_use]
-    pub fn turned(at: Point, turn: f64, shapes: Vec<Self>) -> Self {
-        Self::new(Geometry::Group { at, scale: 1.0, turn, shapes }, Paint::default())
+    pub fn rotated(origin: Point, degrees: f64, shapes: Vec<Self>) -> Self {
+        Self::new(Geometry::Group { at: origin, scale: 1.0, degrees, shapes }, Paint::default())
     }
 
     /// A circle.
     #[must_use]
-    pub fn circle(at: Point, radius: f64, paint: Paint) -> Self {
-        Self::new(Geometry::Circle(at, radius.max(0.0)), paint)
+    pub fn circle(center: Point, radius: f64, paint: Paint) -> Self {
+        Self::new(Geometry::Circle(center, radius.max(0.0)), paint)
     }
 
-    /// A rectangle with the corner radius `round`.
+    /// A rectangle with rounded corners.
     #[must_use]
-    pub fn rect(corner: Point, (width, height): (f64, f64), round: f64, paint: Paint) -> Self {
-        Self::new(Geometry::Rect(corner, (width.max(0.0), height.max(0.0)), round), paint)
+    pub fn rect(corner: Point, (width, height): (f64, f64), corner_radius: f64, paint: Paint) -> Self {
+        Self::new(Geometry::Rect(corner, (width.max(0.0), height.max(0.0)), corner_radius), paint)
     }
 
     /// An SVG path.
@@ -161,27 +161,27 @@ impl Shape {
         Self::path(format!("M{from}L{to}"), paint)
     }
 
-    /// An icon: a path centred on the origin, scaled and translated to `at`.
+    /// An icon: a path centred on the origin, scaled and translated to `center`.
     #[must_use]
-    pub fn glyph(path: &str, at: Point, scale: f64, paint: Paint) -> Self {
-        Self::placed(at, scale, vec![Self::path(path, paint)])
+    pub fn glyph(path: &str, center: Point, scale: f64, paint: Paint) -> Self {
+        Self::placed(center, scale, vec![Self::path(path, paint)])
     }
 
-    /// A line of text with its baseline at `at`.
+    /// A line of text that is anchored at the point `baseline`.
     #[must_use]
-    pub fn text(at: Point, text: impl Into<String>, font: Font) -> Self {
-        Self::new(Geometry::Text(at, text.into(), font), fill(font.colour))
+    pub fn text(baseline: Point, text: impl Into<String>, font: Font) -> Self {
+        Self::new(Geometry::Text(baseline, text.into(), font), fill(font.colour))
     }
 
     /// Sets the animated property. A group with its own origin cannot use [`Motion::At`]; wrap it in another group.
     #[must_use]
-    pub fn moving(self, motion: Motion) -> Self {
+    pub fn with_motion(self, motion: Motion) -> Self {
         Self { motion, ..self }
     }
 
     /// Sets the layer.
     #[must_use]
-    pub fn on(self, layer: Layer) -> Self {
+    pub fn on_layer(self, layer: Layer) -> Self {
         Self { layer, ..self }
     }
 
@@ -209,45 +209,56 @@ impl Shape {
         if let Geometry::Group { shapes, .. } = &self.geometry { shapes } else { &[] }
     }
 
-    /// Returns the SVG element name, and calls `set` for each attribute except colours, motion and hooks.
-    pub fn element(&self, set: &mut dyn FnMut(&'static str, String)) -> &'static str {
-        let mut numbers = |numbers: &[(&'static str, f64)]| {
+    /// Returns the SVG element name, and calls `set_attribute` for each attribute except colours, motion and
+    /// interaction.
+    pub fn element(&self, set_attribute: &mut dyn FnMut(&'static str, String)) -> &'static str {
+        let mut set_numbers = |numbers: &[(&'static str, f64)]| {
             for (name, value) in numbers.iter().filter(|(_, value)| *value != 0.0) {
-                set(name, FixedDecimal(*value, 1).to_string());
+                set_attribute(name, FixedDecimal(*value, 1).to_string());
             }
         };
         let name = match &self.geometry {
-            Geometry::Group { at, scale, turn, .. } => {
-                match (*scale == 1.0, *turn == 0.0) {
+            Geometry::Group { at, scale, degrees, .. } => {
+                match (*scale == 1.0, *degrees == 0.0) {
                     (true, true) if *at == Point::default() => {}
-                    (true, true) => set("transform", format!("translate({at})")),
-                    (true, false) => set("transform", format!("translate({at}) rotate({})", FixedDecimal(*turn, 0))),
-                    (false, _) => set("transform", format!("translate({at}) scale({})", FixedDecimal(*scale, 2))),
+                    (true, true) => set_attribute("transform", format!("translate({at})")),
+                    (true, false) => {
+                        set_attribute("transform", format!("translate({at}) rotate({})", FixedDecimal(*degrees, 0)))
+                    }
+                    (false, _) => {
+                        set_attribute("transform", format!("translate({at}) scale({})", FixedDecimal(*scale, 2)))
+                    }
                 }
                 "g"
             }
             Geometry::Circle(at, radius) => {
-                numbers(&[("cx", at.x), ("cy", at.y), ("r", *radius)]);
+                set_numbers(&[("cx", at.x), ("cy", at.y), ("r", *radius)]);
                 "circle"
             }
-            Geometry::Rect(at, (width, height), round) => {
-                numbers(&[("x", at.x), ("y", at.y), ("width", *width), ("height", *height), ("rx", *round)]);
+            Geometry::Rect(at, (width, height), corner_radius) => {
+                set_numbers(&[
+                    ("x", at.x),
+                    ("y", at.y),
+                    ("width", *width),
+                    ("height", *height),
+                    ("rx", *corner_radius),
+                ]);
                 "rect"
             }
             Geometry::Path(path) => {
-                set("d", path.clone());
+                set_attribute("d", path.clone());
                 "path"
             }
             Geometry::Text(at, _, font) => {
-                numbers(&[("x", at.x), ("y", at.y), ("font-size", font.size)]);
-                set("text-anchor", font.anchor.name().into());
+                set_numbers(&[("x", at.x), ("y", at.y), ("font-size", font.size)]);
+                set_attribute("text-anchor", font.anchor.name().into());
                 if font.bold {
-                    set("font-weight", "600".into());
+                    set_attribute("font-weight", "600".into());
                 }
                 "text"
             }
         };
-        self.paint.attributes(set);
+        self.paint.attributes(set_attribute);
         name
     }
 }

@@ -14,7 +14,7 @@ pub struct Paint {
     /// The lengths of a dash and of a gap.
     pub dashes: Option<(f64, f64)>,
     /// The transparency of the whole shape, from 0 (opaque) to 1 (invisible).
-    pub fade: f64,
+    pub transparency: f64,
 }
 
 /// An opaque fill.
@@ -51,19 +51,22 @@ impl Paint {
     /// Sets the opacity of both fill and stroke.
     #[must_use]
     pub fn opacity(self, opacity: f64) -> Self {
-        Self { fade: 1.0 - opacity, ..self }
+        Self { transparency: 1.0 - opacity, ..self }
     }
 
-    /// Calls `set` for each non-default SVG attribute except colours.
-    pub(super) fn attributes(self, set: &mut dyn FnMut(&'static str, String)) {
-        let amount = |part: Option<(Colour, f64)>| part.map_or(1.0, |(_, amount)| amount);
-        let measures =
-            [("fill-opacity", amount(self.fill)), ("stroke-width", amount(self.stroke)), ("opacity", 1.0 - self.fade)];
-        for (name, value) in measures.into_iter().filter(|(_, value)| *value != 1.0) {
-            set(name, FixedDecimal(value, 2).to_string());
+    /// Calls `set_attribute` for each non-default SVG attribute except colours.
+    pub(super) fn attributes(self, set_attribute: &mut dyn FnMut(&'static str, String)) {
+        let amount_or_default = |setting: Option<(Colour, f64)>| setting.map_or(1.0, |(_, amount)| amount);
+        let numeric_attributes = [
+            ("fill-opacity", amount_or_default(self.fill)),
+            ("stroke-width", amount_or_default(self.stroke)),
+            ("opacity", 1.0 - self.transparency),
+        ];
+        for (name, value) in numeric_attributes.into_iter().filter(|(_, value)| *value != 1.0) {
+            set_attribute(name, FixedDecimal(value, 2).to_string());
         }
         if let Some((dash, gap)) = self.dashes {
-            set("stroke-dasharray", Point::new(dash, gap).to_string());
+            set_attribute("stroke-dasharray", Point::new(dash, gap).to_string());
         }
     }
 }
@@ -120,11 +123,11 @@ impl Font {
     /// of the likely fonts.
     #[must_use]
     pub fn width(self, text: &str) -> f64 {
-        text.chars().map(|character| self.advance(character)).sum()
+        text.chars().map(|character| self.character_width(character)).sum()
     }
 
-    fn advance(self, character: char) -> f64 {
-        let share = match character {
+    fn character_width(self, character: char) -> f64 {
+        let width_em = match character {
             _ if self.mono => return self.size * 0.61,
             'i' | 'j' | 'l' | 'I' | ' ' | '.' | ',' | ':' | ';' | '\'' | '·' => 0.31,
             'f' | 'r' | 't' | '-' | '(' | ')' => 0.4,
@@ -133,7 +136,8 @@ impl Font {
             'a'..='v' | '0'..='9' => 0.63,
             _ => 0.8,
         };
-        self.size * share * if self.bold { 1.13 } else { 1.0 }
+        let weight_factor = if self.bold { 1.13 } else { 1.0 };
+        self.size * width_em * weight_factor
     }
 
     /// Truncates `text` with an ellipsis if it is wider than `max_width` pixels. Returns an empty string if fewer than
@@ -143,12 +147,16 @@ impl Font {
         if self.width(text) <= max_width {
             return text.into();
         }
-        let mut remaining_width = max_width - self.advance('…');
-        let fits = |character: &char| {
-            remaining_width -= self.advance(*character);
-            remaining_width >= 0.0
-        };
-        let prefix: String = text.chars().take_while(fits).collect();
+        let mut remaining_width = max_width - self.character_width('…');
+        let mut prefix = String::new();
+        for character in text.chars() {
+            remaining_width -= self.character_width(character);
+            if remaining_width >= 0.0 {
+                prefix.push(character);
+            } else {
+                break;
+            }
+        }
         if prefix.chars().count() < 2 { String::new() } else { prefix + "…" }
     }
 }

@@ -228,7 +228,7 @@ fn back_to_laboratory_link_opens_first_scenario() {
 fn lesson_continues_in_laboratory_above_its_run() {
     let mut tab = Tab::load(&tiny_link());
     tab.run(crash(2));
-    tab.follow(&lessons::link::make(&tiny_lesson(), 0));
+    tab.follow(&lessons::link::fragment(&tiny_lesson(), 0));
     tab.run(Action::Learn(LessonAction::Leave));
     assert!(tab.model.is_laboratory());
     assert!(tab.url().starts_with(share::PREFIX));
@@ -453,7 +453,7 @@ fn assert_same(tab: &Tab, reference: &Tab, seed: u64) {
 /// has responded to the last edit.
 #[test]
 fn laboratory_survives_generated_excursions() {
-    let lesson = lessons::link::make(&tiny_lesson(), 0);
+    let lesson = lessons::link::fragment(&tiny_lesson(), 0);
     let mut returns_by_back = 0;
     let mut excursions_with_pair = 0;
     let mut excursions_with_trace = 0;

@@ -107,7 +107,7 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
         return words::too_many_liars(byzantine.nodes.len(), view.nodes.len());
     }
     let groups = ring::groups(view);
-    let has_quorum = |side: &Vec<_>| sides::verdict(view, side, false).has_quorum;
+    let has_quorum = |side: &Vec<_>| sides::check_quorum(view, side, false).has_quorum;
     if !groups.iter().any(has_quorum) {
         return words::no_quorum(view);
     }

@@ -3,7 +3,7 @@
 //! Both derive from the scenarios alone, so they stay correct after an edit and need not be stored in links.
 
 use quorumscope_core::quorum;
-use quorumscope_figure::translate::{lacks, names_a_message};
+use quorumscope_figure::translate::{step_error, targets_message_by_id};
 use quorumscope_lab::scenario::{Expect, Scenario, Step};
 
 use crate::words::pair as words;
@@ -93,8 +93,8 @@ fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<Scenari
     let steps = steps.iter().map(|step| {
         let reason = match &step.command {
             _ if own.protocol == other.protocol => None,
-            Some(command) if names_a_message(command) => Some(words::OWN_MESSAGE.into()),
-            Some(_) | None => lacks(other, step),
+            Some(command) if targets_message_by_id(command) => Some(words::OWN_MESSAGE.into()),
+            Some(_) | None => step_error(other, step),
         };
         ScenarioChange { text: words::step(step), reason }
     });

@@ -130,7 +130,7 @@ fn marks_and_playback_cover_both_runs() {
     let mut stops = Vec::new();
     for _ in marks.concat() {
         page.run(Action::NextMark);
-        stops.push(page.model.run().cursor.time.whole());
+        stops.push(page.model.run().cursor.time.whole_micros());
     }
     assert!(marks.concat().iter().all(|mark| stops.contains(mark)), "{marks:?} {stops:?}");
     page.run(Action::Seek(Micros(649_000.0)));

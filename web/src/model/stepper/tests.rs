@@ -171,7 +171,7 @@ fn lessons_and_challenges_hide_their_future() {
     page.run(Action::Sheet(Some(Sheet::Debugger)));
     assert_eq!(page.model.player().sheet, None);
 
-    let (challenge, _) = challenges::link::open("#challenge=elect-n5").unwrap();
+    let (challenge, _) = challenges::link::parse("#challenge=elect-n5").unwrap();
     page.run(Action::Challenge(ChallengeAction::Open(challenge, String::new())));
     page.run(Action::Sheet(Some(Sheet::Debugger)));
     page.run(Action::Step(StepAction::Next));
@@ -274,7 +274,7 @@ fn step_marks_the_copy_that_it_handles() {
 #[test]
 fn hard_challenge_debugs_message_of_earlier_turn() {
     let mut page = Page::open();
-    let (challenge, moves) = challenges::link::open("#challenge=late-append/ann.n1/run").unwrap();
+    let (challenge, moves) = challenges::link::parse("#challenge=late-append/ann.n1/run").unwrap();
     page.run(Action::Challenge(ChallengeAction::Open(challenge, moves.to_owned())));
     page.run(Action::Sheet(Some(Sheet::Debugger)));
     page.run(Action::Step(StepAction::Previous));

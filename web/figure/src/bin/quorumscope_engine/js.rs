@@ -16,7 +16,9 @@ use wasm_bindgen::prelude::*;
 
 /// A simulation run that can be rendered at any point in time.
 #[wasm_bindgen]
-pub struct Figure(quorumscope_figure::Figure);
+pub struct Figure {
+    inner: quorumscope_figure::Figure,
+}
 
 #[wasm_bindgen]
 impl Figure {
@@ -25,57 +27,57 @@ impl Figure {
     #[wasm_bindgen(constructor)]
     pub fn new(source: &str, options: &JsValue) -> Result<Figure, ThrownError> {
         let script = Script::read(source, &read_options(options)?)?;
-        Ok(Self(quorumscope_figure::Figure::new(script)?))
+        Ok(Self { inner: quorumscope_figure::Figure::new(script)? })
     }
 
     /// Returns the figure's metadata: `{name, about, protocol, nodes, start, end, poster}`.
     pub fn info(&self) -> JsValue {
-        let script @ Script { scenario, .. } = self.0.script();
+        let script @ Script { scenario, .. } = self.inner.script();
         let nodes: Array = scenario.nodes.iter().map(|node| JsValue::from(node.to_string())).collect();
-        object(&[
+        js_object(&[
             ("name", scenario.name.as_str().into()),
             ("about", quorumscope_figure::glossary::plain(&scenario.about).into()),
             ("protocol", scenario.protocol.name().into()),
             ("nodes", nodes.into()),
-            ("start", millis(script.start).into()),
-            ("end", millis(script.end).into()),
-            ("poster", millis(script.poster()).into()),
+            ("start", to_millis(script.start).into()),
+            ("end", to_millis(script.end).into()),
+            ("poster", to_millis(script.poster_time()).into()),
         ])
     }
 
     /// Runs one slice of the simulation towards `at`. Call it repeatedly until it returns true.
     pub fn prepare(&mut self, at: f64) -> bool {
-        self.0.prepare(time(at))
+        self.inner.prepare(time_from_millis(at))
     }
 
     /// Returns the time of the initial frame. Call `prepare` for the `poster` time first.
     pub fn opening(&self) -> f64 {
-        millis(self.0.opening())
+        to_millis(self.inner.initial_time())
     }
 
     /// Returns the cursor position after `real_ms` milliseconds of playback from `at`.
     pub fn advance(&mut self, at: f64, real_ms: f64) -> f64 {
-        millis(self.0.advance(time(at), real_ms))
+        to_millis(self.inner.advance(time_from_millis(at), real_ms))
     }
 
-    /// Renders the frame at `at` as SVG. `look` is
+    /// Renders the frame at `at` as SVG. `options` is
     /// `{width, height, panels, theme, selected, still, playing, from, to}`, all optional.
-    pub fn frame(&mut self, at: f64, look: &JsValue) -> Result<String, ThrownError> {
-        Ok(self.0.frame(time(at), &read_frame_options(look)?))
+    pub fn frame(&mut self, at: f64, options: &JsValue) -> Result<String, ThrownError> {
+        Ok(self.inner.frame(time_from_millis(at), &read_frame_options(options)?))
     }
 
     /// Adds one frame to an animated SVG. Call it repeatedly until it returns the document.
-    pub fn animation(&mut self, from: f64, to: f64, look: &JsValue) -> Result<Option<String>, ThrownError> {
-        Ok(self.0.animation(time(from), time(to), &read_frame_options(look)?)?)
+    pub fn animation(&mut self, from: f64, to: f64, options: &JsValue) -> Result<Option<String>, ThrownError> {
+        Ok(self.inner.animation(time_from_millis(from), time_from_millis(to), &read_frame_options(options)?)?)
     }
 
     /// Returns the nodes as `[{id, x, y, r, up, leader, label}]`, or an empty array if the cluster panel is not shown.
-    pub fn nodes(&mut self, at: f64, look: &JsValue) -> Result<Array, ThrownError> {
-        let details = self.0.script().details;
-        let view = self.0.view(time(at));
-        let Some(layout) = read_frame_options(look)?.layout(view, details) else { return Ok(Array::new()) };
-        let node = |shape: &ring::NodeShape| {
-            object(&[
+    pub fn nodes(&mut self, at: f64, options: &JsValue) -> Result<Array, ThrownError> {
+        let details = self.inner.script().details;
+        let view = self.inner.view(time_from_millis(at));
+        let Some(layout) = read_frame_options(options)?.layout(view, details) else { return Ok(Array::new()) };
+        let node_object = |shape: &ring::NodeShape| {
+            js_object(&[
                 ("id", shape.id.to_string().into()),
                 ("x", shape.position.x.into()),
                 ("y", shape.position.y.into()),
@@ -85,50 +87,55 @@ impl Figure {
                 ("label", shape.label().into()),
             ])
         };
-        Ok(ring::nodes(view, &layout).iter().map(node).collect())
+        Ok(ring::nodes(view, &layout).iter().map(node_object).collect())
     }
 
     /// Returns the captions and all events so far except commits, as `[{at, kind, caption}]` sorted by time.
     pub fn marks(&self) -> Array {
-        let events = self.0.events().iter().filter(|event| !matches!(event.kind, EventKind::Commit(..)));
+        let events = self.inner.events().iter().filter(|event| !matches!(event.kind, EventKind::Commit(..)));
         let mut marks: Vec<_> = events.map(|event| (event.at, kind_name(event), event.text.as_str())).collect();
-        for (at, text) in &self.0.script().captions {
-            marks.insert(marks.partition_point(|(mark_at, ..)| mark_at <= at), (*at, "caption", text));
+        for (at, text) in &self.inner.script().captions {
+            let position = marks.partition_point(|(mark_at, ..)| mark_at <= at);
+            marks.insert(position, (*at, "caption", text));
         }
-        let mark = |(at, kind, text): (Time, &str, &str)| {
-            object(&[("at", millis(at).into()), ("kind", kind.into()), ("caption", text.into())])
+        let mark_object = |(at, kind, text): (Time, &str, &str)| {
+            js_object(&[("at", to_millis(at).into()), ("kind", kind.into()), ("caption", text.into())])
         };
-        marks.into_iter().map(mark).collect()
+        marks.into_iter().map(mark_object).collect()
     }
 
     /// Adds a caption at a time such as `600ms`.
     pub fn mark(&mut self, at: &str, caption: &str) -> Result<(), ThrownError> {
-        self.0.caption(read_time(at)?, caption);
+        self.inner.add_caption(read_time(at)?, caption);
         Ok(())
     }
 
     /// Returns the latest line of narration at or before `at`.
     pub fn narration(&self, at: f64) -> String {
-        self.0.narration(time(at)).into()
+        self.inner.narration(time_from_millis(at)).into()
     }
 
     /// Returns the events after `from` and up to `to`, as `[{type, at, text, node?, term?, index?, property?}]`.
     pub fn events(&self, from: f64, to: f64) -> Array {
-        let is_in_range = |event: &&Event| from < millis(event.at) && event.at <= time(to);
-        self.0.events().iter().filter(is_in_range).map(event_object).collect()
+        let is_in_range = |event: &&Event| from < to_millis(event.at) && event.at <= time_from_millis(to);
+        self.inner.events().iter().filter(is_in_range).map(event_object).collect()
     }
 
     /// Returns the state at `at`: `{violation?, values, requests}`. `violation` names the first violated property.
     /// `values` lists the state machines of the honest nodes as `[{node, key, value}]`. `requests` lists the clients'
     /// operations as `[{client, operation, sent, completed?, verdict?, result?}]`.
     pub fn state(&mut self, at: f64) -> JsValue {
-        let view = self.0.view(time(at));
+        let view = self.inner.view(time_from_millis(at));
         let values = Array::new();
         let requests = Array::new();
         for (id, _) in view.nodes.iter().filter(|(_, node)| !node.is_byzantine) {
             let Some((_, rows)) = state_of(view, *id, |_| None) else { continue };
             for (key, value) in rows {
-                values.push(&object(&[("node", id.to_string().into()), ("key", key.into()), ("value", value.into())]));
+                values.push(&js_object(&[
+                    ("node", id.to_string().into()),
+                    ("key", key.into()),
+                    ("value", value.into()),
+                ]));
             }
         }
         for (id, client) in &view.clients {
@@ -137,27 +144,27 @@ impl Figure {
             }
         }
         let violation = view.violations.first().map(|violation| violation.property.as_str());
-        object(&[("violation", violation.into()), ("values", values.into()), ("requests", requests.into())])
+        js_object(&[("violation", violation.into()), ("values", values.into()), ("requests", requests.into())])
     }
 
     /// Returns the leader and the state of each node at `at`, as JSON.
     pub fn cluster(&mut self, at: f64) -> String {
-        quorumscope_figure::cluster_json(self.0.view(time(at)))
+        quorumscope_figure::cluster_json(self.inner.view(time_from_millis(at)))
     }
 
     /// Adds a scenario step at `at` and replays the run. Call it repeatedly until it returns true.
     pub fn command(&mut self, at: f64, step: &str) -> Result<bool, ThrownError> {
-        Ok(self.0.command(time(at), step)?)
+        Ok(self.inner.command(time_from_millis(at), step)?)
     }
 
     /// Returns the URL fragment that opens this run in the web app at time `at`.
     pub fn link(&self, at: f64) -> String {
-        self.0.link(time(at))
+        self.inner.link(time_from_millis(at))
     }
 
     /// Returns the scenario as TOML, including the steps added by `command`.
     pub fn toml(&self) -> String {
-        self.0.script().scenario.to_toml()
+        self.inner.script().scenario.to_toml()
     }
 }
 
@@ -213,9 +220,9 @@ fn event_object(event: &Event) -> JsValue {
         EventKind::Violation(property) => (None, None, Some(property.as_str())),
         EventKind::Fault | EventKind::Change => (None, None, None),
     };
-    object(&[
+    js_object(&[
         ("type", kind_name(event).into()),
-        ("at", millis(event.at).into()),
+        ("at", to_millis(event.at).into()),
         ("text", event.text.as_str().into()),
         ("node", event.node.map(|node| node.to_string()).into()),
         ("term", term.map(|term| term.within_instance().0 as f64).into()),
@@ -226,59 +233,65 @@ fn event_object(event: &Event) -> JsValue {
 
 fn request_object(client: ClientId, operation: &OperationView) -> JsValue {
     let completion = operation.completion.as_ref();
-    object(&[
+    js_object(&[
         ("client", client.to_string().into()),
         ("operation", operation.operation.to_string().into()),
         ("isRead", operation.operation.is_read().into()),
-        ("sent", millis(operation.invoked_at).into()),
-        ("completed", completion.map(|(at, ..)| millis(*at)).into()),
+        ("sent", to_millis(operation.invoked_at).into()),
+        ("completed", completion.map(|(at, ..)| to_millis(*at)).into()),
         ("verdict", completion.map(|(_, verdict, _)| <&str>::from(*verdict)).into()),
         ("result", completion.map(|(.., result)| result.to_string()).into()),
     ])
 }
 
 fn read_options(options: &JsValue) -> Result<Overrides, Error> {
-    let text = |key| match get_field(options, key) {
+    let text_option = |key| match get_field(options, key) {
         value if value.is_null_or_undefined() => Ok(None),
         value => value.as_string().map(Some).ok_or_else(|| Error::Option(format!("{key} must be a string"))),
     };
-    let number = |key| {
+    let number_option = |key| {
         let not_a_number = |_| Error::Option(format!("{key} must be a whole number"));
-        text(key)?.map(|text| text.parse().map_err(not_a_number)).transpose()
+        text_option(key)?.map(|text| text.parse().map_err(not_a_number)).transpose()
     };
-    let time = |key| text(key)?.as_deref().map(read_time).transpose();
-    let protocol = text("protocol")?;
-    Ok(Overrides { protocol, nodes: number("nodes")?, seed: number("seed")?, start: time("start")?, end: time("end")? })
+    let time_option = |key| text_option(key)?.as_deref().map(read_time).transpose();
+    let protocol = text_option("protocol")?;
+    Ok(Overrides {
+        protocol,
+        nodes: number_option("nodes")?,
+        seed: number_option("seed")?,
+        start: time_option("start")?,
+        end: time_option("end")?,
+    })
 }
 
-fn read_frame_options(look: &JsValue) -> Result<FrameOptions, Error> {
-    let text = |key| get_field(look, key).as_string();
-    let number = |key| get_field(look, key).as_f64();
+fn read_frame_options(options: &JsValue) -> Result<FrameOptions, Error> {
+    let text_option = |key| get_field(options, key).as_string();
+    let number_option = |key| get_field(options, key).as_f64();
     let default = FrameOptions::default();
-    let names = text("panels").unwrap_or_default();
+    let names = text_option("panels").unwrap_or_default();
     let names = names.split([' ', ',']).filter(|name| !name.is_empty());
     let panels: Vec<_> = names.map(Panel::named).collect::<Result<_, _>>()?;
     Ok(FrameOptions {
-        width: number("width").unwrap_or(default.width),
-        height: number("height"),
+        width: number_option("width").unwrap_or(default.width),
+        height: number_option("height"),
         panels: if panels.is_empty() { default.panels } else { panels },
-        theme: match text("theme") {
+        theme: match text_option("theme") {
             Some(name) => Theme::named(&name)?,
             None => default.theme,
         },
-        selected: text("selected").and_then(|name| name.strip_prefix('n')?.parse().ok().map(NodeId)),
-        pace: if get_field(look, "still").is_truthy() { Pace::Steps } else { Pace::Smooth },
-        playing: get_field(look, "playing").is_truthy(),
-        window: number("from").map(time).zip(number("to").map(time)),
+        selected: text_option("selected").and_then(|name| name.strip_prefix('n')?.parse().ok().map(NodeId)),
+        pace: if get_field(options, "still").is_truthy() { Pace::Steps } else { Pace::Smooth },
+        playing: get_field(options, "playing").is_truthy(),
+        window: number_option("from").map(time_from_millis).zip(number_option("to").map(time_from_millis)),
     })
 }
 
 /// Converts milliseconds to a time, rounded to the nearest microsecond.
-fn time(millis: f64) -> Time {
+fn time_from_millis(millis: f64) -> Time {
     Time((millis * 1_000.0 + 0.5) as u64)
 }
 
-fn millis(time: Time) -> f64 {
+fn to_millis(time: Time) -> f64 {
     time.0 as f64 / 1_000.0
 }
 
@@ -286,7 +299,7 @@ fn get_field(object: &JsValue, key: &str) -> JsValue {
     Reflect::get(object, &key.into()).unwrap_or_default()
 }
 
-fn object(fields: &[(&str, JsValue)]) -> JsValue {
+fn js_object(fields: &[(&str, JsValue)]) -> JsValue {
     with_fields(Object::new().into(), fields)
 }
 

@@ -5,30 +5,32 @@ use quorumscope_lab::presentation::step::Compared;
 use quorumscope_lab::view::View;
 
 use super::sheet::Sheet;
-use crate::draw::cell::plate;
-use crate::draw::compared::colour;
+use crate::draw::cell::cell_box;
+use crate::draw::compared::mark_colour;
 use crate::scene::columns::Column;
 use crate::scene::layout::Size;
 use crate::shape::{Shape, stroke};
 
 /// The distance between a cell and its frame.
-const MARGIN: f64 = 2.5;
+const FRAME_MARGIN: f64 = 2.5;
 
 /// Draws a frame around each compared range, for the table that [`draw`](super::draw) makes from the same arguments.
 #[must_use]
-pub fn frames(view: &View, size: Size, scroll: Option<LogIndex>, compared: &Compared) -> Vec<Shape> {
+pub fn compared_frames(view: &View, size: Size, scroll: Option<LogIndex>, compared: &Compared) -> Vec<Shape> {
     let sheet = Sheet::new(view, size, scroll);
     let mut frames = Vec::new();
     for entries in &compared.entries {
         let overlaps = |column: &Column| column.first() <= entries.last && entries.first <= column.last();
         if let Some(row) = sheet.table.rows.iter().position(|row| row.node == entries.node)
-            && let Some(first) = sheet.table.columns.iter().position(overlaps)
-            && let Some(last) = sheet.table.columns.iter().rposition(overlaps)
+            && let Some(first_column) = sheet.table.columns.iter().position(overlaps)
+            && let Some(last_column) = sheet.table.columns.iter().rposition(overlaps)
         {
-            let corner = sheet.corner(row, first).moved(-MARGIN, -MARGIN);
-            let (width, height) = sheet.cells(last + 1 - first);
-            let block = (corner, (width + 2.0 * MARGIN, height + 2.0 * MARGIN));
-            frames.push(plate(block, stroke(colour(compared, entries.node), 2.5)).class("tag").test("compared-entry"));
+            let corner = sheet.corner(row, first_column).moved(-FRAME_MARGIN, -FRAME_MARGIN);
+            let (width, height) = sheet.cell_size(last_column + 1 - first_column);
+            let rect = (corner, (width + 2.0 * FRAME_MARGIN, height + 2.0 * FRAME_MARGIN));
+            frames.push(
+                cell_box(rect, stroke(mark_colour(compared, entries.node), 2.5)).class("tag").test("compared-entry"),
+            );
         }
     }
     frames

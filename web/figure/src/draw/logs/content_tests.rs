@@ -7,11 +7,11 @@ use quorumscope_lab::presentation::view_model::{self, LogSlot};
 use quorumscope_lab::view::View;
 
 use super::draw;
-use super::tests::STAGE;
+use super::tests::PANEL_SIZE;
 use crate::draw::cell::carried_snapshot;
 use crate::draw::cluster::Details;
 use crate::draw::log_tail::LogTailRows;
-use crate::draw::round_tests::{played, tagged, texts};
+use crate::draw::round_tests::{find_by_test_id, run_timeline, texts};
 use crate::scene::geometry::Point;
 
 const SNAPSHOTS: &str = "protocol-config = { snapshot_threshold = 4, retained_entries = 0 }";
@@ -24,25 +24,25 @@ const PROTOCOLS: [(&str, &str); 5] = [
     ("hybrid", CHECKPOINTS),
 ];
 
-fn write(ms: u64, key: &str, value: &str) -> String {
+fn write_step(ms: u64, key: &str, value: &str) -> String {
     format!("[[step]]\nat = '{ms}ms'\npropose = {{ set = {{ key = '{key}', value = '{value}' }} }}\n")
 }
 
 /// A client writes x=1, x=2 and so on. n4 misses most of these writes, and then catches up.
-fn catching_up((protocol, settings): (&str, &str)) -> Timeline {
-    let writes: String = (1..=60).map(|value| write(500 + value * 200, "x", &value.to_string())).collect();
+fn catch_up_run((protocol, settings): (&str, &str)) -> Timeline {
+    let writes: String = (1..=60).map(|value| write_step(500 + value * 200, "x", &value.to_string())).collect();
     let faults = "[[step]]\nat = '1050ms'\ncrash = 'n4'\n[[step]]\nat = '10s'\nrestart = 'n4'";
-    played(&format!("protocol = '{protocol}'\nnodes = 4\nuntil = '14s'\n{settings}\n{writes}{faults}"), 14_000)
+    run_timeline(&format!("protocol = '{protocol}'\nnodes = 4\nuntil = '14s'\n{settings}\n{writes}{faults}"), 14_000)
 }
 
 #[test]
 fn snapshots_and_tails_match_run() {
     for protocol in PROTOCOLS {
-        let timeline = catching_up(protocol);
+        let timeline = catch_up_run(protocol);
         let mut view = View::default();
         let mut writes = Vec::new();
         let mut digests = Vec::new();
-        let mut chunks = 0;
+        let mut chunk_count = 0;
         for record in (0..timeline.len()).filter_map(|position| timeline.record(position)) {
             view.fold(record);
             if let Body::Departed { message, .. } = record.body
@@ -50,8 +50,9 @@ fn snapshots_and_tails_match_run() {
             {
                 let display = view_model::message(&message.content);
                 assert_eq!(carried_snapshot(&view, message, &display).1.is_some(), display.snapshot.is_some());
-                chunks += usize::from(display.snapshot.is_some());
+                chunk_count += usize::from(display.snapshot.is_some());
             }
+
             let Body::WriteBegan(write) = &record.body else { continue };
             writes.extend(write.append.iter().map(|entry| (entry.index, view_model::entry(entry).label)));
             let Some(snapshot) = &write.snapshot else { continue };
@@ -60,16 +61,18 @@ fn snapshots_and_tails_match_run() {
                 let node = &view.nodes[&id];
                 assert!(node.last_index().0 == 0 || slots.iter().any(|slot| *slot != LogSlot::Empty), "{protocol:?}");
                 let Some(meta) = &node.snapshot else { continue };
-                let covered = writes.iter().filter(|(index, label)| *index <= meta.index && label.starts_with("x="));
-                let latest = covered.max().map(|(_, label)| label.clone());
-                let shown = view.snapshots.of_node(node).map(|contents| contents.values.clone());
-                assert_eq!(shown, Some(Vec::from_iter(latest)), "{protocol:?}: {id} at {:?}", meta.index);
+                let covered_writes =
+                    writes.iter().filter(|(index, label)| *index <= meta.index && label.starts_with("x="));
+                let latest_write = covered_writes.max().map(|(_, label)| label.clone());
+                let shown_values = view.snapshots.of_node(node).map(|contents| contents.values.clone());
+                assert_eq!(shown_values, Some(Vec::from_iter(latest_write)), "{protocol:?}: {id} at {:?}", meta.index);
             }
         }
-        assert!(chunks > 0, "{protocol:?}");
+
+        assert!(chunk_count > 0, "{protocol:?}");
         assert_eq!(view.snapshots.contents(digests[0]), None, "{protocol:?}: old snapshots are evicted");
-        let shapes = draw(&view, STAGE, None, None);
-        let states = tagged(&shapes, "snapshot-block").into_iter().flat_map(|block| texts(block.children()));
+        let shapes = draw(&view, PANEL_SIZE, None, None);
+        let states = find_by_test_id(&shapes, "snapshot-block").into_iter().flat_map(|block| texts(block.children()));
         assert_eq!(states.filter(|text| text.starts_with("x=")).count(), 4, "{protocol:?}");
     }
 }
@@ -77,7 +80,7 @@ fn snapshots_and_tails_match_run() {
 /// An observer that has missed entries, or whose replay has another digest, shows only the snapshot's range.
 #[test]
 fn unverified_snapshot_shows_no_state() {
-    let timeline = played("snapshot/1", 600);
+    let timeline = run_timeline("snapshot/1", 600);
     for has_missed_entries in [true, false] {
         let mut view = View::default();
         for mut record in (0..timeline.len()).filter_map(|position| timeline.record(position).cloned()) {
@@ -90,14 +93,14 @@ fn unverified_snapshot_shows_no_state() {
             }
             view.fold(&record);
         }
-        let shapes = draw(&view, STAGE, None, None);
-        assert_eq!(texts(tagged(&shapes, "snapshot-block")[0].children()), ["snapshot 1–6"]);
+        let shapes = draw(&view, PANEL_SIZE, None, None);
+        assert_eq!(texts(find_by_test_id(&shapes, "snapshot-block")[0].children()), ["snapshot 1–6"]);
     }
 }
 
 #[test]
 fn edge_snapshot_shows_only_subscribed_keys() {
-    let mut timeline = played(include_str!("../../../../../scenarios/edge.toml"), 6_000);
+    let mut timeline = run_timeline(include_str!("../../../../../scenarios/edge.toml"), 6_000);
     for (ms, value) in [(1_900, "cart/1=apple"), (6_000, "user=bob")] {
         let view = timeline.view_at(timeline.position_at(Time(ms * 1_000)));
         assert_eq!(view.snapshots.of_node(&view.nodes[&NodeId(4)]).expect(value).values, [value]);
@@ -109,12 +112,14 @@ fn tails_keep_committed_entries_during_retries() {
     let setup = "nodes = 3\nopen_sessions = true\nprotocol-config.check_quorum = false\n\
         [[client]]\nid = 'c1'\ntimeout = '50ms'\n[[step]]\nat = '1ms'\ntimeout = 'n1'\n";
     let crashes = "[[step]]\nat = '500ms'\ncrash = 'n2'\n[[step]]\nat = '500ms'\ncrash = 'n3'\n";
-    let mut timeline = played(&[setup, &write(200, "y", "2"), crashes, &write(600, "x", "3")].concat(), 3_000);
+    let mut timeline =
+        run_timeline(&[setup, &write_step(200, "y", "2"), crashes, &write_step(600, "x", "3")].concat(), 3_000);
     let view = timeline.view_at(u64::MAX);
+
     let rows = LogTailRows::new(view, Details::default());
     let tail = |node| texts(&[rows.draw(NodeId(node), Point::default(), 12.0)]).join(" ");
     assert_eq!([1, 2].map(tail), ["t1 y=2 t1 x=3 t1 retries", "t1 y=2 lags 16"]);
-    let table = texts(&draw(view, STAGE, None, None));
+    let table = texts(&draw(view, PANEL_SIZE, None, None));
     assert_eq!(table.iter().filter(|text| *text == "x=3").count(), 1, "{table:?}");
     assert!(table.contains(&"retry".into()));
 }

@@ -19,35 +19,35 @@ use crate::shape::{Font, Layer, Shape, fill, font, stroke, tint};
 const ITEM_WIDTH: f64 = 18.0;
 const ITEM_HEIGHT: f64 = 13.0;
 /// The space between two texts, before scaling.
-const SPACE: f64 = 4.0;
+const TEXT_GAP: f64 = 4.0;
 
 /// Draws the annotation of a row, if it has one and there is space.
 pub(super) fn draw(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> Option<Shape> {
     if sheet.tally_legend.is_none() {
-        return probe(view, sheet, row, row_index);
+        return draw_probe(view, sheet, row, row_index);
     }
     let mut shapes = Vec::new();
     let mut width = 0.0;
     for tally in view_model::tallies(view, row.node) {
-        let left = if shapes.is_empty() { 0.0 } else { width + 2.0 * SPACE };
+        let left = if shapes.is_empty() { 0.0 } else { width + 2.0 * TEXT_GAP };
         let (shape, right) = draw_tally(&tally, left);
         shapes.push(shape);
         width = right;
     }
     // In a narrow panel the tallies also use the space below the row header.
-    let left = if sheet.is_narrow { MARGIN } else { sheet.gutter };
-    let scale = (sheet.strip / MIN_STRIP).min((sheet.right() - left) / width.max(1.0));
+    let left = if sheet.is_narrow { MARGIN } else { sheet.row_header_width };
+    let scale = (sheet.strip_height / MIN_STRIP).min((sheet.right() - left) / width.max(1.0));
     Some(Shape::placed(Point::new(left, sheet.strip_middle(row_index)), scale, shapes))
 }
 
 /// Shades every other row together with its tallies, to show which log they belong to.
-pub(super) fn band(sheet: &Sheet, row_index: usize) -> Option<Shape> {
+pub(super) fn draw_band(sheet: &Sheet, row_index: usize) -> Option<Shape> {
     if sheet.tally_legend.is_none() || row_index % 2 == 1 {
         return None;
     }
-    let corner = Point::new(SPACE, sheet.corner(row_index, 0).y - sheet.pitch * 0.05);
-    let size = (sheet.right() - SPACE, sheet.pitch + sheet.strip);
-    Some(Shape::rect(corner, size, 5.0, tint(SOFT, 0.08)).on(Layer::Background))
+    let corner = Point::new(TEXT_GAP, sheet.corner(row_index, 0).y - sheet.row_pitch * 0.05);
+    let size = (sheet.right() - TEXT_GAP, sheet.row_pitch + sheet.strip_height);
+    Some(Shape::rect(corner, size, 5.0, tint(SOFT, 0.08)).on_layer(Layer::Background))
 }
 
 /// Draws a tally that starts at `left`, and returns its right edge.
@@ -58,16 +58,16 @@ fn draw_tally(tally: &Tally, left: f64) -> (Shape, f64) {
         None => SOFT,
     };
     let mut shapes = vec![label(Point::new(left, 0.0), &tally.title, small(FOREGROUND))];
-    let mut x = left + small(FOREGROUND).width(&tally.title) + SPACE;
-    for (name, counts) in &tally.items {
-        let font = font(if *counts { BACKGROUND } else { SOFT }, SMALL);
+    let mut x = left + small(FOREGROUND).width(&tally.title) + TEXT_GAP;
+    for (name, is_counted) in &tally.items {
+        let font = font(if *is_counted { BACKGROUND } else { SOFT }, SMALL);
         let width = ITEM_WIDTH.max(font.width(name) + 2.0);
-        let paint = if *counts { fill(FOREGROUND) } else { stroke(FAINT, 0.8) };
+        let paint = if *is_counted { fill(FOREGROUND) } else { stroke(FAINT, 0.8) };
         shapes.push(Shape::rect(Point::new(x, -ITEM_HEIGHT / 2.0), (width, ITEM_HEIGHT), 3.0, paint));
         shapes.push(label(Point::new(x + width / 2.0, 0.0), name, font));
-        x += width + SPACE / 2.0;
+        x += width + TEXT_GAP / 2.0;
     }
-    x += SPACE / 2.0;
+    x += TEXT_GAP / 2.0;
     shapes.push(label(Point::new(x, 0.0), &tally.result, small(colour)));
     let shape = described(Shape::group(shapes).test("log-tally"), wording::log_tally(tally));
     (shape, x + small(colour).width(&tally.result))
@@ -75,42 +75,43 @@ fn draw_tally(tally: &Tally, left: f64) -> (Shape, f64) {
 
 /// Labels nextIndex while the leader probes this log, and compares the terms before it (Raft paper, §5.3). A table
 /// without space between its rows has the label after the end of the log.
-fn probe(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> Option<Shape> {
+fn draw_probe(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> Option<Shape> {
     let leader = view.nodes.get(&view.leader()?)?;
     let follower = view.nodes.get(&row.node)?;
-    let next = leader.status.progress.iter().find(|progress| progress.node == row.node && progress.probing)?.next;
+    let next_index = leader.status.progress.iter().find(|progress| progress.node == row.node && progress.probing)?.next;
     // The first leader has no earlier entry to look for.
-    if !row.up || leader.last_index() <= LogIndex(1) {
+    if !row.is_running || leader.last_index() <= LogIndex(1) {
         return None;
     }
     let cell_corner = |index: LogIndex| {
         let column = sheet.table.columns.iter().position(|column| *column == Column::Index(index))?;
         Some(sheet.corner(row_index, column))
     };
-    let text = wording::next_index(next);
-    let bold_font = font(FOREGROUND, SMALL * (sheet.strip / MIN_STRIP).max(1.0)).bold().anchor(Anchor::Start);
+
+    let text = wording::next_index(next_index);
+    let bold_font = font(FOREGROUND, SMALL * (sheet.strip_height / MIN_STRIP).max(1.0)).bold().anchor(Anchor::Start);
     let max_left = sheet.right() - bold_font.width(&text);
-    let (_, cell_height) = sheet.cells(1);
-    let space_below = sheet.pitch + sheet.strip - cell_height;
+    let (_, cell_height) = sheet.cell_size(1);
+    let space_below = sheet.row_pitch + sheet.strip_height - cell_height;
     if space_below < ITEM_HEIGHT {
-        let position = cell_corner(follower.last_index().next().max(next))?.moved(SPACE, cell_height / 2.0);
-        if position.x > max_left || sheet.pitch < MIN_STRIP {
+        let position = cell_corner(follower.last_index().next().max(next_index))?.moved(TEXT_GAP, cell_height / 2.0);
+        if position.x > max_left || sheet.row_pitch < MIN_STRIP {
             return None;
         }
         return Some(label(position, text, Font { halo: true, ..bold_font }).test("probe"));
     }
 
-    let position = Point::new(cell_corner(next)?.x.min(max_left), sheet.strip_middle(row_index));
+    let position = Point::new(cell_corner(next_index)?.x.min(max_left), sheet.strip_middle(row_index));
     let mut shapes = vec![label(position, text, bold_font)];
-    let previous = next.previous();
-    if let Some(leader_term) = leader.term_at(previous)
-        && previous > follower.base.index
+    let previous_index = next_index.previous();
+    if let Some(leader_term) = leader.term_at(previous_index)
+        && previous_index > follower.base.index
     {
-        let follower_term = follower.term_at(previous);
+        let follower_term = follower.term_at(previous_index);
         let colour = if follower_term == Some(leader_term) { GOOD } else { BAD };
-        let comparison = wording::comparison(sheet.era, follower_term, leader_term);
+        let comparison = wording::term_comparison(sheet.term_word, follower_term, leader_term);
         shapes.push(label(
-            position.moved(-3.0 * SPACE, 0.0),
+            position.moved(-3.0 * TEXT_GAP, 0.0),
             comparison,
             Font { colour, ..bold_font.anchor(Anchor::End) },
         ));
@@ -123,12 +124,12 @@ mod tests {
     use quorumscope_core::types::{NodeId, Time};
 
     use super::*;
-    use crate::draw::logs::{self, tests::STAGE};
-    use crate::draw::round_tests::{played, tagged, texts};
+    use crate::draw::logs::{self, tests::PANEL_SIZE};
+    use crate::draw::round_tests::{find_by_test_id, run_timeline, texts};
     use crate::scene::layout::Size;
 
     fn view_at(page: &str, ms: u64) -> View {
-        let mut timeline = played(page, ms + 1);
+        let mut timeline = run_timeline(page, ms + 1);
         timeline.view_at(timeline.position_at(Time(ms * 1_000))).clone()
     }
 
@@ -140,9 +141,9 @@ mod tests {
             (85, &["nextIndex 2", "t1 = t1"]),
             (110, &[]),
         ] {
-            let shapes = logs::draw(&view_at("log-repair/4", ms), STAGE, None, None);
+            let shapes = logs::draw(&view_at("log-repair/4", ms), PANEL_SIZE, None, None);
             let drawn: Vec<String> =
-                tagged(&shapes, "probe").iter().flat_map(|probe| texts(probe.children())).collect();
+                find_by_test_id(&shapes, "probe").iter().flat_map(|probe| texts(probe.children())).collect();
             assert_eq!(drawn, expected, "at {ms} ms");
         }
     }
@@ -150,7 +151,7 @@ mod tests {
     #[test]
     fn small_table_labels_next_index_after_log() {
         let view = view_at("log-repair/4", 65);
-        let size = Size { height: logs::height(&view, STAGE.width), ..STAGE };
+        let size = Size { height: logs::height(&view, PANEL_SIZE.width), ..PANEL_SIZE };
         assert!(texts(&logs::draw(&view, size, None, None)).contains(&"nextIndex 4".into()));
     }
 
@@ -169,8 +170,8 @@ mod tests {
             let tallies: Vec<String> =
                 view_model::tallies(&view, NodeId(node)).iter().map(wording::log_tally).collect();
             assert_eq!(tallies.join("; "), expected, "{page}");
-            let size = Size { height: logs::height(&view, STAGE.width), ..STAGE };
-            assert!(!tagged(&logs::draw(&view, size, None, None), "log-tally").is_empty(), "{page}");
+            let size = Size { height: logs::height(&view, PANEL_SIZE.width), ..PANEL_SIZE };
+            assert!(!find_by_test_id(&logs::draw(&view, size, None, None), "log-tally").is_empty(), "{page}");
         }
     }
 

@@ -9,16 +9,16 @@ use quorumscope_lab::view::View;
 
 use crate::draw::cell::{self, CellStyle};
 use crate::draw::text_fit::{LEADING, SMALL};
-use crate::scene::columns::{Divergence, Extent, MIN_FOLDED, unfolded_count};
+use crate::scene::columns::{Divergence, Extent, MIN_FOLDED_COLUMNS, unfolded_count};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;
 use crate::scene::table::{self, Table};
 
 /// The height of the header row of log indices, for small and for large cells.
-const SMALL_HEADER: f64 = 22.0;
-const LARGE_HEADER: f64 = 30.0;
+const SMALL_HEADER_HEIGHT: f64 = 22.0;
+const LARGE_HEADER_HEIGHT: f64 = 30.0;
 /// The row height of a table below the cluster.
-const PITCH: f64 = 25.0;
+const SMALL_PITCH: f64 = 25.0;
 /// From this row height on, a cell shows its term above its command.
 const LARGE_PITCH: f64 = 44.0;
 /// The maximum row height.
@@ -40,7 +40,7 @@ const TERM_COLUMN: f64 = 22.0;
 /// The space to the right of the last column.
 const RIGHT_MARGIN: f64 = 6.0;
 /// Below this width a panel is narrow.
-const NARROW: f64 = 520.0;
+const NARROW_WIDTH: f64 = 520.0;
 /// The column counts that a growing log passes through, so that the cells do not shrink with every new entry.
 const COLUMN_STEPS: [u64; 6] = [4, 5, 7, 10, 14, 20];
 /// The maximum number of columns.
@@ -49,15 +49,15 @@ const MAX_COLUMNS: u64 = 60;
 /// The preferred height of the log table at the given width, in pixels.
 #[must_use]
 pub fn height(view: &View, width: f64) -> f64 {
-    height_with_pitch(view, width, PITCH)
+    height_with_pitch(view, width, SMALL_PITCH)
 }
 
 /// The height of a table of one-line cells whose rows are `pitch` pixels apart.
 #[must_use]
 pub fn height_with_pitch(view: &View, width: f64, pitch: f64) -> f64 {
     let strip = if view_model::tally_legend(view).is_some() { MIN_STRIP } else { 0.0 };
-    let legend_lines = if width < NARROW { 2 } else { 1 };
-    SMALL_HEADER + view.nodes.len() as f64 * (pitch + strip) + footer_height(legend_lines)
+    let legend_lines = if width < NARROW_WIDTH { 2 } else { 1 };
+    SMALL_HEADER_HEIGHT + view.nodes.len() as f64 * (pitch + strip) + footer_height(legend_lines)
 }
 
 fn footer_height(lines: usize) -> f64 {
@@ -65,29 +65,29 @@ fn footer_height(lines: usize) -> f64 {
 }
 
 /// The height that each row gives up for its tallies; 0 if there are none, or if its cells would become too low.
-fn tally_strip(view: &View, size: Size) -> f64 {
-    let space = (size.height - SMALL_HEADER - footer_height(1)) / view.nodes.len().max(1) as f64;
-    if space < 2.0 * MIN_STRIP || view_model::tally_legend(view).is_none() {
+fn tally_strip_height(view: &View, size: Size) -> f64 {
+    let row_height = (size.height - SMALL_HEADER_HEIGHT - footer_height(1)) / view.nodes.len().max(1) as f64;
+    if row_height < 2.0 * MIN_STRIP || view_model::tally_legend(view).is_none() {
         return 0.0;
     }
-    (space * STRIP_SHARE).clamp(MIN_STRIP, MAX_STRIP)
+    (row_height * STRIP_SHARE).clamp(MIN_STRIP, MAX_STRIP)
 }
 
-fn large_pitch(view: &View, size: Size) -> f64 {
+fn large_row_pitch(view: &View, size: Size) -> f64 {
     let rows = view.nodes.len().max(1) as f64;
-    let row_height = (size.height - LARGE_HEADER - footer_height(2)) / rows;
-    let pitch = row_height - tally_strip(view, size);
+    let row_height = (size.height - LARGE_HEADER_HEIGHT - footer_height(2)) / rows;
+    let pitch = row_height - tally_strip_height(view, size);
     pitch.min(size.width / 6.0).min(MAX_PITCH)
 }
 
-/// Whether a panel of this size has room for cells with two lines.
+/// Whether a panel of this size has space for cells with two lines.
 pub(super) fn is_large(view: &View, size: Size) -> bool {
-    large_pitch(view, size) >= LARGE_PITCH
+    large_row_pitch(view, size) >= LARGE_PITCH
 }
 
-fn gutter(view: &View, size: Size) -> f64 {
+fn row_header_width(view: &View, size: Size) -> f64 {
     if is_large(view, size) {
-        (large_pitch(view, size) * 1.05).max(84.0)
+        (large_row_pitch(view, size) * 1.05).max(84.0)
     } else if size.width < 420.0 {
         52.0
     } else {
@@ -96,11 +96,11 @@ fn gutter(view: &View, size: Size) -> f64 {
 }
 
 /// Decides how many columns a panel of this size has.
-fn extent(view: &View, size: Size) -> Extent {
+fn column_extent(view: &View, size: Size) -> Extent {
     let is_large = is_large(view, size);
-    let width = size.width - gutter(view, size) - RIGHT_MARGIN;
+    let width = size.width - row_header_width(view, size) - RIGHT_MARGIN;
     let needed_columns = unfolded_count(view);
-    let min_column_width = if is_large && size.width < NARROW { MIN_NARROW_COLUMN } else { MIN_COLUMN };
+    let min_column_width = if is_large && size.width < NARROW_WIDTH { MIN_NARROW_COLUMN } else { MIN_COLUMN };
     let max_columns = (width / min_column_width) as u64;
 
     // Prefer tighter columns to folding.
@@ -113,12 +113,12 @@ fn extent(view: &View, size: Size) -> Extent {
     } else {
         TIGHT_SMALL_COLUMN
     };
-    let max_tight_columns = ((width / tight_width) as u64).clamp(MIN_FOLDED, MAX_COLUMNS);
+    let max_tight_columns = ((width / tight_width) as u64).clamp(MIN_FOLDED_COLUMNS, MAX_COLUMNS);
     if needed_columns > max_columns && needed_columns <= max_tight_columns {
         return Extent::new(view, needed_columns);
     }
 
-    let max_column_width = if is_large { large_pitch(view, size) * 2.0 } else { PITCH * 5.0 };
+    let max_column_width = if is_large { large_row_pitch(view, size) * 2.0 } else { SMALL_PITCH * 5.0 };
     // One column after the longest log stays empty for the next entry.
     let wanted_columns = (needed_columns + 1).max((width / max_column_width).ceil() as u64);
     let columns = COLUMN_STEPS.into_iter().find(|step| *step >= wanted_columns).unwrap_or(MAX_COLUMNS);
@@ -128,7 +128,7 @@ fn extent(view: &View, size: Size) -> Extent {
 /// The indexes to which a table of this size can scroll; `None` if it shows them all.
 #[must_use]
 pub fn scroll_range(view: &View, size: Size) -> Option<RangeInclusive<u64>> {
-    let extent = extent(view, size);
+    let extent = column_extent(view, size);
     if extent.is_folded() { Some(extent.first..=extent.last) } else { None }
 }
 
@@ -136,11 +136,11 @@ pub fn scroll_range(view: &View, size: Size) -> Option<RangeInclusive<u64>> {
 /// entries. The position `None` follows the end of the longest log.
 #[must_use]
 pub fn scrolled(view: &View, size: Size, scroll: Option<LogIndex>, steps: i64) -> Option<LogIndex> {
-    let extent = extent(view, size);
+    let extent = column_extent(view, size);
     if steps == 0 || !extent.is_folded() {
         return scroll;
     }
-    let divergence = Divergence::of(view);
+    let divergence = Divergence::find(view);
     let old_columns = extent.columns(divergence, scroll);
     let start = scroll.map_or(extent.last, |index| index.0.clamp(extent.first, extent.last));
     let mut index = start.saturating_add_signed(steps).max(extent.first);
@@ -157,21 +157,21 @@ pub fn scrolled(view: &View, size: Size, scroll: Option<LogIndex>, steps: i64) -
 pub(super) struct Sheet {
     pub table: Table,
     /// The protocol's word for a term.
-    pub era: &'static str,
+    pub term_word: &'static str,
     /// Whether the cells have two lines.
     pub is_large: bool,
     /// The upper edge of the header row.
     pub top: f64,
     /// The height of the header row.
-    pub head: f64,
+    pub header_height: f64,
     /// The width of the row headers.
-    pub gutter: f64,
+    pub row_header_width: f64,
     /// The distance between two columns.
-    pub column: f64,
-    /// The distance between two rows, without `strip`.
-    pub pitch: f64,
+    pub column_pitch: f64,
+    /// The distance between two rows, without `strip_height`.
+    pub row_pitch: f64,
     /// The additional space below each row.
-    pub strip: f64,
+    pub strip_height: f64,
     /// The legend of the tallies, if the strips hold any.
     pub tally_legend: Option<&'static str>,
     pub is_narrow: bool,
@@ -180,38 +180,41 @@ pub(super) struct Sheet {
 
 impl Sheet {
     pub fn new(view: &View, size: Size, scroll: Option<LogIndex>) -> Self {
-        let rows = view.nodes.len().max(1) as f64;
-        let is_narrow = size.width < NARROW;
+        let row_count = view.nodes.len().max(1) as f64;
+        let is_narrow = size.width < NARROW_WIDTH;
         let is_large = is_large(view, size);
-        let head = if is_large { LARGE_HEADER } else { SMALL_HEADER };
+        let header_height = if is_large { LARGE_HEADER_HEIGHT } else { SMALL_HEADER_HEIGHT };
         let legend_lines = if is_large || is_narrow { 2 } else { 1 };
-        let body_height = size.height - head - footer_height(legend_lines);
-        let tally_strip = tally_strip(view, size);
+        let body_height = size.height - header_height - footer_height(legend_lines);
+        let tally_strip = tally_strip_height(view, size);
         let tally_legend = if tally_strip > 0.0 { view_model::tally_legend(view) } else { None };
-        let pitch =
-            if is_large { large_pitch(view, size) } else { (body_height / rows - tally_strip).clamp(2.0, LARGE_PITCH) };
+        let row_pitch = if is_large {
+            large_row_pitch(view, size)
+        } else {
+            (body_height / row_count - tally_strip).clamp(2.0, LARGE_PITCH)
+        };
 
-        let gutter = gutter(view, size);
-        let width = size.width - gutter - RIGHT_MARGIN;
-        let table = table::table(view, extent(view, size), scroll);
-        let column = width / table.columns.len() as f64;
+        let row_header_width = row_header_width(view, size);
+        let width = size.width - row_header_width - RIGHT_MARGIN;
+        let table = table::table(view, column_extent(view, size), scroll);
+        let column_pitch = width / table.columns.len() as f64;
         // Narrow cells stay roughly square.
-        let pitch = pitch.min((column * 1.1).max(LARGE_PITCH * 1.2));
+        let row_pitch = row_pitch.min((column_pitch * 1.1).max(LARGE_PITCH * 1.2));
 
         // Unused height goes to the strips, so that the rows do not move when a leader starts to probe.
         let max_strip = if is_narrow { MIN_STRIP } else { MAX_STRIP };
-        let strip = (body_height / rows - pitch).min(max_strip).max(tally_strip);
-        let top = ((body_height - (pitch + strip) * rows) / 2.0).max(0.0);
+        let strip_height = (body_height / row_count - row_pitch).min(max_strip).max(tally_strip);
+        let top = ((body_height - (row_pitch + strip_height) * row_count) / 2.0).max(0.0);
         Self {
             table,
-            era: view.era(),
+            term_word: view.era(),
             is_large,
             top,
-            head,
-            gutter,
-            column,
-            pitch,
-            strip,
+            header_height,
+            row_header_width,
+            column_pitch,
+            row_pitch,
+            strip_height,
             tally_legend,
             is_narrow,
             legend_lines,
@@ -221,8 +224,8 @@ impl Sheet {
     /// The upper left corner of a cell.
     pub fn corner(&self, row: usize, column: usize) -> Point {
         Point::new(
-            self.gutter + self.column * column as f64,
-            self.top + self.head + (self.pitch + self.strip) * row as f64,
+            self.row_header_width + self.column_pitch * column as f64,
+            self.top + self.header_height + (self.row_pitch + self.strip_height) * row as f64,
         )
     }
 
@@ -233,34 +236,34 @@ impl Sheet {
 
     /// The vertical centre of a row's annotation.
     pub fn strip_middle(&self, row: usize) -> f64 {
-        self.corner(row, 0).y + self.pitch * 0.91 + self.strip / 2.0
+        self.corner(row, 0).y + self.row_pitch * 0.91 + self.strip_height / 2.0
     }
 
     /// The horizontal gap between two cells.
     pub fn gap(&self) -> f64 {
-        (self.column * 0.07).clamp(4.0, 9.0)
+        (self.column_pitch * 0.07).clamp(4.0, 9.0)
     }
 
     /// The width and height of `count` adjacent cells.
-    pub fn cells(&self, count: usize) -> (f64, f64) {
-        (self.column * count as f64 - self.gap(), self.pitch * 0.82)
+    pub fn cell_size(&self, count: usize) -> (f64, f64) {
+        (self.column_pitch * count as f64 - self.gap(), self.row_pitch * 0.82)
     }
 
     /// The font size of a single line in a cell.
     pub fn font_size(&self) -> f64 {
-        let preferred = (self.pitch * 0.42).min(self.column / 7.0).clamp(SMALL, 16.0);
-        (self.pitch * 0.68).min(preferred)
+        let preferred = (self.row_pitch * 0.42).min(self.column_pitch / 7.0).clamp(SMALL, 16.0);
+        (self.row_pitch * 0.68).min(preferred)
     }
 
     pub fn style(&self) -> CellStyle {
-        let (width, height) = self.cells(1);
-        let letters =
+        let (width, height) = self.cell_size(1);
+        let font_size =
             if self.is_large { (height * 0.3).min((width * 0.26).clamp(12.0, 24.0)) } else { self.font_size() };
-        CellStyle { era: Some(self.era), letters }
+        CellStyle { term_word: Some(self.term_word), font_size }
     }
 
     /// The factor by which outlines are thicker than those of a small cell.
-    pub fn weight(&self) -> f64 {
-        cell::weight(self.cells(1))
+    pub fn outline_scale(&self) -> f64 {
+        cell::outline_scale(self.cell_size(1))
     }
 }

@@ -4,7 +4,7 @@ use quorumscope_core::entry::EntryKind;
 use quorumscope_lab::presentation::view_model;
 
 use super::sheet::Sheet;
-use crate::draw::cell::{Block, Stage, plate};
+use crate::draw::cell::{CellRect, EntryStage, cell_box};
 use crate::draw::text_fit::{SMALL, first_fit, label};
 use crate::draw::{lanes, wording};
 use crate::scene::geometry::{FixedDecimal, Point};
@@ -12,11 +12,11 @@ use crate::scene::table::{Cell, Row};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, LINE, SOFT};
 use crate::shape::{Colour, Selection, Shape, fill, font, stroke, tint};
 
-pub(super) fn stage(cell: &Cell) -> Stage {
+pub(super) fn stage(cell: &Cell) -> EntryStage {
     match (cell.durable, cell.committed) {
-        (false, _) => Stage::InMemory,
-        (true, false) => Stage::Uncommitted,
-        (true, true) => Stage::Committed,
+        (false, _) => EntryStage::InMemory,
+        (true, false) => EntryStage::Uncommitted,
+        (true, true) => EntryStage::Committed,
     }
 }
 
@@ -29,88 +29,92 @@ pub(super) fn draw(
     selection: Option<Selection>,
 ) -> Shape {
     let corner = sheet.corner(row_index, column);
-    let size = sheet.cells(1);
+    let size = sheet.cell_size(1);
     let (width, height) = size;
     let mut shapes = Vec::new();
-    if cell.next {
+    if cell.is_next_index {
         let top = corner.moved(-sheet.gap() / 2.0, height * 0.1);
         shapes.push(Shape::line(top, top.moved(0.0, height * 0.8), stroke(FOREGROUND, 2.0)));
     }
     let Some((entry, value)) = &cell.entry else {
         if cell.count == 0 {
-            shapes.push(Shape::circle(corner.moved(width / 2.0, height / 2.0), 1.2 * sheet.weight(), fill(LINE)));
+            shapes.push(Shape::circle(
+                corner.moved(width / 2.0, height / 2.0),
+                1.2 * sheet.outline_scale(),
+                fill(LINE),
+            ));
         } else {
             let range = &sheet.table.columns[column];
             let precedes_divergence = sheet.table.divergence.first.is_none_or(|first| range.last() < first);
             // A log that has discarded a part of the range cannot be compared.
-            let is_comparable = sheet.table.rows.iter().all(|row| {
-                let (_, base) = row.compacted;
-                base < range.first()
-            });
+            let is_comparable = sheet.table.rows.iter().all(|row| row.base_index < range.first());
             let is_agreed = precedes_divergence && is_comparable;
-            shapes.push(fold(cell.count, is_agreed, (corner, size)));
+            shapes.push(draw_fold(cell.count, is_agreed, (corner, size)));
         }
         return Shape::group(shapes);
     };
     let index = entry.index;
-    if cell.matched {
-        let below = corner.moved(4.0, height + sheet.pitch * 0.07 + 0.5);
+    if cell.is_match_index {
+        let below = corner.moved(4.0, height + sheet.row_pitch * 0.07 + 0.5);
         shapes.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 8.0, 1)), stroke(SOFT, 1.8)));
     }
 
     let display = view_model::entry(entry.borrowed());
     let target = Selection::Entry(row.node, index);
-    let [background, texts] = sheet.style().parts(value, stage(cell), (corner, size));
-    let differs = sheet.table.divergence.conflict == Some(index) && cell.committed;
-    let term = wording::term(sheet.era, entry.term);
-    let state = wording::state(cell.committed, cell.durable);
-    let remark = if differs {
-        wording::DIFFERS
+    let [background, texts] = sheet.style().entry_parts(value, stage(cell), (corner, size));
+    let is_conflict = sheet.table.divergence.conflict == Some(index) && cell.committed;
+    let term = wording::term(sheet.term_word, entry.term);
+    let state = wording::entry_state(cell.committed, cell.durable);
+    let remark = if is_conflict {
+        wording::CONFLICT_REMARK
     } else if value.retries > 0 {
-        wording::REPEATS
+        wording::RETRY_REMARK
     } else {
         ""
     };
     let name = format!("{}, index {}, {term}: {}, {state}{remark}", row.node, index.0, display.label);
-    let corner_radius = 4.0 * sheet.weight();
+
+    let corner_radius = 4.0 * sheet.outline_scale();
     let background = background.class("back").button(target, name, selection == Some(target));
     shapes.push(background.with("data-stop", index.0.to_string()));
     if entry.kind == EntryKind::Elided {
-        let colour = if stage(cell) == Stage::Committed { BACKGROUND } else { lanes::colour(entry.term) };
-        shapes.push(hatch(corner, size, colour));
+        let colour = if stage(cell) == EntryStage::Committed { BACKGROUND } else { lanes::colour(entry.term) };
+        shapes.push(draw_hatching(corner, size, colour));
     }
-    let ring = |colour| {
-        let paint = stroke(colour, 2.0 * sheet.weight());
+
+    let highlight_ring = |colour| {
+        let paint = stroke(colour, 2.0 * sheet.outline_scale());
         Shape::rect(corner.moved(-2.0, -2.0), (width + 4.0, height + 4.0), corner_radius + 1.5, paint)
     };
     if selection == Some(target) {
-        shapes.push(ring(ACCENT));
-    } else if differs {
-        shapes.push(ring(BAD));
+        shapes.push(highlight_ring(ACCENT));
+    } else if is_conflict {
+        shapes.push(highlight_ring(BAD));
     }
+
     shapes.push(texts.label().aria_hidden());
     let shape = Shape::group(shapes).class("entry").class(if cell.committed { "committed" } else { "open" });
-    let shape = shape.class_if(!cell.durable, "in-memory").class_if(differs, "differs");
+    let shape = shape.class_if(!cell.durable, "in-memory").class_if(is_conflict, "differs");
     shape.selects(target).title(format!("{} · {term} · {state}{remark}", display.text))
 }
 
 /// Draws the number of entries that a node holds in a folded range.
-fn fold(count: u64, is_agreed: bool, block: Block) -> Shape {
-    let (corner, (width, height)) = block;
+fn draw_fold(count: u64, is_agreed: bool, rect: CellRect) -> Shape {
+    let (corner, (width, height)) = rect;
     let font = font(SOFT, SMALL.min(height * 0.8));
-    let text = first_fit(wording::folded(count, is_agreed), font, width - 2.0);
+    let text = first_fit(wording::folded_count(count, is_agreed), font, width - 2.0);
     let paint = if is_agreed { tint(SOFT, 0.14) } else { stroke(LINE, 1.2) };
-    Shape::group(vec![plate(block, paint), label(corner.moved(width / 2.0, height / 2.0), text, font)]).test("fold")
+    Shape::group(vec![cell_box(rect, paint), label(corner.moved(width / 2.0, height / 2.0), text, font)]).test("fold")
 }
 
 /// Draws diagonal hatching inside a rectangle.
-fn hatch(corner: Point, (width, height): (f64, f64), colour: Colour) -> Shape {
+fn draw_hatching(corner: Point, (width, height): (f64, f64), colour: Colour) -> Shape {
     let mut path = String::new();
     for step in 1..((width + height) / 6.0) as u32 {
-        let reach = f64::from(step) * 6.0;
-        let from = (reach - height).max(0.0);
-        let to = reach.min(width);
-        path += &format!("M{}L{}", corner.moved(from, reach - from), corner.moved(to, reach - to));
+        let offset = f64::from(step) * 6.0;
+        let from = (offset - height).max(0.0);
+        let to = offset.min(width);
+        path += &format!("M{}L{}", corner.moved(from, offset - from), corner.moved(to, offset - to));
     }
     Shape::path(path, stroke(colour, 1.0).opacity(0.45))
 }

@@ -19,7 +19,7 @@ pub use runs::PAPER_RUNS;
 /// A run from a paper.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PaperRun {
-    /// The scenario. It opens exactly at its `at`, which is the time of a stage.
+    /// The scenario. It opens exactly at its `key_moment_ms`, which is the time of a stage.
     pub scenario: BuiltInScenario,
     /// The paper's sections, such as `§5.3, §5.4.1`.
     pub sections: &'static str,
