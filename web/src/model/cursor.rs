@@ -477,7 +477,7 @@ impl Cursor {
             {
                 recent.decided.push((index, term, at));
             }
-            recent.losses.extend(Loss::of(record, &self.timeline));
+            recent.losses.extend(Loss::from_record(record, &self.timeline));
         }
 
         if let Some((index, term, _)) = recent.decided.last() {
@@ -501,7 +501,7 @@ impl Cursor {
 /// Converts a cursor time to the time type of records.
 #[must_use]
 pub fn to_record_time(time: Micros) -> Time {
-    Time(time.whole())
+    Time(time.whole_micros())
 }
 
 /// Returns the log entries that a `WriteBegan` record appends.

@@ -186,7 +186,7 @@ fn stalled_request(operation: &OperationView, view: &View, is_weakened: bool) ->
 
     let groups = ring::groups(view);
     let side = groups.iter().find(|side| side.contains(&operation.to))?;
-    if !sides::verdict(view, side, is_weakened).has_quorum {
+    if !sides::check_quorum(view, side, is_weakened).has_quorum {
         return Some(new_failure(words::NO_RESPONSE, words::TOO_FEW_NODES));
     }
     if let Some(leader) = view.leader().filter(|leader| ring::is_cut(view, operation.to, *leader)) {

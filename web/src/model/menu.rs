@@ -283,7 +283,7 @@ impl Model {
         let mut items = Vec::new();
         for kind in 0..game.challenge.file.moves.len() {
             let candidate = Move::new(kind, nodes.clone());
-            if game.challenge.allows(&game.attempt.moves, &candidate).is_ok() {
+            if game.challenge.check_allowed(&game.attempt.moves, &candidate).is_ok() {
                 let action = Action::Challenge(ChallengeAction::Move(candidate.clone()));
                 items.push(action_item("menu-move", &game.challenge.label(&candidate), action));
             }

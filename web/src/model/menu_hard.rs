@@ -30,7 +30,7 @@ impl Model {
                     && legal_move.nodes == [from.min(to), from.max(to)]
             }),
             Selection::Message(id, copy) => {
-                let name = MessageName::of(&self.run().cursor.view, (id, copy))?;
+                let name = MessageName::for_key(&self.run().cursor.view, (id, copy))?;
                 self.move_items(game, &|legal_move, _| legal_move.message == Some(name))
             }
             Selection::Entry(..) | Selection::Client(_) | Selection::Record(_) => return None,
@@ -64,7 +64,7 @@ impl Model {
                 let action = Action::Challenge(ChallengeAction::Move(legal_move.clone()));
                 items.push(action_item(
                     "menu-move",
-                    &game.challenge.label_in(legal_move, &self.run().cursor.view),
+                    &game.challenge.label_in_view(legal_move, &self.run().cursor.view),
                     action,
                 ));
             }

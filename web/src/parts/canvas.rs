@@ -81,7 +81,7 @@ fn render_shape(shape: &Shape, on_select: &Callback<Selection>) -> Html {
         }
     }
 
-    if let Some(hooks) = &shape.hooks {
+    if let Some(hooks) = &shape.interaction {
         tag.key = hooks.key.as_deref().map(Into::into);
         for (name, value) in &hooks.attributes {
             set_attribute(name, AttrValue::Rc(value.as_str().into()));
@@ -89,7 +89,7 @@ fn render_shape(shape: &Shape, on_select: &Callback<Selection>) -> Html {
         if !hooks.class.is_empty() {
             set_attribute("class", AttrValue::Rc(hooks.class.as_str().into()));
         }
-        if let Some(test_id) = &hooks.test {
+        if let Some(test_id) = &hooks.test_id {
             set_attribute("data-testid", AttrValue::Rc(test_id.as_str().into()));
         }
 
@@ -166,7 +166,7 @@ pub fn partition_canvas(shapes: Vec<Shape>, on_action: &Callback<Action>) -> Htm
 }
 
 fn memoized_shape(shape: Shape, on_action: &Callback<Action>, is_choosing: bool) -> Html {
-    let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
+    let key = shape.interaction.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
     memoized_with_key(key, (shape, on_action.clone(), is_choosing), |&(ref shape, ref on_action, is_choosing)| {
         let on_select = on_action.reform(move |selection| match selection {
             Selection::Node(node) if is_choosing => Action::ToggleNode(node),

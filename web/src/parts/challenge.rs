@@ -39,7 +39,7 @@ impl PanelProps {
 
     /// The result of the last turn that has played to its end.
     fn last_finished_turn(&self) -> &Turn {
-        self.game.attempt.turns.get(self.finished_turns).unwrap_or(self.game.attempt.last())
+        self.game.attempt.turns.get(self.finished_turns).unwrap_or(self.game.attempt.last_turn())
     }
 }
 
@@ -62,7 +62,7 @@ pub fn panel(props: &PanelProps) -> Html {
     };
     let mut history = Vec::new();
     for (index, played_move) in attempt.moves.iter().enumerate().take(props.finished_turns + 1) {
-        if challenge.counts(played_move) {
+        if challenge.is_scored(played_move) {
             let label = &attempt.turns[index + 1].label;
             history.push(html! { <li aria-current={(index == props.finished_turns).then_some("step")}>{ label }</li> });
         }
@@ -102,7 +102,7 @@ fn goal_list(props: &PanelProps) -> Html {
     let [reached, open, kept, broken] = words::GOAL_STATES;
     let mut items = Vec::new();
     for (index, goal) in file.goals.iter().enumerate() {
-        let (class, label) = if index < turn.reached { ("reached", reached) } else { ("open", open) };
+        let (class, label) = if index < turn.goals_reached { ("reached", reached) } else { ("open", open) };
         items.push(condition_item(&goal.statement, class, label, "aloud"));
     }
     for (index, condition) in file.keep.iter().enumerate() {
@@ -149,7 +149,7 @@ fn move_buttons(props: &PanelProps) -> Html {
         let is_ready = if challenge.is_hard() {
             attempt.offers.contains(&next_move)
         } else {
-            challenge.allows(&attempt.moves, &next_move).is_ok()
+            challenge.check_allowed(&attempt.moves, &next_move).is_ok()
         };
         let labelled_move = if is_ready { next_move.clone() } else { Move::new(index, Vec::new()) };
         html! {
@@ -185,7 +185,7 @@ fn result_section(props: &PanelProps) -> Html {
         Status::Open => return Html::default(),
         Status::Solved => None,
         Status::Broken(index) => file.keep.get(index).map(|condition| words::condition_broken(&condition.statement)),
-        Status::OutOfMoves => file.goals.get(turn.reached).map(|goal| words::out_of_moves(&goal.statement)),
+        Status::OutOfMoves => file.goals.get(turn.goals_reached).map(|goal| words::out_of_moves(&goal.statement)),
     };
     if let Some(problem) = problem {
         return html! {
@@ -209,7 +209,7 @@ fn result_section(props: &PanelProps) -> Html {
             <p>{ render_prose(&file.explanation.text) }if !file.source.is_empty() { { " " }<cite>{ &file.source }</cite> }</p>
             <div class="onward">
                 if !props.is_watching_solution() {
-                    if let Some(next) = next { <a href={link::make(&next, &[])} data-testid="next-challenge">{ words::NEXT }</a> }
+                    if let Some(next) = next { <a href={link::fragment(&next, &[])} data-testid="next-challenge">{ words::NEXT }</a> }
                     <button data-testid="copy-solution" onclick={click_handler(&props.on_action, Action::Share { lecture: false })}>{ words::COPY_SOLUTION_LINK }</button>
                 }
                 <button class="plain" data-testid="to-laboratory" onclick={click_handler(&props.on_action, open_in_laboratory)}>{ learn::OPEN_IN_LABORATORY }</button>
@@ -254,7 +254,7 @@ pub struct ListProps {
 pub fn list(props: &ListProps) -> Html {
     let card = |(number, challenge): (usize, Arc<Challenge>)| {
         html! {
-            <li><a href={link::make(&challenge, &[])} data-testid={challenge.id().map(|id| format!("challenge-{id}"))}>
+            <li><a href={link::fragment(&challenge, &[])} data-testid={challenge.id().map(|id| format!("challenge-{id}"))}>
                 <i>{ number }</i><b>{ &challenge.file.name }</b><span>{ &challenge.file.about }</span>
                 <small>{ challenge.scenario.protocol.presentation().title }
                     if let Some(par) = challenge.file.par { { " · " }<em>{ words::hard_badge(par) }</em> }
@@ -296,6 +296,6 @@ pub fn challenges_card() -> Html {
 pub fn link_after_lesson(lesson: Option<&str>) -> Html {
     let Some(challenge) = lesson.and_then(challenges::after_lesson) else { return Html::default() };
     html! {
-        <a class="to-challenge" href={link::make(&challenge, &[])} data-testid="to-challenge">{ words::link_from_lesson(&challenge.file.name) }</a>
+        <a class="to-challenge" href={link::fragment(&challenge, &[])} data-testid="to-challenge">{ words::link_from_lesson(&challenge.file.name) }</a>
     }
 }

@@ -132,7 +132,7 @@ pub fn lanes(props: &Props) -> Html {
                 }
                 <button class="axis" {title} data-testid="lanes-axis" onclick={click_handler(on_action, Action::Views(other_view))}>{ label }</button>
             </div>
-            <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.selected_flight().map(wording::flight) }</p>
+            <p class="aloud" aria-live="polite" data-testid="lanes-told">{ props.selected_flight().map(wording::describe_flight) }</p>
         </div>
     }
 }
@@ -150,7 +150,7 @@ fn real_time_diagram(Props { view, lanes, window, time, selection, on_action, ..
     let cursor = canvas(&time_diagram::cursor(&layout, *time), &Callback::noop());
     let names = memoized(
         (view.clone(), layout, selection.and_then(Selection::node), on_action.clone()),
-        |(view, layout, node, on_action)| memoized_canvas(names::names(view, layout, *node), on_action),
+        |(view, layout, node, on_action)| memoized_canvas(names::draw(view, layout, *node), on_action),
     );
     html! { <g>{ axis }{ static_layer }{ cursor }{ names }</g> }
 }
@@ -162,7 +162,7 @@ fn phase_diagram(
     tools_width: f64,
 ) -> Html {
     let layout = RoundLayout::new(size, tools_width, view, chart, *time);
-    let mut overlay = round::filled(chart, &layout, *time, *pace);
+    let mut overlay = round::progress_layer(chart, &layout, *time, *pace);
     if let Some(compared) = compared {
         overlay.append(&mut round::counted_votes(chart, &layout, compared));
     }

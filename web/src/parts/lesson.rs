@@ -101,7 +101,7 @@ fn run_description(props: &Props) -> Html {
             <>
                 <h2>{ words::scenario_heading(built_in.protocol()) }</h2><h3>{ built_in.title }</h3>
                 <p>{ with_time_links(&description(&props.scenario, built_in.toml), &props.on_action) }</p>
-                { suggestion_list(built_in.tries, &props.on_action) }{ step_list(&props.steps, &props.on_action) }
+                { suggestion_list(built_in.suggestions, &props.on_action) }{ step_list(&props.steps, &props.on_action) }
             </>
         },
         None => html! {

@@ -129,7 +129,7 @@ impl Component for LogTable {
         );
         let mut overlay = logs::moving(view, size, self.last_visible_index, *time, *pace);
         if let Some(compared) = &context.props().compared {
-            overlay.append(&mut logs::frames(view, size, self.last_visible_index, compared));
+            overlay.append(&mut logs::compared_frames(view, size, self.last_visible_index, compared));
         }
         let overlay_layer = canvas(&overlay, &Callback::noop());
 

@@ -6,7 +6,7 @@
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details};
 use quorumscope_lab::view::View;
 
-use super::layout::{GLIDE_MS, Layout, Participants, Space};
+use super::layout::{TRANSITION_MS, Layout, Participants, Space};
 use super::motion::Pace;
 use crate::shared::Shared;
 
@@ -60,7 +60,7 @@ impl Transition {
             return render.cluster.clone();
         }
 
-        let participants = inputs.details.cast(&inputs.view);
+        let participants = inputs.details.participants(&inputs.view);
         let space = inputs.space;
         let target = match self.target.take() {
             Some(target) if target.participants == participants && target.space == space => target,
@@ -78,14 +78,14 @@ impl Transition {
             }
         };
 
-        let has_ended = self.animation.as_ref().is_some_and(|animation| now_ms - animation.start_ms >= GLIDE_MS);
+        let has_ended = self.animation.as_ref().is_some_and(|animation| now_ms - animation.start_ms >= TRANSITION_MS);
         if has_ended {
             self.animation = None;
         }
         let layout = match &self.animation {
             Some(animation) => {
-                let progress = (now_ms - animation.start_ms) / GLIDE_MS;
-                target.layout.coming_from(&animation.start_layout, progress)
+                let progress = (now_ms - animation.start_ms) / TRANSITION_MS;
+                target.layout.interpolated_from(&animation.start_layout, progress)
             }
             None => target.layout.clone(),
         };
@@ -138,10 +138,10 @@ mod tests {
     fn partition_animates_then_caches_layout() {
         let mut transition = Transition::default();
         let partitioned = two_nodes(true);
-        let start_position = transition.cluster(two_nodes(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
-        assert_eq!(transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), start_position);
+        let start_position = transition.cluster(two_nodes(false), Pace::Smooth, 0.0).layout.node_position(NodeId(1));
+        assert_eq!(transition.cluster(partitioned.clone(), Pace::Smooth, 10.0).layout.node_position(NodeId(1)), start_position);
         assert!(transition.is_moving());
-        let final_cluster = transition.cluster(partitioned.clone(), Pace::Smooth, 10.0 + GLIDE_MS);
+        let final_cluster = transition.cluster(partitioned.clone(), Pace::Smooth, 10.0 + TRANSITION_MS);
         assert!(!transition.is_moving() && transition.cluster(partitioned.clone(), Pace::Smooth, 9e9) == final_cluster);
         assert_eq!(final_cluster.layout, Transition::default().cluster(partitioned, Pace::Smooth, 0.0).layout);
     }
@@ -150,6 +150,6 @@ mod tests {
     fn reduced_motion_skips_partition_animation() {
         let mut transition = Transition::default();
         transition.cluster(two_nodes(false), Pace::Steps, 0.0);
-        assert_eq!(transition.cluster(two_nodes(true), Pace::Steps, 0.0).layout.settled, 1.0);
+        assert_eq!(transition.cluster(two_nodes(true), Pace::Steps, 0.0).layout.transition_progress, 1.0);
     }
 }

@@ -228,7 +228,7 @@ fn back_to_laboratory_link_opens_first_scenario() {
 fn lesson_continues_in_laboratory_above_its_run() {
     let mut tab = Tab::load(&tiny_link());
     tab.dispatch(crash(2));
-    tab.follow_link(&lessons::link::make(&tiny_lesson(), 0));
+    tab.follow_link(&lessons::link::fragment(&tiny_lesson(), 0));
     tab.dispatch(Action::Lesson(LessonAction::Leave));
     assert!(tab.model.is_laboratory());
     assert!(tab.url().starts_with(share::PREFIX));
@@ -457,7 +457,7 @@ fn assert_same_laboratory(tab: &Tab, reference: &Tab, seed: u64) {
 /// has responded to the last edit.
 #[test]
 fn laboratory_survives_generated_excursions() {
-    let lesson = lessons::link::make(&tiny_lesson(), 0);
+    let lesson = lessons::link::fragment(&tiny_lesson(), 0);
     let mut returns_by_back = 0;
     let mut excursions_with_pair = 0;
     let mut excursions_with_trace = 0;

@@ -3,7 +3,7 @@
 //! Both derive from the scenarios alone, so they stay correct after an edit and need not be stored in links.
 
 use quorumscope_core::quorum;
-use quorumscope_figure::translate::{lacks, names_a_message};
+use quorumscope_figure::translate::{step_error, targets_message_by_id};
 use quorumscope_lab::scenario::{Expect, Scenario, Step};
 
 use crate::words::pair as words;
@@ -98,8 +98,8 @@ fn exclusive_items((scenario, other_scenario): (&Scenario, &Scenario), steps: &[
     let steps = steps.iter().map(|step| {
         let reason = match &step.command {
             _ if scenario.protocol == other_scenario.protocol => None,
-            Some(command) if names_a_message(command) => Some(words::MESSAGE_IN_ONE_RUN.into()),
-            Some(_) | None => lacks(other_scenario, step),
+            Some(command) if targets_message_by_id(command) => Some(words::MESSAGE_IN_ONE_RUN.into()),
+            Some(_) | None => step_error(other_scenario, step),
         };
         ScenarioChange { text: words::step_text(step), reason }
     });

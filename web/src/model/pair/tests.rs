@@ -139,7 +139,7 @@ fn marks_and_playback_cover_both_runs() {
     let mut stops = Vec::new();
     for _ in marks.concat() {
         page.dispatch(Action::NextMark);
-        stops.push(page.model.run().cursor.time.whole());
+        stops.push(page.model.run().cursor.time.whole_micros());
     }
     assert!(marks.concat().iter().all(|mark| stops.contains(mark)), "{marks:?} {stops:?}");
 
