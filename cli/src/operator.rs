@@ -39,14 +39,14 @@ const REJECTED: &str = "rejected";
 
 /// Whether `record` responds to an operator. `step` has all records of its step.
 pub fn is_response(record: &Record, step: &[Record]) -> bool {
-    OperatorOutcome::of(record).is_some_and(|outcome| !is_unprompted(outcome, record, step))
+    OperatorOutcome::from_record(record).is_some_and(|outcome| !is_unprompted(outcome, record, step))
 }
 
 /// Returns the responses to operator requests in chronological order. [`is_response`] selects the `records`.
 pub fn responses(records: &[Record], protocol: ProtocolName) -> Vec<ResponseReport> {
     let mut groups: Vec<OutcomeGroup<'_>> = Vec::new();
     for record in records {
-        let (Some(node), Some(outcome)) = (record.node, OperatorOutcome::of(record)) else { continue };
+        let (Some(node), Some(outcome)) = (record.node, OperatorOutcome::from_record(record)) else { continue };
         let is_same_outcome = |group: &&mut OutcomeGroup<'_>| match outcome {
             OperatorOutcome::NewDisk => group.response == OperatorOutcome::NewDisk && group.nodes.contains(&node),
             _ => {

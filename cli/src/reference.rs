@@ -19,7 +19,7 @@ pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
     report::print_json(&json!({
         "repository": env!("CARGO_PKG_REPOSITORY"),
         "commands": commands(&mut program),
-        "rules": ProtocolName::switchable().map(|rule| rule.name()).collect::<Vec<_>>(),
+        "rules": ProtocolName::switchable_rules().map(|rule| rule.name()).collect::<Vec<_>>(),
         "glossary": WORDS,
         "scenarios": scenarios::embeddable().map(scenario).collect::<Result<Vec<_>, _>>()?,
         "lessons": lessons::all().map(|built_in| lesson(&built_in)).collect::<Vec<_>>(),

@@ -56,7 +56,7 @@ fn time(text: &str) -> Result<Time, String> {
 }
 
 fn kind(text: &str) -> Result<&'static str, String> {
-    let kinds = ProtocolName::all_kinds();
+    let kinds = ProtocolName::all_message_kinds();
     kinds.iter().copied().find(|kind| *kind == text).ok_or_else(|| unknown("message kind", text, kinds))
 }
 
@@ -95,7 +95,7 @@ impl ShowOptions {
         };
         let messages: Vec<Message> = records.values().filter_map(message).collect();
         let occurs = |kind: &&str| messages.iter().any(|message| is_kind(kind, &message.content));
-        let kinds = comma_list(ProtocolName::all_kinds().into_iter().filter(occurs));
+        let kinds = comma_list(ProtocolName::all_message_kinds().into_iter().filter(occurs));
         let first = report::millis(first);
         let last = report::millis(last);
         let file = self.file.display();
@@ -119,7 +119,7 @@ impl ShowOptions {
             if !self.matches_filters(record, message.as_ref(), records) {
                 continue;
             }
-            let line = narrate::line(record, protocol, lookup).map(|line| line.text);
+            let line = narrate::event_line(record, protocol, lookup).map(|line| line.text);
             if line.is_none() && !self.is_selected(&record.body) {
                 continue;
             }

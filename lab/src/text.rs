@@ -11,20 +11,20 @@ use quorumscope_core::record::{ClientOperation, Endpoint, OperationResult};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime};
 
 /// A value that can fill a placeholder of a template.
-pub(crate) trait Value {
+pub(crate) trait TemplateValue {
     /// Formats the value for use in a sentence.
     fn text(&self) -> String;
 }
 
 /// Values by placeholder name.
-pub(crate) type Values<'a> = &'a [(&'static str, &'a dyn Value)];
+pub(crate) type Values<'a> = &'a [(&'static str, &'a dyn TemplateValue)];
 
 /// Builds [`Values`]: `values![node, index = entry.index]`.
 macro_rules! values {
     (@one $name:ident) => { &$name };
     (@one $name:ident $value:expr) => { &$value };
     ($($name:ident $(= $value:expr)?),* $(,)?) => {
-        &[$((stringify!($name), $crate::text::values!(@one $name $($value)?) as &dyn $crate::text::Value)),*]
+        &[$((stringify!($name), $crate::text::values!(@one $name $($value)?) as &dyn $crate::text::TemplateValue)),*]
     };
 }
 
@@ -34,66 +34,66 @@ macro_rules! text {
 }
 pub(crate) use {text, values};
 
-macro_rules! displayed {
+macro_rules! impl_with_display {
     ($($type:ty),+) => {
-        $(impl Value for $type {
+        $(impl TemplateValue for $type {
             fn text(&self) -> String {
                 self.to_string()
             }
         })+
     };
 }
-displayed!(str, String, bool, u32, u64, usize, NodeId, ClientId, Endpoint, LogIndex, Hash256, Digest, WallTime);
+impl_with_display!(str, String, bool, u32, u64, usize, NodeId, ClientId, Endpoint, LogIndex, Hash256, Digest, WallTime);
 
-impl<T: Value + ?Sized> Value for &T {
+impl<T: TemplateValue + ?Sized> TemplateValue for &T {
     fn text(&self) -> String {
         T::text(self)
     }
 }
 
-impl<T: Value> Value for Box<T> {
+impl<T: TemplateValue> TemplateValue for Box<T> {
     fn text(&self) -> String {
         T::text(self)
     }
 }
 
-impl<T: Value> Value for Arc<T> {
+impl<T: TemplateValue> TemplateValue for Arc<T> {
     fn text(&self) -> String {
         T::text(self)
     }
 }
 
-impl Value for ClientOperation {
+impl TemplateValue for ClientOperation {
     fn text(&self) -> String {
         printable(&self.to_string())
     }
 }
 
-impl Value for OperationResult {
+impl TemplateValue for OperationResult {
     fn text(&self) -> String {
         printable(&self.to_string())
     }
 }
 
-impl<T: Value> Value for Option<T> {
+impl<T: TemplateValue> TemplateValue for Option<T> {
     fn text(&self) -> String {
         self.as_ref().map_or_else(|| "none".into(), T::text)
     }
 }
 
-impl Value for Term {
+impl TemplateValue for Term {
     fn text(&self) -> String {
         self.0.text()
     }
 }
 
-impl Value for Sequence {
+impl TemplateValue for Sequence {
     fn text(&self) -> String {
         self.0.text()
     }
 }
 
-impl Value for TimeDelta {
+impl TemplateValue for TimeDelta {
     fn text(&self) -> String {
         let millis = self.0 / 1_000;
         let tenths = self.0 % 1_000 / 100;
@@ -105,38 +105,38 @@ impl Value for TimeDelta {
     }
 }
 
-impl Value for Vec<NodeId> {
+impl TemplateValue for Vec<NodeId> {
     fn text(&self) -> String {
-        list(self)
+        format_nodes(self)
     }
 }
 
-impl Value for Membership {
+impl TemplateValue for Membership {
     fn text(&self) -> String {
-        members(self)
+        format_membership(self)
     }
 }
 
 /// Fills the placeholders of a template. Placeholders without a value are left unchanged.
 pub(crate) fn fill(template: &str, values: Values<'_>) -> String {
-    substitute(template, &|name| values.iter().find(|(known, _)| *known == name).map(|(_, value)| value.text()))
+    substitute(template, &|name| values.iter().find(|(key, _)| *key == name).map(|(_, value)| value.text()))
 }
 
 /// Like [`fill`], for values that are already strings.
 pub(crate) fn fill_texts(template: &str, values: &[(&'static str, String)]) -> String {
-    substitute(template, &|name| values.iter().find(|(known, _)| *known == name).map(|(_, value)| value.clone()))
+    substitute(template, &|name| values.iter().find(|(key, _)| *key == name).map(|(_, value)| value.clone()))
 }
 
 /// Like [`fill`], with a function that looks up the values.
-pub(crate) fn substitute(template: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
+pub(crate) fn substitute(template: &str, lookup_value: &dyn Fn(&str) -> Option<String>) -> String {
     let mut parts = template.split('{');
     let mut text = String::from(parts.next().unwrap_or_default());
     for part in parts {
-        if let Some((name, rest)) = part.split_once('}')
-            && let Some(replacement) = value(name)
+        if let Some((name, literal_text)) = part.split_once('}')
+            && let Some(replacement) = lookup_value(name)
         {
             text.push_str(&replacement);
-            text.push_str(rest);
+            text.push_str(literal_text);
         } else {
             text.push('{');
             text.push_str(part);
@@ -155,7 +155,7 @@ pub(crate) enum Count {
     Votes(usize),
 }
 
-impl Value for Count {
+impl TemplateValue for Count {
     fn text(&self) -> String {
         let (count, singular, plural) = match *self {
             Self::Blocks(count) => (count, "1 block", "{count} blocks"),
@@ -170,22 +170,22 @@ impl Value for Count {
 }
 
 /// Formats an entry's index and term as a pair: `(7, t1)`.
-pub(crate) fn pair(index: LogIndex, term: Term) -> String {
+pub(crate) fn format_index_and_term(index: LogIndex, term: Term) -> String {
     format!("({index}, {term})")
 }
 
 /// Formats an entry's index and term for a sentence: `7 of term 1`.
-pub(crate) fn of_term(index: LogIndex, term: Term) -> String {
+pub(crate) fn format_entry_of_term(index: LogIndex, term: Term) -> String {
     format!("{index} of term {}", term.within_instance().0)
 }
 
 /// Formats an inclusive index range: `entry 6`, `entries 6–8`.
-pub(crate) fn entries(first: LogIndex, last: LogIndex) -> String {
+pub(crate) fn format_entry_range(first: LogIndex, last: LogIndex) -> String {
     if first == last { format!("entry {first}") } else { format!("entries {first}–{last}") }
 }
 
 /// Formats a list of nodes: `n1, n2, n4`, or `nobody` if the list is empty.
-pub(crate) fn list(nodes: &[NodeId]) -> String {
+pub(crate) fn format_nodes(nodes: &[NodeId]) -> String {
     if nodes.is_empty() {
         return "nobody".into();
     }
@@ -193,10 +193,10 @@ pub(crate) fn list(nodes: &[NodeId]) -> String {
 }
 
 /// Formats a membership: `voters n1, n2; outgoing voters n3; learners n4; observers n5`.
-pub(crate) fn members(members: &Membership) -> String {
+pub(crate) fn format_membership(members: &Membership) -> String {
     let Membership { voters, outgoing, learners, observers, edges } = members;
     let edges: Vec<NodeId> = edges.iter().map(|edge| edge.node).collect();
-    labelled_lists(
+    format_labelled_lists(
         &[
             ("voters", voters),
             ("outgoing voters", outgoing),
@@ -209,10 +209,10 @@ pub(crate) fn members(members: &Membership) -> String {
 }
 
 /// Formats a membership change request: `n1 is asked to change the membership: add n4, remove n2`.
-pub(crate) fn membership_change(node: NodeId, change: &MembershipChange) -> String {
+pub(crate) fn format_membership_change(node: NodeId, change: &MembershipChange) -> String {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     let edges: Vec<NodeId> = edge.iter().map(|edge| edge.node).collect();
-    let parts = labelled_lists(
+    let parts = format_labelled_lists(
         &[
             ("add", add),
             ("promote", promote),
@@ -227,11 +227,11 @@ pub(crate) fn membership_change(node: NodeId, change: &MembershipChange) -> Stri
 }
 
 /// Formats each non-empty list of nodes after its label, and joins the results with `separator`.
-fn labelled_lists(lists: &[(&str, &[NodeId])], separator: &str) -> String {
+fn format_labelled_lists(lists: &[(&str, &[NodeId])], separator: &str) -> String {
     let mut parts = Vec::new();
     for (label, nodes) in lists {
         if !nodes.is_empty() {
-            parts.push(format!("{label} {}", list(nodes)));
+            parts.push(format!("{label} {}", format_nodes(nodes)));
         }
     }
     parts.join(separator)
@@ -245,15 +245,15 @@ pub(crate) fn printable(text: &str) -> String {
     if text.is_empty() {
         return "“”".into();
     }
-    let mut line = String::new();
+    let mut escaped = String::new();
     for character in text.chars() {
         if character.is_control() {
-            line.extend(character.escape_default());
+            escaped.extend(character.escape_default());
         } else {
-            line.push(character);
+            escaped.push(character);
         }
     }
-    line
+    escaped
 }
 
 #[cfg(test)]

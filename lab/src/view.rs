@@ -86,7 +86,7 @@ pub struct TabsView {
     pub roster: Roster,
     /// The tabs' clients. Unlike `View::clients` they are not drawn, because a class has too many.
     pub clients: LiteMap<ClientId, ClientView>,
-    /// What honest nodes and their clients have rejected, latest last.
+    /// The messages that honest nodes and their clients have rejected, oldest first.
     pub rejections: Vec<Rejection>,
 }
 
@@ -193,19 +193,23 @@ impl NodeView {
     /// Returns the log entry at `index`, or `None` if it was compacted or is past the end of the log.
     #[must_use]
     pub fn entry(&self, index: LogIndex) -> Option<&Arc<Entry>> {
-        let position = index.0.checked_sub(self.base.index.0)?.checked_sub(1)?;
+        let distance_from_base = index.0.checked_sub(self.base.index.0)?;
+        let position = distance_from_base.checked_sub(1)?;
         self.log.get(usize::try_from(position).ok()?)
     }
 
     /// Returns the chain of proofs that leads to the node's epoch; empty if the protocol has no epochs.
-    pub(crate) fn links(&self) -> &[Arc<EpochProof>] {
-        self.hard.as_ref().and_then(AnyHard::epoch).map_or(&[], |epoch| &epoch.proofs)
+    pub(crate) fn epoch_proofs(&self) -> &[Arc<EpochProof>] {
+        match self.hard.as_ref().and_then(AnyHard::epoch) {
+            Some(epoch) => &epoch.proofs,
+            None => &[],
+        }
     }
 
     /// Returns the node's epoch or, while it is down, the epoch that it will restart in.
     #[must_use]
     pub fn epoch(&self) -> u64 {
-        self.links().len() as u64
+        self.epoch_proofs().len() as u64
     }
 
     /// Returns the term of the entry at `index`. This also works for the last compacted entry.
@@ -295,7 +299,9 @@ impl ClientView {
     /// The latest operation, unless it has only opened a session and is complete.
     #[must_use]
     pub fn latest_request(&self) -> Option<&OperationView> {
-        self.operations.last().filter(|latest| !latest.operation.opens_session() || latest.completion.is_none())
+        let latest = self.operations.last()?;
+        let has_only_opened_session = latest.operation.opens_session() && latest.completion.is_some();
+        if has_only_opened_session { None } else { Some(latest) }
     }
 }
 

@@ -149,7 +149,7 @@ impl RecordShape {
         lookup: impl Fn(RecordId) -> Option<&'a Record>,
         line: bool,
     ) -> Self {
-        let narration = narrate::line(record, protocol, lookup);
+        let narration = narrate::event_line(record, protocol, lookup);
         Self {
             id: record.id.to_string(),
             cause: record.cause.map(|cause| cause.to_string()),
@@ -234,7 +234,7 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
             .map(|entry| EntryShape {
                 index: entry.index.0,
                 term: entry.term.0,
-                text: view_model::entry(entry.borrowed()).label,
+                text: view_model::entry_display(entry.borrowed()).label,
                 committed: view.decided.get(&entry.index) == Some(&entry.term),
             })
             .collect(),
@@ -246,7 +246,7 @@ fn message_shape(id: RecordId, copy: u32, message: &MessageView) -> MessageShape
         id: if copy == 0 { id.to_string() } else { format!("{id}+{copy}") },
         from: endpoint(message.from),
         to: endpoint(message.to),
-        name: view_model::message(&message.content).name,
+        name: view_model::message_display(&message.content).name,
         departed: millis(message.departed),
         arrives: message.arrives.map(millis),
         held: message.held,

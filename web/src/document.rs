@@ -107,7 +107,7 @@ impl Document {
     /// Returns a copy with `rule` enabled or disabled, or `None` if nothing changes or the protocol lacks the rule.
     pub fn with_rule(&self, rule: Rule, on: bool) -> Option<Self> {
         let is_on = !self.off().contains(&rule);
-        if !self.parsed()?.protocol.has(rule) || is_on == on {
+        if !self.parsed()?.protocol.has_rule(rule) || is_on == on {
             return None;
         }
         self.edited(&|scenario| {

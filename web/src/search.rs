@@ -141,9 +141,9 @@ pub fn search(input: &str) -> Vec<Hit> {
         }
     }
 
-    for rule in ProtocolName::switchable() {
+    for rule in ProtocolName::switchable_rules() {
         let (sentence, source) = rules::description(rule);
-        let title = format!("{}: {sentence}", ProtocolName::of_rule(rule).presentation().title);
+        let title = format!("{}: {sentence}", ProtocolName::best_for_rule(rule).presentation().title);
         let situation = SITUATIONS.iter().find(|(other, _)| *other == rule).map_or("", |(_, words)| words);
         consider(
             bar::SWITCHES,

@@ -147,7 +147,7 @@ pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
     let schemes = Scheme::ALL.map(Scheme::name);
     let signer = Scheme::ALL.into_iter().find(|scheme| scheme.name() == search.signer);
     let signer = signer.ok_or_else(|| unknown("signer", &search.signer, schemes))?;
-    if let Some(rule) = rules_off.iter().find(|rule| !protocol.has(**rule)) {
+    if let Some(rule) = rules_off.iter().find(|rule| !protocol.has_rule(**rule)) {
         return Err(format!("--rule-off {}: this rule cannot be disabled in a {} run", rule.name(), protocol.name()));
     }
     let property = search.property.as_deref().map(|word| target_property(protocol, word)).transpose()?;
@@ -190,7 +190,7 @@ fn target_property(protocol: ProtocolName, word: &str) -> Result<&'static str, S
 
 /// Validates `--liars` and returns the number of Byzantine nodes.
 fn byzantine_count(search: &SearchOptions, protocol: ProtocolName, plan: &FaultPlan) -> Result<ByzantineCount, String> {
-    if plan.byzantine != ByzantineCount::None && !protocol.signs() {
+    if plan.byzantine != ByzantineCount::None && !protocol.is_bft() {
         let faults = search.faults.as_deref().unwrap_or("byzantine");
         return Err(format!("--faults {faults}: {} does not tolerate Byzantine nodes", protocol.name()));
     }

@@ -247,7 +247,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let lacks_progress = !progress.violations.is_empty() && requires_progress;
     let failed = run.error().is_some() || has_failed_expectation || has_unexpected_violation || lacks_progress;
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
-    let voters = voters::changes(&collector.voters);
+    let voters = voters::voter_events(&collector.voters);
     let responses = responses(&collector.responses, scenario.protocol);
     let events = notable_events(&mut run, collector.summary, &responses, &voters);
     let (rejected, accepted) = responses.into_iter().partition(ResponseReport::is_rejection);
@@ -293,7 +293,7 @@ fn notable_events(
         events.push(SummaryEvent { at: response.at, text: response.text.trim_end_matches('.').into(), rank: *rank });
     }
     for change in voters {
-        let (prefix, rank) = if change.too_many { ("warning: ", 0) } else { ("", summary::MAJOR) };
+        let (prefix, rank) = if change.too_many { ("warning: ", 0) } else { ("", summary::MAJOR_RANK) };
         events.push(SummaryEvent { at: change.at, text: format!("{prefix}{}", change.text), rank });
     }
     for (rank, (at, error)) in run.take_skipped().into_iter().enumerate() {

@@ -110,6 +110,6 @@ fn documented_byzantine_example_violates_agreement() {
     let link = share::decode(link).expect("the input is readable");
     let mut run = Run::new(&link.scenario).expect("valid scenario");
     run.run_until(link.cursor);
-    let conflict = view_model::conflict(&run.simulation().view()).expect("the logs conflict");
+    let conflict = view_model::first_conflict(&run.simulation().view()).expect("the logs conflict");
     assert!(conflict.sides.len() > 1, "{}", conflict.text);
 }

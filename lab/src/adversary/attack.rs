@@ -167,7 +167,7 @@ impl Attack {
             | Self::FixedDelay
             | Self::SlowState => &ProtocolName::ALL,
         };
-        protocol.signs() && protocols.contains(&protocol)
+        protocol.is_bft() && protocols.contains(&protocol)
     }
 
     /// Returns the attacks that apply to `protocol`.

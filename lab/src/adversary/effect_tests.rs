@@ -207,7 +207,7 @@ fn invalid_attack_arguments_give_helpful_errors() {
 
 #[test]
 fn byzantine_profile_generates_every_attack() {
-    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.is_bft()) {
         let plan = Profile::Byzantine.plan();
         let mut written = String::new();
         for seed in 0..100 {

@@ -83,7 +83,7 @@ pub(super) fn generator<S: StateMachine<Command: Debug>>(
 
 /// Generates the scenario of `seed`, without commands. An error explains why the test is invalid.
 pub(super) fn faults(name: &str, options: &Options, seed: u64) -> Result<Scenario, String> {
-    let nodes = options.nodes.unwrap_or(if options.protocol.signs() { 4 } else { 3 });
+    let nodes = options.nodes.unwrap_or(if options.protocol.is_bft() { 4 } else { 3 });
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(format!("the number of nodes must be from 1 to {MAX_NODES}, but is {nodes}"));
     }

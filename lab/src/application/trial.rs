@@ -57,7 +57,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
     fn new(test: &StateMachineTest<S>, seed: u64) -> Result<Self, String> {
         let commands = test.options.commands;
         let mut scenario = schedule::faults(S::name(), &test.options, seed)?;
-        let is_signed = scenario.protocol.signs();
+        let is_signed = scenario.protocol.is_bft();
         let mut application = test.application.clone();
         let mut rollout = None;
         if let Some(old) = &test.old {

@@ -214,7 +214,7 @@ mod tests {
     #[test]
     fn honest_runs_pass_and_reach_required_coverage() {
         for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
-            let nodes = if protocol.signs() { 4 } else { 5 };
+            let nodes = if protocol.is_bft() { 4 } else { 5 };
             for profile in [Profile::Light, Profile::None, Profile::Heavy].into_iter().step_by(sweep::stride()) {
                 let run = format!("{} {}", protocol.name(), profile.name());
                 let mut coverage = Coverage::default();

@@ -194,7 +194,7 @@ fn guarantees(run: &Run) -> Guarantees {
         terms: 2 * (nodes + 1 + forced_timeouts),
         within,
         response: TimeDelta(within.0.saturating_add(search_time)),
-        is_byzantine: scenario.protocol.signs(),
+        is_byzantine: scenario.protocol.is_bft(),
         block_requests: scenario.settings.hotstuff.max_batch_requests.into(),
         block_time: scenario.settings.hotstuff.max_view_timeout,
     }

@@ -123,7 +123,7 @@ fn assert_expectations(scenario: &Scenario) {
 fn quorum_replaces_hung_leader_with_cut_link() {
     for protocol in ProtocolName::ALL {
         let cluster =
-            if protocol.signs() { "nodes = 4\nuntil = '99s'\nsigner = 'cheap'" } else { "nodes = 3\nuntil = '9s'" };
+            if protocol.is_bft() { "nodes = 4\nuntil = '99s'\nsigner = 'cheap'" } else { "nodes = 3\nuntil = '9s'" };
         for cut in ["between = 'old', and = 'far'", "from = 'old', to = 'far'", "from = 'far', to = 'old'"] {
             assert_progress(&format!(
                 "protocol = '{}'\n{cluster}

@@ -50,7 +50,7 @@ pub(super) fn remove_period(scenario: &mut Scenario, from: Time, length: TimeDel
 /// The smallest cluster size worth trying. The cluster still tolerates one fault, and as many Byzantine nodes as
 /// before: with more than f of them, a run would fail for a different reason.
 pub(super) fn min_nodes(scenario: &Scenario) -> usize {
-    if !scenario.protocol.signs() {
+    if !scenario.protocol.is_bft() {
         return 3;
     }
     let has_byzantine = scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Byzantine { .. })));

@@ -7,7 +7,7 @@ use crate::sweep;
 
 /// Asserts that these seeds pass, and that the progress checks applied to each.
 fn assert_passes(protocol: ProtocolName, profile: Profile, seeds: impl IntoIterator<Item = u64>) {
-    let nodes = if protocol.signs() { 4 } else { 3 };
+    let nodes = if protocol.is_bft() { 4 } else { 3 };
     for seed in seeds {
         let scenario = generate(protocol, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);
         let outcome = explore(&scenario).expect("it can run");
@@ -33,7 +33,7 @@ fn every_protocol_makes_progress_under_load() {
 /// Two seeds of each lasting condition.
 #[test]
 fn f_byzantine_nodes_do_not_stop_progress() {
-    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.is_bft()) {
         assert_passes(protocol, Profile::SustainedByzantine, sweep::seeds(0..8));
     }
 }

@@ -18,7 +18,7 @@ pub(crate) const SLOW_DISK: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(10)
 /// The fault plan most likely to cause a violation if `rule` is disabled.
 #[must_use]
 pub fn plan(rule: Rule) -> FaultPlan {
-    Settings::default().sweep(ProtocolName::of_rule(rule)).targeted_plan(rule)
+    Settings::default().sweep(ProtocolName::best_for_rule(rule)).targeted_plan(rule)
 }
 
 /// Heavy faults, except those that mask bugs: a removed node cannot cause a violation, snapshots truncate logs, and an
@@ -116,11 +116,11 @@ mod tests {
     /// pre-vote that keeps removed nodes from disrupting the cluster.
     #[test]
     fn targeted_plans_pass_with_rule_enabled() {
-        for rule in ProtocolName::switchable().step_by(sweep::stride()) {
+        for rule in ProtocolName::switchable_rules().step_by(sweep::stride()) {
             let plan = plan(rule);
             for seed in sweep::seeds(0..10) {
-                let protocol = ProtocolName::of_rule(rule);
-                let nodes = if protocol.signs() { 4 } else { 5 };
+                let protocol = ProtocolName::best_for_rule(rule);
+                let nodes = if protocol.is_bft() { 4 } else { 5 };
                 let scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[]);
                 let outcome = explore(&scenario).expect("it can run");
                 let is_liveness = |name: &str| name == property::LIVENESS || property::RECOVERY.contains(&name);

@@ -1,8 +1,8 @@
 //! Groups the messages of a protocol round by phase.
 //!
 //! Papers draw a protocol with one column per phase (PBFT, Figure 1). A [`Chart`] is that figure, built from the
-//! records of a run. Each protocol names its phases in a `Route`, and its `phases` module assigns messages to rounds
-//! and phases. Heartbeats and catch-up traffic belong to no round. A retransmission with the same outcome as the
+//! records of a run. Each protocol names its phases in a `RoundKind`, and its `phases` module assigns messages to
+//! rounds and phases. Heartbeats and catch-up traffic belong to no round. A retransmission with the same outcome as the
 //! original is omitted. See `lanes` for all messages on a time axis.
 
 use std::sync::Arc;
@@ -22,12 +22,12 @@ mod sort;
 #[cfg(test)]
 mod tests;
 
-use sort::{ChartDraft, ColumnKind, Round, Trip};
+use sort::{ChartDraft, ChartMessage, ColumnKind, Round};
 
 /// The number of records before and after the cursor that are searched for rounds.
 const WINDOW_RECORDS: u64 = 4_096;
 /// The search window moves in steps of this many records.
-const STRIDE: u64 = 1_024;
+const WINDOW_STEP_RECORDS: u64 = 1_024;
 
 /// Identifies a client request.
 pub type RequestKey = (ClientId, RequestNumber);
@@ -77,7 +77,7 @@ pub struct VoteLocation {
 
 /// The phases of one kind of round.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Route {
+pub(crate) struct RoundKind {
     /// A round's full name: a template with `{term}`, `{number}` and `{owner}`.
     pub(crate) title: &'static str,
     /// The template for a round's short name, as shown on the vote board.
@@ -86,15 +86,15 @@ pub(crate) struct Route {
     pub(crate) abbreviations: &'static [&'static str],
     pub(crate) phases: &'static [&'static str],
     /// Whether rounds that overlap in time share a chart.
-    pub(crate) chained: bool,
+    pub(crate) is_chained: bool,
     /// The indexes of the phases whose votes a node counts, each with the label shown once it has a quorum.
-    pub(crate) counted: &'static [(usize, &'static str)],
+    pub(crate) counted_phases: &'static [(usize, &'static str)],
 }
 
 /// The identity of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RoundKey {
-    pub(crate) route: &'static Route,
+    pub(crate) kind: &'static RoundKind,
     pub(crate) epoch: u64,
     pub(crate) term: Term,
     pub(crate) number: u64,
@@ -106,16 +106,21 @@ pub(crate) struct RoundKey {
 #[derive(Debug)]
 pub(crate) enum MessageRole {
     /// The message belongs to this round and phase index, and carries these requests.
-    Of(RoundKey, usize, Vec<RequestKey>),
+    InPhase(RoundKey, usize, Vec<RequestKey>),
     /// The message is a response. It belongs to the phase after that of the message that caused it.
     Response,
     /// The message forwards requests to the leader.
     Forward(Vec<RequestKey>),
 }
 
-impl Route {
+impl RoundKind {
     pub(crate) fn round(&'static self, term: Term, number: u64) -> RoundKey {
-        RoundKey { route: self, epoch: 0, term, number, owner: None }
+        RoundKey { kind: self, epoch: 0, term, number, owner: None }
+    }
+
+    /// The key of a round that has no number, such as an election.
+    pub(crate) fn round_of_term(&'static self, term: Term) -> RoundKey {
+        self.round(term, 0)
     }
 }
 
@@ -124,8 +129,8 @@ impl RoundKey {
         Self { owner: Some(owner), ..self }
     }
 
-    pub(crate) fn phase(self, phase: usize) -> MessageRole {
-        MessageRole::Of(self, phase, Vec::new())
+    pub(crate) fn in_phase(self, phase: usize) -> MessageRole {
+        MessageRole::InPhase(self, phase, Vec::new())
     }
 
     /// The term as nodes report it, which includes the epoch.
@@ -133,32 +138,39 @@ impl RoundKey {
         if self.term.instance() == 0 { self.term.in_instance(self.epoch) } else { self.term }
     }
 
-    fn named(&self, template: &str) -> String {
+    fn fill_template(&self, template: &str) -> String {
         text!(template, term = self.term.within_instance().0, number = self.number, owner = self.owner)
     }
 }
 
 impl MessageRole {
-    /// Qualifies the round's key with an epoch and an instance of the hybrid protocol.
-    pub(crate) fn within(mut self, epoch: u64, instance: u64) -> Self {
-        if let Self::Of(key, ..) = &mut self {
+    /// Qualifies the round's key with an epoch.
+    pub(crate) fn in_epoch(mut self, epoch: u64) -> Self {
+        if let Self::InPhase(key, ..) = &mut self {
             key.epoch = key.epoch.max(epoch);
-            if instance > 0 {
-                key.term = key.term.in_instance(instance);
-            }
+        }
+        self
+    }
+
+    /// Qualifies the round's key with an instance of the hybrid protocol.
+    pub(crate) fn in_instance(mut self, instance: u64) -> Self {
+        if instance > 0
+            && let Self::InPhase(key, ..) = &mut self
+        {
+            key.term = key.term.in_instance(instance);
         }
         self
     }
 }
 
 /// The request that an entry holds, if a client sent it.
-pub(crate) fn request_of(entry: EntryRef<'_>) -> Option<RequestKey> {
-    (entry.client != ClientId(0)).then_some((entry.client, entry.number))
+pub(crate) fn request_key(entry: EntryRef<'_>) -> Option<RequestKey> {
+    if entry.client == ClientId(0) { None } else { Some((entry.client, entry.number)) }
 }
 
 macro_rules! dispatch {
     ($($variant:ident $module:ident,)+) => {
-        fn leg(message: &AnyMessage, from: NodeId) -> Option<MessageRole> {
+        fn message_role(message: &AnyMessage, from: NodeId) -> Option<MessageRole> {
             match message {
                 $(AnyMessage::$variant(message) => protocols::$module::phases::message_role(message, from),)+
             }
@@ -171,104 +183,118 @@ quorumscope_core::with_protocols!(dispatch);
 #[derive(Debug, Default)]
 pub struct Charts {
     /// The range of timeline positions that was last searched.
-    searched: Option<(u64, u64)>,
+    searched_range: Option<(u64, u64)>,
     rounds: Vec<Round>,
     drafts: Vec<ChartDraft>,
-    shown: Option<usize>,
+    shown_draft: Option<usize>,
 }
 
 impl Charts {
     /// Returns the chart for `time`, or `None` if it is unchanged since the last call.
-    pub fn follow(&mut self, timeline: &Timeline, time: Time) -> Option<Chart> {
-        let middle = timeline.position_at(time) / STRIDE * STRIDE;
+    pub fn chart_if_changed(&mut self, timeline: &Timeline, time: Time) -> Option<Chart> {
+        let middle = timeline.position_at(time) / WINDOW_STEP_RECORDS * WINDOW_STEP_RECORDS;
         let first = middle.saturating_sub(WINDOW_RECORDS);
-        let last = (middle + STRIDE + WINDOW_RECORDS).min(timeline.len());
-        let window_moved = self.searched != Some((first, last));
+        let last = (middle + WINDOW_STEP_RECORDS + WINDOW_RECORDS).min(timeline.len());
+        let window_moved = self.searched_range != Some((first, last));
         if window_moved {
-            self.searched = Some((first, last));
-            self.rounds = sort::rounds(timeline, first..last);
-            self.drafts = sort::drafts(&self.rounds);
+            self.searched_range = Some((first, last));
+            self.rounds = sort::collect_rounds(timeline, first..last);
+            self.drafts = sort::draft_charts(&self.rounds);
         }
 
-        let current = sort::current(&self.drafts, time);
-        if current == self.shown && !window_moved {
+        let current = sort::draft_to_show(&self.drafts, time);
+        if current == self.shown_draft && !window_moved {
             return None;
         }
-        self.shown = current;
+        self.shown_draft = current;
         match current {
-            Some(index) => Some(self.chart(&self.drafts[index], timeline)),
+            Some(index) => Some(self.build_chart(&self.drafts[index], timeline)),
             None => Some(Chart::default()),
         }
     }
 
-    fn chart(&self, draft: &ChartDraft, timeline: &Timeline) -> Chart {
-        let keys = || draft.columns.iter().filter_map(|(round, _)| self.rounds[*round].key);
-        let has_rivals = keys()
-            .zip(keys().skip(1))
-            .any(|(previous, next)| (previous.term, previous.owner) != (next.term, next.owner));
+    fn build_chart(&self, draft: &ChartDraft, timeline: &Timeline) -> Chart {
+        let has_competing_leaders = self.has_competing_leaders(draft);
 
         let mut columns = Vec::new();
         let mut start_time = Time(0);
         for &(round_index, kind) in &draft.columns {
             let is_phase = matches!(kind, ColumnKind::Phase(_));
             // With competing leaders, omit client requests and replies, which would obscure the pattern.
-            if has_rivals && !is_phase {
+            if has_competing_leaders && !is_phase {
                 continue;
             }
+
             let round = &self.rounds[round_index];
-            let flights: Vec<Flight> = round.of(kind).filter_map(|trip| flight(trip, timeline)).collect();
+            let flights: Vec<Flight> =
+                round.messages_in(kind).filter_map(|message| flight_of_message(message, timeline)).collect();
             // An empty phase inherits the start time of the previous one.
             if let Some(first) = flights.first() {
                 start_time = first.departed;
             }
+
             let phase_key = if is_phase { round.key } else { None };
             let mut round_label = String::new();
             let mut round_abbreviations = Vec::new();
             if let Some(key) = phase_key
-                && key.route.chained
+                && key.kind.is_chained
             {
-                round_label = key.named(key.route.label);
-                for template in key.route.abbreviations {
-                    round_abbreviations.push(key.named(template));
+                round_label = key.fill_template(key.kind.label);
+                for template in key.kind.abbreviations {
+                    round_abbreviations.push(key.fill_template(template));
                 }
             }
+
             columns.push(PhaseColumn {
                 phase: kind.name(round.key),
                 round: round_label,
                 round_abbreviations,
-                title: title(round, timeline),
-                short_title: short_title(round),
+                title: round_title(round, timeline),
+                short_title: short_round_title(round),
                 term: phase_key.map(RoundKey::global_term),
                 flights,
                 down: crashed_nodes(timeline, start_time),
             });
         }
-        Chart { columns, votes: draft.columns.first().and_then(|(round, _)| votes(&self.rounds[*round])) }
+
+        let votes = draft.columns.first().and_then(|(round_index, _)| vote_location(&self.rounds[*round_index]));
+        Chart { columns, votes }
+    }
+
+    /// Whether the rounds of `draft` differ in their term or their owner.
+    fn has_competing_leaders(&self, draft: &ChartDraft) -> bool {
+        let mut keys = draft.columns.iter().filter_map(|(round_index, _)| self.rounds[*round_index].key);
+        let Some(first) = keys.next() else { return false };
+        keys.any(|key| key.term != first.term || key.owner != first.owner)
     }
 }
 
-fn votes(round: &Round) -> Option<VoteLocation> {
-    let key = round.key.filter(|key| !key.route.counted.is_empty())?;
-    let phase = |&(phase, quorum_label)| (ColumnKind::Phase(phase).name(Some(key)), quorum_label);
-    let phases = key.route.counted.iter().map(phase).collect();
+fn vote_location(round: &Round) -> Option<VoteLocation> {
+    let key = round.key.filter(|key| !key.kind.counted_phases.is_empty())?;
+    let name_phase = |&(phase, quorum_label)| (ColumnKind::Phase(phase).name(Some(key)), quorum_label);
+    let phases = key.kind.counted_phases.iter().map(name_phase).collect();
     Some(VoteLocation {
-        label: key.named(key.route.label),
+        label: key.fill_template(key.kind.label),
         term: key.global_term(),
         phases,
         requests: round.requests.clone(),
     })
 }
 
-fn short_title(round: &Round) -> String {
-    round.key.map_or("Request, not ordered yet".into(), |key| key.named(key.route.title))
+fn short_round_title(round: &Round) -> String {
+    match round.key {
+        Some(key) => key.fill_template(key.kind.title),
+        None => "Request, not ordered yet".into(),
+    }
 }
 
-fn title(round: &Round, timeline: &Timeline) -> String {
-    let name = short_title(round);
-    let operation = round.of(ColumnKind::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
-        Body::RequestSent { operation, .. } => Some(operation),
-        _ => None,
-    });
+fn round_title(round: &Round, timeline: &Timeline) -> String {
+    let name = short_round_title(round);
+    let operation =
+        round.messages_in(ColumnKind::Request).find_map(|message| match &timeline.record(message.position)?.body {
+            Body::RequestSent { operation, .. } => Some(operation),
+            _ => None,
+        });
     match (operation, round.requests.len()) {
         (Some(operation), 1) => text!("{name}: {operation}", name, operation),
         (_, 0 | 1) => name,
@@ -276,19 +302,19 @@ fn title(round: &Round, timeline: &Timeline) -> String {
     }
 }
 
-fn flight(trip: &Trip, timeline: &Timeline) -> Option<Flight> {
-    let record = timeline.record(trip.position)?;
+fn flight_of_message(message: &ChartMessage, timeline: &Timeline) -> Option<Flight> {
+    let record = timeline.record(message.position)?;
     let display = match &record.body {
-        Body::Sent { message, .. } => view_model::peer(message),
+        Body::Sent { message, .. } => view_model::peer_message_display(message),
         Body::RequestSent { number, operation, .. } => {
-            view_model::message(&Content::Request { number: *number, operation: Arc::clone(operation) })
+            view_model::message_display(&Content::Request { number: *number, operation: Arc::clone(operation) })
         }
         Body::ResponseSent { number, outcome, .. } => {
-            view_model::message(&Content::Response { number: *number, outcome: outcome.clone() })
+            view_model::message_display(&Content::Response { number: *number, outcome: outcome.clone() })
         }
         _ => return None,
     };
-    let Trip { from, to, departed, end, .. } = *trip;
+    let ChartMessage { from, to, departed, end, .. } = *message;
     Some(Flight { key: (record.id, 0), from, to, departed, end: end?, display })
 }
 

@@ -18,11 +18,21 @@ use super::operator::OperatorOutcome;
 use super::present::Presentation;
 use super::timeline::MarkKind;
 use crate::protocols::{self, hybrid, replica};
-use crate::text::{Value, Values, fill_texts};
+use crate::text::{TemplateValue, Values, fill_texts};
 
 /// A rule's purpose in one sentence, and the section of the paper that states it. Either may be empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rationale(pub(crate) &'static str, pub(crate) &'static str);
+
+impl Rationale {
+    pub(crate) const fn principle(self) -> &'static str {
+        self.0
+    }
+
+    pub(crate) const fn section(self) -> &'static str {
+        self.1
+    }
+}
 
 /// The way in which an event determines its node's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,38 +89,49 @@ pub(crate) struct Description {
     /// Identifies the kind of a headline: its unfilled template, or that of the inner event if it is nested.
     pub(crate) headline_kind: &'static str,
     explanation: Explanation,
-    pub(crate) step: Option<PhaseStep>,
-    pub(crate) role: Option<RoleCause>,
+    /// The protocol phase that the event begins.
+    pub(crate) phase_step: Option<PhaseStep>,
+    pub(crate) role_cause: Option<RoleCause>,
     pub(crate) succession: Option<Succession>,
-    pub(crate) response: Option<OperatorOutcome>,
+    pub(crate) operator_outcome: Option<OperatorOutcome>,
     pub(crate) mark: Option<MarkKind>,
+    /// The configuration that the node uses from this event on.
     pub(crate) members: Option<Membership>,
-    pub(crate) proof: Option<CommitProof>,
-    pub(crate) support: Option<(&'static str, Vec<NodeId>)>,
+    pub(crate) commit_proof: Option<CommitProof>,
+    /// A template that counts the signers of a commit certificate, and those signers.
+    pub(crate) signers: Option<(&'static str, Vec<NodeId>)>,
 }
 
-/// Names values for the templates of a [`Description`]: `with!(out, term, index = last)`.
-macro_rules! with {
-    ($out:expr, $($values:tt)*) => { $out.with($crate::text::values![$($values)*]) };
+/// Binds values to the placeholders in the templates of a [`Description`]: `bind!(out, term, index = last)`.
+macro_rules! bind {
+    ($out:expr, $($values:tt)*) => { $out.bind_values($crate::text::values![$($values)*]) };
 }
-pub(crate) use with;
+pub(crate) use bind;
 
 impl Description {
     pub(crate) fn new(node: NodeId, wants_text: bool) -> Self {
         let mut out = Self { node, wants_text, ..Self::default() };
-        with!(out, node);
+        bind!(out, node);
         out
+    }
+
+    /// Starts a description that formats its texts.
+    pub(crate) fn with_text(node: NodeId) -> Self {
+        let wants_text = true;
+        Self::new(node, wants_text)
     }
 
     /// Extracts the facts of a protocol event, without text. Returns `None` for other records.
     pub(crate) fn facts(record: &Record) -> Option<Self> {
         let Body::Event(event) = &record.body else { return None };
-        let mut out = Self::new(record.node.unwrap_or_default(), false);
+        let wants_text = false;
+        let mut out = Self::new(record.node.unwrap_or_default(), wants_text);
         describe(event, &mut out);
         Some(out)
     }
 
-    pub(crate) fn with(&mut self, values: Values<'_>) -> &mut Self {
+    /// Defines placeholders for the templates.
+    pub(crate) fn bind_values(&mut self, values: Values<'_>) -> &mut Self {
         if self.wants_text {
             self.values.extend(values.iter().map(|(name, value)| (*name, value.text())));
         }
@@ -118,7 +139,7 @@ impl Description {
     }
 
     /// Defines the placeholder `name` by expanding `template` with the values set so far.
-    pub(crate) fn clause(&mut self, name: &'static str, template: &str) -> &mut Self {
+    pub(crate) fn bind_clause(&mut self, name: &'static str, template: &str) -> &mut Self {
         if self.wants_text {
             self.values.push((name, self.fill(template)));
         }
@@ -126,8 +147,8 @@ impl Description {
     }
 
     /// Sets the clause for the placeholder `{reason}`.
-    pub(crate) fn reason(&mut self, template: &str) -> &mut Self {
-        self.clause("reason", template)
+    pub(crate) fn set_reason(&mut self, template: &str) -> &mut Self {
+        self.bind_clause("reason", template)
     }
 
     /// Sets the sentence. It states only the record's facts, which may contradict the principle if a rule is off.
@@ -144,32 +165,32 @@ impl Description {
     }
 
     /// Sets the event-list line and marks it to be announced by screen readers.
-    pub(crate) fn headline(&mut self, template: &'static str) -> &mut Self {
+    pub(crate) fn set_headline(&mut self, template: &'static str) -> &mut Self {
         self.line = Some((Importance::Headline, template));
         self.headline_kind = template;
         self
     }
 
     /// Sets the event-list line without announcing it.
-    pub(crate) fn detail(&mut self, template: &'static str) -> &mut Self {
+    pub(crate) fn set_detail_line(&mut self, template: &'static str) -> &mut Self {
         self.line = Some((Importance::Detail, template));
         self
     }
 
     /// Sets the principle and its paper section.
-    pub(crate) fn because(&mut self, Rationale(principle, section): Rationale) -> &mut Self {
+    pub(crate) fn set_rationale(&mut self, Rationale(principle, section): Rationale) -> &mut Self {
         self.explanation.principle = principle;
-        self.cites(section)
+        self.set_section(section)
     }
 
     /// Sets only the paper section.
-    pub(crate) fn cites(&mut self, section: &'static str) -> &mut Self {
+    pub(crate) fn set_section(&mut self, section: &'static str) -> &mut Self {
         self.explanation.paper = section;
         self
     }
 
     /// Adds the switchable rules that apply.
-    pub(crate) fn by(&mut self, rules: &[Rule]) -> &mut Self {
+    pub(crate) fn add_rules(&mut self, rules: &[Rule]) -> &mut Self {
         if self.wants_text {
             self.explanation.rules.extend(rules.iter().map(|rule| rule.name()));
         }
@@ -177,7 +198,7 @@ impl Description {
     }
 
     /// Adds a value that determined the outcome to the table below the sentence.
-    pub(crate) fn shows(&mut self, label: &'static str, value: &dyn Value) -> &mut Self {
+    pub(crate) fn show_value(&mut self, label: &'static str, value: &dyn TemplateValue) -> &mut Self {
         if self.wants_text {
             self.explanation.values.push((label, value.text()));
         }
@@ -185,67 +206,68 @@ impl Description {
     }
 
     /// Records that item `number` of `track` enters `phase` in `term`. An index past the last phase completes the item.
-    pub(crate) fn step(&mut self, track: &'static Track, term: Term, number: u64, phase: usize) -> &mut Self {
-        self.step = Some(PhaseStep { track, term, number, phase });
+    pub(crate) fn enter_phase(&mut self, track: &'static Track, term: Term, number: u64, phase: usize) -> &mut Self {
+        self.phase_step = Some(PhaseStep { track, term, number, phase });
         self
     }
 
-    pub(crate) fn role(&mut self, cause: RoleCause) -> &mut Self {
-        self.role = Some(cause);
+    pub(crate) fn set_role_cause(&mut self, cause: RoleCause) -> &mut Self {
+        self.role_cause = Some(cause);
         self
     }
 
     /// Marks the event as the recovery of this protocol's persistent state.
-    pub(crate) fn recovers(&mut self, protocol: &Presentation) -> &mut Self {
-        let (rationale, rules) = protocol.durable;
-        self.because(rationale).by(rules).role(RoleCause::Recovery)
+    pub(crate) fn mark_as_recovery(&mut self, protocol: &Presentation) -> &mut Self {
+        let (rationale, rules) = protocol.persistence;
+        self.set_rationale(rationale).add_rules(rules).set_role_cause(RoleCause::Recovery)
     }
 
-    pub(crate) fn succession(&mut self, succession: Succession) -> &mut Self {
+    pub(crate) fn set_succession(&mut self, succession: Succession) -> &mut Self {
         self.succession = Some(succession);
         self
     }
 
-    pub(crate) fn proves(&mut self, proof: CommitProof) -> &mut Self {
-        self.proof = Some(proof);
+    pub(crate) fn set_commit_proof(&mut self, proof: CommitProof) -> &mut Self {
+        self.commit_proof = Some(proof);
         self
     }
 
     /// Sets the signers of a commit certificate, and a template that counts them as `{have}` of `{of}`.
-    pub(crate) fn signed(&mut self, by: &[NodeId], template: &'static str) -> &mut Self {
-        self.support = Some((template, by.to_vec()));
+    pub(crate) fn set_signers(&mut self, signers: &[NodeId], template: &'static str) -> &mut Self {
+        self.signers = Some((template, signers.to_vec()));
         self
     }
 
     /// Marks the event as a response to an operator request.
-    pub(crate) fn responds(&mut self, response: OperatorOutcome) -> &mut Self {
-        self.response = Some(response);
+    pub(crate) fn set_operator_outcome(&mut self, response: OperatorOutcome) -> &mut Self {
+        self.operator_outcome = Some(response);
         self
     }
 
     /// Gives the event a mark on the timeline.
-    pub(crate) fn mark(&mut self, kind: MarkKind) -> &mut Self {
+    pub(crate) fn set_mark(&mut self, kind: MarkKind) -> &mut Self {
         self.mark = Some(kind);
         self
     }
 
     /// Records that the node uses this configuration from now on.
-    pub(crate) fn adopts(&mut self, members: &Membership) -> &mut Self {
+    pub(crate) fn set_membership(&mut self, members: &Membership) -> &mut Self {
         self.members = Some(members.clone());
         self
     }
 
     /// Wraps the event of an inner protocol. Its texts become the placeholders `{sentence}` and `{line}` of the new
     /// templates, and its role and phase facts are cleared, because they do not apply to the outer protocol.
-    pub(crate) fn nest(&mut self, sentence: &'static str, line: &'static str) -> &mut Self {
-        if let Some((importance, inner)) = self.line {
-            self.clause("line", inner).line = Some((importance, line));
+    pub(crate) fn wrap_inner_event(&mut self, sentence: &'static str, line: &'static str) -> &mut Self {
+        if let Some((importance, inner_line)) = self.line {
+            self.bind_clause("line", inner_line);
+            self.line = Some((importance, line));
         }
-        self.step = None;
-        self.role = None;
+        self.phase_step = None;
+        self.role_cause = None;
         self.succession = None;
-        self.proof = None;
-        self.clause("sentence", self.sentence).set_sentence(sentence)
+        self.commit_proof = None;
+        self.bind_clause("sentence", self.sentence).set_sentence(sentence)
     }
 
     pub(crate) fn fill(&self, template: &str) -> String {
@@ -257,7 +279,9 @@ impl Description {
     }
 
     pub(crate) fn to_explanation(&self) -> Explanation {
-        Explanation { sentence: self.fill(self.sentence) + &self.explanation.sentence, ..self.explanation.clone() }
+        let added_sentences = &self.explanation.sentence;
+        let sentence = self.fill(self.sentence) + added_sentences;
+        Explanation { sentence, ..self.explanation.clone() }
     }
 }
 
@@ -267,10 +291,10 @@ macro_rules! dispatch {
         pub(crate) fn describe(event: &Event, out: &mut Description) {
             match event {
                 $(Event::$variant(event) => protocols::$module::describe::describe(event, out),)+
-                Event::Rounds(event) => hybrid::describe::rounds(event, out),
-                Event::Opening(event) => hybrid::describe::opening(event, out),
-                Event::Evidence(event) => replica::describe::evidence(event, out),
-                Event::Epoch(event) => replica::describe::epoch(event, out),
+                Event::Rounds(event) => hybrid::describe::describe_two_round_event(event, out),
+                Event::Opening(event) => hybrid::describe::describe_opening_event(event, out),
+                Event::Evidence(event) => replica::describe::describe_evidence_event(event, out),
+                Event::Epoch(event) => replica::describe::describe_epoch_event(event, out),
             }
         }
     };

@@ -50,7 +50,7 @@ impl View {
                 }
             }
             Body::RequestSent { client, number, to, operation, attempt } => {
-                if let Some(view) = self.client_mut(*client) {
+                if let Some(client_view) = self.client_mut(*client) {
                     let request = OperationView {
                         number: *number,
                         operation: Arc::clone(operation),
@@ -61,16 +61,16 @@ impl View {
                         completion: None,
                         early: None,
                     };
-                    record_request(view, request);
+                    record_request(client_view, request);
                 }
                 let content = Content::Request { number: *number, operation: Arc::clone(operation) };
                 // A tab reports its own client's requests, but not their delivery.
                 if !self.tabs.clients.contains_key(client) {
-                    self.send(record, Endpoint::Client(*client), Endpoint::Node(*to), content);
+                    self.add_client_message(record, Endpoint::Client(*client), Endpoint::Node(*to), content);
                 }
             }
             Body::RequestCompleted { client, number, verdict, result } => {
-                if let Some(operation) = self.operation(*client, *number) {
+                if let Some(operation) = self.operation_mut(*client, *number) {
                     operation.completion = Some((at, *verdict, result.clone()));
                     if *verdict == Verdict::Early {
                         operation.early = Some(EarlyAckOutcome::Open);
@@ -78,7 +78,7 @@ impl View {
                 }
             }
             Body::ReplyReceived { client, number, by, result, equal, needed } => {
-                if let Some(operation) = self.operation(*client, *number) {
+                if let Some(operation) = self.operation_mut(*client, *number) {
                     record_reply(
                         operation,
                         ReplyView { by: *by, result: result.clone(), equal: *equal, needed: *needed },
@@ -86,22 +86,26 @@ impl View {
                 }
             }
             Body::EarlyAckResolved { client, number, fate, .. } => {
-                if let Some(operation) = self.operation(*client, *number) {
+                if let Some(operation) = self.operation_mut(*client, *number) {
                     operation.early = Some(*fate);
                 }
             }
             Body::ResponseSent { client, number, outcome } => {
                 if let Some(node) = record.node {
                     let content = Content::Response { number: *number, outcome: outcome.clone() };
-                    self.send(record, Endpoint::Node(node), Endpoint::Client(*client), content);
+                    self.add_client_message(record, Endpoint::Node(node), Endpoint::Client(*client), content);
                 }
             }
-            Body::Departed { message, arrives, duplicate } => self.depart(record, *message, *arrives, *duplicate),
-            Body::Delivered { message } => self.deliver(*message, at),
-            Body::Dropped { message, .. } => self.drop_message(*message, at),
+            Body::Departed { message, arrives, duplicate } => {
+                self.fold_departure(record, *message, *arrives, *duplicate)
+            }
+            Body::Delivered { message } => self.fold_delivery(*message, at),
+            Body::Dropped { message, .. } => self.fold_drop(*message, at),
             Body::Held { message } => {
-                if let Some(held) = self.resolve_copy(*message, at).and_then(|key| self.messages.get_mut(&key)) {
-                    held.held = true;
+                if let Some(key) = self.resolve_copy(*message, at)
+                    && let Some(copy) = self.messages.get_mut(&key)
+                {
+                    copy.held = true;
                 }
             }
             Body::LinksCut { cut } => self.cut = small_sort::set(cut.iter().take(MAX_CUT_LINKS).copied()),
@@ -160,7 +164,7 @@ impl View {
                 self.cache_snapshot(id, meta);
             }
         }
-        self.convict(record);
+        self.record_convictions(record);
 
         // An observer that joins late has missed the event that began the epoch.
         if let Body::NodeState(state) = &record.body
@@ -171,8 +175,8 @@ impl View {
     }
 
     /// Adopts a newer epoch, unless a Byzantine node reports it.
-    fn begin_epoch(&mut self, by: Option<NodeId>, epoch: u64, voters: &[NodeId]) {
-        let is_byzantine = by.and_then(|node| self.nodes.get(&node)).is_some_and(|node| node.is_byzantine);
+    fn begin_epoch(&mut self, reporter: Option<NodeId>, epoch: u64, voters: &[NodeId]) {
+        let is_byzantine = reporter.and_then(|node| self.nodes.get(&node)).is_some_and(|node| node.is_byzantine);
         if epoch > self.epoch && !is_byzantine {
             self.epoch = epoch;
             self.voters = voters.iter().take(MAX_ITEMS).copied().collect();
@@ -184,7 +188,7 @@ impl View {
     }
 
     /// Records the convictions that an honest node reports: the first for each culprit.
-    fn convict(&mut self, record: &Record) {
+    fn record_convictions(&mut self, record: &Record) {
         let status = if let Body::Status(change) = &record.body {
             &change.status
         } else if let Body::NodeState(state) = &record.body {
@@ -192,38 +196,40 @@ impl View {
         } else {
             return;
         };
-        let (Some(by), Some(detail)) = (record.node, status.detail.as_deref()) else { return };
-        let is_honest = self.nodes.get(&by).is_some_and(|node| !node.is_byzantine);
+        let Some(reporter) = record.node else { return };
+        let Some(detail) = status.detail.as_deref() else { return };
+        let is_honest = self.nodes.get(&reporter).is_some_and(|node| !node.is_byzantine);
         if !is_honest {
             return;
         }
         for conviction in detail.convictions() {
             if self.nodes.contains_key(&conviction.culprit) {
-                let convicted = ConvictedView { conviction: *conviction, at: record.at, by };
+                let convicted = ConvictedView { conviction: *conviction, at: record.at, by: reporter };
                 self.convicted.entry(conviction.culprit).or_insert(convicted);
             }
         }
     }
 
     /// A client's operation, if the view still holds it.
-    pub(super) fn operation(&mut self, client: ClientId, number: RequestNumber) -> Option<&mut OperationView> {
+    pub(super) fn operation_mut(&mut self, client: ClientId, number: RequestNumber) -> Option<&mut OperationView> {
         self.client_mut(client)?.operations.iter_mut().rfind(|operation| operation.number == number)
     }
 
     /// Adds a client request or response to the messages in flight, keyed by its record's ID.
-    fn send(&mut self, record: &Record, from: Endpoint, to: Endpoint, content: Content) {
+    fn add_client_message(&mut self, record: &Record, from: Endpoint, to: Endpoint, content: Content) {
         if self.messages.len() < MAX_ITEMS {
             let departed = record.at;
-            let view = MessageView { from, to, content, departed, arrives: None, held: false };
-            self.messages.insert((record.id, 0), view);
+            let message = MessageView { from, to, content, departed, arrives: None, held: false };
+            self.messages.insert((record.id, 0), message);
         }
     }
 
     /// The copies of a message that are in flight, with their numbers.
-    pub(super) fn copies(&self, message: RecordId) -> impl Iterator<Item = (u32, &MessageView)> {
-        let (Ok(first) | Err(first)) = self.messages.find_index(&(message, 0));
-        (first..)
-            .map_while(|at| self.messages.get_indexed(at))
+    pub(super) fn copies_in_flight(&self, message: RecordId) -> impl Iterator<Item = (u32, &MessageView)> {
+        // The copies are adjacent in the sorted map. They start here even if the original is gone.
+        let (Ok(first_index) | Err(first_index)) = self.messages.find_index(&(message, 0));
+        (first_index..)
+            .map_while(|index| self.messages.get_indexed(index))
             .take_while(move |((id, _), _)| *id == message)
             .map(|((_, copy), view)| (*copy, view))
     }
@@ -231,26 +237,32 @@ impl View {
     /// The key of the copy of `message` to which a command or a record refers at `now`; `None` if none is in flight.
     #[must_use]
     pub fn resolve_copy(&self, message: RecordId, now: Time) -> Option<(RecordId, u32)> {
-        choose_copy(now, self.copies(message).map(|(copy, view)| (view.arrives, copy, view.held, (message, copy))))
+        let candidates =
+            self.copies_in_flight(message).map(|(copy, view)| (view.arrives, copy, view.held, (message, copy)));
+        choose_copy(now, candidates)
     }
 
-    fn depart(&mut self, record: &Record, message: RecordId, arrives: Option<Time>, duplicate: bool) {
-        if duplicate {
-            let Some((last, view)) = self.copies(message).last() else { return };
-            let copy = MessageView { departed: record.at, arrives, held: false, ..view.clone() };
-            if let Some(number) = last.checked_add(1)
+    fn fold_departure(&mut self, record: &Record, message: RecordId, arrives: Option<Time>, is_duplicate: bool) {
+        if is_duplicate {
+            let Some((last_copy, in_flight)) = self.copies_in_flight(message).last() else { return };
+            let copy = MessageView { departed: record.at, arrives, held: false, ..in_flight.clone() };
+            if let Some(number) = last_copy.checked_add(1)
                 && self.messages.len() < MAX_ITEMS
             {
                 self.messages.insert((message, number), copy);
             }
             return;
         }
-        if let Some(view) = self.messages.get_mut(&(message, 0)) {
-            view.departed = record.at;
-            view.arrives = arrives;
+
+        // A client's message has been in flight since its send record.
+        if let Some(in_flight) = self.messages.get_mut(&(message, 0)) {
+            in_flight.departed = record.at;
+            in_flight.arrives = arrives;
             return;
         }
-        let Some((from, waiting)) = self.take_waiting(message) else { return };
+
+        // A peer message has waited at its sender until now.
+        let Some((from, waiting)) = self.take_waiting_message(message) else { return };
         if self.messages.len() < MAX_ITEMS {
             let from = Endpoint::Node(from);
             let to = Endpoint::Node(waiting.to);
@@ -260,23 +272,23 @@ impl View {
         }
     }
 
-    fn take_waiting(&mut self, message: RecordId) -> Option<(NodeId, WaitingMessage)> {
+    fn take_waiting_message(&mut self, message: RecordId) -> Option<(NodeId, WaitingMessage)> {
         self.nodes.iter_mut().find_map(|(id, node)| Some((*id, node.waiting.remove(&message)?)))
     }
 
-    fn deliver(&mut self, message: RecordId, now: Time) {
+    fn fold_delivery(&mut self, message: RecordId, now: Time) {
         if let Some(key) = self.resolve_copy(message, now) {
             self.messages.remove(&key);
         }
     }
 
-    fn drop_message(&mut self, message: RecordId, now: Time) {
+    fn fold_drop(&mut self, message: RecordId, now: Time) {
         match self.resolve_copy(message, now) {
             Some(key) => {
                 self.messages.remove(&key);
             }
             None => {
-                self.take_waiting(message);
+                self.take_waiting_message(message);
             }
         }
     }
@@ -333,7 +345,7 @@ impl NodeView {
         }
         merge_hard_state(&mut self.hard, write.hard.clone());
         self.writing.push_back(write.clone());
-        self.count_durable();
+        self.update_durable_index();
     }
 
     fn complete_writes(&mut self, through: WriteId) {
@@ -345,11 +357,11 @@ impl NodeView {
             }
             merge_hard_state(&mut self.durable_hard, write.hard);
         }
-        self.count_durable();
+        self.update_durable_index();
     }
 
     /// Computes the durable prefix: the part of the stored log that no pending write touches.
-    fn count_durable(&mut self) {
+    fn update_durable_index(&mut self) {
         let last_untouched = self.writing.iter().filter_map(lowest_changed).min().map(LogIndex::previous);
         let stored = LogIndex(self.stored_base.index.0 + self.stored.len() as u64).min(self.last_index());
         self.durable = last_untouched.map_or(stored, |last_untouched| last_untouched.min(stored));
@@ -361,11 +373,14 @@ impl NodeView {
         }
         self.writing.clear();
         self.writing_since = None;
+
+        // Only the contents of the disk survive.
         self.log.clone_from(&self.stored);
         self.base = self.stored_base;
         self.snapshot.clone_from(&self.stored_snapshot);
         self.hard.clone_from(&self.durable_hard);
-        self.count_durable();
+        self.update_durable_index();
+
         self.status = NodeStatus::default();
         self.state = None;
         self.liveness = Liveness::Crashed;
@@ -382,6 +397,8 @@ impl NodeView {
         self.stored_base = self.base;
         self.snapshot.clone_from(&state.snapshot);
         self.stored_snapshot.clone_from(&state.snapshot);
+
+        // Keep the log up to its first gap.
         self.log.clear();
         for (previous_index, entry) in (self.base.index.0..).zip(&state.log) {
             if entry.index != LogIndex(previous_index + 1) {
@@ -390,21 +407,22 @@ impl NodeView {
             self.log.push(Arc::clone(entry));
         }
         self.stored.clone_from(&self.log);
+
         self.writing.clear();
         self.writing_since = None;
         self.waiting.clear();
         if self.clock.rate_ppm == 0 {
             self.clock.rate_ppm = TRUE_RATE_PPM;
         }
-        self.count_durable();
+        self.update_durable_index();
     }
 }
 
 /// Merges a write's hard state, if any, into the existing one.
-fn merge_hard_state(hard: &mut Option<AnyHard>, later: Option<AnyHard>) {
-    let Some(later) = later else { return };
+fn merge_hard_state(hard: &mut Option<AnyHard>, update: Option<AnyHard>) {
+    let Some(update) = update else { return };
     match hard {
-        Some(hard) => hard.merge(later),
-        None => *hard = Some(later),
+        Some(hard) => hard.merge(update),
+        None => *hard = Some(update),
     }
 }

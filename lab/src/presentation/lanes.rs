@@ -92,8 +92,8 @@ pub struct LaneState {
 }
 
 impl LaneState {
-    fn of(view: &View, node: &NodeView) -> Self {
-        let leads = view.leads(node) && view.role_display(node).ring == RingStyle::Crowned;
+    fn of_node(view: &View, node: &NodeView) -> Self {
+        let leads = view.is_leader(node) && view.role_display(node).ring == RingStyle::Crowned;
         Self { liveness: node.liveness, leads, term: node.status.term, is_byzantine: node.is_byzantine }
     }
 }
@@ -102,23 +102,24 @@ impl LaneState {
 struct WindowFold {
     view: View,
     lanes: Lanes,
+    /// The index in `lanes.flights` of each copy that is in flight.
     in_flight: LiteMap<(RecordId, u32), usize>,
 }
 
 /// A record's effect on a message in flight.
 enum FlightEffect {
-    Leaves(RecordId),
+    Departs(RecordId),
     Ends(RecordId, FlightEnd),
-    Nothing,
+    Unrelated,
 }
 
 fn flight_effect(record: &Record) -> FlightEffect {
     match &record.body {
         Body::Delivered { message } => FlightEffect::Ends(*message, FlightEnd::Arrived(record.at)),
         Body::Dropped { message, reason } => FlightEffect::Ends(*message, FlightEnd::Lost(record.at, *reason)),
-        Body::Departed { message, .. } => FlightEffect::Leaves(*message),
-        Body::RequestSent { .. } | Body::ResponseSent { .. } => FlightEffect::Leaves(record.id),
-        _ => FlightEffect::Nothing,
+        Body::Departed { message, .. } => FlightEffect::Departs(*message),
+        Body::RequestSent { .. } | Body::ResponseSent { .. } => FlightEffect::Departs(record.id),
+        _ => FlightEffect::Unrelated,
     }
 }
 
@@ -127,32 +128,35 @@ impl Timeline {
     pub fn lanes(&mut self, from: Time, to: Time) -> Lanes {
         let first = self.position_at(Time(from.0.saturating_sub(1)));
         let last = self.position_at(to);
-        let mut fold = WindowFold::begin(self.view_at(first).clone(), from);
+        let mut fold = WindowFold::new(self.view_at(first).clone(), from);
         for record in (first..last).filter_map(|position| self.record(position)) {
             fold.observe(record);
         }
+
         // Include phases that began before the window.
-        let earlier = self.position_at(Time(from.0.saturating_sub(to.0.saturating_sub(from.0))));
+        let window_length_us = to.0.saturating_sub(from.0);
+        let lookback_position = self.position_at(Time(from.0.saturating_sub(window_length_us)));
         let is_byzantine = |node: NodeId| fold.view.nodes.get(&node).is_some_and(|node| node.is_byzantine);
-        let records = (earlier..last).filter_map(|position| self.record(position));
-        fold.lanes.rounds = phases::rounds(records.filter(|record| !record.node.is_some_and(is_byzantine)), from);
+        let records = (lookback_position..last).filter_map(|position| self.record(position));
+        fold.lanes.rounds =
+            phases::collect_rounds(records.filter(|record| !record.node.is_some_and(is_byzantine)), from);
         fold.lanes
     }
 }
 
 impl WindowFold {
-    fn begin(view: View, from: Time) -> Self {
+    fn new(view: View, from: Time) -> Self {
         let mut fold = Self { view, lanes: Lanes::default(), in_flight: LiteMap::new() };
         let keys: Vec<(RecordId, u32)> = fold.view.messages.keys().copied().collect();
         for key in keys {
-            fold.depart(key);
+            fold.add_flight(key);
         }
         for (id, node) in &fold.view.nodes {
             fold.lanes.intervals.push(StateInterval {
                 node: *id,
                 from,
                 to: None,
-                state: LaneState::of(&fold.view, node),
+                state: LaneState::of_node(&fold.view, node),
             });
         }
         fold
@@ -162,21 +166,22 @@ impl WindowFold {
         let at = record.at;
         let effect = flight_effect(record);
         if let FlightEffect::Ends(message, end) = effect {
-            self.end(message, at, end);
+            self.end_flight(message, at, end);
         }
         let previous_commit = record.node.and_then(|node| self.view.nodes.get(&node)).map(|node| node.status.commit);
         self.view.fold(record);
-        if let FlightEffect::Leaves(message) = effect {
-            let keys: Vec<(RecordId, u32)> = self.view.copies(message).map(|(copy, _)| (message, copy)).collect();
+        if let FlightEffect::Departs(message) = effect {
+            let keys: Vec<(RecordId, u32)> =
+                self.view.copies_in_flight(message).map(|(copy, _)| (message, copy)).collect();
             for key in keys {
-                self.depart(key);
+                self.add_flight(key);
             }
         }
         self.observe_nodes(record.node, previous_commit, at);
     }
 
     /// Adds a copy that departs, or updates one whose arrival time is now known.
-    fn depart(&mut self, key: (RecordId, u32)) {
+    fn add_flight(&mut self, key: (RecordId, u32)) {
         let Some(message) = self.view.messages.get(&key) else { return };
         let end = FlightEnd::InFlight(message.arrives);
         if let Some(flight) = self.in_flight.get(&key).and_then(|index| self.lanes.flights.get_mut(*index)) {
@@ -189,7 +194,7 @@ impl WindowFold {
             return;
         }
         self.in_flight.insert(key, self.lanes.flights.len());
-        let display = view_model::message(&message.content);
+        let display = view_model::message_display(&message.content);
         self.lanes.flights.push(Flight {
             key,
             from: message.from,
@@ -200,49 +205,52 @@ impl WindowFold {
         });
     }
 
-    fn end(&mut self, message: RecordId, at: Time, end: FlightEnd) {
+    fn end_flight(&mut self, message: RecordId, at: Time, end: FlightEnd) {
         let Some(key) = self.view.resolve_copy(message, at) else { return self.drop_on_departure(message, at, end) };
-        if let Some(flight) = self.in_flight.remove(&key).and_then(|at| self.lanes.flights.get_mut(at)) {
+        if let Some(index) = self.in_flight.remove(&key)
+            && let Some(flight) = self.lanes.flights.get_mut(index)
+        {
             flight.end = end;
         }
     }
 
     /// The network drops some messages on departure, such as on a cut link. The view never has those in flight.
     fn drop_on_departure(&mut self, message: RecordId, departed: Time, end: FlightEnd) {
-        let sender = self.view.nodes.iter().find_map(|(id, node)| Some((*id, node.waiting.get(&message)?)));
-        let (Some((from, sent)), FlightEnd::Lost(_, DropReason::Cut | DropReason::Loss)) = (sender, end) else {
+        if !matches!(end, FlightEnd::Lost(_, DropReason::Cut | DropReason::Loss)) {
             return;
-        };
+        }
+        let waiting_at_sender = self.view.nodes.iter().find_map(|(id, node)| Some((*id, node.waiting.get(&message)?)));
+        let Some((from, waiting)) = waiting_at_sender else { return };
         if self.lanes.flights.len() >= MAX_FLIGHTS {
             self.lanes.omitted += 1;
             return;
         }
         let from = Endpoint::Node(from);
-        let to = Endpoint::Node(sent.to);
-        let display = view_model::peer(&sent.message);
+        let to = Endpoint::Node(waiting.to);
+        let display = view_model::peer_message_display(&waiting.message);
         self.lanes.flights.push(Flight { key: (message, 0), from, to, departed, end, display });
     }
 
-    fn observe_nodes(&mut self, changed: Option<NodeId>, previous_commit: Option<LogIndex>, at: Time) {
+    fn observe_nodes(&mut self, changed_node: Option<NodeId>, previous_commit: Option<LogIndex>, at: Time) {
         for (id, node) in &self.view.nodes {
-            let latest = self.lanes.intervals.iter_mut().rev().find(|interval| interval.node == *id);
+            let latest_interval = self.lanes.intervals.iter_mut().rev().find(|interval| interval.node == *id);
             // A leader also stops leading when the others move to a later view.
-            let is_other_node = changed.is_some_and(|changed| changed != *id);
-            let was_leader = latest.as_ref().is_some_and(|latest| latest.state.leads);
+            let is_other_node = changed_node.is_some_and(|changed_node| changed_node != *id);
+            let was_leader = latest_interval.as_ref().is_some_and(|latest_interval| latest_interval.state.leads);
             if is_other_node && !was_leader {
                 continue;
             }
-            let state = LaneState::of(&self.view, node);
-            if latest.as_ref().is_some_and(|latest| latest.state == state) {
+            let state = LaneState::of_node(&self.view, node);
+            if latest_interval.as_ref().is_some_and(|latest_interval| latest_interval.state == state) {
                 continue;
             }
-            if let Some(latest) = latest {
-                latest.to = Some(at);
+            if let Some(latest_interval) = latest_interval {
+                latest_interval.to = Some(at);
             }
             self.lanes.intervals.push(StateInterval { node: *id, from: at, to: None, state });
         }
 
-        if let Some(id) = changed
+        if let Some(id) = changed_node
             && let Some(node) = self.view.nodes.get(&id)
             && let Some(previous_commit) = previous_commit
             && node.status.commit > previous_commit

@@ -50,7 +50,7 @@ pub enum ChangeMechanism {
 impl MemberStatus {
     /// The membership status of `node` in `members`.
     #[must_use]
-    pub fn of(node: NodeId, members: &Membership) -> Self {
+    pub fn in_configuration(node: NodeId, members: &Membership) -> Self {
         match (members.voters.contains(&node), members.outgoing.contains(&node)) {
             (true, false) if members.is_joint() => Self::Joining,
             (true, _) => Self::Voter,
@@ -74,17 +74,21 @@ impl View {
     #[must_use]
     pub fn role_display(&self, node: &NodeView) -> RoleDisplay {
         let role = node.status.role;
-        let display = view_model::role(self.protocol_name(), node.liveness, role);
-        if node.liveness == Liveness::Up && self.abstains(node) {
+        let display = view_model::role_display(self.protocol_name(), node.liveness, role);
+        if node.liveness == Liveness::Up && self.is_abstaining(node) {
             return display.with_new_disk();
         }
         if role != Role::Leader || node.liveness != Liveness::Up {
             return display;
         }
         let presentation = self.presentation();
-        let label = if self.leads(node) { (presentation.uncrowned)(node) } else { Some(presentation.old_leader) };
+        let label = if self.is_leader(node) {
+            (presentation.ineffective_leader_label)(node)
+        } else {
+            Some(presentation.old_leader_label)
+        };
         match label {
-            Some(label) => display.left_behind(label),
+            Some(label) => display.without_followers(label),
             None => display,
         }
     }
@@ -92,14 +96,14 @@ impl View {
     /// Whether a node abstains from voting because it lost its disk. In Raft this depends on a rule that can be
     /// disabled.
     #[must_use]
-    pub fn abstains(&self, node: &NodeView) -> bool {
+    pub fn is_abstaining(&self, node: &NodeView) -> bool {
         node.new_disk && (self.is_bft() || node.status.role == Role::Learner)
     }
 
     /// The protocol's name for one leader's period: a term or a view.
     #[must_use]
-    pub fn era(&self) -> &'static str {
-        self.presentation().era
+    pub fn term_noun(&self) -> &'static str {
+        self.presentation().term_noun
     }
 
     /// The properties that are checked after every event of a simulated run.
@@ -117,9 +121,9 @@ impl View {
     /// The epoch of a term. Each epoch certificate names the last term of the epoch that it ends.
     #[must_use]
     pub fn epoch_of(&self, term: Term) -> u64 {
-        let honest = self.nodes.values().filter(|node| !node.is_byzantine);
-        let links = honest.map(NodeView::links).max_by_key(|links| links.len()).unwrap_or_default();
-        links.iter().filter(|link| link.checkpoint.term.instance() < term.instance()).count() as u64
+        let honest_nodes = self.nodes.values().filter(|node| !node.is_byzantine);
+        let proofs = honest_nodes.map(NodeView::epoch_proofs).max_by_key(|proofs| proofs.len()).unwrap_or_default();
+        proofs.iter().filter(|proof| proof.checkpoint.term.instance() < term.instance()).count() as u64
     }
 
     /// A node's membership status in the current configuration.
@@ -131,7 +135,7 @@ impl View {
     /// Like `member_status`, with a given configuration.
     #[must_use]
     pub fn member_status_in(&self, id: NodeId, members: &Membership) -> MemberStatus {
-        let status = MemberStatus::of(id, members);
+        let status = MemberStatus::in_configuration(id, members);
         match self.change_mechanism() {
             ChangeMechanism::ByEpochs if status == MemberStatus::Spare => {
                 // A node that never voted stores nothing.
@@ -145,7 +149,7 @@ impl View {
     /// Whether the protocol tolerates Byzantine nodes, and so uses signatures and Byzantine quorums.
     #[must_use]
     pub fn is_bft(&self) -> bool {
-        self.protocol_name().signs()
+        self.protocol_name().is_bft()
     }
 
     /// Whether a node is the leader at the cursor, rather than merely believing that it is.
@@ -154,27 +158,27 @@ impl View {
     /// leader may not know this if it has restarted or is Byzantine. A deposed Raft leader counts as leader until it
     /// sees a higher term.
     #[must_use]
-    pub fn leads(&self, node: &NodeView) -> bool {
+    pub fn is_leader(&self, node: &NodeView) -> bool {
         let is_running = matches!(node.liveness, Liveness::Up | Liveness::Paused);
-        is_running && node.status.role == Role::Leader && !self.is_over(node.status.term)
+        is_running && node.status.role == Role::Leader && !self.is_view_abandoned(node.status.term)
     }
 
     /// Whether so many voters have left a view that no quorum remains in it.
-    fn is_over(&self, term: Term) -> bool {
+    fn is_view_abandoned(&self, term: Term) -> bool {
         if !self.is_bft() {
             return false;
         }
         let quorum = ByzantineQuorum::of(&self.voters, false);
         let has_left = |voter: &&NodeId| self.nodes.get(*voter).is_some_and(|node| node.status.term > term);
-        let remaining = quorum.voters().len() - quorum.voters().iter().filter(has_left).count();
-        remaining < quorum.needed() as usize
+        let remaining_voters = quorum.voters().len() - quorum.voters().iter().filter(has_left).count();
+        remaining_voters < quorum.needed() as usize
     }
 
     /// The live leader of the highest term.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
-        let leads = |node: &NodeView| node.liveness == Liveness::Up && self.leads(node);
-        let leaders = self.nodes.iter().filter(|(_, node)| leads(node));
+        let is_live_leader = |node: &NodeView| node.liveness == Liveness::Up && self.is_leader(node);
+        let leaders = self.nodes.iter().filter(|(_, node)| is_live_leader(node));
         leaders.max_by_key(|(_, node)| node.status.term).map(|(id, _)| *id)
     }
 
@@ -204,8 +208,9 @@ impl View {
     #[must_use]
     pub fn members(&self) -> Membership {
         let leader = self.leader().and_then(|leader| self.nodes.get(&leader));
-        let newest = || self.nodes.values().max_by_key(|node| (node.term_at(node.last_index()), node.last_index()));
-        leader.or_else(newest).map(|node| self.members_at(node)).unwrap_or_default()
+        let most_up_to_date_node =
+            || self.nodes.values().max_by_key(|node| (node.term_at(node.last_index()), node.last_index()));
+        leader.or_else(most_up_to_date_node).map(|node| self.members_at(node)).unwrap_or_default()
     }
 }
 
@@ -224,25 +229,25 @@ mod tests {
         run.simulation().view()
     }
 
-    fn statuses(view: &View) -> Vec<MemberStatus> {
+    fn member_statuses(view: &View) -> Vec<MemberStatus> {
         let members = view.members();
-        view.nodes.keys().map(|node| MemberStatus::of(*node, &members)).collect()
+        view.nodes.keys().map(|node| MemberStatus::in_configuration(*node, &members)).collect()
     }
 
     #[test]
     fn spare_nodes_become_learners_and_then_voters() {
         use MemberStatus::{Learner, Spare, Voter};
-        assert_eq!(statuses(&view_at(900)), [Voter, Voter, Voter, Spare, Spare]);
-        assert_eq!(statuses(&view_at(1_400)), [Voter, Voter, Voter, Learner, Learner]);
-        let after = statuses(&view_at(2_400));
-        assert_eq!(after[3..], [Voter, Voter]);
-        assert_eq!(after.iter().filter(|status| **status == Spare).count(), 2);
+        assert_eq!(member_statuses(&view_at(900)), [Voter, Voter, Voter, Spare, Spare]);
+        assert_eq!(member_statuses(&view_at(1_400)), [Voter, Voter, Voter, Learner, Learner]);
+        let final_statuses = member_statuses(&view_at(2_400));
+        assert_eq!(final_statuses[3..], [Voter, Voter]);
+        assert_eq!(final_statuses.iter().filter(|status| **status == Spare).count(), 2);
     }
 
     #[test]
     fn joint_configuration_distinguishes_joining_and_leaving() {
         let joint = (1_500..1_600).map(view_at).find(|view| view.members().is_joint()).expect("it is joint once");
-        let statuses = statuses(&joint);
+        let statuses = member_statuses(&joint);
         let count = |status| statuses.iter().filter(|other| **other == status).count();
         assert_eq!((count(MemberStatus::Voter), count(MemberStatus::Joining), count(MemberStatus::Leaving)), (1, 2, 2));
     }
@@ -250,7 +255,7 @@ mod tests {
     #[test]
     fn nodes_use_configuration_from_their_log() {
         let view = view_at(1_400);
-        let all: Vec<Membership> = view.nodes.values().map(|node| view.members_at(node)).collect();
-        assert!(all.iter().all(|members| *members == view.members()));
+        let configurations: Vec<Membership> = view.nodes.values().map(|node| view.members_at(node)).collect();
+        assert!(configurations.iter().all(|members| *members == view.members()));
     }
 }

@@ -24,14 +24,16 @@ pub enum Milestone {
 impl Milestone {
     /// Returns the milestone that `record` reports, if any.
     #[must_use]
-    pub fn of(record: &Record) -> Option<Self> {
+    pub fn from_record(record: &Record) -> Option<Self> {
         if let Body::Sent { message, .. } = &record.body {
-            return chunk_index(message).map(Self::ChunkSent);
+            return snapshot_index_of_chunk(message).map(Self::ChunkSent);
         }
+
         let facts = Description::facts(record)?;
         if matches!(facts.succession, Some(Succession::Campaigned | Succession::GaveUp)) {
             return Some(Self::LeaderSuspected);
         }
+
         // Raft's mark belongs to the sender, and appears even if the follower is unreachable.
         let is_raft = matches!(record.body, Body::Event(Event::Raft(_)));
         match facts.mark? {
@@ -42,7 +44,7 @@ impl Milestone {
     }
 }
 
-fn chunk_index(message: &AnyMessage) -> Option<LogIndex> {
+fn snapshot_index_of_chunk(message: &AnyMessage) -> Option<LogIndex> {
     if let AnyMessage::Raft(raft::Message::InstallSnapshot(install)) = message {
         return Some(install.meta.index);
     }

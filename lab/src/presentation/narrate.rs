@@ -29,20 +29,23 @@ pub struct EventLine {
 
 /// The event-list line for `record`, if it has one. `lookup` finds the record that sent a message.
 #[must_use]
-pub fn line<'a>(
+pub fn event_line<'a>(
     record: &Record,
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
 ) -> Option<EventLine> {
     // Most records have no line, so check that before formatting any text.
-    describe(record, protocol.presentation(), &lookup, false).line?;
-    describe(record, protocol.presentation(), &lookup, true).to_line()
+    let describe_record = |wants_text| describe(record, protocol.presentation(), &lookup, wants_text);
+    describe_record(false).line?;
+    describe_record(true).to_line()
 }
 
 /// The kind of the headline of `record`, if its line is one. This formats no text.
 pub(super) fn headline_kind(record: &Record, protocol: ProtocolName) -> Option<&'static str> {
-    let description = describe(record, protocol.presentation(), &|_| None, false);
-    matches!(description.line, Some((Importance::Headline, _))).then_some(description.headline_kind)
+    let wants_text = false;
+    let description = describe(record, protocol.presentation(), &|_| None, wants_text);
+    let is_headline = matches!(description.line, Some((Importance::Headline, _)));
+    if is_headline { Some(description.headline_kind) } else { None }
 }
 
 #[cfg(test)]
@@ -52,7 +55,7 @@ mod tests {
     use quorumscope_core::record::{Body, Endpoint};
     use quorumscope_core::types::{Incarnation, MonoTime, NodeId, Term, Time};
 
-    fn line_of(body: Body) -> Option<(String, Importance)> {
+    fn text_and_importance(body: Body) -> Option<(String, Importance)> {
         let record = Record {
             id: RecordId { origin: NodeId(0), sequence: 1 },
             cause: None,
@@ -62,16 +65,22 @@ mod tests {
             body,
             evaluations: Vec::new(),
         };
-        line(&record, ProtocolName::Raft, |_| None).map(|line| (line.text, line.importance))
+        event_line(&record, ProtocolName::Raft, |_| None).map(|line| (line.text, line.importance))
     }
 
     #[test]
     fn election_lines_are_headlines() {
         let candidate = Body::Event(Event::BecameCandidate { term: Term(2) }.into());
-        assert_eq!(line_of(candidate), Some(("n1 became candidate in term 2".into(), Importance::Headline)));
+        assert_eq!(
+            text_and_importance(candidate),
+            Some(("n1 became candidate in term 2".into(), Importance::Headline))
+        );
         let votes = vec![NodeId(1), NodeId(2), NodeId(4)];
         let leader = Body::Event(Event::BecameLeader { term: Term(2), votes }.into());
-        assert_eq!(line_of(leader), Some(("n1 became leader in term 2 with 3 votes".into(), Importance::Headline)));
+        assert_eq!(
+            text_and_importance(leader),
+            Some(("n1 became leader in term 2 with 3 votes".into(), Importance::Headline))
+        );
     }
 
     #[test]
@@ -80,17 +89,26 @@ mod tests {
             let incarnation = Incarnation(count);
             Body::Started { incarnation, mono: MonoTime(0), rate_ppm: 1_000_000, new_disk }
         };
-        assert_eq!(line_of(started(1, false)), Some(("n1 started".into(), Importance::Detail)));
-        assert_eq!(line_of(started(2, false)), Some(("n1 restarted from its store".into(), Importance::Headline)));
-        let wiped = "n1 started with a new disk, and may not vote";
-        assert_eq!(line_of(started(2, true)), Some((wiped.into(), Importance::Headline)));
+        assert_eq!(text_and_importance(started(1, false)), Some(("n1 started".into(), Importance::Detail)));
+        assert_eq!(
+            text_and_importance(started(2, false)),
+            Some(("n1 restarted from its store".into(), Importance::Headline))
+        );
+        let new_disk_text = "n1 started with a new disk, and may not vote";
+        assert_eq!(text_and_importance(started(2, true)), Some((new_disk_text.into(), Importance::Headline)));
     }
 
     #[test]
     fn link_cuts_and_heals_are_headlines() {
-        let ends = (Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)));
-        assert_eq!(line_of(Body::LinksCut { cut: vec![ends] }), Some(("Link cut: n1→n2".into(), Importance::Headline)));
-        assert_eq!(line_of(Body::LinksCut { cut: vec![] }), Some(("Network healed".into(), Importance::Headline)));
+        let link = (Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)));
+        assert_eq!(
+            text_and_importance(Body::LinksCut { cut: vec![link] }),
+            Some(("Link cut: n1→n2".into(), Importance::Headline))
+        );
+        assert_eq!(
+            text_and_importance(Body::LinksCut { cut: vec![] }),
+            Some(("Network healed".into(), Importance::Headline))
+        );
     }
 
     #[test]
@@ -107,7 +125,7 @@ mod tests {
                 body,
                 evaluations: Vec::new(),
             };
-            assert_eq!(line(&restated, ProtocolName::Raft, |_| None), None);
+            assert_eq!(event_line(&restated, ProtocolName::Raft, |_| None), None);
             let mut timeline = crate::presentation::timeline::Timeline::new();
             timeline.push(vec![restated]);
             assert_eq!(timeline.marks(), []);
@@ -116,6 +134,6 @@ mod tests {
 
     #[test]
     fn timer_expiry_has_no_line() {
-        assert_eq!(line_of(Body::DeadlineReached), None);
+        assert_eq!(text_and_importance(Body::DeadlineReached), None);
     }
 }

@@ -36,10 +36,10 @@ pub enum OperatorOutcome {
 impl OperatorOutcome {
     /// The response that a record represents, if any.
     #[must_use]
-    pub fn of(record: &Record) -> Option<Self> {
+    pub fn from_record(record: &Record) -> Option<Self> {
         match record.body {
             Body::Started { new_disk: true, .. } => Some(Self::NewDisk),
-            _ => Description::facts(record)?.response,
+            _ => Description::facts(record)?.operator_outcome,
         }
     }
 }

@@ -70,8 +70,8 @@ pub struct PaperRule {
     pub operands: Vec<String>,
     /// The name of the list of nodes that follows the operands; empty if there is none.
     pub nodes: String,
-    passed: String,
-    failed: String,
+    passed_template: String,
+    failed_template: String,
     pub(super) highlights: Vec<Highlight>,
 }
 
@@ -92,8 +92,8 @@ impl ProtocolName {
         // This is not a field of `Presentation`, which figures and tabs also link.
         static PAPERS: LazyLock<[Option<Paper>; 2]> = LazyLock::new(|| {
             [
-                Paper::read(ProtocolName::Raft, raft::variables::PAPER, raft::variables::list).ok(),
-                Paper::read(ProtocolName::Pbft, pbft::variables::PAPER, pbft::variables::list).ok(),
+                Paper::read(ProtocolName::Raft, raft::variables::PAPER, raft::variables::list_variables).ok(),
+                Paper::read(ProtocolName::Pbft, pbft::variables::PAPER, pbft::variables::list_variables).ok(),
             ]
         });
         let protocol = if self == Self::Hybrid { Self::Pbft } else { self };
@@ -129,9 +129,9 @@ impl PaperRule {
     #[must_use]
     pub fn describes(&self, evaluation: &Evaluation) -> bool {
         let operand_count = evaluation.operands.len();
-        let expected = self.operands.len();
-        let has_node_list = operand_count > expected && !self.nodes.is_empty();
-        evaluation.rule == self.name && (operand_count == expected || has_node_list)
+        let expected_count = self.operands.len();
+        let has_node_list = operand_count > expected_count && !self.nodes.is_empty();
+        evaluation.rule == self.name && (operand_count == expected_count || has_node_list)
     }
 
     /// Whether a breakpoint on this rule stops at `outcome`: a check does not hold, or another rule applies.
@@ -148,9 +148,9 @@ impl PaperRule {
 
     /// The values of `evaluation` in the paper's notation, such as `log[4].term = 2, prevLogTerm = 3`.
     #[must_use]
-    pub fn values(&self, evaluation: &Evaluation) -> String {
-        let uses_failed = evaluation.outcome != RuleOutcome::Passed && !self.failed.is_empty();
-        let template = if uses_failed { &self.failed } else { &self.passed };
+    pub fn format_values(&self, evaluation: &Evaluation) -> String {
+        let uses_failed_template = evaluation.outcome != RuleOutcome::Passed && !self.failed_template.is_empty();
+        let template = if uses_failed_template { &self.failed_template } else { &self.passed_template };
         substitute(template, &|name| {
             let values: Vec<String> = self.operand(name, evaluation)?.iter().map(ToString::to_string).collect();
             Some(if values.is_empty() { "none".into() } else { values.join(", ") })
@@ -167,12 +167,12 @@ impl PaperRule {
     }
 }
 
-fn required(table: Value<'_>, key: &str) -> Result<String> {
+fn required_text(table: Value<'_>, key: &str) -> Result<String> {
     Ok(table.require(key)?.text()?.into())
 }
 
-fn optional(table: Value<'_>, key: &str) -> Result<String> {
-    if table.get(key).is_some() { required(table, key) } else { Ok(String::new()) }
+fn optional_text(table: Value<'_>, key: &str) -> Result<String> {
+    if table.get(key).is_some() { required_text(table, key) } else { Ok(String::new()) }
 }
 
 fn read_handler(table: Value<'_>) -> Result<Handler> {
@@ -182,9 +182,9 @@ fn read_handler(table: Value<'_>) -> Result<Handler> {
         rules.push(read_rule(rule)?);
     }
     Ok(Handler {
-        name: required(table, "name")?,
-        title: required(table, "title")?,
-        source: required(table, "source")?,
+        name: required_text(table, "name")?,
+        title: required_text(table, "title")?,
+        source: required_text(table, "source")?,
         rules,
     })
 }
@@ -215,22 +215,24 @@ fn read_rule(table: Value<'_>) -> Result<PaperRule> {
     for highlight in table.tables("highlight")? {
         highlights.push(read_highlight(highlight)?);
     }
+
     let switch = match table.get("switch") {
         Some(name) => Some(Rule::named(name.text()?).ok_or_else(|| name.error("unknown rule"))?),
         None => None,
     };
+
     Ok(PaperRule {
-        name: required(table, "name")?,
-        number: optional(table, "number")?,
+        name: required_text(table, "name")?,
+        number: optional_text(table, "number")?,
         kind: KINDS[table.require("kind")?.one_of("kind", vec!["check", "condition", "action"])?],
         is_extension: table.read("extension", Value::flag)?.unwrap_or(false),
-        title: required(table, "title")?,
-        why: required(table, "why")?,
+        title: required_text(table, "title")?,
+        why: required_text(table, "why")?,
         switch,
         operands,
-        nodes: optional(table, "nodes")?,
-        passed: required(table, "passed")?,
-        failed: optional(table, "failed")?,
+        nodes: optional_text(table, "nodes")?,
+        passed_template: required_text(table, "passed")?,
+        failed_template: optional_text(table, "failed")?,
         highlights,
     })
 }
@@ -238,12 +240,12 @@ fn read_rule(table: Value<'_>) -> Result<PaperRule> {
 fn read_highlight(table: Value<'_>) -> Result<Highlight> {
     let table = table.table("a highlight", &["log", "index", "through", "votes", "sequence", "phase"])?;
     Ok(Highlight {
-        log: optional(table, "log")?,
-        index: optional(table, "index")?,
-        through: optional(table, "through")?,
-        votes: optional(table, "votes")?,
-        sequence: optional(table, "sequence")?,
-        phase: optional(table, "phase")?,
+        log: optional_text(table, "log")?,
+        index: optional_text(table, "index")?,
+        through: optional_text(table, "through")?,
+        votes: optional_text(table, "votes")?,
+        sequence: optional_text(table, "sequence")?,
+        phase: optional_text(table, "phase")?,
     })
 }
 
@@ -260,10 +262,10 @@ mod tests {
             for rule in paper.rules() {
                 let name = &rule.name;
                 assert_eq!(paper.rules().filter(|other| other.name == *name).count(), 1, "{name}");
-                assert!(rule.switch.is_none_or(|switch| protocol.has(switch)), "{name}");
+                assert!(rule.switch.is_none_or(|switch| protocol.has_rule(switch)), "{name}");
 
                 let is_operand = |word: &str| rule.operands.iter().any(|operand| operand == word);
-                for part in rule.passed.split('{').skip(1).chain(rule.failed.split('{').skip(1)) {
+                for part in rule.passed_template.split('{').skip(1).chain(rule.failed_template.split('{').skip(1)) {
                     let placeholder = part.split('}').next().unwrap();
                     assert!(is_operand(placeholder) || placeholder == rule.nodes, "{name}: {placeholder}");
                 }

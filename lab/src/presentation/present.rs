@@ -12,62 +12,64 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::describe::{Description, Rationale};
 use super::explanation::committed::{self, CommitSupport};
 use super::explanation::{LeaderRounds, Lookup, Records, role};
-use super::view_model::{Board, Delivery, MessageDisplay, MessageLabel, MessageStyle, NodeSet, ThreatDisplay, VoteTag};
+use super::view_model::{
+    Board, MessageContext, MessageDisplay, MessageLabel, MessageStyle, NodeSet, ThreatDisplay, VoteTag,
+};
 use crate::protocols;
 use crate::protocols::ProtocolName;
 use crate::view::{NodeView, View};
 
 /// Builds a vote board with at most the given number of columns.
-type DrawBoard = fn(&View, usize) -> Board;
+type BuildBoard = fn(&View, usize) -> Board;
 
 /// A protocol's vocabulary and display functions.
 pub struct Presentation {
     /// The protocol's display name.
     pub title: &'static str,
     /// The protocol's name for one leader's period: term, view or ballot.
-    pub era: &'static str,
+    pub term_noun: &'static str,
     /// A phrase that says where clients send their requests.
     pub request_routing: &'static str,
     /// Whether leaders rotate during normal operation.
-    pub rotates: bool,
+    pub rotates_leaders: bool,
     /// Whether scenarios open with the phase diagram, because that is how the protocol is usually drawn.
-    pub by_phase: bool,
+    pub opens_with_phase_chart: bool,
     /// Returns a protocol-specific explanation of why there is no leader.
-    pub leaderless: fn(&View) -> Option<&'static str>,
+    pub explain_no_leader: fn(&View) -> Option<&'static str>,
     /// The name of an inner protocol, if the term belongs to one.
-    pub(crate) inner_era: fn(Term) -> Option<&'static str>,
+    pub(crate) inner_protocol_name: fn(Term) -> Option<&'static str>,
     pub(crate) role_label: fn(Role) -> &'static str,
     /// The label for the leader of a past view.
-    pub(crate) old_leader: &'static str,
+    pub(crate) old_leader_label: &'static str,
     /// The label for a node that won an election but has no followers; `None` for an effective leader.
-    pub(crate) uncrowned: fn(&NodeView) -> Option<&'static str>,
+    pub(crate) ineffective_leader_label: fn(&NodeView) -> Option<&'static str>,
     /// The state shown next to a node, in a fixed number of lines.
-    pub(crate) notes: fn(&NodeView) -> Vec<String>,
+    pub(crate) node_notes: fn(&NodeView) -> Vec<String>,
     /// A candidate's action: completes "n1 …".
-    pub(crate) campaigned: &'static str,
+    pub(crate) campaign_phrase: &'static str,
     /// The protocol-specific message kinds, for the help panel.
-    pub(crate) kinds: &'static [&'static MessageStyle],
+    pub(crate) message_styles: &'static [&'static MessageStyle],
     /// The contents of its hard state: completes "n1 began to write …".
-    pub(crate) hard_state: &'static str,
+    pub(crate) hard_state_phrase: &'static str,
     /// The principle behind its persistent state, and the rules that enforce it.
-    pub(crate) durable: (Rationale, &'static [Rule]),
+    pub(crate) persistence: (Rationale, &'static [Rule]),
     /// The rules that prevent a node with a new disk from voting.
-    pub(crate) new_disk: &'static [Rule],
+    pub(crate) new_disk_rules: &'static [Rule],
     pub(crate) sections: Sections,
     /// The principle behind a commit.
-    pub(crate) commit: Rationale,
+    pub(crate) commit_rationale: Rationale,
     /// The switchable rules that govern commits.
     pub(crate) commit_rules: &'static [Rule],
     /// The principle by which an entry is superseded by another at the same index.
-    pub(crate) conflict: Rationale,
+    pub(crate) conflict_rationale: Rationale,
     /// The sentence template for a commit, with `{index}` or `{entry}`.
-    pub(crate) decided: &'static str,
+    pub(crate) commit_sentence: &'static str,
     /// The event-list template for a commit, with `{index}`.
-    pub(crate) decided_line: &'static str,
-    /// A protocol-specific caption for a commit in the animation. `None` falls back to `decided_line`.
-    pub(crate) flash: fn(&View, LogIndex) -> Option<String>,
+    pub(crate) commit_line: &'static str,
+    /// A protocol-specific caption for a commit in the animation. `None` falls back to `commit_line`.
+    pub(crate) commit_caption: fn(&View, LogIndex) -> Option<String>,
     /// The name of the vote board, and the function that builds it.
-    pub(crate) board: Option<(&'static str, DrawBoard)>,
+    pub(crate) board: Option<(&'static str, BuildBoard)>,
     /// The configuration that a node uses.
     pub(crate) members_at: fn(&View, &NodeView) -> Membership,
     /// Whether a voter (first argument) rejects a candidate (second argument) because of the candidate's log.
@@ -76,13 +78,13 @@ pub struct Presentation {
     pub(crate) vote_tags: fn(&NodeView) -> Vec<VoteTag>,
     pub(crate) threat: fn(&NodeView) -> Option<ThreatDisplay>,
     /// The text of a message in the cluster picture. `None` falls back to the message's display name.
-    pub(crate) message_label: fn(&AnyMessage, Delivery<'_>) -> Option<MessageLabel>,
+    pub(crate) message_label: fn(&AnyMessage, MessageContext<'_>) -> Option<MessageLabel>,
     /// The values that a node has accepted but keeps outside its log until they commit.
-    pub(crate) accepted: fn(&NodeView) -> Vec<Entry>,
+    pub(crate) accepted_entries: fn(&NodeView) -> Vec<Entry>,
     /// The sets of nodes that back a value or a leader, oldest first.
     pub(crate) node_sets: fn(&View) -> Vec<NodeSet>,
     /// The nodes whose copies or votes committed an entry.
-    pub(crate) support: fn(Records<'_, '_>, &View, LogIndex, Term) -> CommitSupport,
+    pub(crate) commit_support: fn(Records<'_, '_>, &View, LogIndex, Term) -> CommitSupport,
     /// Explains why an entry is committed. The description has the placeholders `{node}` and `{entry}`.
     pub(crate) explain_committed: fn(Records<'_, '_>, &View, LogIndex, Term, &mut Description),
     /// Explains why an entry is not committed yet, with the same placeholders.
@@ -90,7 +92,7 @@ pub struct Presentation {
     /// Finds the record that gave a voter its role, among that voter's own records.
     pub(crate) role_cause: for<'a> fn(Records<'_, 'a>, &NodeView) -> Option<&'a Record>,
     /// The heartbeat rounds of a node, if it is the leader.
-    pub rounds: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, &View, NodeId) -> Option<LeaderRounds>,
+    pub leader_rounds: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, &View, NodeId) -> Option<LeaderRounds>,
 }
 
 /// The paper's sections on topics that all protocols share.
@@ -105,41 +107,41 @@ impl Presentation {
     /// Defaults that fit any protocol with an elected leader and a log.
     pub(crate) const BASE: Self = Self {
         title: "",
-        era: "term",
+        term_noun: "term",
         request_routing: "to the client's last known leader",
-        rotates: false,
-        by_phase: false,
-        leaderless: |_| None,
-        inner_era: |_| None,
+        rotates_leaders: false,
+        opens_with_phase_chart: false,
+        explain_no_leader: |_| None,
+        inner_protocol_name: |_| None,
         role_label: Role::name,
-        old_leader: "old leader",
-        uncrowned: |_| None,
-        notes: |_| Vec::new(),
-        campaigned: "asked for votes",
-        kinds: &[],
-        hard_state: "its persistent state",
-        durable: (Rationale("", ""), &[]),
-        new_disk: &[],
+        old_leader_label: "old leader",
+        ineffective_leader_label: |_| None,
+        node_notes: |_| Vec::new(),
+        campaign_phrase: "asked for votes",
+        message_styles: &[],
+        hard_state_phrase: "its persistent state",
+        persistence: (Rationale("", ""), &[]),
+        new_disk_rules: &[],
         sections: Sections { network: "", clients: "", retries: "", snapshots: "" },
-        commit: Rationale("", ""),
+        commit_rationale: Rationale("", ""),
         commit_rules: &[],
-        conflict: Rationale("", ""),
-        decided: "Entry {index} is committed.",
-        decided_line: "entry {index} is committed",
-        flash: |_, _| None,
+        conflict_rationale: Rationale("", ""),
+        commit_sentence: "Entry {index} is committed.",
+        commit_line: "entry {index} is committed",
+        commit_caption: |_, _| None,
         board: None,
         members_at: View::members_in_log,
         rejects_log: |_, _| false,
         vote_tags: |_| Vec::new(),
         threat: |_| None,
         message_label: |_, _| None,
-        accepted: |_| Vec::new(),
+        accepted_entries: |_| Vec::new(),
         node_sets: |_| Vec::new(),
-        support: |_, view, index, _| committed::known_to(view, index),
+        commit_support: |_, view, index, _| committed::support_from_commit_indexes(view, index),
         explain_committed: |_, _, _, _, out| _ = out.set_sentence("Entry {entry} is committed."),
         explain_uncommitted: |_, _, _, out| _ = out.set_sentence("Entry {entry} is not committed yet."),
-        role_cause: |records, _| role::latest_change(records),
-        rounds: |_, _, _, _| None,
+        role_cause: |records, _| role::latest_role_change(records),
+        leader_rounds: |_, _, _, _| None,
     };
 }
 
@@ -152,16 +154,16 @@ impl View {
 
     /// The caption for a commit, for example `entry 3 is committed`.
     #[must_use]
-    pub fn decided_caption(&self, index: LogIndex) -> String {
+    pub fn commit_caption(&self, index: LogIndex) -> String {
         let presentation = self.presentation();
-        (presentation.flash)(self, index)
-            .unwrap_or_else(|| crate::text::text!(presentation.decided_line, index = index.0))
+        (presentation.commit_caption)(self, index)
+            .unwrap_or_else(|| crate::text::text!(presentation.commit_line, index = index.0))
     }
 
     /// The lines of state to show next to a node.
     #[must_use]
     pub fn notes(&self, node: &NodeView) -> Vec<String> {
-        (self.presentation().notes)(node)
+        (self.presentation().node_notes)(node)
     }
 }
 
@@ -179,7 +181,7 @@ macro_rules! dispatch {
 
         /// The display data of a message between nodes.
         #[must_use]
-        pub fn peer(message: &AnyMessage) -> MessageDisplay {
+        pub fn peer_message_display(message: &AnyMessage) -> MessageDisplay {
             match message {
                 $(AnyMessage::$variant(message) => protocols::$module::messages::display(message),)+
             }
@@ -218,11 +220,14 @@ mod tests {
             run.run_to_end();
             let records = run.take_records();
             let view = run.simulation().view();
-            let lookup = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
+            let lookup =
+                |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|position| &records[position]);
+
             let sentences = records.iter().map(|record| explanation::explain(record, protocol, lookup).sentence);
-            let lines = records.iter().filter_map(|record| Some(narrate::line(record, protocol, lookup)?.text));
-            let reason = |index: &LogIndex| committed::explain_commit(records.iter().rev(), &view, NodeId(1), *index);
-            let commits = view.decided.keys().filter_map(reason).map(|reason| reason.sentence);
+            let lines = records.iter().filter_map(|record| Some(narrate::event_line(record, protocol, lookup)?.text));
+            let explain_index =
+                |index: &LogIndex| committed::explain_commit(records.iter().rev(), &view, NodeId(1), *index);
+            let commits = view.decided.keys().filter_map(explain_index).map(|explanation| explanation.sentence);
             for text in sentences.chain(lines).chain(commits) {
                 assert!(!text.is_empty() && !text.contains(['{', '}']), "{protocol:?}: {text}");
             }

@@ -12,24 +12,24 @@ use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
 use quorumscope_core::wire::RELAY;
 
-use super::describe::{self, Description, Rationale, with};
-use super::explanation::{Lookup, MAX_LINKS};
+use super::describe::{self, Description, Rationale, bind};
+use super::explanation::{Lookup, MAX_CHAIN_LINKS};
 use super::present::Presentation;
 use super::view_model;
-use crate::text::{Value, entries, list, of_term, printable, text};
+use crate::text::{TemplateValue, format_entry_of_term, format_entry_range, format_nodes, printable, text};
 
 pub(crate) const STORE_LOST: &str =
     "A node that lost its store cannot know its earlier votes and promises, so it makes no new ones.";
 pub(crate) const SNAPSHOT: &str = "A [[snapshot]] holds the applied state and the client [[sessions|session]], so it can replace the log up to its index.";
-pub(crate) const EARLY: Rationale = Rationale(
+pub(crate) const EARLY_ACK: Rationale = Rationale(
     "An early acknowledgement only guarantees that this leader has stored the command; a new leader may discard it.",
     "",
 );
 const RETRY: &str =
     "A retry keeps its request number, which the client's [[session]] remembers, so it is applied only once.";
-const UNSYNCED: &str =
+const UNSYNCED_WRITES: &str =
     "A [[crash]] loses every write that is not on disk, and every message that waits for such a write.";
-const UNRELIABLE: &str =
+const UNRELIABLE_NETWORK: &str =
     "The network may lose, duplicate and reorder messages; a sender retries until it gets a reply.";
 
 /// Describes a record of a run. `lookup` finds the records that it refers to.
@@ -42,69 +42,73 @@ pub(super) fn describe(
     let mut description = Description::new(record.node.unwrap_or_default(), wants_text);
     let out = &mut description;
     let sections = &protocol.sections;
-    let (durable, durable_rules) = protocol.durable;
+    let (persistence, persistence_rules) = protocol.persistence;
     match &record.body {
         Body::Event(event) => {
             describe::describe(event, out);
             out
         }
-        Body::Began(began) => with!(out, name = began.name, nodes = began.nodes)
+        Body::Began(began) => bind!(out, name = began.name, nodes = began.nodes)
             .set_sentence("The run “{name}” began with {nodes}.")
-            .headline("{name}: {nodes}"),
+            .set_headline("{name}: {nodes}"),
         Body::Started { new_disk: true, .. } => out
             .set_sentence(
                 "{node} started with a new disk. It has lost its earlier votes and promises, so it may never vote \
                  again and stays silent. Remove {node} from the cluster and add a new node in its place.",
             )
-            .headline("{node} started with a new disk, and may not vote")
-            .because(Rationale(STORE_LOST, durable.1))
-            .by(protocol.new_disk),
+            .set_headline("{node} started with a new disk, and may not vote")
+            .set_rationale(Rationale(STORE_LOST, persistence.section()))
+            .add_rules(protocol.new_disk_rules),
         Body::Started { incarnation, .. } => {
-            out.because(durable).by(durable_rules);
+            out.set_rationale(persistence).add_rules(persistence_rules);
             if incarnation.0 > 1 {
                 out.set_sentence("{node} restarted from the state on its disk.")
-                    .headline("{node} restarted from its store")
+                    .set_headline("{node} restarted from its store")
             } else {
-                out.set_sentence("{node} started for the first time.").detail("{node} started")
+                out.set_sentence("{node} started for the first time.").set_detail_line("{node} started")
             }
         }
-        Body::Delivered { message } => match name_message(*message, lookup, out) {
-            true => out.set_sentence("{message} from {from} reached {to}."),
-            false => out.set_sentence("A message reached {node}; its send record is missing from this trace."),
-        },
+        Body::Delivered { message } => {
+            let has_send_record = bind_message_names(*message, lookup, out);
+            if has_send_record {
+                out.set_sentence("{message} from {from} reached {to}.")
+            } else {
+                out.set_sentence("A message reached {node}; its send record is missing from this trace.")
+            }
+        }
         Body::DeadlineReached => out.set_sentence("{node}'s timer expired."),
-        Body::Written { write_id } => with!(out, write_id = write_id.sequence)
+        Body::Written { write_id } => bind!(out, write_id = write_id.sequence)
             .set_sentence("{node}'s disk has stored all writes up to number {write_id}."),
         Body::Proposed { client, number } => {
-            with!(out, client, number = number.0).set_sentence("Request {number} of {client} reached {node}.")
+            bind!(out, client, number = number.0).set_sentence("Request {number} of {client} reached {node}.")
         }
-        Body::AppliedThrough { through, state } => with!(out, index = through)
+        Body::AppliedThrough { through, state } => bind!(out, index = through)
             .set_sentence("{node} applied its log up to index {index} to its state machine.")
-            .shows("state", state),
+            .show_value("state", state),
         // These are frequent, costly to format, and have no line.
         Body::Sent { .. } | Body::WriteBegan(_) | Body::ResponseSent { .. } if !wants_text => out,
         Body::Sent { to, message, after } => describe_sent(*to, message, *after, out),
         Body::WriteBegan(write) => {
-            with!(out, parts = describe_write(write, protocol), write_id = write.write_id.sequence)
+            bind!(out, parts = describe_write(write, protocol), write_id = write.write_id.sequence)
                 .set_sentence("{node} started writing {parts} (write {write_id}).")
-                .cites(durable.1)
+                .set_section(persistence.section())
         }
         Body::ResponseSent { client, number, outcome } => {
-            with!(out, client, number = number.0, outcome = view_model::outcome_phrase(outcome))
+            bind!(out, client, number = number.0, outcome = view_model::outcome_phrase(outcome))
                 .set_sentence("{node} responded to request {number} of {client}: {outcome}.")
         }
         Body::Status(StatusChange { status, .. }) => {
             let role = (protocol.role_label)(status.role);
             let term = status.term.within_instance();
-            with!(out, role, era = protocol.era, term, commit = status.commit)
+            bind!(out, role, era = protocol.term_noun, term, commit = status.commit)
                 .set_sentence("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
         }
         Body::Halted { fault } => {
-            with!(out, fault).set_sentence("{node} halted: {fault}.").headline("{node} halted: {fault}")
+            bind!(out, fault).set_sentence("{node} halted: {fault}.").set_headline("{node} halted: {fault}")
         }
         Body::NodeState(_) => out.set_sentence("{node} reported its full state."),
         Body::Departed { message, duplicate, .. } => {
-            name_message(*message, lookup, out);
+            bind_message_names(*message, lookup, out);
             out.set_sentence(match duplicate {
                 true => "A duplicate of {message} from {from} to {to} is in flight.",
                 false => "{message} from {from} to {to} is in flight.",
@@ -112,33 +116,36 @@ pub(super) fn describe(
         }
         Body::Dropped { message, reason } => {
             // A crash or cut has its own headline, and a line for each lost message would flood the list.
-            if name_message(*message, lookup, out) && !matches!(reason, DropReason::Cut | DropReason::ReceiverDown) {
-                out.detail("{message} from {from} to {to} lost");
+            if bind_message_names(*message, lookup, out)
+                && !matches!(reason, DropReason::Cut | DropReason::ReceiverDown)
+            {
+                out.set_detail_line("{message} from {from} to {to} lost");
             }
             out.set_sentence("{message} from {from} to {to} was lost: {reason}.")
-                .because(Rationale(UNRELIABLE, sections.network));
+                .set_rationale(Rationale(UNRELIABLE_NETWORK, sections.network));
             match reason {
-                DropReason::Loss => out.reason("the network dropped it at random"),
-                DropReason::Cut => out.reason("the link from {from} to {to} is cut"),
-                DropReason::ReceiverDown => out.reason("{to} is down"),
+                DropReason::Loss => out.set_reason("the network dropped it at random"),
+                DropReason::Cut => out.set_reason("the link from {from} to {to} is cut"),
+                DropReason::ReceiverDown => out.set_reason("{to} is down"),
                 DropReason::SenderCrashed => out
-                    .reason("{from} crashed before the write that it waited for was on disk")
-                    .because(Rationale(UNSYNCED, durable.1)),
-                DropReason::Manual => out.reason("it was dropped manually"),
+                    .set_reason("{from} crashed before the write that it waited for was on disk")
+                    .set_rationale(Rationale(UNSYNCED_WRITES, persistence.section())),
+                DropReason::Manual => out.set_reason("it was dropped manually"),
             }
         }
         Body::Held { message } => {
-            if name_message(*message, lookup, out) {
-                out.detail("{message} from {from} to {to} held");
+            if bind_message_names(*message, lookup, out) {
+                out.set_detail_line("{message} from {from} to {to} held");
             }
             out.set_sentence("{message} from {from} to {to} was held manually.")
         }
         Body::RequestSent { client, number, to, operation, attempt } => {
-            with!(out, client, number = number.0, to, operation, attempt).because(Rationale(RETRY, sections.retries));
+            bind!(out, client, number = number.0, to, operation, attempt)
+                .set_rationale(Rationale(RETRY, sections.retries));
             match attempt {
                 0 | 1 => out
                     .set_sentence("{client} asked {to} to {operation} (request {number}).")
-                    .detail("{client}: {operation}"),
+                    .set_detail_line("{client}: {operation}"),
                 _ => {
                     out.set_sentence(
                         "{client} retried and asked {to} to {operation} (request {number}, attempt {attempt}).",
@@ -147,39 +154,39 @@ pub(super) fn describe(
                     if operation.opens_session() {
                         out
                     } else {
-                        out.detail("{client} has no result yet and asks {to} to {operation}")
+                        out.set_detail_line("{client} has no result yet and asks {to} to {operation}")
                     }
                 }
             }
         }
         Body::RequestCompleted { client, number, verdict, result } => {
-            let result = describe_result(*verdict, result, operation_of(record, lookup));
-            with!(out, client, number = number.0, result).cites(sections.clients);
+            let result = describe_result(*verdict, result, completed_operation(record, lookup));
+            bind!(out, client, number = number.0, result).set_section(sections.clients);
             match verdict {
                 Verdict::Ok => out
                     .set_sentence("{client} was told that request {number} {result}.")
-                    .detail("{client}: request {number} {result}"),
+                    .set_detail_line("{client}: request {number} {result}"),
                 Verdict::Failed => out
                     .set_sentence("{client} was told that request {number} failed{result}.")
-                    .detail("{client}: request {number} failed{result}"),
+                    .set_detail_line("{client}: request {number} failed{result}"),
                 Verdict::Unknown => out
                     .set_sentence("{client} does not know the outcome of request {number}{result}.")
-                    .detail("{client}: request {number} unknown{result}"),
+                    .set_detail_line("{client}: request {number} unknown{result}"),
                 Verdict::Early => out
                     .set_sentence("{client} was told that one node has stored request {number}{result}.")
-                    .detail("{client}: request {number} is stored on one node{result}"),
+                    .set_detail_line("{client}: request {number} is stored on one node{result}"),
             }
         }
         Body::ReplyReceived { client, number, by, result, equal, needed } => {
             let result = describe_result(Verdict::Ok, result, None);
-            with!(out, client, number = number.0, by, result, equal, needed).cites(sections.clients);
+            bind!(out, client, number = number.0, by, result, equal, needed).set_section(sections.clients);
             match equal < needed {
                 true => out
                     .set_sentence(
                         "{by} sent {client} a signed reply: request {number} {result}. That is {equal} of the {needed} \
                          matching replies needed, so the result may still be false.",
                     )
-                    .detail(
+                    .set_detail_line(
                         "{client}: {by} says that request {number} {result}; unconfirmed ({equal} of {needed} matching \
                          replies)",
                     ),
@@ -194,63 +201,64 @@ pub(super) fn describe(
         }
         Body::Crashed { survived } => {
             if let Some(write_id) = survived {
-                out.shows("last write that survived", &write_id.sequence);
+                out.show_value("last write that survived", &write_id.sequence);
             }
             out.set_sentence("{node} crashed. The data on its disk survives.")
-                .headline("{node} crashed")
-                .because(Rationale(UNSYNCED, durable.1))
+                .set_headline("{node} crashed")
+                .set_rationale(Rationale(UNSYNCED_WRITES, persistence.section()))
         }
-        Body::Paused if restates(record) => out.set_sentence("{node} is still paused."),
-        Body::LinksCut { cut } if restates(record) => {
-            with!(out, links = links_cut(cut, &all_nodes(record, lookup))).set_sentence("{links}, at an earlier time.")
+        Body::Paused if is_restatement(record) => out.set_sentence("{node} is still paused."),
+        Body::LinksCut { cut } if is_restatement(record) => {
+            bind!(out, links = describe_cut_links(cut, &initial_nodes(record, lookup)))
+                .set_sentence("{links}, at an earlier time.")
         }
-        Body::ClockChanged { .. } if restates(record) => out.set_sentence("{node} reported its clock."),
-        Body::Paused => out.set_sentence("{node} was paused.").headline("{node} paused"),
-        Body::Resumed => out.set_sentence("{node} resumed.").headline("{node} resumed"),
-        Body::LinksCut { cut } => with!(out, links = links_cut(cut, &all_nodes(record, lookup)))
+        Body::ClockChanged { .. } if is_restatement(record) => out.set_sentence("{node} reported its clock."),
+        Body::Paused => out.set_sentence("{node} was paused.").set_headline("{node} paused"),
+        Body::Resumed => out.set_sentence("{node} resumed.").set_headline("{node} resumed"),
+        Body::LinksCut { cut } => bind!(out, links = describe_cut_links(cut, &initial_nodes(record, lookup)))
             .set_sentence("{links}.")
-            .headline("{links}")
-            .because(Rationale(UNRELIABLE, sections.network)),
-        Body::ClockChanged { rate_ppm, .. } => with!(out, rate = rate_ppm)
+            .set_headline("{links}")
+            .set_rationale(Rationale(UNRELIABLE_NETWORK, sections.network)),
+        Body::ClockChanged { rate_ppm, .. } => bind!(out, rate = rate_ppm)
             .set_sentence("The clock of {node} was set; it now runs at {rate} parts per million of global time.")
-            .detail("the clock of {node} was set"),
-        Body::ConditionChanged { text, .. } => with!(out, text).set_sentence("{text}").headline("{text}"),
+            .set_detail_line("the clock of {node} was set"),
+        Body::ConditionChanged { text, .. } => bind!(out, text).set_sentence("{text}").set_headline("{text}"),
         Body::BecameByzantine { attacks, .. } if attacks.is_empty() => {
-            out.set_sentence("{node} stopped its attacks.").headline("{node} stopped its attacks")
+            out.set_sentence("{node} stopped its attacks.").set_headline("{node} stopped its attacks")
         }
-        Body::BecameByzantine { attacks, against } if against.is_empty() => with!(out, attacks = attacks.join(", "))
+        Body::BecameByzantine { attacks, against } if against.is_empty() => bind!(out, attacks = attacks.join(", "))
             .set_sentence("{node} is now Byzantine: {attacks}.")
-            .headline("{node} is now Byzantine: {attacks}"),
+            .set_headline("{node} is now Byzantine: {attacks}"),
         Body::BecameByzantine { attacks, against } => {
-            let against: Vec<String> = against.iter().map(Value::text).collect();
-            with!(out, attacks = attacks.join(", "), against = against.join(", "))
+            let against: Vec<String> = against.iter().map(TemplateValue::text).collect();
+            bind!(out, attacks = attacks.join(", "), against = against.join(", "))
                 .set_sentence("{node} is now Byzantine: {attacks}. It targets {against}.")
-                .headline("{node} is now Byzantine: {attacks}")
+                .set_headline("{node} is now Byzantine: {attacks}")
         }
-        Body::Decided { index, term } => with!(out, index, entry = of_term(*index, *term))
-            .set_sentence(protocol.decided)
-            .headline(protocol.decided_line)
-            .because(protocol.commit),
-        Body::Violated { property, detail } => with!(out, property, detail)
+        Body::Decided { index, term } => bind!(out, index, entry = format_entry_of_term(*index, *term))
+            .set_sentence(protocol.commit_sentence)
+            .set_headline(protocol.commit_line)
+            .set_rationale(protocol.commit_rationale),
+        Body::Violated { property, detail } => bind!(out, property, detail)
             .set_sentence("{property} is violated: {detail}.")
-            .headline("violated: {property}, {detail}"),
+            .set_headline("violated: {property}, {detail}"),
         Body::Gap { missing: Some(count) } => {
-            with!(out, count).set_sentence("{count} records are missing here.").headline("records are missing")
+            bind!(out, count).set_sentence("{count} records are missing here.").set_headline("records are missing")
         }
         Body::Gap { missing: None } => {
-            out.set_sentence("An unknown number of records is missing here.").headline("records are missing")
+            out.set_sentence("An unknown number of records is missing here.").set_headline("records are missing")
         }
-        Body::Ended => out.set_sentence("The run ended.").headline("end of the run"),
-        Body::SnapshotTaken { index, bytes } => with!(out, index, bytes)
+        Body::Ended => out.set_sentence("The run ended.").set_headline("end of the run"),
+        Body::SnapshotTaken { index, bytes } => bind!(out, index, bytes)
             .set_sentence("{node} finished its snapshot through index {index}: {bytes} bytes.")
-            .because(Rationale(SNAPSHOT, sections.snapshots)),
+            .set_rationale(Rationale(SNAPSHOT, sections.snapshots)),
         Body::SnapshotRequested => out.set_sentence("{node} was asked for a snapshot."),
         Body::Roster(_) => out.set_sentence("The host listed the browser tabs and their names."),
-        Body::BackupBegan { index } => with!(out, index)
+        Body::BackupBegan { index } => bind!(out, index)
             .set_sentence("{node} began a backup of its state through index {index}.")
-            .headline("{node} makes a backup through index {index}"),
+            .set_headline("{node} makes a backup through index {index}"),
         Body::EarlyAckResolved { client, number, index, term, fate } => {
-            with!(out, client, number = number.0, index, term = term.within_instance()).because(EARLY);
+            bind!(out, client, number = number.0, index, term = term.within_instance()).set_rationale(EARLY_ACK);
             match fate {
                 EarlyAckOutcome::Open => out.set_sentence("Request {number} of {client} is not yet safe."),
                 EarlyAckOutcome::Safe => out
@@ -258,13 +266,13 @@ pub(super) fn describe(
                         "Request {number} of {client}, acknowledged early as entry {index} of term {term}, is now \
                          committed.",
                     )
-                    .detail("request {number} of {client}, acknowledged early, is now safe"),
+                    .set_detail_line("request {number} of {client}, acknowledged early, is now safe"),
                 EarlyAckOutcome::Lost => out
                     .set_sentence(
                         "Request {number} of {client} was acknowledged early as entry {index} of term {term}, but is \
                          lost: another entry is committed at that index.",
                     )
-                    .headline("request {number} of {client}, acknowledged early, is lost"),
+                    .set_headline("request {number} of {client}, acknowledged early, is lost"),
             }
         }
     };
@@ -272,7 +280,7 @@ pub(super) fn describe(
 }
 
 /// Whether a record only repeats a condition for a viewer that joins late. Its cause is then an earlier record.
-pub(super) fn restates(record: &Record) -> bool {
+pub(super) fn is_restatement(record: &Record) -> bool {
     record.cause.is_some() && matches!(record.body, Body::LinksCut { .. } | Body::Paused | Body::ClockChanged { .. })
 }
 
@@ -282,21 +290,23 @@ pub(super) fn is_lost_contact(record: &Record) -> bool {
 }
 
 /// Fills `{message}`, `{from}` and `{to}` from the record that sent a message. Returns false if that record is missing.
-fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> bool {
+fn bind_message_names(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> bool {
     if !out.wants_text {
         return true;
     }
     match lookup(id).map(|record| (record.node, &record.body)) {
-        Some((from, Body::Sent { to, message, .. })) => with!(out, message = view_model::peer(message).name, from, to),
+        Some((from, Body::Sent { to, message, .. })) => {
+            bind!(out, message = view_model::peer_message_display(message).name, from, to)
+        }
         Some((_, Body::RequestSent { client, to, operation, .. })) => {
-            with!(out, message = text!("“{operation}”", operation), from = client, to)
+            bind!(out, message = text!("“{operation}”", operation), from = client, to)
         }
         Some((from, Body::ResponseSent { client, outcome, .. })) => {
             let message = text!("“{outcome}”", outcome = view_model::outcome_phrase(outcome));
-            with!(out, message, from, to = client)
+            bind!(out, message, from, to = client)
         }
         _ => {
-            with!(out, message = text!("Message {id}", id = id.to_string()), from = "?", to = "?");
+            bind!(out, message = text!("Message {id}", id = id.to_string()), from = "?", to = "?");
             return false;
         }
     };
@@ -310,16 +320,16 @@ fn describe_sent<'a>(
     out: &'a mut Description,
 ) -> &'a mut Description {
     let from = out.node;
-    let display = view_model::peer(message);
-    with!(out, from, to, name = display.name);
+    let display = view_model::peer_message_display(message);
+    bind!(out, from, to, name = display.name);
     for (name, value) in &display.fields {
-        out.with(&[(name, value)]).shows(name, value);
+        out.bind_values(&[(name, value)]).show_value(name, value);
     }
-    out.clause("summary", &display.summary);
+    out.bind_clause("summary", &display.summary);
     match after {
-        Some(write_id) => {
-            out.set_sentence("{summary}, once its disk write completes.").shows("waits for write", &write_id.sequence)
-        }
+        Some(write_id) => out
+            .set_sentence("{summary}, once its disk write completes.")
+            .show_value("waits for write", &write_id.sequence),
         None => out.set_sentence("{summary}."),
     }
 }
@@ -328,7 +338,7 @@ fn describe_sent<'a>(
 fn describe_write(write: &Write<AnyHard>, protocol: &Presentation) -> String {
     let mut parts: Vec<String> = Vec::new();
     if write.hard.is_some() {
-        parts.push(protocol.hard_state.into());
+        parts.push(protocol.hard_state_phrase.into());
     }
     if let Some(snapshot) = &write.snapshot {
         parts.push(text!("a snapshot through index {index}", index = snapshot.meta.index));
@@ -342,7 +352,7 @@ fn describe_write(write: &Write<AnyHard>, protocol: &Presentation) -> String {
         parts.push(text!("a truncation from index {index}", index));
     }
     if let (Some(first), Some(last)) = (write.append.first(), write.append.last()) {
-        parts.push(entries(first.index, last.index));
+        parts.push(format_entry_range(first.index, last.index));
     }
     if parts.is_empty() { "nothing new".into() } else { parts.join(", ") }
 }
@@ -381,12 +391,12 @@ pub(super) fn describe_result(
 }
 
 /// The operation that `record` completes, if its causal chain leads back to the request.
-fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a ClientOperation> {
+fn completed_operation<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a ClientOperation> {
     let Body::RequestCompleted { client: completed_client, number: completed_number, .. } = &record.body else {
         return None;
     };
     let causes = core::iter::successors(lookup(record.cause?), |record| lookup(record.cause?));
-    causes.take(MAX_LINKS).find_map(|record| match &record.body {
+    causes.take(MAX_CHAIN_LINKS).find_map(|record| match &record.body {
         Body::RequestSent { client, number, operation, .. }
             if (client, number) == (completed_client, completed_number) =>
         {
@@ -397,7 +407,7 @@ fn operation_of<'a>(record: &Record, lookup: Lookup<'_, 'a>) -> Option<&'a Clien
 }
 
 /// The run's initial nodes, from its first record.
-fn all_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
+fn initial_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
     match lookup(RecordId { sequence: 1, ..record.id }).map(|first| &first.body) {
         Some(Body::Began(began)) => began.nodes.clone(),
         Some(_) | None => Vec::new(),
@@ -405,17 +415,18 @@ fn all_nodes(record: &Record, lookup: Lookup<'_, '_>) -> Vec<NodeId> {
 }
 
 /// Describes the cut links: a partition by its sides, any other cut link by link.
-fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
+fn describe_cut_links(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
     /// The maximum number of links to list.
     const MAX_LISTED: usize = 6;
     if cut.is_empty() {
         return "Network healed".into();
     }
-    if let Some(sides) = sides(cut) {
+    if let Some(sides) = partition_sides(cut) {
         let covers_all_nodes = sides.iter().map(Vec::len).sum::<usize>() == nodes.len();
-        let sides = sides.iter().map(|side| list(side)).collect::<Vec<_>>().join(" / ");
+        let sides = sides.iter().map(|side| format_nodes(side)).collect::<Vec<_>>().join(" / ");
         return text!(if covers_all_nodes { "Network partition: {sides}" } else { "Cut both ways: {sides}" }, sides);
     }
+
     let mut listed: Vec<String> = cut.iter().take(MAX_LISTED).map(|(from, to)| format!("{from}→{to}")).collect();
     if cut.len() > MAX_LISTED {
         listed.push(format!("+{}", cut.len() - MAX_LISTED));
@@ -425,12 +436,12 @@ fn links_cut(cut: &[(Endpoint, Endpoint)], nodes: &[NodeId]) -> String {
 }
 
 /// The sides of a partition, smallest first; `None` if the cuts between nodes are not exactly a partition.
-fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
-    let between = |link: &(Endpoint, Endpoint)| match *link {
+fn partition_sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
+    let as_node_pair = |link: &(Endpoint, Endpoint)| match *link {
         (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
         _ => None,
     };
-    let cut = small_sort::set(cut.iter().filter_map(between));
+    let cut = small_sort::set(cut.iter().filter_map(as_node_pair));
     let mut sides: Vec<Vec<NodeId>> = Vec::new();
     for node in small_sort::distinct(cut.iter().map(|(from, _)| *from)) {
         let is_connected = |other: &NodeId| !cut.contains(&(node, *other)) && !cut.contains(&(*other, node));
@@ -439,6 +450,7 @@ fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
             None => sides.push(vec![node]),
         }
     }
+
     let node_count: usize = sides.iter().map(Vec::len).sum();
     let links_between_sides: usize = sides.iter().map(|side| side.len() * (node_count - side.len())).sum();
     small_sort::sort(&mut sides, |a, b| a.len() < b.len());
@@ -455,41 +467,41 @@ mod tests {
 
     use super::*;
 
-    fn value(text: &str) -> OperationResult {
+    fn value_result(text: &str) -> OperationResult {
         OperationResult::value(Some(text.into()))
     }
 
-    fn succeeded(operation: &Operation, result: &OperationResult) -> String {
+    fn describe_success(operation: &Operation, result: &OperationResult) -> String {
         describe_result(Verdict::Ok, result, Some(&operation.clone().into()))
     }
 
     #[test]
     fn results_format_as_sentence_fragments() {
         let absent = OperationResult::value(None);
-        let of = |result: &OperationResult| describe_result(Verdict::Ok, result, None);
-        assert_eq!(of(&OperationResult::Done), "succeeded");
-        assert_eq!(of(&absent), "succeeded; there was no value");
-        assert_eq!(of(&value("open v1")), "succeeded with the result open v1");
+        let describe_ok = |result: &OperationResult| describe_result(Verdict::Ok, result, None);
+        assert_eq!(describe_ok(&OperationResult::Done), "succeeded");
+        assert_eq!(describe_ok(&absent), "succeeded; there was no value");
+        assert_eq!(describe_ok(&value_result("open v1")), "succeeded with the result open v1");
         assert_eq!(
-            of(&OperationResult::Rejected(CommandRejection::Version(2))),
+            describe_ok(&OperationResult::Rejected(CommandRejection::Version(2))),
             "was rejected: the current version is 2"
         );
 
         let set = Operation::Set { key: "x".into(), value: "2".into() };
-        assert_eq!(succeeded(&set, &absent), "succeeded; x had no earlier value");
-        assert_eq!(succeeded(&set, &value("1")), "succeeded; x was 1 before");
+        assert_eq!(describe_success(&set, &absent), "succeeded; x had no earlier value");
+        assert_eq!(describe_success(&set, &value_result("1")), "succeeded; x was 1 before");
 
         let update = Operation::from_text("set x = 2 if absent").unwrap();
         let written = OperationResult::Written(WriteResult::Done { revision: 4, existed: false });
         let unmet = OperationResult::Written(WriteResult::Unmet { current: Some(2) });
-        assert_eq!(succeeded(&update, &written), "succeeded with the result revision 4");
-        assert_eq!(succeeded(&update, &unmet), "was rejected: the key has revision 2");
+        assert_eq!(describe_success(&update, &written), "succeeded with the result revision 4");
+        assert_eq!(describe_success(&update, &unmet), "was rejected: the key has revision 2");
 
         let get = Operation::Get { key: "x".into() };
         let stale = OperationResult::Value { value: None, revision: None, consistency: Some(ReadConsistency::Stale) };
-        assert_eq!(succeeded(&get, &value("2")), "succeeded: x is 2");
-        assert_eq!(succeeded(&get, &absent), "succeeded; x had no value");
-        assert_eq!(succeeded(&get, &stale), "succeeded; x had no value (stale)");
+        assert_eq!(describe_success(&get, &value_result("2")), "succeeded: x is 2");
+        assert_eq!(describe_success(&get, &absent), "succeeded; x had no value");
+        assert_eq!(describe_success(&get, &stale), "succeeded; x had no value (stale)");
 
         assert_eq!(describe_result(Verdict::Failed, &OperationResult::Done, None), "");
         assert_eq!(describe_result(Verdict::Unknown, &OperationResult::Error(RequestError::GaveUp), None), ": gave up");
@@ -498,8 +510,11 @@ mod tests {
     #[test]
     fn values_are_not_mistaken_for_results() {
         let set = Operation::Set { key: "first name".into(), value: "Bob".into() };
-        for old in ["done", "nothing", "rejected: no income", "revision 4", "{key}"] {
-            assert_eq!(succeeded(&set, &value(old)), format!("succeeded; first name was {old} before"));
+        for old_value in ["done", "nothing", "rejected: no income", "revision 4", "{key}"] {
+            assert_eq!(
+                describe_success(&set, &value_result(old_value)),
+                format!("succeeded; first name was {old_value} before")
+            );
         }
     }
 
@@ -507,14 +522,17 @@ mod tests {
     fn links_cut_names_partition_sides_or_links() {
         let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
         let link = |from, to| (Endpoint::Node(NodeId(from)), Endpoint::Node(NodeId(to)));
-        let between = |one: &[u32], other: &[u32]| -> Vec<_> {
-            one.iter().flat_map(|a| other.iter().flat_map(|b| [link(*a, *b), link(*b, *a)])).collect()
+        let links_between = |left: &[u32], right: &[u32]| -> Vec<_> {
+            left.iter().flat_map(|a| right.iter().flat_map(|b| [link(*a, *b), link(*b, *a)])).collect()
         };
-        let split = between(&[4, 5], &[1, 2, 3]);
-        assert_eq!(links_cut(&split, &nodes), "Network partition: n4, n5 / n1, n2, n3");
-        assert_eq!(links_cut(&between(&[1], &[2]), &nodes), "Cut both ways: n1 / n2");
-        assert_eq!(links_cut(&[link(1, 2)], &nodes), "Link cut: n1→n2");
-        assert_eq!(links_cut(&split[1..], &nodes), "11 links cut: n1→n4, n4→n2, n2→n4, n4→n3, n3→n4, n5→n1, +5");
-        assert_eq!(links_cut(&[], &nodes), "Network healed");
+        let partition = links_between(&[4, 5], &[1, 2, 3]);
+        assert_eq!(describe_cut_links(&partition, &nodes), "Network partition: n4, n5 / n1, n2, n3");
+        assert_eq!(describe_cut_links(&links_between(&[1], &[2]), &nodes), "Cut both ways: n1 / n2");
+        assert_eq!(describe_cut_links(&[link(1, 2)], &nodes), "Link cut: n1→n2");
+        assert_eq!(
+            describe_cut_links(&partition[1..], &nodes),
+            "11 links cut: n1→n4, n4→n2, n2→n4, n4→n3, n3→n4, n5→n1, +5"
+        );
+        assert_eq!(describe_cut_links(&[], &nodes), "Network healed");
     }
 }

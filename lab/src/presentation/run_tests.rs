@@ -14,8 +14,8 @@ use crate::trace;
 /// Five nodes, one client and message loss. n1 crashes, the network splits, and both recover.
 fn faulty_run() -> Vec<Record> {
     let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
-    let think = (TimeDelta::from_millis(5), TimeDelta::from_millis(50));
-    let workload = Some(Workload::of(20, 3, think));
+    let think_time = (TimeDelta::from_millis(5), TimeDelta::from_millis(50));
+    let workload = Some(Workload::of(20, 3, think_time));
     let setup = Setup {
         name: "a run".into(),
         protocol: ProtocolName::Raft,
@@ -38,16 +38,18 @@ fn faulty_run() -> Vec<Record> {
         own: Vec::new(),
         committed: LogIndex(0),
     };
+
     let mut simulation = Simulation::new(setup).expect("the setup is sound");
     simulation.set_recording(true);
+
     let node_range = |from, to| (from..=to).map(NodeId).collect::<Vec<_>>();
-    let steps = [
+    let faults = [
         (600, Command::Crash(NodeId(1))),
         (900, Command::Partition(vec![node_range(2, 3), node_range(4, 5)])),
         (1_500, Command::Restart(NodeId(1))),
         (1_900, Command::Heal),
     ];
-    for (millis, command) in steps {
+    for (millis, command) in faults {
         simulation.run_until(Time(millis * 1_000));
         simulation.command(&command).expect("the command fits");
     }
@@ -59,18 +61,21 @@ fn faulty_run() -> Vec<Record> {
 fn trace_round_trips_with_complete_causal_chains() {
     let records = faulty_run();
     assert!(records.len() > 1_000, "{} records", records.len());
+
+    // The trace file preserves all records.
     let (summary, decoded) =
-        trace::read(&trace::write(trace::Header::recording("raft", "a run"), &records)).expect("whole");
+        trace::read(&trace::write(trace::Header::recording("raft", "a run"), &records)).expect("the trace is complete");
     assert!(summary.sealed && decoded == records);
 
+    // Every record has complete texts and all of its causes.
     let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
     let lookup = |id| by_id.get(&id).copied();
     for record in &records {
-        let chain = explanation::chain(record.id, ProtocolName::Raft, lookup).expect("the record is there");
+        let chain = explanation::causal_chain(record.id, ProtocolName::Raft, lookup).expect("the record is there");
         assert!(!matches!(chain.origin, explanation::ChainEnd::Missing(_)), "{record:?}");
         let explanation = &chain.links[0].explanation;
         assert!(!explanation.sentence.is_empty() && !explanation.sentence.contains(['{', '}', '?']), "{record:?}");
-        if let Some(line) = narrate::line(record, ProtocolName::Raft, lookup) {
+        if let Some(line) = narrate::event_line(record, ProtocolName::Raft, lookup) {
             assert!(!line.text.is_empty() && !line.text.contains(['{', '}']), "{record:?}");
         }
     }

@@ -40,16 +40,16 @@ impl Query {
         protocol: ProtocolName,
         lookup: impl Fn(RecordId) -> Option<&'a Record>,
     ) -> bool {
-        let endpoints = endpoints(record);
+        let endpoints = record_endpoints(record);
         if !self.endpoints.iter().all(|endpoint| endpoints.contains(&Some(*endpoint))) {
             return false;
         }
         let text = match &record.body {
             Body::Sent { message, .. } => {
-                let display = view_model::peer(message);
+                let display = view_model::peer_message_display(message);
                 Some(format!("{} {}", display.kind.label(), display.name))
             }
-            _ => narrate::line(record, protocol, lookup).map(|line| line.text),
+            _ => narrate::event_line(record, protocol, lookup).map(|line| line.text),
         };
         let Some(text) = text else { return false };
         let text = text.to_lowercase();
@@ -59,13 +59,16 @@ impl Query {
 
 /// Parses `n3` or `c1`.
 fn parse_endpoint(word: &str) -> Option<Endpoint> {
-    let number = |prefix: char| word.strip_prefix(prefix)?.parse::<u32>().ok();
-    let node = number('n').map(|number| Endpoint::Node(NodeId(number)));
-    node.or_else(|| number('c').map(|number| Endpoint::Client(ClientId(number.into()))))
+    let number_after = |prefix: char| word.strip_prefix(prefix)?.parse::<u32>().ok();
+    if let Some(number) = number_after('n') {
+        return Some(Endpoint::Node(NodeId(number)));
+    }
+    let number = number_after('c')?;
+    Some(Endpoint::Client(ClientId(number.into())))
 }
 
 /// The endpoints of a record: its own, and the other end if there is one.
-fn endpoints(record: &Record) -> [Option<Endpoint>; 2] {
+fn record_endpoints(record: &Record) -> [Option<Endpoint>; 2] {
     let own_endpoint = record.node.map(Endpoint::Node);
     match &record.body {
         Body::Sent { to, .. } => [own_endpoint, Some(Endpoint::Node(*to))],
@@ -85,22 +88,24 @@ mod tests {
 
     #[test]
     fn query_filters_by_node_kind_and_text() {
-        let text = "name = \"search\"\nprotocol = \"raft\"\nnodes = 3\nseed = 4\nuntil = \"2s\"\n[[step]]\nat = \"1s\"\ncrash = \"n3\"\n";
-        let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
+        let scenario = "name = \"search\"\nprotocol = \"raft\"\nnodes = 3\nseed = 4\nuntil = \"2s\"\n[[step]]\nat = \"1s\"\ncrash = \"n3\"\n";
+        let mut run = Run::new(&Scenario::from_toml(scenario).expect("a scenario")).expect("it can run");
         run.run_to_end();
         let records = run.take_records();
         let lookup = |id| records.iter().find(|record| record.id == id);
         let search = |query: &str| {
-            let query = Query::parse(query).expect("something is looked for");
+            let query = Query::parse(query).expect("the query is not blank");
             records.iter().filter(|record| query.matches(record, ProtocolName::Raft, lookup)).collect::<Vec<_>>()
         };
+
         assert_eq!(search("n3 CRASHED").len(), 1);
-        assert!(search("n2 crashed").is_empty(), "it did not");
-        let all = search("vote request");
-        let of_n3 = search("vote request n3");
-        assert!(!of_n3.is_empty() && of_n3.len() < all.len());
-        assert!(of_n3.iter().all(|record| matches!(record.body, Body::Sent { .. })));
-        assert_eq!(search("requestvote t").len(), all.len(), "the paper's name finds the same");
+        assert!(search("n2 crashed").is_empty(), "n2 did not crash");
+
+        let vote_requests = search("vote request");
+        let vote_requests_of_n3 = search("vote request n3");
+        assert!(!vote_requests_of_n3.is_empty() && vote_requests_of_n3.len() < vote_requests.len());
+        assert!(vote_requests_of_n3.iter().all(|record| matches!(record.body, Body::Sent { .. })));
+        assert_eq!(search("requestvote t").len(), vote_requests.len(), "the paper's name finds the same");
         assert_eq!(Query::parse("  "), None);
     }
 }

@@ -13,8 +13,8 @@ use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::snapshot::SnapshotMeta;
 use quorumscope_core::types::{Digest, LogIndex, NodeId};
 
-use super::state::{MAX_REPLAYED, first_command, replay};
-use super::view_model::shortened;
+use super::state::{MAX_REPLAYED_INDEX, first_command, replay};
+use super::view_model::truncate_label;
 use crate::sim::MachineSetup;
 use crate::text::text;
 use crate::view::{NodeView, View};
@@ -24,13 +24,13 @@ const MAX_REPLAYED_BYTES: usize = 512 << 10;
 /// The maximum size of a state in bytes. A timeline's keyframes keep the states of all its snapshots alive.
 const MAX_STATE_BYTES: usize = 128 << 10;
 /// The number of recent snapshots that are kept even if no node stores them, because they may be in flight.
-const RECENT: usize = 8;
+const RECENT_SNAPSHOTS: usize = 8;
 /// The maximum number of sessions that are assumed to be open from the start.
 const MAX_OPEN_SESSIONS: u64 = 256;
 /// The maximum number of values that are listed for a snapshot.
 const MAX_VALUES: usize = 12;
 /// The maximum length of a listed value with its name, in characters.
-const MAX_LABEL: usize = 24;
+const MAX_LABEL_CHARS: usize = 24;
 
 /// The state that a snapshot contains, without the sessions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,9 @@ pub struct SnapshotContents {
 /// The snapshots that a view has rebuilt, oldest first. All caches compare equal, because the digests in a view
 /// already determine the contents.
 #[derive(Clone, Debug, Default)]
-pub struct SnapshotCache(Vec<Arc<RebuiltSnapshot>>);
+pub struct SnapshotCache {
+    rebuilt: Vec<Arc<RebuiltSnapshot>>,
+}
 
 #[derive(Debug)]
 struct RebuiltSnapshot {
@@ -71,12 +73,12 @@ impl SnapshotCache {
     /// The contents of the snapshot with this digest, if they are known.
     #[must_use]
     pub fn contents(&self, digest: Digest) -> Option<&SnapshotContents> {
-        self.0.iter().find(|cached| cached.digest == digest).map(|cached| &cached.contents)
+        self.rebuilt.iter().find(|cached| cached.digest == digest).map(|cached| &cached.contents)
     }
 
     /// The contents of the node's newest snapshot, if they are known.
     #[must_use]
-    pub fn of_node(&self, node: &NodeView) -> Option<&SnapshotContents> {
+    pub fn contents_at_node(&self, node: &NodeView) -> Option<&SnapshotContents> {
         self.contents(node.snapshot.as_ref()?.digest)
     }
 
@@ -84,7 +86,7 @@ impl SnapshotCache {
     #[must_use]
     pub fn has_value_of(&self, node: &NodeView, entry: &Entry) -> Option<bool> {
         let digest = node.snapshot.as_ref()?.digest;
-        let cached = self.0.iter().find(|cached| cached.digest == digest)?;
+        let cached = self.rebuilt.iter().find(|cached| cached.digest == digest)?;
         let AnyMachine::Kv(store) = cached.state.machine() else { return Some(false) };
         let Some(Payload::Command { command, .. }) = Payload::decode(&entry.payload) else { return Some(false) };
         let Some(operation) = Operation::decode(&command) else { return Some(false) };
@@ -96,39 +98,48 @@ impl SnapshotCache {
 impl View {
     /// Caches the contents of a snapshot of node `id`. Must be called before the node's log is compacted.
     pub(super) fn cache_snapshot(&mut self, id: NodeId, meta: &SnapshotMeta) {
-        if self.snapshots.0.iter().any(|cached| cached.matches(meta)) {
+        if self.snapshots.rebuilt.iter().any(|cached| cached.matches(meta)) {
             return;
         }
         let Some(rebuilt) = self.rebuild_snapshot(id, meta) else { return };
-        let cache = &mut self.snapshots.0;
+        let cache = &mut self.snapshots.rebuilt;
         cache.push(Arc::new(rebuilt));
-        let stored = || self.nodes.values().flat_map(|node| node.snapshot.iter().chain(&node.stored_snapshot));
-        let mut older = cache.iter().take(cache.len().saturating_sub(RECENT));
-        if let Some(unused) = older.position(|cached| !stored().any(|meta| cached.matches(meta))) {
-            cache.remove(unused);
+
+        // Evict the oldest snapshot that is not recent and that no node stores.
+        let stored_snapshots =
+            || self.nodes.values().flat_map(|node| node.snapshot.iter().chain(&node.stored_snapshot));
+        let mut evictable = cache.iter().take(cache.len().saturating_sub(RECENT_SNAPSHOTS));
+        if let Some(unused_position) = evictable.position(|cached| !stored_snapshots().any(|meta| cached.matches(meta)))
+        {
+            cache.remove(unused_position);
         }
     }
 
     fn rebuild_snapshot(&self, id: NodeId, meta: &SnapshotMeta) -> Option<RebuiltSnapshot> {
         let node = self.nodes.get(&id)?;
-        let earlier =
-            self.snapshots.0.iter().filter(|cached| cached.index <= meta.index).max_by_key(|cached| cached.index);
-        let start = earlier.map_or(0, |earlier| earlier.index.0);
-        if meta.index.0 - start > MAX_REPLAYED.0 {
+        let base_snapshot =
+            self.snapshots.rebuilt.iter().filter(|cached| cached.index <= meta.index).max_by_key(|cached| cached.index);
+        let base_index = base_snapshot.map_or(0, |base_snapshot| base_snapshot.index.0);
+        if meta.index.0 - base_index > MAX_REPLAYED_INDEX.0 {
             return None;
         }
+
         let mut entries = Vec::new();
-        for previous in start..meta.index.0 {
-            entries.push(self.applied_entry(node, LogIndex(previous + 1))?);
+        for previous_index in base_index..meta.index.0 {
+            entries.push(self.applied_entry(node, LogIndex(previous_index + 1))?);
         }
         if entries.iter().map(|entry| entry.payload.len()).sum::<usize>() > MAX_REPLAYED_BYTES {
             return None;
         }
+
         let members = self.members_at(node);
         let edge = meta.membership.edge(id).or(members.edge(id));
-        let verify = |mut state: Sessions<AnyMachine>| {
+        let replay_and_verify = |mut state: Sessions<AnyMachine>| {
             replay(&mut state, &entries);
-            let mut visible_state = edge.map_or_else(|| state.clone(), |edge| state.project(&edge.ranges));
+            let mut visible_state = match edge {
+                Some(edge) => state.project(&edge.ranges),
+                None => state.clone(),
+            };
             let digest_matches = visible_state.digest() == meta.digest
                 || visible_state.checkpoint().is_some_and(|tree| tree.digest() == meta.digest);
             if !digest_matches || state.snapshot().len() > MAX_STATE_BYTES {
@@ -141,9 +152,10 @@ impl View {
                 state,
             })
         };
-        if let Some(earlier) = earlier {
-            return verify(earlier.state.clone());
+        if let Some(base_snapshot) = base_snapshot {
+            return replay_and_verify(base_snapshot.state.clone());
         }
+
         // Records do not describe the initial state, so the digest decides between the candidates.
         let command = first_command(&entries);
         for kind in MachineKind::ALL {
@@ -153,19 +165,22 @@ impl View {
             // Only simulated clients start with a session, and their ids are small.
             let last_client = self.clients.keys().copied().filter(|client| client.0 <= MAX_OPEN_SESSIONS).max();
             for open_sessions in [None, last_client] {
-                if let Some(rebuilt) = verify(MachineSetup { kind, open_sessions, ..MachineSetup::default() }.empty()) {
+                if let Some(rebuilt) =
+                    replay_and_verify(MachineSetup { kind, open_sessions, ..MachineSetup::default() }.empty())
+                {
                     return Some(rebuilt);
                 }
             }
         }
+
         // The checkpoint of a native replica also covers the history for watchers.
-        verify(Sessions::of(AnyMachine::Kv(KeyValue::default())))
+        replay_and_verify(Sessions::of(AnyMachine::Kv(KeyValue::default())))
     }
 
     /// The entry that `node` has applied at `index`. An edge lacks some commands, which the other logs provide.
     fn applied_entry(&self, node: &NodeView, index: LogIndex) -> Option<Arc<Entry>> {
-        let others = self.nodes.values().filter(|other| index <= other.status.commit);
-        let mut entries = core::iter::once(node).chain(others).filter_map(|holder| holder.entry(index));
+        let committed_nodes = self.nodes.values().filter(|other| index <= other.status.commit);
+        let mut entries = core::iter::once(node).chain(committed_nodes).filter_map(|holder| holder.entry(index));
         entries.find(|entry| entry.kind != EntryKind::Elided).cloned()
     }
 }
@@ -174,7 +189,8 @@ fn list_contents(machine: &AnyMachine) -> SnapshotContents {
     let rows = machine.rows();
     // The rows omit values that are not text.
     let count = if let AnyMachine::Kv(store) = machine { key_count(store) } else { rows.len() };
-    let label = |(name, value): (String, String)| shortened(&text!("{name}={value}", name, value), MAX_LABEL);
+    let label =
+        |(name, value): (String, String)| truncate_label(&text!("{name}={value}", name, value), MAX_LABEL_CHARS);
     let values: Vec<String> = rows.into_iter().take(MAX_VALUES).map(label).collect();
     SnapshotContents { more: count - values.len(), values }
 }

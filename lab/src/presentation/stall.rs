@@ -12,7 +12,7 @@ use crate::text::text;
 use crate::view::{Liveness, NodeView, View};
 
 /// A disk counts as hung if it completes none of its pending writes for this long.
-const HANGS_AFTER: TimeDelta = TimeDelta::from_secs(1);
+const DISK_HANG_THRESHOLD: TimeDelta = TimeDelta::from_secs(1);
 
 /// Why a node cannot join a quorum.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,7 +27,7 @@ enum Obstacle {
     NoVote,
 }
 
-const OBSTACLES: [(Obstacle, &str); 8] = [
+const OBSTACLE_TEMPLATES: [(Obstacle, &str); 8] = [
     (Obstacle::Down, " Down: {nodes}."),
     (Obstacle::Halted, " Halted: {nodes}."),
     (Obstacle::Paused, " Paused: {nodes}."),
@@ -45,22 +45,23 @@ impl View {
     pub fn explain_stall(&self) -> Option<String> {
         let members = self.members();
         let voters = small_sort::distinct(members.voters.iter().chain(&members.outgoing).copied());
-        let byzantine = self.is_bft().then(|| ByzantineQuorum::of(&members.voters, false));
+        let byzantine_quorum = if self.is_bft() { Some(ByzantineQuorum::of(&members.voters, false)) } else { None };
         let majority = Majority::of(&members, false);
 
         let available_voters =
-            |peer: NodeId| voters.iter().copied().filter(move |voter| self.obstacle(peer, *voter).is_none());
-        let has_quorum = |peer: NodeId| match &byzantine {
+            |peer: NodeId| voters.iter().copied().filter(move |voter| self.find_obstacle(peer, *voter).is_none());
+        let has_quorum = |peer: NodeId| match &byzantine_quorum {
             Some(quorum) => quorum.is_quorum(available_voters(peer)),
-            None => majority.is_quorum(|voter| self.obstacle(peer, voter).is_none()),
+            None => majority.is_quorum(|voter| self.find_obstacle(peer, voter).is_none()),
         };
         if voters.iter().any(|voter| has_quorum(*voter)) {
             return None;
         }
+
         // Report from the perspective of the voter that is closest to a quorum.
-        let nearest = voters.iter().rev().max_by_key(|voter| available_voters(**voter).count())?;
-        let have = available_voters(*nearest).count();
-        let needed = byzantine.map_or(majority.needed(), |quorum| quorum.needed());
+        let best_connected_voter = voters.iter().rev().max_by_key(|voter| available_voters(**voter).count())?;
+        let available_count = available_voters(*best_connected_voter).count();
+        let needed = byzantine_quorum.map_or(majority.needed(), |quorum| quorum.needed());
 
         let mut text = if members.is_joint() {
             text!(
@@ -73,12 +74,13 @@ impl View {
                 "A decision needs {needed} of {all} voters, and {have} can take part.",
                 needed,
                 all = voters.len(),
-                have
+                have = available_count
             )
         };
+
         let mut unavailable: Vec<(NodeId, Obstacle)> = Vec::new();
         for voter in &voters {
-            if let Some(obstacle) = self.obstacle(*nearest, *voter) {
+            if let Some(obstacle) = self.find_obstacle(*best_connected_voter, *voter) {
                 unavailable.push((*voter, obstacle));
             }
         }
@@ -87,42 +89,47 @@ impl View {
                 unavailable.push((*id, Obstacle::NoVote));
             }
         }
-        for (reason, template) in OBSTACLES {
+        for (reason, template) in OBSTACLE_TEMPLATES {
             let affected: Vec<NodeId> =
                 unavailable.iter().filter(|(_, obstacle)| *obstacle == reason).map(|(node, _)| *node).collect();
             if !affected.is_empty() {
-                text.push_str(&text!(template, nodes = affected, with = nearest));
+                text.push_str(&text!(template, nodes = affected, with = best_connected_voter));
             }
         }
         Some(text)
     }
 
     /// Why `voter` cannot form a quorum together with `peer`, if there is an obstacle.
-    fn obstacle(&self, peer: NodeId, voter: NodeId) -> Option<Obstacle> {
-        let Some((node, other)) = self.nodes.get(&voter).zip(self.nodes.get(&peer)) else {
-            return Some(Obstacle::Down);
-        };
+    fn find_obstacle(&self, peer: NodeId, voter: NodeId) -> Option<Obstacle> {
+        let Some(voter_view) = self.nodes.get(&voter) else { return Some(Obstacle::Down) };
+        let Some(peer_view) = self.nodes.get(&peer) else { return Some(Obstacle::Down) };
         let is_cut = |from, to| self.cut.contains(&(Endpoint::Node(from), Endpoint::Node(to)));
         let rejects_log = self.presentation().rejects_log;
-        match node.liveness {
+        match voter_view.liveness {
             Liveness::Down | Liveness::Crashed => Some(Obstacle::Down),
             Liveness::Halted => Some(Obstacle::Halted),
             Liveness::Paused => Some(Obstacle::Paused),
-            Liveness::Up if self.abstains(node) => Some(Obstacle::NewDisk),
-            Liveness::Up if self.disk_hangs(node) => Some(Obstacle::DiskHangs),
+            Liveness::Up if self.is_abstaining(voter_view) => Some(Obstacle::NewDisk),
+            Liveness::Up if self.is_disk_hung(voter_view) => Some(Obstacle::DiskHangs),
             // An unavailable node counts as cut off from every voter.
-            Liveness::Up if other.liveness != Liveness::Up || self.abstains(other) || self.disk_hangs(other) => {
+            Liveness::Up
+                if peer_view.liveness != Liveness::Up
+                    || self.is_abstaining(peer_view)
+                    || self.is_disk_hung(peer_view) =>
+            {
                 Some(Obstacle::CutOff)
             }
             Liveness::Up if is_cut(peer, voter) || is_cut(voter, peer) => Some(Obstacle::CutOff),
-            Liveness::Up if !self.leads(other) && rejects_log(node, other) => Some(Obstacle::NewerLog),
+            Liveness::Up if !self.is_leader(peer_view) && rejects_log(voter_view, peer_view) => {
+                Some(Obstacle::NewerLog)
+            }
             Liveness::Up => None,
         }
     }
 
     /// Whether a node's disk hangs, which blocks its votes and acknowledgements.
-    fn disk_hangs(&self, node: &NodeView) -> bool {
-        node.writing_since.is_some_and(|since| self.at.0.saturating_sub(since.0) > HANGS_AFTER.0)
+    fn is_disk_hung(&self, node: &NodeView) -> bool {
+        node.writing_since.is_some_and(|since| self.at.0.saturating_sub(since.0) > DISK_HANG_THRESHOLD.0)
     }
 }
 
@@ -143,18 +150,22 @@ mod tests {
     #[test]
     fn missing_quorum_names_unavailable_voters_and_reasons() {
         assert_eq!(explain_stall("raft", 3, "[[step]]\nat = \"2s\"\ncrash = \"n1\"\n"), None);
-        let down = explain_stall("raft", 3, "[[step]]\nat = \"2s\"\ncrash = [\"n1\", \"n3\"]\n");
-        assert_eq!(down.as_deref(), Some("A decision needs 2 of 3 voters, and 1 can take part. Down: n1, n3."));
-        let wiped = "[[step]]\nat = \"2s\"\ncrash = \"n1\"\n[[step]]\nat = \"3s\"\nlose-disk = \"n1\"\n\
+
+        let two_crashed = explain_stall("raft", 3, "[[step]]\nat = \"2s\"\ncrash = [\"n1\", \"n3\"]\n");
+        assert_eq!(two_crashed.as_deref(), Some("A decision needs 2 of 3 voters, and 1 can take part. Down: n1, n3."));
+
+        let lost_disk_steps = "[[step]]\nat = \"2s\"\ncrash = \"n1\"\n[[step]]\nat = \"3s\"\nlose-disk = \"n1\"\n\
                      [[step]]\nat = \"4s\"\nrestart = \"n1\"\n[[step]]\nat = \"5s\"\ncrash = \"n2\"\n";
-        let text = explain_stall("raft", 3, wiped).expect("n3 is alone");
+        let text = explain_stall("raft", 3, lost_disk_steps).expect("n3 is alone");
         assert!(text.contains(" Down: n2.") && text.contains(" New disk, so no vote: n1."), "{text}");
-        let apart = "[[step]]\nat = \"2s\"\npartition = [[\"n1\"], [\"n2\"], [\"n3\"]]\n";
-        let text = explain_stall("raft", 3, apart).expect("each is alone");
+
+        let partition_steps = "[[step]]\nat = \"2s\"\npartition = [[\"n1\"], [\"n2\"], [\"n3\"]]\n";
+        let text = explain_stall("raft", 3, partition_steps).expect("each is alone");
         assert!(text.ends_with(" Cut off from n1: n2, n3."), "{text}");
-        let hang = "[[client]]\nid = \"c1\"\noperations = 1000\n[[step]]\nat = \"2s\"\ndisk = { node = \"n1\", latency = \"60s\" }\n\
+
+        let hung_disk_steps = "[[client]]\nid = \"c1\"\noperations = 1000\n[[step]]\nat = \"2s\"\ndisk = { node = \"n1\", latency = \"60s\" }\n\
                     [[step]]\nat = \"2s\"\ndisk = { node = \"n3\", latency = \"60s\" }\n";
-        let text = explain_stall("raft", 3, hang).expect("n2 alone can write");
+        let text = explain_stall("raft", 3, hung_disk_steps).expect("n2 alone can write");
         assert_eq!(text, "A decision needs 2 of 3 voters, and 1 can take part. Disk stalled: n1, n3.");
     }
 

@@ -15,35 +15,37 @@ use crate::sim::MachineSetup;
 use crate::view::View;
 
 /// The longest log that is replayed for display. A longer replay would take more than one animation frame.
-pub(super) const MAX_REPLAYED: LogIndex = LogIndex(5_000);
+pub(super) const MAX_REPLAYED_INDEX: LogIndex = LogIndex(5_000);
 
 /// A node's applied index and its state at that index, as name-value pairs; `None` if the state cannot be rebuilt,
-/// as with an application's state machine. `earlier` looks up full committed entries that are missing from the
+/// as with an application's state machine. `lookup_entry` looks up full committed entries that are missing from the
 /// node's log.
-pub fn state_of(
+pub fn replay_node_state(
     view: &View,
     id: NodeId,
-    earlier: impl Fn(LogIndex) -> Option<Arc<Entry>>,
+    lookup_entry: impl Fn(LogIndex) -> Option<Arc<Entry>>,
 ) -> Option<(LogIndex, Vec<(String, String)>)> {
     let node = view.nodes.get(&id)?;
-    let (through, digest) = node.state.filter(|(through, _)| *through <= MAX_REPLAYED)?;
+    let (applied_index, digest) = node.state.filter(|(applied_index, _)| *applied_index <= MAX_REPLAYED_INDEX)?;
     let mut entries = Vec::new();
-    for index in (1..=through.0).map(LogIndex) {
+    for index in (1..=applied_index.0).map(LogIndex) {
         let logged_entry = node.entry(index).filter(|entry| entry.kind != EntryKind::Elided).cloned();
-        entries.push(logged_entry.or_else(|| earlier(index))?);
+        entries.push(logged_entry.or_else(|| lookup_entry(index))?);
     }
-    let (machine, was_open) = first_command(&entries)?;
+
+    let (command, is_session_preopened) = first_command(&entries)?;
     // A session without an opening entry has been open since the start of the run. A signed read has no session.
-    let open_sessions = if was_open { view.clients.keys().copied().max() } else { None };
-    let mut sessions = MachineSetup { kind: machine.kind()?, open_sessions, ..MachineSetup::default() }.empty();
+    let open_sessions = if is_session_preopened { view.clients.keys().copied().max() } else { None };
+    let mut sessions = MachineSetup { kind: command.kind()?, open_sessions, ..MachineSetup::default() }.empty();
     replay(&mut sessions, &entries);
     if let Some(edge) = view.members_at(node).edge(id) {
         sessions = sessions.project(&edge.ranges);
     }
+
     if sessions.digest() != digest {
         return None;
     }
-    Some((through, sessions.machine().rows()))
+    Some((applied_index, sessions.machine().rows()))
 }
 
 /// The first command among `entries`, and whether its session has been open since the start of the run.
@@ -51,8 +53,8 @@ pub(super) fn first_command(entries: &[Arc<Entry>]) -> Option<(AnyCommand, bool)
     entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
         Payload::Command { command, session, .. } if entry.kind == EntryKind::Command => {
             let command = AnyCommand::decode(&command)?;
-            let was_open = session == LogIndex::ZERO && signed_as(&entry.payload).is_none();
-            Some((command, was_open))
+            let is_session_preopened = session == LogIndex::ZERO && signed_as(&entry.payload).is_none();
+            Some((command, is_session_preopened))
         }
         Payload::Command { .. }
         | Payload::Open
@@ -78,23 +80,23 @@ mod tests {
     use quorumscope_core::record::Body;
     use quorumscope_core::types::Time;
 
-    fn rows(scenario: &str, milliseconds: u64) -> Vec<Vec<(String, String)>> {
+    fn states_at(scenario: &str, milliseconds: u64) -> Vec<Vec<(String, String)>> {
         let scenario = Scenario::from_toml(scenario).expect("it is a scenario");
         let mut run = Run::new(&scenario).expect("it can run");
         run.run_until(Time(milliseconds * 1_000));
         let mut view = View::default();
-        let mut written = Vec::new();
+        let mut written_entries = Vec::new();
         for record in run.take_records() {
             view.fold(&record);
             if let Body::WriteBegan(write) = &record.body {
-                written.extend(write.append.shared().filter(|entry| entry.kind != EntryKind::Elided));
+                written_entries.extend(write.append.shared().filter(|entry| entry.kind != EntryKind::Elided));
             }
         }
-        let decided = |index: LogIndex| {
+        let committed_entry = |index: LogIndex| {
             let term = view.decided.get(&index)?;
-            written.iter().find(|entry| entry.index == index && entry.term == *term).cloned()
+            written_entries.iter().find(|entry| entry.index == index && entry.term == *term).cloned()
         };
-        let states = view.nodes.keys().filter_map(|node| state_of(&view, *node, decided));
+        let states = view.nodes.keys().filter_map(|node| replay_node_state(&view, *node, committed_entry));
         states.map(|(_, rows)| rows).collect()
     }
 
@@ -105,40 +107,40 @@ mod tests {
     #[test]
     fn state_shows_keys_until_they_expire() {
         let ttl = include_str!("../../../scenarios/ttl.toml");
-        assert_eq!(rows(ttl, 1_500), vec![vec![row("x", "1"), row("y", "2")]; 3]);
-        assert_eq!(rows(ttl, 2_900), vec![vec![row("y", "2")]; 3]);
+        assert_eq!(states_at(ttl, 1_500), vec![vec![row("x", "1"), row("y", "2")]; 3]);
+        assert_eq!(states_at(ttl, 2_900), vec![vec![row("y", "2")]; 3]);
     }
 
     #[test]
     fn state_replays_with_preopened_sessions() {
         let paxos = include_str!("../../../scenarios/paxos-single-decree.toml");
-        assert_eq!(rows(paxos, 200), vec![vec![row("x", "1")]; 3]);
+        assert_eq!(states_at(paxos, 200), vec![vec![row("x", "1")]; 3]);
     }
 
     #[test]
     fn state_includes_entries_compacted_into_snapshot() {
         let snapshot = include_str!("../../../scenarios/snapshot.toml");
-        let all = rows(snapshot, 7_900);
-        assert_eq!(all.len(), 3);
-        assert!(all.iter().all(|rows| rows.contains(&row("z", "while n3 was down"))));
+        let states = states_at(snapshot, 7_900);
+        assert_eq!(states.len(), 3);
+        assert!(states.iter().all(|rows| rows.contains(&row("z", "while n3 was down"))));
     }
 
     #[test]
     fn edge_shows_only_subscribed_keys() {
         let edge = include_str!("../../../scenarios/edge.toml");
         let cart = [row("cart/1", "apple"), row("cart/2", "pear")];
-        let whole = [cart.as_slice(), &[row("user", "bob")]].concat();
-        assert_eq!(rows(edge, 2_900), [whole.clone(), whole.clone(), whole, cart.to_vec()]);
+        let all_keys = [cart.as_slice(), &[row("user", "bob")]].concat();
+        assert_eq!(states_at(edge, 2_900), [all_keys.clone(), all_keys.clone(), all_keys, cart.to_vec()]);
         // The edge has resynchronized with a different range.
-        assert_eq!(rows(edge, 6_900).last(), Some(&vec![row("user", "bob")]));
+        assert_eq!(states_at(edge, 6_900).last(), Some(&vec![row("user", "bob")]));
     }
 
     #[test]
     fn workflow_and_cluster_states_list_named_rows() {
-        let workflow = rows(include_str!("../../../scenarios/workflow.toml"), 4_900);
+        let workflow = states_at(include_str!("../../../scenarios/workflow.toml"), 4_900);
         let case = ["c1", "c1/policies", "c1/overlays", "c1/owner"].map(String::from);
         assert_eq!(workflow[0].iter().map(|(name, _)| name.clone()).collect::<Vec<_>>(), case);
-        let cluster = rows(include_str!("../../../scenarios/cluster-state.toml"), 4_900);
+        let cluster = states_at(include_str!("../../../scenarios/cluster-state.toml"), 4_900);
         assert!(cluster[0].contains(&row("epoch", "2")) && cluster[0].contains(&row("setting/size", "big v1")));
         assert!(cluster[0].contains(&row("node/b", "zone-2 0/8 slashed 3 quarantined lied")));
     }

@@ -9,6 +9,9 @@ use crate::scenario::{Run, Scenario};
 use crate::sim::RecordingLevel;
 use crate::view::View;
 
+/// A large prime, so that its multiples visit the positions in a scattered order.
+const SCATTER_STRIDE: usize = 7_919;
+
 const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
 
 /// The leader crashes and misses several snapshots. Later all nodes crash.
@@ -39,14 +42,17 @@ fn view_at_any_cursor_equals_node_state() {
             timeline.push(recorded.take_records());
             expected_views.push((timeline.len(), reference.simulation().view()));
         }
+
+        // The run must include the events that are hardest to fold.
         assert_eq!(recorded.error(), None);
         for kind in [MarkKind::Crash, MarkKind::Restart, MarkKind::SnapshotInstalled] {
             assert!(timeline.marks().iter().any(|mark| mark.kind == kind), "{protocol} lacks {kind:?}");
         }
         assert!(timeline.terms().iter().any(|band| band.leader != timeline.terms()[0].leader), "{protocol}");
 
+        // Seek forward, backward and at random.
         let backward = expected_views.iter().rev().step_by(37);
-        let scattered = (0..100).map(|jump| &expected_views[jump * 7_919 % expected_views.len()]);
+        let scattered = (0..100).map(|jump| &expected_views[jump * SCATTER_STRIDE % expected_views.len()]);
         for (position, expected) in expected_views.iter().chain(backward).chain(scattered) {
             let actual = View { at: expected.at, last: expected.last, ..timeline.view_at(*position).clone() };
             assert!(actual == *expected, "{protocol} at position {position}");
@@ -69,15 +75,16 @@ fn outline_gives_same_summary_from_fewer_records() {
             }
             (summary.finish(), records.len())
         };
-        let (outline, outline_records) = summarize(RecordingLevel::Outline);
-        let (whole, all_records) = summarize(RecordingLevel::Records);
-        assert_eq!(outline, whole);
+
+        let (outline_summary, outline_records) = summarize(RecordingLevel::Outline);
+        let (full_summary, all_records) = summarize(RecordingLevel::Records);
+        assert_eq!(outline_summary, full_summary);
         assert!(outline_records * 2 < all_records, "{protocol}: {outline_records} of {all_records}");
     }
 }
 
 /// The number of table rows in a status record.
-fn rows(record: &Record) -> Option<usize> {
+fn table_row_count(record: &Record) -> Option<usize> {
     let Body::Status(change) = &record.body else { return None };
     Some(match change.status.detail.as_deref() {
         None | Some(Detail::Paxos(_)) => change.status.progress.len(),
@@ -95,7 +102,8 @@ fn status_records_hold_few_rows() {
         let toml = format!("protocol = '{protocol}'\n{signer}\nnodes = 7\nuntil = '2s'\n{client}");
         let mut run = Run::new(&Scenario::from_toml(&toml).unwrap()).unwrap();
         run.run_to_end();
-        let counts: Vec<usize> = run.take_records().iter().filter_map(rows).filter(|count| *count > 0).collect();
+        let counts: Vec<usize> =
+            run.take_records().iter().filter_map(table_row_count).filter(|count| *count > 0).collect();
         let total: usize = counts.iter().sum();
         assert!(total < 4 * counts.len(), "{protocol}: {total} rows in {} records", counts.len());
     }

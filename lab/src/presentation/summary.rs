@@ -22,13 +22,13 @@ use crate::protocols::ProtocolName;
 use crate::text::text;
 
 /// The rank of the first fault, leader change or other turning point of its kind.
-pub const MAJOR: usize = 1;
+pub const MAJOR_RANK: usize = 1;
 /// The rank of the first response after a turning point.
-const RESPONSE: usize = 3;
+const RESPONSE_RANK: usize = 3;
 /// The rank of the first scripted change of its kind, such as a forced timeout. Its effects matter more.
-const CONDITION: usize = 4;
+const CONDITION_RANK: usize = 4;
 /// The rank of the first of any other kind of headline.
-const MINOR: usize = 6;
+const MINOR_RANK: usize = 6;
 
 /// This many successive leaders share a rank, because an omitted one makes the events after it hard to follow.
 const LEADERS_PER_RANK: usize = 3;
@@ -71,15 +71,15 @@ pub fn select(events: &[SummaryEvent], count: usize) -> Vec<&SummaryEvent> {
 #[derive(Default)]
 pub struct Summary {
     /// The run's first record, which lists the nodes.
-    began: Option<Record>,
+    began_record: Option<Record>,
     /// The time and the operation of each request that has no result yet.
-    pending: BTreeMap<(ClientId, RequestNumber), (Time, Arc<ClientOperation>)>,
+    pending_requests: BTreeMap<(ClientId, RequestNumber), (Time, Arc<ClientOperation>)>,
     events: Vec<SummaryEvent>,
     /// The number of events of each kind.
     repetitions: BTreeMap<EventKind, usize>,
     /// The headlines of a Byzantine protocol so far, without the replica's name.
-    reported: BTreeSet<String>,
-    leaders: BTreeSet<(NodeId, Term)>,
+    reported_headlines: BTreeSet<String>,
+    named_leaders: BTreeSet<(NodeId, Term)>,
     /// The position in `events` of the latest leader, unless leaders rotate.
     last_leader: Option<usize>,
     /// The position in `events` of the latest list of cut links.
@@ -89,32 +89,32 @@ pub struct Summary {
     /// Whether a leader was named since the last turning point.
     has_named_leader: bool,
     /// The number of responses since the last turning point.
-    responses: usize,
+    response_count: usize,
 }
 
 impl Summary {
     /// Adds the run's next record.
     pub fn push(&mut self, record: &Record, protocol: ProtocolName) {
         if let Body::Began(_) = &record.body {
-            self.began = Some(record.clone());
+            self.began_record = Some(record.clone());
         } else if let Body::RequestSent { client, number, operation, .. } = &record.body {
             if !operation.opens_session() {
-                self.pending.entry((*client, *number)).or_insert_with(|| (record.at, Arc::clone(operation)));
+                self.pending_requests.entry((*client, *number)).or_insert_with(|| (record.at, Arc::clone(operation)));
             }
         } else if let Body::Status(StatusChange { status, .. }) = &record.body {
-            if protocol.signs() && status.role == Role::Leader {
+            if protocol.is_bft() && status.role == Role::Leader {
                 self.add_leader(record, status.term, protocol);
             }
         } else if let Body::RequestCompleted { client, number, verdict, result } = &record.body
-            && let Some((_, operation)) = self.pending.remove(&(*client, *number))
+            && let Some((_, operation)) = self.pending_requests.remove(&(*client, *number))
         {
-            self.add_response(record.at, response(*client, &operation, *verdict, result));
+            self.add_response(record.at, describe_response(*client, &operation, *verdict, result));
         } else if let Some(headline_kind) = narrate::headline_kind(record, protocol)
             && !is_omitted(record)
         {
-            let lookup = |id| self.began.as_ref().filter(|began| began.id == id);
-            if let Some(line) = narrate::line(record, protocol, lookup) {
-                self.add_headline(record, kind_of(record, headline_kind), line.text, protocol);
+            let lookup = |id| self.began_record.as_ref().filter(|began_record| began_record.id == id);
+            if let Some(line) = narrate::event_line(record, protocol, lookup) {
+                self.add_headline(record, event_kind(record, headline_kind), line.text, protocol);
             }
         }
     }
@@ -122,7 +122,8 @@ impl Summary {
     /// Returns the notable events, once the run has ended.
     #[must_use]
     pub fn finish(mut self) -> Vec<SummaryEvent> {
-        for (rank, ((client, _), (at, operation))) in (RESPONSE..).zip(self.pending) {
+        for (index, ((client, _), (at, operation))) in self.pending_requests.into_iter().enumerate() {
+            let rank = RESPONSE_RANK + index;
             let text = text!("{client} sent “{operation}”, which has no result by the end", client, operation);
             self.events.push(SummaryEvent { at, text, rank });
         }
@@ -134,52 +135,55 @@ impl Summary {
     }
 
     fn add_response(&mut self, at: Time, text: String) {
-        self.events.push(SummaryEvent { at, text, rank: RESPONSE + self.responses });
-        self.responses += 1;
+        self.events.push(SummaryEvent { at, text, rank: RESPONSE_RANK + self.response_count });
+        self.response_count += 1;
     }
 
     /// Names a leader of a Byzantine protocol. No event announces the first leader or a rotating one.
     fn add_leader(&mut self, record: &Record, term: Term, protocol: ProtocolName) {
         let Some(node) = record.node else { return };
         let presentation = protocol.presentation();
-        let is_routine = presentation.rotates && self.has_named_leader;
-        if !self.leaders.insert((node, term)) || is_routine {
+        let is_routine = presentation.rotates_leaders && self.has_named_leader;
+        if !self.named_leaders.insert((node, term)) || is_routine {
             return;
         }
         self.has_named_leader = true;
+
         // This line replaces the node's own announcement.
         if let Some((position, announcer)) = self.last_announcement.take()
             && announcer == node
             && position + 1 == self.events.len()
         {
-            self.events.pop_if(|last| last.at == record.at && last.rank >= MINOR);
+            self.events.pop_if(|last| last.at == record.at && last.rank >= MINOR_RANK);
         }
-        let era = presentation.era;
-        let text = if presentation.rotates {
-            format!("{node} leads {era} {} (leaders rotate)", term.within_instance().0)
+
+        let term_noun = presentation.term_noun;
+        let text = if presentation.rotates_leaders {
+            format!("{node} leads {term_noun} {} (leaders rotate)", term.within_instance().0)
         } else if term == term.within_instance() {
-            format!("{node} leads {era} {}", term.0)
+            format!("{node} leads {term_noun} {}", term.0)
         } else {
             // The numbering has restarted, and the hybrid may now count views instead of terms.
             format!("{node} leads")
         };
-        if !presentation.rotates {
+        if !presentation.rotates_leaders {
             self.last_leader = Some(self.events.len());
         }
-        self.add(record.at, EventKind::Leader, text, MAJOR);
+        self.add_event(record.at, EventKind::Leader, text, MAJOR_RANK);
     }
 
     fn add_headline(&mut self, record: &Record, kind: EventKind, text: String, protocol: ProtocolName) {
         // Every replica reports the same view change, switch or conviction. The first report stands for all.
-        if protocol.signs() && matches!(record.body, Body::Event(_)) {
+        if protocol.is_bft() && matches!(record.body, Body::Event(_)) {
             let anonymous = Record { node: None, ..record.clone() };
-            if let Some(line) = narrate::line(&anonymous, protocol, |_| None)
-                && !self.reported.insert(line.text)
+            if let Some(line) = narrate::event_line(&anonymous, protocol, |_| None)
+                && !self.reported_headlines.insert(line.text)
             {
                 return;
             }
             self.last_announcement = record.node.map(|node| (self.events.len(), node));
         }
+
         if matches!(record.body, Body::LinksCut { .. }) {
             // Each record lists all cut links, so it supersedes an earlier one of the same instant.
             if let Some(last) = self.last_cut.and_then(|position| self.events.get_mut(position))
@@ -190,21 +194,22 @@ impl Summary {
             }
             self.last_cut = Some(self.events.len());
         }
+
         if Description::facts(record).is_some_and(|facts| matches!(facts.succession, Some(Succession::Elected(_)))) {
             self.last_leader = Some(self.events.len());
         }
         if matches!(record.body, Body::ConditionChanged { .. }) {
-            self.add(record.at, kind, text, CONDITION);
+            self.add_event(record.at, kind, text, CONDITION_RANK);
         } else if is_turning_point(record) {
-            self.responses = 0;
+            self.response_count = 0;
             self.has_named_leader = false;
-            self.add(record.at, kind, text, MAJOR);
+            self.add_event(record.at, kind, text, MAJOR_RANK);
         } else {
-            self.add(record.at, kind, text, MINOR);
+            self.add_event(record.at, kind, text, MINOR_RANK);
         }
     }
 
-    fn add(&mut self, at: Time, kind: EventKind, text: String, first_rank: usize) {
+    fn add_event(&mut self, at: Time, kind: EventKind, text: String, first_rank: usize) {
         let repetitions = self.repetitions.entry(kind).or_default();
         let is_new_leader = self.last_leader == Some(self.events.len());
         let penalty = if is_new_leader { *repetitions / LEADERS_PER_RANK } else { *repetitions };
@@ -214,7 +219,12 @@ impl Summary {
 }
 
 /// Describes the outcome of a request. Unlike its line in `narrate`, this names the operation instead of its number.
-fn response(client: ClientId, operation: &ClientOperation, verdict: Verdict, result: &OperationResult) -> String {
+fn describe_response(
+    client: ClientId,
+    operation: &ClientOperation,
+    verdict: Verdict,
+    result: &OperationResult,
+) -> String {
     let outcome = match verdict {
         Verdict::Ok => "",
         Verdict::Failed => "failed",
@@ -225,7 +235,7 @@ fn response(client: ClientId, operation: &ClientOperation, verdict: Verdict, res
     text!("{client}: “{operation}” {outcome}{result}", client, operation, outcome, result)
 }
 
-fn kind_of(record: &Record, headline_kind: &'static str) -> EventKind {
+fn event_kind(record: &Record, headline_kind: &'static str) -> EventKind {
     match &record.body {
         Body::LinksCut { cut } if cut.is_empty() => EventKind::Heal,
         Body::LinksCut { .. } => EventKind::Cut,
@@ -237,7 +247,7 @@ fn kind_of(record: &Record, headline_kind: &'static str) -> EventKind {
 fn is_omitted(record: &Record) -> bool {
     let is_routine = matches!(record.body, Body::Ended | Body::Decided { .. });
     let is_reported_elsewhere = matches!(record.body, Body::Violated { .. } | Body::Event(Event::Epoch(_)));
-    is_routine || is_reported_elsewhere || OperatorOutcome::of(record).is_some()
+    is_routine || is_reported_elsewhere || OperatorOutcome::from_record(record).is_some()
 }
 
 /// Whether a record with a headline is a fault, or changes who leads or takes part.

@@ -9,14 +9,14 @@ use quorumscope_core::replica::evidence;
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::MAX_MEMBERS;
 
-use crate::protocols::replica::describe::offence;
+use crate::protocols::replica::describe::describe_offence;
 use crate::view::{NodeView, Rejection, RejectionReason, TabsView, View};
 
 /// The number of rejections that a view keeps.
 const MAX_REJECTIONS: usize = 8;
 
 /// After this pause, a rejection starts a new list of rejecting nodes.
-const SAME_INCIDENT: TimeDelta = TimeDelta::from_secs(20);
+const INCIDENT_TIMEOUT: TimeDelta = TimeDelta::from_secs(20);
 
 impl TabsView {
     /// Whether `node` runs in a browser tab.
@@ -29,10 +29,16 @@ impl TabsView {
     #[must_use]
     pub fn name(&self, endpoint: Endpoint) -> Option<&str> {
         let name = match endpoint {
-            Endpoint::Node(node) => &self.roster.tabs.iter().find(|(tab, _)| *tab == node)?.1,
-            Endpoint::Client(client) => &self.roster.clients.iter().find(|(id, _)| *id == client)?.1,
+            Endpoint::Node(node) => {
+                let (_, name) = self.roster.tabs.iter().find(|(tab, _)| *tab == node)?;
+                name
+            }
+            Endpoint::Client(client) => {
+                let (_, name) = self.roster.clients.iter().find(|(id, _)| *id == client)?;
+                name
+            }
         };
-        (!name.is_empty()).then_some(name)
+        if name.is_empty() { None } else { Some(name.as_str()) }
     }
 
     /// Replaces each ID in `text`, such as `n5`, with its user's name. `quote` escapes a name.
@@ -44,16 +50,16 @@ impl TabsView {
             ("c", number) => self.name(Endpoint::Client(ClientId(number.parse().ok()?))),
             _ => None,
         };
-        let mut named = String::new();
+        let mut renamed_text = String::new();
         for piece in text.split_inclusive(is_separator) {
             let word = piece.trim_end_matches(is_separator);
             match name_of(word) {
-                Some(name) => named.push_str(&quote(name)),
-                None => named.push_str(word),
+                Some(name) => renamed_text.push_str(&quote(name)),
+                None => renamed_text.push_str(word),
             }
-            named.push_str(&piece[word.len()..]);
+            renamed_text.push_str(&piece[word.len()..]);
         }
-        named
+        renamed_text
     }
 
     pub(super) fn set_roster(&mut self, roster: &Roster) {
@@ -66,21 +72,22 @@ impl TabsView {
         }
     }
 
-    fn reject(&mut self, at: Time, rejecter: Endpoint, from: NodeId, reason: RejectionReason) {
+    fn record_rejection(&mut self, at: Time, rejecter: Endpoint, from: NodeId, reason: RejectionReason) {
         let earlier = self.rejections.iter().position(|other| other.from == from && other.reason == reason);
         let earlier = earlier.map(|position| self.rejections.remove(position));
-        let mut by = match earlier {
-            Some(rejection) if at - rejection.at < SAME_INCIDENT => rejection.by,
+        let mut rejecters = match earlier {
+            Some(rejection) if at - rejection.at < INCIDENT_TIMEOUT => rejection.by,
             Some(_) | None => Vec::new(),
         };
-        if let Err(position) = by.binary_search(&rejecter) {
-            by.insert(position, rejecter);
-            by.truncate(MAX_MEMBERS);
+        if let Err(position) = rejecters.binary_search(&rejecter) {
+            rejecters.insert(position, rejecter);
+            rejecters.truncate(MAX_MEMBERS);
         }
+
         if self.rejections.len() == MAX_REJECTIONS {
             self.rejections.remove(0);
         }
-        self.rejections.push(Rejection { from, reason, by, at });
+        self.rejections.push(Rejection { from, reason, by: rejecters, at });
     }
 }
 
@@ -89,20 +96,21 @@ impl Rejection {
     #[must_use]
     pub fn describe(&self, tabs: &TabsView) -> (String, String) {
         let from = tabs.name(Endpoint::Node(self.from)).map_or_else(|| self.from.to_string(), String::from);
-        let (what, why) = match &self.reason {
+        let (subject, reason) = match &self.reason {
             RejectionReason::InvalidSignature => ("A message from", "a signature in it is invalid".into()),
             RejectionReason::ConflictingPrePrepare => {
                 ("A pre-prepare of", "another batch already has that sequence number".into())
             }
             RejectionReason::Offence(proven_offence) => {
-                ("Messages of", format!("{from} {}", offence(*proven_offence).0))
+                let (offence_clause, _) = describe_offence(*proven_offence);
+                ("Messages of", format!("{from} {offence_clause}"))
             }
             RejectionReason::RequestTimeout => ("The primary", "a request was not executed in time".into()),
             RejectionReason::OutvotedReply(result) => {
                 ("A reply from", format!("it says “{result}”, but f+1 others signed another result"))
             }
         };
-        (format!("{what} {from}"), why)
+        (format!("{subject} {from}"), reason)
     }
 }
 
@@ -115,15 +123,15 @@ impl View {
             (Body::BecameByzantine { attacks, .. }, Some((_, node))) => node.is_byzantine = !attacks.is_empty(),
             (_, Some((_, node))) if node.is_byzantine => {}
             (Body::Event(event), Some((id, node))) => {
-                if let Some((from, reason)) = rejection(event, node)
+                if let Some((from, reason)) = rejection_in_event(event, node)
                     && from != id
                 {
-                    self.tabs.reject(record.at, Endpoint::Node(id), from, reason);
+                    self.tabs.record_rejection(record.at, Endpoint::Node(id), from, reason);
                 }
             }
             (Body::ReplyReceived { client, number, .. } | Body::RequestCompleted { client, number, .. }, _) => {
-                for (from, reason) in self.outvoted(*client, *number).unwrap_or_default() {
-                    self.tabs.reject(record.at, Endpoint::Client(*client), from, reason);
+                for (from, reason) in self.outvoted_replies(*client, *number).unwrap_or_default() {
+                    self.tabs.record_rejection(record.at, Endpoint::Client(*client), from, reason);
                 }
             }
             _ => {}
@@ -131,16 +139,16 @@ impl View {
     }
 
     /// The replicas whose replies differ from a request's accepted result, or `None` if there is no such result.
-    fn outvoted(&mut self, client: ClientId, number: RequestNumber) -> Option<Vec<(NodeId, RejectionReason)>> {
-        let operation = self.operation(client, number)?;
+    fn outvoted_replies(&mut self, client: ClientId, number: RequestNumber) -> Option<Vec<(NodeId, RejectionReason)>> {
+        let operation = self.operation_mut(client, number)?;
         let (_, Verdict::Ok, accepted) = operation.completion.as_ref()? else { return None };
-        let different = operation.replies.iter().filter(|reply| reply.result != *accepted);
-        Some(different.map(|reply| (reply.by, RejectionReason::OutvotedReply(reply.result.clone()))).collect())
+        let differing_replies = operation.replies.iter().filter(|reply| reply.result != *accepted);
+        Some(differing_replies.map(|reply| (reply.by, RejectionReason::OutvotedReply(reply.result.clone()))).collect())
     }
 }
 
 /// Returns whose message `node` has rejected in `event`. The node's status is still the one before the event.
-fn rejection(event: &Event, node: &NodeView) -> Option<(NodeId, RejectionReason)> {
+fn rejection_in_event(event: &Event, node: &NodeView) -> Option<(NodeId, RejectionReason)> {
     let primary_of = |view| if node.status.term.within_instance() == view { node.status.leader } else { None };
     match *event {
         Event::Pbft(pbft::Event::Forged { from }) => Some((from, RejectionReason::InvalidSignature)),
@@ -170,7 +178,7 @@ mod tests {
     const ADA: NodeId = NodeId(4);
     const PHONE: ClientId = ClientId(5_000_001);
 
-    fn fold(view: &mut View, node: u32, body: Body) {
+    fn fold_body(view: &mut View, node: u32, body: Body) {
         let node = Some(NodeId(node));
         view.fold(&Record {
             id: RecordId::default(),
@@ -183,54 +191,56 @@ mod tests {
         });
     }
 
-    fn class() -> View {
+    fn view_with_tabs() -> View {
         let mut view = View::default();
         view.nodes.extend((1..=4).map(|id| (NodeId(id), NodeView::default())));
         let tabs = vec![(NodeId(2), "n4".into()), (NodeId(3), String::new()), (ADA, "Ada".into())];
-        fold(&mut view, 0, Body::Roster(Roster { tabs, clients: vec![(PHONE, "Zoë".into())] }));
+        fold_body(&mut view, 0, Body::Roster(Roster { tabs, clients: vec![(PHONE, "Zoë".into())] }));
         view
     }
 
     #[test]
     fn names_replace_whole_ids_once() {
-        let named = class().tabs.with_names("n4's n2→n3, n41 on4 é c5000001", str::to_owned);
-        assert_eq!(named, "Ada's n4→n3, n41 on4 é Zoë");
+        let renamed_text = view_with_tabs().tabs.with_names("n4's n2→n3, n41 on4 é c5000001", str::to_owned);
+        assert_eq!(renamed_text, "Ada's n4→n3, n41 on4 é Zoë");
     }
 
     #[test]
     fn byzantine_node_cannot_report_a_rejection() {
-        let mut view = class();
+        let mut view = view_with_tabs();
         let forged = |from| Body::Event(pbft::Event::Forged { from }.into());
-        fold(&mut view, 4, Body::BecameByzantine { attacks: vec!["forge".into()], against: Vec::new() });
+        fold_body(&mut view, 4, Body::BecameByzantine { attacks: vec!["forge".into()], against: Vec::new() });
         for (node, from) in [(4, NodeId(1)), (2, ADA), (1, ADA), (2, ADA)] {
-            fold(&mut view, node, forged(from));
+            fold_body(&mut view, node, forged(from));
         }
         let by = [1, 2].map(|id| Endpoint::Node(NodeId(id))).into();
         let expected = Rejection { from: ADA, reason: RejectionReason::InvalidSignature, by, at: Time(0) };
         assert_eq!(view.tabs.rejections, [expected]);
-        fold(&mut view, 4, Body::BecameByzantine { attacks: Vec::new(), against: Vec::new() });
+        fold_body(&mut view, 4, Body::BecameByzantine { attacks: Vec::new(), against: Vec::new() });
         assert!(!view.nodes[&ADA].is_byzantine);
     }
 
     #[test]
     fn reply_is_rejected_once_another_is_accepted() {
-        let mut view = class();
+        let mut view = view_with_tabs();
         let number = RequestNumber(2);
         let operation = Arc::new(Operation::Get { key: "x".into() }.into());
-        fold(&mut view, 5, Body::RequestSent { client: PHONE, number, to: ADA, operation, attempt: 1 });
+        fold_body(&mut view, 5, Body::RequestSent { client: PHONE, number, to: ADA, operation, attempt: 1 });
+
         // The lie has the same text as the truth.
         let truth = OperationResult::value(None);
         let lie = OperationResult::value(Some(truth.to_string()));
         for (by, result, equal) in [(4, &lie, 1), (1, &truth, 1), (2, &truth, 2)] {
             let by = NodeId(by);
-            fold(
+            fold_body(
                 &mut view,
                 5,
                 Body::ReplyReceived { client: PHONE, number, by, result: result.clone(), equal, needed: 2 },
             );
         }
+
         assert!(view.tabs.rejections.is_empty() && view.messages.is_empty());
-        fold(&mut view, 5, Body::RequestCompleted { client: PHONE, number, verdict: Verdict::Ok, result: truth });
+        fold_body(&mut view, 5, Body::RequestCompleted { client: PHONE, number, verdict: Verdict::Ok, result: truth });
         assert!(matches!(
             view.tabs.rejections[..],
             [Rejection { from: ADA, reason: RejectionReason::OutvotedReply(_), .. }]

@@ -15,7 +15,7 @@ use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
 use super::describe::{Description, Succession};
-use super::record::restates;
+use super::record::is_restatement;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, View};
 
@@ -24,19 +24,23 @@ use crate::view::{Liveness, View};
 pub const MAX_RECORDS: usize = 1_000_000;
 
 /// The number of records dropped at once when there are too many.
-const SEGMENT: usize = 65_536;
+const SEGMENT_RECORDS: usize = 65_536;
 
 /// The minimum number of records between two keyframes.
-const MIN_SPACING: usize = 256;
+const MIN_KEYFRAME_SPACING: usize = 256;
 
-/// Keyframes are at least `parts(view) / PARTS_PER_RECORD` records apart, which amortizes the cost of cloning a view.
-const PARTS_PER_RECORD: usize = 4;
+/// Keyframes are at least `clone_cost(view) / CLONE_COST_PER_RECORD` records apart, which amortizes the cost of cloning
+/// a view.
+const CLONE_COST_PER_RECORD: usize = 4;
 
-/// The size of a PBFT slot or a client's operation, in parts. One part is a shared log entry.
-const LARGE_ITEM_PARTS: usize = 16;
+/// The cost of cloning a message in flight, relative to a shared log entry.
+const MESSAGE_COST: usize = 4;
+
+/// The cost of cloning a PBFT slot or a client's operation, relative to a shared log entry.
+const LARGE_ITEM_COST: usize = 16;
 
 /// The number of records before the last requested view that [`Timeline::find`] searches first.
-const NEARBY: usize = 2_048;
+const NEARBY_RECORDS: usize = 2_048;
 
 /// The maximum number of marks. Further marks are discarded.
 const MAX_MARKS: usize = 65_536;
@@ -67,7 +71,7 @@ pub enum MarkKind {
     /// A new epoch began with a different set of voters.
     Epoch,
     /// A node became Byzantine or changed its attacks.
-    Lie,
+    Byzantine,
     /// Any other fault.
     Fault,
     /// A property was violated.
@@ -112,12 +116,13 @@ pub struct Timeline {
     /// Views at ascending positions, starting at 0.
     keyframes: Vec<(usize, View)>,
     /// The view at the end.
-    end: View,
+    end_view: View,
     /// The marks, in order.
     marks: Vec<Mark>,
     terms: Vec<TermBand>,
     /// For each copy of a message, the position of its departure and its arrival time, for [`Timeline::arrival`].
     departures: BTreeMap<(RecordId, u32), (u64, Option<Time>)>,
+    /// The last requested position and its view. Seeking forward continues from there.
     cursor: Option<(usize, View)>,
     dropped: u64,
 }
@@ -132,7 +137,7 @@ impl Timeline {
     /// The protocol of the recorded run.
     #[must_use]
     pub fn protocol(&self) -> ProtocolName {
-        self.end.protocol_name()
+        self.end_view.protocol_name()
     }
 
     /// The number of retained records.
@@ -156,26 +161,27 @@ impl Timeline {
     /// Adds records at the end.
     pub fn push(&mut self, records: Vec<Record>) {
         for record in records {
-            self.add(record);
+            self.add_record(record);
         }
         while self.records.len() > MAX_RECORDS {
-            self.drop_oldest(SEGMENT);
+            self.drop_oldest(SEGMENT_RECORDS);
         }
     }
 
-    fn add(&mut self, record: Record) {
+    fn add_record(&mut self, record: Record) {
         let last_keyframe = self.keyframes.last().map_or(0, |(position, _)| *position);
         let position = self.records.len();
         let distance = position - last_keyframe;
-        let is_due = distance.is_multiple_of(MIN_SPACING) && distance > parts(&self.end) / PARTS_PER_RECORD;
-        if self.keyframes.is_empty() || is_due {
-            self.keyframes.push((position, self.end.clone()));
+        let is_keyframe_due = distance.is_multiple_of(MIN_KEYFRAME_SPACING)
+            && distance > clone_cost(&self.end_view) / CLONE_COST_PER_RECORD;
+        if self.keyframes.is_empty() || is_keyframe_due {
+            self.keyframes.push((position, self.end_view.clone()));
         }
 
-        let event_mark = self.note(&record, position as u64 + 1);
-        let node = record.node.and_then(|id| self.end.nodes.get(&id));
+        let event_mark = self.observe_before_fold(&record, position as u64 + 1);
+        let node = record.node.and_then(|id| self.end_view.nodes.get(&id));
         let previous_role = node.map(|node| (node.status.role, node.status.term));
-        self.end.fold(&record);
+        self.end_view.fold(&record);
         let leadership_mark = self.update_terms(&record, previous_role);
         if let Some(kind) = event_mark.or(leadership_mark)
             && self.marks.len() < MAX_MARKS
@@ -186,12 +192,12 @@ impl Timeline {
     }
 
     /// Records the departures in a record before it is folded. Returns a mark kind if the record is notable.
-    fn note(&mut self, record: &Record, position: u64) -> Option<MarkKind> {
-        let node = record.node.and_then(|id| self.end.nodes.get(&id));
+    fn observe_before_fold(&mut self, record: &Record, position: u64) -> Option<MarkKind> {
+        let node = record.node.and_then(|id| self.end_view.nodes.get(&id));
         let was_crashed = || node.is_some_and(|node| node.liveness == Liveness::Crashed);
         let was_byzantine = || node.is_some_and(|node| node.is_byzantine);
         match &record.body {
-            _ if restates(record) => None,
+            _ if is_restatement(record) => None,
             Body::Crashed { .. } | Body::Halted { .. } => Some(MarkKind::Crash),
             Body::Started { .. } if was_crashed() => Some(MarkKind::Restart),
             Body::Paused
@@ -200,17 +206,18 @@ impl Timeline {
             | Body::Held { .. }
             | Body::ConditionChanged { .. } => Some(MarkKind::Fault),
             // The host of browser tabs repeats this record, and also uses it to end an attack.
-            Body::BecameByzantine { .. } if was_byzantine() && !self.end.tabs.roster.tabs.is_empty() => None,
-            Body::BecameByzantine { .. } => Some(MarkKind::Lie),
+            Body::BecameByzantine { .. } if was_byzantine() && !self.end_view.tabs.roster.tabs.is_empty() => None,
+            Body::BecameByzantine { .. } => Some(MarkKind::Byzantine),
             Body::Decided { .. } => Some(MarkKind::Commit),
             Body::Event(Event::Epoch(epoch::Event::Begun { epoch, .. })) => {
-                let is_new = *epoch > self.end.epoch;
+                let is_new = *epoch > self.end_view.epoch;
                 if is_new && !was_byzantine() { Some(MarkKind::Epoch) } else { None }
             }
             Body::Event(_) => {
                 let facts = Description::facts(record)?;
-                let gave_up = matches!(facts.succession, Some(Succession::GaveUp)) && self.end.presentation().rotates;
-                if facts.mark.is_none() && gave_up && self.is_first_to_give_up() {
+                let has_abandoned_view = matches!(facts.succession, Some(Succession::GaveUp))
+                    && self.end_view.presentation().rotates_leaders;
+                if facts.mark.is_none() && has_abandoned_view && self.is_first_to_abandon_view() {
                     return Some(MarkKind::Election);
                 }
                 facts.mark
@@ -219,7 +226,7 @@ impl Timeline {
             Body::Gap { .. } => Some(MarkKind::Gap),
             Body::Departed { message, arrives, duplicate } => {
                 // As in the fold, a duplicate gets the number after the copies in flight.
-                let copy = match self.end.copies(*message).last() {
+                let copy = match self.end_view.copies_in_flight(*message).last() {
                     Some((last_copy, _)) if *duplicate => last_copy.saturating_add(1),
                     Some(_) | None => 0,
                 };
@@ -231,37 +238,39 @@ impl Timeline {
     }
 
     /// Whether no view has been abandoned since the latest leader took over.
-    fn is_first_to_give_up(&self) -> bool {
+    fn is_first_to_abandon_view(&self) -> bool {
         let since = self.terms.last().map_or(Time(0), |band| band.from);
         let mut marks = self.marks.iter().rev().take_while(|mark| mark.at >= since);
         !marks.any(|mark| mark.kind == MarkKind::Election)
     }
 
-    /// Opens and closes bands as nodes gain and lose leadership. Returns a mark kind if the change is notable. `before`
-    /// is the previous role and term of the record's node. A viewer that attaches later learns the leader from the
-    /// state.
-    fn update_terms(&mut self, record: &Record, before: Option<(Role, Term)>) -> Option<MarkKind> {
+    /// Opens and closes bands as nodes gain and lose leadership. Returns a mark kind if the change is notable.
+    /// `previous_role` is the previous role and term of the record's node. A viewer that attaches later learns the
+    /// leader from the state.
+    fn update_terms(&mut self, record: &Record, previous_role: Option<(Role, Term)>) -> Option<MarkKind> {
         let id = record.node?;
-        let node = self.end.nodes.get(&id)?;
+        let node = self.end_view.nodes.get(&id)?;
         let role = node.status.role;
         let term = node.status.term;
-        if before == Some((role, term)) && node.liveness == Liveness::Up {
+        if previous_role == Some((role, term)) && node.liveness == Liveness::Up {
             return None;
         }
         for band in self.terms.iter_mut().filter(|band| band.to.is_none()) {
-            let leads = |leader: &crate::view::NodeView| leader.status.term == band.term && self.end.leads(leader);
-            if !self.end.nodes.get(&band.leader).is_some_and(leads) {
+            let still_leads =
+                |leader: &crate::view::NodeView| leader.status.term == band.term && self.end_view.is_leader(leader);
+            if !self.end_view.nodes.get(&band.leader).is_some_and(still_leads) {
                 band.to = Some(record.at);
             }
         }
-        let leads = self.end.leads(node);
+
+        let leads = self.end_view.is_leader(node);
         let has_open_band = self.terms.iter().rev().any(|band| band.leader == id && band.to.is_none());
         if leads && !has_open_band {
             self.terms.push(TermBand { term, epoch: node.epoch(), leader: id, from: record.at, to: None });
             // With rotating leaders, a new leader is routine and gets no mark.
-            return if self.end.presentation().rotates { None } else { Some(MarkKind::Leader) };
+            return if self.end_view.presentation().rotates_leaders { None } else { Some(MarkKind::Leader) };
         }
-        let was_candidate = before.is_some_and(|(role, _)| role == Role::Candidate);
+        let was_candidate = previous_role.is_some_and(|(role, _)| role == Role::Candidate);
         if role == Role::Candidate && !was_candidate { Some(MarkKind::Election) } else { None }
     }
 
@@ -269,13 +278,13 @@ impl Timeline {
     pub fn view_at(&mut self, position: u64) -> &View {
         let position = usize::try_from(position).unwrap_or(usize::MAX).min(self.records.len());
         if position == self.records.len() {
-            return &self.end;
+            return &self.end_view;
         }
-        let nearest = self.keyframes.partition_point(|(at, _)| *at <= position).checked_sub(1);
-        let keyframe = nearest.and_then(|nearest| self.keyframes.get(nearest));
-        let from = keyframe.map_or(0, |(at, _)| *at);
+        let keyframe_index = self.keyframes.partition_point(|(keyframe_at, _)| *keyframe_at <= position).checked_sub(1);
+        let keyframe = keyframe_index.and_then(|keyframe_index| self.keyframes.get(keyframe_index));
+        let keyframe_position = keyframe.map_or(0, |(keyframe_at, _)| *keyframe_at);
         let (start, mut view) = match self.cursor.take() {
-            Some((cursor, view)) if (from..=position).contains(&cursor) => (cursor, view),
+            Some((cursor, view)) if (keyframe_position..=position).contains(&cursor) => (cursor, view),
             Some(_) | None => keyframe.cloned().unwrap_or_default(),
         };
         for record in self.records.range(start..position) {
@@ -313,7 +322,8 @@ impl Timeline {
             Some((from + offset) as u64)
         };
         let cursor = self.cursor.as_ref().map_or(0, |(position, _)| *position);
-        search_backwards(cursor.saturating_sub(NEARBY), cursor).or_else(|| search_backwards(0, self.records.len()))
+        search_backwards(cursor.saturating_sub(NEARBY_RECORDS), cursor)
+            .or_else(|| search_backwards(0, self.records.len()))
     }
 
     /// The marks, in order.
@@ -342,22 +352,27 @@ impl Timeline {
 
     /// Discards all records after `position`, so that an action in the past can start a new branch.
     pub fn truncate_after(&mut self, position: u64) {
-        let keep = usize::try_from(position).unwrap_or(usize::MAX).min(self.records.len());
-        self.records.truncate(keep);
-        let nearest = self.keyframes.partition_point(|(at, _)| *at <= keep).saturating_sub(1);
-        let start = self.keyframes.get(nearest).cloned();
-        self.keyframes.truncate(nearest + 1);
+        let kept_count = usize::try_from(position).unwrap_or(usize::MAX).min(self.records.len());
+        self.records.truncate(kept_count);
+
+        // Rebuild the final view from the last remaining keyframe.
+        let keyframe_index =
+            self.keyframes.partition_point(|(keyframe_at, _)| *keyframe_at <= kept_count).saturating_sub(1);
+        let keyframe = self.keyframes.get(keyframe_index).cloned();
+        self.keyframes.truncate(keyframe_index + 1);
         self.cursor = None;
-        let (from, view) = start.unwrap_or_default();
-        self.end = view;
-        for record in self.records.range(from..keep) {
-            self.end.fold(record);
+        let (keyframe_position, view) = keyframe.unwrap_or_default();
+        self.end_view = view;
+        for record in self.records.range(keyframe_position..kept_count) {
+            self.end_view.fold(record);
         }
-        let last = self.records.back().map_or(Time(0), |record| record.at);
+
+        // Forget what the discarded records have added.
+        let last_time = self.records.back().map_or(Time(0), |record| record.at);
         self.marks.retain(|mark| mark.position <= position);
-        self.terms.retain(|band| band.from <= last);
+        self.terms.retain(|band| band.from <= last_time);
         for band in &mut self.terms {
-            band.to = band.to.filter(|to| *to <= last);
+            band.to = band.to.filter(|to| *to <= last_time);
         }
         self.departures.retain(|_, (departure, _)| *departure <= position);
     }
@@ -365,41 +380,45 @@ impl Timeline {
     /// Drops the oldest records. The first remaining view includes their effects and counts them as a gap.
     pub fn drop_oldest(&mut self, count: usize) {
         let count = count.min(self.records.len());
-        let mut first = self.view_at(count as u64).clone();
+        let mut first_view = self.view_at(count as u64).clone();
         self.cursor = None;
-        first.gaps = first.gaps.saturating_add(count as u64);
-        self.end.gaps = self.end.gaps.saturating_add(count as u64);
+        first_view.gaps = first_view.gaps.saturating_add(count as u64);
+        self.end_view.gaps = self.end_view.gaps.saturating_add(count as u64);
         self.dropped += count as u64;
         self.records.drain(..count);
-        self.keyframes.retain(|(at, _)| *at > count);
-        for (at, view) in &mut self.keyframes {
-            *at -= count;
+
+        // Shift all positions down by `count`.
+        self.keyframes.retain(|(keyframe_at, _)| *keyframe_at > count);
+        for (keyframe_at, view) in &mut self.keyframes {
+            *keyframe_at -= count;
             view.gaps = view.gaps.saturating_add(count as u64);
         }
-        self.keyframes.insert(0, (0, first));
+        self.keyframes.insert(0, (0, first_view));
+
         let count = count as u64;
         self.marks.retain(|mark| mark.position > count);
         for mark in &mut self.marks {
             mark.position -= count;
         }
-        let start = self.records.front().map_or(Time(0), |record| record.at);
-        self.marks.insert(0, Mark { at: start, position: 0, node: None, kind: MarkKind::Gap });
-        self.terms.retain(|band| band.to.is_none_or(|to| to >= start));
-        self.departures
-            .retain(|_, (departure, arrives)| *departure > count || arrives.is_some_and(|arrives| arrives >= start));
+        let start_time = self.records.front().map_or(Time(0), |record| record.at);
+        self.marks.insert(0, Mark { at: start_time, position: 0, node: None, kind: MarkKind::Gap });
+        self.terms.retain(|band| band.to.is_none_or(|to| to >= start_time));
+        self.departures.retain(|_, (departure, arrives)| {
+            *departure > count || arrives.is_some_and(|arrives| arrives >= start_time)
+        });
         for (departure, _) in self.departures.values_mut() {
             *departure = departure.saturating_sub(count);
         }
     }
 }
 
-/// Estimates the number of items copied when a view is cloned.
-fn parts(view: &View) -> usize {
-    let node = |node: &crate::view::NodeView| {
+/// Estimates the cost of cloning a view, in units of one shared log entry.
+fn clone_cost(view: &View) -> usize {
+    let node_cost = |node: &crate::view::NodeView| {
         let slots = node.status.detail.as_deref().and_then(Detail::pbft).map_or(0, |replica| replica.slots.len());
-        node.log.len() + node.stored.len() + node.writing.len() + slots * LARGE_ITEM_PARTS
+        node.log.len() + node.stored.len() + node.writing.len() + slots * LARGE_ITEM_COST
     };
-    let nodes: usize = view.nodes.values().map(node).sum();
-    let operations: usize = view.clients.values().map(|client| client.operations.len() * LARGE_ITEM_PARTS).sum();
-    nodes + operations + view.messages.len() * 4 + view.decided.len()
+    let nodes: usize = view.nodes.values().map(node_cost).sum();
+    let operations: usize = view.clients.values().map(|client| client.operations.len() * LARGE_ITEM_COST).sum();
+    nodes + operations + view.messages.len() * MESSAGE_COST + view.decided.len()
 }

@@ -8,7 +8,11 @@ use super::timeline::{MarkKind, Timeline};
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 use crate::view::View;
 
-fn run() -> Simulation {
+/// A large prime, so that its multiples visit the positions in a scattered order.
+const SCATTER_STRIDE: usize = 7_919;
+
+/// Three Raft nodes under load, which crash and restart one after the other.
+fn run_with_crashes() -> Simulation {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
     let workload = Workload::of(100, 2, (TimeDelta(1_000), TimeDelta(9_000)));
     let setup = Setup {
@@ -41,7 +45,7 @@ fn run() -> Simulation {
 
 #[test]
 fn seek_matches_fold_from_start() {
-    let records = run().take_records();
+    let records = run_with_crashes().take_records();
     let mut timeline = Timeline::new();
     timeline.push(records.clone());
     assert!(records.len() > 3_000, "{}", records.len());
@@ -51,11 +55,12 @@ fn seek_matches_fold_from_start() {
         view.fold(record);
         views.push(view);
     }
+
     let length = records.len();
     let forward = (0..length).step_by(97);
     let backward = (0..=length).rev().step_by(61);
-    let around = (0..200).map(|step| (step * 7_919) % (length + 1));
-    for position in forward.chain(backward).chain(around) {
+    let scattered = (0..200).map(|step| (step * SCATTER_STRIDE) % (length + 1));
+    for position in forward.chain(backward).chain(scattered) {
         assert!(*timeline.view_at(position as u64) == views[position], "position {position}");
     }
 }
@@ -63,7 +68,7 @@ fn seek_matches_fold_from_start() {
 #[test]
 fn marks_track_crashes_restarts_and_leaders() {
     let mut timeline = Timeline::new();
-    timeline.push(run().take_records());
+    timeline.push(run_with_crashes().take_records());
     let count = |kind| timeline.marks().iter().filter(|mark| mark.kind == kind).count();
     assert_eq!((count(MarkKind::Crash), count(MarkKind::Restart)), (3, 3));
     assert_eq!(count(MarkKind::Leader), timeline.terms().len());
@@ -74,50 +79,53 @@ fn marks_track_crashes_restarts_and_leaders() {
 
 #[test]
 fn arrival_matches_delivery_time() {
-    let records = run().take_records();
+    let records = run_with_crashes().take_records();
     let mut timeline = Timeline::new();
     timeline.push(records.clone());
-    let mut compared = 0;
+    let mut delivery_count = 0;
     for record in &records {
         if let Body::Delivered { message } = record.body {
             let arrivals = [0, 1].map(|copy| timeline.arrival(message, copy));
             assert!(arrivals.contains(&Some(record.at)));
-            compared += 1;
+            delivery_count += 1;
         }
     }
-    assert!(compared > 300, "{compared}");
+    assert!(delivery_count > 300, "{delivery_count}");
 }
 
 #[test]
 fn truncate_then_push_restores_timeline() {
-    let records = run().take_records();
+    let records = run_with_crashes().take_records();
     let mut timeline = Timeline::new();
     timeline.push(records.clone());
     let position = records.len() as u64 / 2;
-    let before = timeline.view_at(position).clone();
+    let expected_view = timeline.view_at(position).clone();
+
     timeline.truncate_after(position);
     assert_eq!(timeline.len(), position);
-    assert!(*timeline.view_at(u64::MAX) == before);
+    assert!(*timeline.view_at(u64::MAX) == expected_view);
+
     timeline.push(records[records.len() / 2..].to_vec());
-    let mut whole = Timeline::new();
-    whole.push(records);
-    assert_eq!(timeline.marks(), whole.marks());
-    assert_eq!(timeline.terms(), whole.terms());
-    assert!(timeline.view_at(u64::MAX) == whole.view_at(u64::MAX));
+    let mut full_timeline = Timeline::new();
+    full_timeline.push(records);
+    assert_eq!(timeline.marks(), full_timeline.marks());
+    assert_eq!(timeline.terms(), full_timeline.terms());
+    assert!(timeline.view_at(u64::MAX) == full_timeline.view_at(u64::MAX));
 }
 
 #[test]
 fn drop_oldest_adds_gap_and_preserves_views() {
-    let records = run().take_records();
-    let mut whole = Timeline::new();
+    let records = run_with_crashes().take_records();
+    let mut full_timeline = Timeline::new();
     let mut timeline = Timeline::new();
-    whole.push(records.clone());
+    full_timeline.push(records.clone());
     timeline.push(records.clone());
+
     timeline.drop_oldest(1_000);
     assert_eq!((timeline.len(), timeline.dropped()), (records.len() as u64 - 1_000, 1_000));
     assert_eq!(timeline.marks().first().map(|mark| mark.kind), Some(MarkKind::Gap));
     for position in (0..=timeline.len()).step_by(211) {
-        let mut expected = whole.view_at(position + 1_000).clone();
+        let mut expected = full_timeline.view_at(position + 1_000).clone();
         expected.gaps += 1_000;
         assert!(*timeline.view_at(position) == expected, "position {position}");
     }
@@ -125,21 +133,21 @@ fn drop_oldest_adds_gap_and_preserves_views() {
 
 #[test]
 fn hybrid_switch_mark_follows_its_record() {
-    let timeline = played(include_str!("../../../scenarios/hybrid-under-attack.toml"), 5_000_000);
+    let timeline = run_scenario(include_str!("../../../scenarios/hybrid-under-attack.toml"), 5_000_000);
     let switches: Vec<_> = timeline.marks().iter().filter(|mark| mark.kind == MarkKind::Switch).collect();
     assert!(switches.len() >= 3, "{switches:?}");
     for mark in switches {
         let record = timeline.record(mark.position - 1).expect("a mark stands right after its record");
         assert_eq!((record.at, record.node), (mark.at, mark.node));
-        let line = super::narrate::line(record, timeline.protocol(), |_| None).expect("it has a line");
+        let line = super::narrate::event_line(record, timeline.protocol(), |_| None).expect("it has a line");
         assert!(line.text.contains("switched to PBFT"), "{}", line.text);
     }
 }
 
-fn played(toml: &str, until: u64) -> Timeline {
+fn run_scenario(toml: &str, until_us: u64) -> Timeline {
     use crate::scenario::{Run, Scenario};
     let mut run = Run::new(&Scenario::from_toml(toml).expect("it is a scenario")).expect("it can run");
-    run.run_until(Time(until));
+    run.run_until(Time(until_us));
     let mut timeline = Timeline::new();
     timeline.push(run.take_records());
     timeline
@@ -147,22 +155,22 @@ fn played(toml: &str, until: u64) -> Timeline {
 
 #[test]
 fn new_epoch_gets_exactly_one_mark() {
-    for (toml, until) in [
+    for (toml, until_us) in [
         (include_str!("../../../scenarios/pbft-members.toml"), 9_000_000),
         (include_str!("../../../scenarios/hotstuff-members.toml"), 9_000_000),
         (include_str!("../../../scenarios/pbft-replaces-convicted.toml"), 9_000_000),
         (include_str!("../../../scenarios/hybrid-members.toml"), 18_000_000),
     ] {
-        let mut timeline = played(toml, until);
+        let mut timeline = run_scenario(toml, until_us);
         let marks: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Epoch).collect();
         let [mark] = marks.as_slice() else { panic!("{marks:?}") };
-        let line =
-            super::narrate::line(timeline.record(mark.position - 1).expect("its record"), timeline.protocol(), |_| {
-                None
-            });
+        let record = timeline.record(mark.position - 1).expect("its record");
+        let line = super::narrate::event_line(record, timeline.protocol(), |_| None);
         assert!(line.expect("it has a line").text.contains("begins epoch 1"));
         assert_eq!(timeline.view_at(mark.position - 1).epoch, 0);
         assert_eq!(timeline.view_at(mark.position).epoch, 1);
+
+        // The leaders before the mark belong to epoch 0, and the later ones to epoch 1.
         let bands = timeline.terms().to_vec();
         let epochs: Vec<u64> = bands.iter().map(|band| band.epoch).collect();
         assert!(epochs.is_sorted() && epochs.first() == Some(&0) && epochs.last() == Some(&1), "{epochs:?}");
@@ -170,28 +178,38 @@ fn new_epoch_gets_exactly_one_mark() {
         for (band, epoch) in bands.iter().zip(epochs) {
             assert_eq!((band.from >= mark.at, end.epoch_of(band.term)), (epoch == 1, epoch), "{band:?}");
         }
-        let newest = end.voters.iter().map(|voter| end.nodes[voter].epoch());
-        assert_eq!(newest.filter(|epoch| *epoch == 1).count(), end.voters.len(), "all of them are in it");
+        let voter_epochs = end.voters.iter().map(|voter| end.nodes[voter].epoch());
+        assert_eq!(
+            voter_epochs.filter(|epoch| *epoch == 1).count(),
+            end.voters.len(),
+            "every voter is in the new epoch"
+        );
     }
 }
 
 #[test]
 fn restarted_primary_of_past_view_is_not_leader() {
-    let mut timeline = played(include_str!("../../../scenarios/pbft-silent-primary.toml"), 4_200_000);
+    let mut timeline = run_scenario(include_str!("../../../scenarios/pbft-silent-primary.toml"), 4_200_000);
     let restarts: Vec<_> = timeline.marks().iter().copied().filter(|mark| mark.kind == MarkKind::Restart).collect();
     let [restart] = restarts.as_slice() else { panic!("{restarts:?}") };
     let crash = timeline.marks().iter().find(|mark| mark.kind == MarkKind::Crash).expect("n1 crashes");
-    assert_eq!(timeline.terms()[0].to, Some(crash.at), "whoever does not run leads nothing");
-    let crowned = |mark: &&super::timeline::Mark| mark.kind == MarkKind::Leader && mark.at >= restart.at;
-    assert_eq!(timeline.marks().iter().filter(crowned).count(), 0, "n1 comes back as the primary of view 0");
+    assert_eq!(timeline.terms()[0].to, Some(crash.at), "a crashed node does not lead");
+    let is_later_leader_mark = |mark: &&super::timeline::Mark| mark.kind == MarkKind::Leader && mark.at >= restart.at;
+    assert_eq!(
+        timeline.marks().iter().filter(is_later_leader_mark).count(),
+        0,
+        "n1 comes back as the primary of view 0"
+    );
     assert_eq!(timeline.terms().iter().filter(|band| band.to.is_none()).count(), 1);
-    let position = (restart.position..).find(|at| {
-        let view = timeline.view_at(*at);
+
+    // n1 resumes its old role, but the view does not show it as the leader.
+    let position = (restart.position..).find(|position| {
+        let view = timeline.view_at(*position);
         view.nodes.get(&NodeId(1)).is_some_and(|node| node.status.role == quorumscope_core::record::Role::Leader)
     });
     let view = timeline.view_at(position.expect("n1 believes that it leads"));
     let n1 = view.nodes.get(&NodeId(1)).expect("it is there");
-    assert!(!view.leads(n1) && view.leader() != Some(NodeId(1)));
+    assert!(!view.is_leader(n1) && view.leader() != Some(NodeId(1)));
     assert_eq!(view.role_display(n1).text, "old primary");
 }
 
@@ -200,10 +218,10 @@ fn silent_leader_band_ends_with_its_view() {
     let toml = "name = \"silent\"\nprotocol = \"pbft\"\nnodes = 4\nseed = 3\nuntil = \"4s\"\n\
         [[step]]\nat = \"500ms\"\nbyzantine = { node = \"n1\", as = [\"silent\"] }\n\
         [[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\" } }\n";
-    let timeline = played(toml, 4_000_000);
+    let timeline = run_scenario(toml, 4_000_000);
     let bands = timeline.terms();
     assert!(bands.len() >= 2, "{bands:?}");
     assert_eq!(bands[0].leader, NodeId(1));
-    let end = bands[0].to.expect("it is over, whatever n1 believes");
+    let end = bands[0].to.expect("the view has ended, although n1 does not know");
     assert!(end > Time(1_000_000) && end <= bands[1].from, "{bands:?}");
 }

@@ -29,12 +29,12 @@ byzantine = {{ node = "n1", as = ["false-reply"] }}
     Run::new(&Scenario::from_toml(&text).expect("a scenario")).expect("it can run")
 }
 
-fn operations(view: &View) -> &[OperationView] {
+fn client_operations(view: &View) -> &[OperationView] {
     &view.clients[&ClientId(1)].operations
 }
 
 /// The number of replicas whose reply matches the newest one, counted from the replies alone.
-fn matching_replies(operation: &OperationView) -> usize {
+fn matching_reply_count(operation: &OperationView) -> usize {
     let newest = operation.replies.last().map(|reply| &reply.result);
     operation.replies.iter().filter(|reply| Some(&reply.result) == newest).count()
 }
@@ -42,9 +42,9 @@ fn matching_replies(operation: &OperationView) -> usize {
 #[test]
 fn result_needs_f_plus_one_matching_replies() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
-        let mut unconfirmed = 0;
-        let mut contradicted = 0;
-        let mut lines = 0;
+        let mut unconfirmed_count = 0;
+        let mut outvoted_count = 0;
+        let mut unconfirmed_lines = 0;
         for seed in crate::sweep::seeds(1..6) {
             let mut run = run_with_false_replies(protocol, seed);
             let mut view = View::default();
@@ -54,38 +54,44 @@ fn result_needs_f_plus_one_matching_replies() {
                     match &record.body {
                         Body::ReplyReceived { needed, .. } => {
                             assert_eq!(*needed, 2, "of four replicas one may lie");
-                            let line = narrate::line(&record, run.scenario().protocol, |_| None);
+                            let line = narrate::event_line(&record, run.scenario().protocol, |_| None);
                             if line.is_some_and(|line| line.text.contains("unconfirmed")) {
-                                lines += 1;
+                                unconfirmed_lines += 1;
                             }
                         }
                         Body::RequestCompleted { verdict: Verdict::Ok, number, .. } => {
-                            let operation = operations(&view).iter().find(|operation| operation.number == *number);
+                            let operation =
+                                client_operations(&view).iter().find(|operation| operation.number == *number);
                             assert!(
-                                operation.is_some_and(|operation| matching_replies(operation) >= 2),
+                                operation.is_some_and(|operation| matching_reply_count(operation) >= 2),
                                 "{protocol}, seed {seed}"
                             );
                         }
                         _ => {}
                     }
-                    for operation in operations(&view).iter().filter(|operation| operation.completion.is_none()) {
-                        let (glyph, status) = view_model::operation(operation);
+
+                    // A pending operation never shows a success.
+                    for operation in client_operations(&view).iter().filter(|operation| operation.completion.is_none())
+                    {
+                        let (glyph, status) = view_model::operation_status(operation);
                         assert_ne!(glyph, Some(Glyph::Plus));
                         assert_eq!(status == "unconfirmed", !operation.replies.is_empty());
                         if glyph == Some(Glyph::Question) {
-                            unconfirmed += 1;
+                            unconfirmed_count += 1;
                         }
                     }
                 }
             }
+
             let is_outvoted = |operation: &&OperationView| {
                 let byzantine_reply = operation.replies.iter().find(|reply| reply.by == NodeId(1));
                 byzantine_reply.is_some_and(|reply| reply.equal < 2) && operation.completion.is_some()
             };
-            contradicted += operations(&view).iter().filter(is_outvoted).count();
-            assert!(operations(&view).iter().filter(|operation| operation.completion.is_some()).count() >= 20);
+            outvoted_count += client_operations(&view).iter().filter(is_outvoted).count();
+            assert!(client_operations(&view).iter().filter(|operation| operation.completion.is_some()).count() >= 20);
         }
-        assert!(unconfirmed > 0 && lines > 0, "{protocol}: single replies were seen");
-        assert!(contradicted > 0, "{protocol}: a reply from n1 alone was outvoted");
+
+        assert!(unconfirmed_count > 0 && unconfirmed_lines > 0, "{protocol}: single replies were seen");
+        assert!(outvoted_count > 0, "{protocol}: a reply from n1 alone was outvoted");
     }
 }

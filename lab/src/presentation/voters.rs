@@ -23,7 +23,7 @@ pub struct VoterEvent {
     pub text: String,
 }
 
-/// Whether [`changes`] needs this record.
+/// Whether [`voter_events`] needs this record.
 #[must_use]
 pub fn is_relevant(record: &Record) -> bool {
     matches!(
@@ -34,7 +34,7 @@ pub fn is_relevant(record: &Record) -> bool {
 
 /// All voter events in order: the first honest node begins an epoch, or the Byzantine nodes come to exceed f.
 #[must_use]
-pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
+pub fn voter_events(records: &[Record]) -> Vec<VoterEvent> {
     let mut view = View::default();
     let mut events = Vec::new();
     let mut had_too_many = false;
@@ -42,7 +42,7 @@ pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
         let previous_epoch = view.epoch;
         view.fold(record);
         if view.epoch > previous_epoch
-            && let Some(line) = narrate::line(record, view.protocol_name(), |_| None)
+            && let Some(line) = narrate::event_line(record, view.protocol_name(), |_| None)
         {
             events.push(VoterEvent { at: record.at, too_many: false, text: line.text });
         }
@@ -66,11 +66,12 @@ mod tests {
     use crate::scenario::{Run, Scenario};
     use crate::view::NodeView;
 
-    fn told(toml: &str) -> Vec<(u64, bool, String)> {
+    /// The time in whole seconds, the warning flag and the text of each voter event of a scenario.
+    fn events_of_scenario(toml: &str) -> Vec<(u64, bool, String)> {
         let mut run = Run::new(&Scenario::from_toml(toml).expect("it is a scenario")).expect("it can run");
         run.run_to_end();
-        let told = changes(&run.take_records());
-        told.into_iter().map(|told| (told.at.0 / 1_000_000, told.too_many, told.text)).collect()
+        let events = voter_events(&run.take_records());
+        events.into_iter().map(|event| (event.at.0 / 1_000_000, event.too_many, event.text)).collect()
     }
 
     #[test]
@@ -81,12 +82,12 @@ mod tests {
                  [[step]]\nat = \"500ms\"\nbyzantine = {{ node = \"n2\", as = [\"repeat\"] }}\n\
                  [[step]]\nat = \"1s\"\nmembers = {{ remove = \"n4\" }}\n"
             );
-            let told = told(&toml);
-            let [(1 | 2, false, begun), (1 | 2, true, warned)] = told.as_slice() else {
-                panic!("{protocol}: {told:?}")
+            let events = events_of_scenario(&toml);
+            let [(1 | 2, false, epoch_text), (1 | 2, true, warning_text)] = events.as_slice() else {
+                panic!("{protocol}: {events:?}")
             };
-            assert!(begun.contains("voters n1, n2, n3; no Byzantine fault is tolerated"), "{begun}");
-            assert!(warned.starts_with("n2 is Byzantine, but only 0 of 3 can be tolerated"), "{warned}");
+            assert!(epoch_text.contains("voters n1, n2, n3; no Byzantine fault is tolerated"), "{epoch_text}");
+            assert!(warning_text.starts_with("n2 is Byzantine, but only 0 of 3 can be tolerated"), "{warning_text}");
         }
     }
 
@@ -98,20 +99,24 @@ mod tests {
         let mut run = Run::new(&Scenario::from_toml(toml).unwrap()).unwrap();
         run.run_to_end();
         let records = run.take_records();
-        let mut early = View::default();
+        let mut early_observer = View::default();
         for record in records.iter().chain(records.first()) {
-            early.fold(record);
+            early_observer.fold(record);
         }
-        assert_eq!(early.voters, [1, 2, 3].map(NodeId));
+        assert_eq!(early_observer.voters, [1, 2, 3].map(NodeId));
 
-        let node = early.nodes[&NodeId(1)].clone();
+        let node = early_observer.nodes[&NodeId(1)].clone();
         let NodeView { incarnation, status, log, base, snapshot, new_disk, .. } = node;
         let state =
             NodeState { incarnation, up: true, status, hard: node.hard.unwrap(), log, base, snapshot, new_disk };
-        let mut late = View::default();
-        late.fold(&records[0]);
-        late.fold(&Record { node: Some(NodeId(1)), body: Body::NodeState(Box::new(state)), ..records[0].clone() });
-        assert_eq!(late.voters, early.voters);
+        let mut late_observer = View::default();
+        late_observer.fold(&records[0]);
+        late_observer.fold(&Record {
+            node: Some(NodeId(1)),
+            body: Body::NodeState(Box::new(state)),
+            ..records[0].clone()
+        });
+        assert_eq!(late_observer.voters, early_observer.voters);
     }
 
     #[test]
@@ -120,11 +125,11 @@ mod tests {
             include_str!("../../../scenarios/hybrid-members.toml"),
             include_str!("../../../scenarios/pbft-replaces-convicted.toml"),
         ] {
-            let told = told(toml);
-            let [(_, false, begun)] = told.as_slice() else { panic!("{told:?}") };
-            assert!(begun.ends_with("; up to 1 may be faulty"), "{begun}");
+            let events = events_of_scenario(toml);
+            let [(_, false, epoch_text)] = events.as_slice() else { panic!("{events:?}") };
+            assert!(epoch_text.ends_with("; up to 1 may be faulty"), "{epoch_text}");
         }
-        let many = told(include_str!("../../../scenarios/pbft-two-liars.toml"));
-        assert_eq!(many.iter().filter(|(_, too_many, _)| *too_many).count(), 1, "{many:?}");
+        let events = events_of_scenario(include_str!("../../../scenarios/pbft-two-liars.toml"));
+        assert_eq!(events.iter().filter(|(_, too_many, _)| *too_many).count(), 1, "{events:?}");
     }
 }

@@ -33,22 +33,22 @@ pub(super) struct Step<'a> {
 
 impl<'a> Step<'a> {
     /// The evaluations of `rule`, in order.
-    pub(super) fn all(&self, rule: &str) -> impl Iterator<Item = &'a Evaluation> {
+    pub(super) fn evaluations_of(&self, rule: &str) -> impl Iterator<Item = &'a Evaluation> {
         self.first.evaluations.iter().filter(move |evaluation| evaluation.rule == rule)
     }
 
     /// Whether `rule` passed or was waived at least once.
-    pub(super) fn allowed(&self, rule: &str) -> bool {
-        self.all(rule).any(|evaluation| evaluation.outcome != RuleOutcome::Failed)
+    pub(super) fn is_allowed(&self, rule: &str) -> bool {
+        self.evaluations_of(rule).any(|evaluation| evaluation.outcome != RuleOutcome::Failed)
     }
 
     /// Whether `rule` failed at least once.
-    pub(super) fn failed(&self, rule: &str) -> bool {
-        self.all(rule).any(|evaluation| evaluation.outcome == RuleOutcome::Failed)
+    pub(super) fn has_failed(&self, rule: &str) -> bool {
+        self.evaluations_of(rule).any(|evaluation| evaluation.outcome == RuleOutcome::Failed)
     }
 
     /// The sent messages, each with its receiver and the write that it waits for.
-    pub(super) fn sent(&self) -> impl Iterator<Item = (NodeId, &'a AnyMessage, Option<WriteId>)> {
+    pub(super) fn sent_messages(&self) -> impl Iterator<Item = (NodeId, &'a AnyMessage, Option<WriteId>)> {
         self.effects.iter().filter_map(|record| {
             let Body::Sent { to, message, after } = &record.body else { return None };
             Some((*to, message, *after))
@@ -73,18 +73,18 @@ impl<'a> Step<'a> {
 }
 
 /// A rule of `paper.toml`, and the outcomes with which it was reported.
-struct Definition {
+struct RuleDefinition {
     is_action: bool,
     is_extension: bool,
-    operands: usize,
+    operand_count: usize,
     has_nodes: bool,
     switch: Option<Rule>,
-    reached: Vec<RuleOutcome>,
+    reached_outcomes: Vec<RuleOutcome>,
 }
 
 /// The rules of one protocol.
 pub(super) struct Harness {
-    rules: BTreeMap<String, Definition>,
+    rules: BTreeMap<String, RuleDefinition>,
 }
 
 impl Harness {
@@ -92,15 +92,15 @@ impl Harness {
     pub(super) fn new(paper: &str) -> Self {
         let paper = DeValue::Table(DeTable::parse(paper).expect("valid TOML").into_inner());
         let mut rules = BTreeMap::new();
-        for rule in list(&paper, "handler").into_iter().flat_map(|handler| list(handler, "rule")) {
+        for rule in array_items(&paper, "handler").into_iter().flat_map(|handler| array_items(handler, "rule")) {
             let text = |key: &str| rule.get(key).and_then(|value| value.get_ref().as_str());
-            let definition = Definition {
+            let definition = RuleDefinition {
                 is_action: text("kind") == Some("action"),
                 is_extension: rule.get("extension").is_some(),
-                operands: list(rule, "operands").len(),
+                operand_count: array_items(rule, "operands").len(),
                 has_nodes: text("nodes").is_some(),
                 switch: text("switch").map(|name| Rule::named(name).expect(name)),
-                reached: Vec::new(),
+                reached_outcomes: Vec::new(),
             };
             rules.insert(text("name").expect("a rule has a name").to_owned(), definition);
         }
@@ -109,37 +109,41 @@ impl Harness {
 
     /// Runs `scenario`, and panics at the first step that `judge` rejects.
     ///
-    /// Whenever a rule has a new outcome, the harness also plants the opposite verdict, which `judge` must reject.
+    /// Whenever a rule has a new outcome, the harness also substitutes the opposite verdict, which `judge` must reject.
     pub(super) fn run(&mut self, scenario: &Scenario, mut judge: impl FnMut(&Step<'_>) -> Result<(), String>) {
         for_each_step(scenario, |step| {
             if let Err(reason) = judge(step) {
-                panic!("{reason}\n{}", describe(step));
+                panic!("{reason}\n{}", describe_step(step));
             }
+
             for (position, evaluation) in step.first.evaluations.iter().enumerate() {
-                if self.count(evaluation, &scenario.rules_off) {
-                    let mut planted = step.first.clone();
+                if self.record_outcome(evaluation, &scenario.rules_off) {
+                    let mut falsified_record = step.first.clone();
                     let has_failed = evaluation.outcome == RuleOutcome::Failed;
-                    planted.evaluations[position].outcome =
+                    falsified_record.evaluations[position].outcome =
                         if has_failed { RuleOutcome::Passed } else { RuleOutcome::Failed };
-                    let is_detected = judge(&Step { first: &planted, ..*step }).is_err();
-                    assert!(is_detected, "the opposite of `{evaluation}` is accepted too\n{}", describe(step));
+                    let is_detected = judge(&Step { first: &falsified_record, ..*step }).is_err();
+                    assert!(is_detected, "the opposite of `{evaluation}` is accepted too\n{}", describe_step(step));
                 }
             }
         });
     }
 
     /// Checks `evaluation` against its definition. Returns whether its rule has this outcome for the first time.
-    pub(super) fn count(&mut self, evaluation: &Evaluation, rules_off: &[Rule]) -> bool {
+    pub(super) fn record_outcome(&mut self, evaluation: &Evaluation, rules_off: &[Rule]) -> bool {
         let Some(rule) = self.rules.get_mut(&*evaluation.rule) else { panic!("paper.toml lacks `{evaluation}`") };
-        let Some(nodes) = evaluation.operands.get(rule.operands..) else { panic!("`{evaluation}` lacks an operand") };
+        let Some(nodes) = evaluation.operands.get(rule.operand_count..) else {
+            panic!("`{evaluation}` lacks an operand")
+        };
         let is_listed = |operand: &Operand| rule.has_nodes && matches!(operand, Operand::Node(_));
         assert!(nodes.iter().all(is_listed), "`{evaluation}` has too many operands");
         if evaluation.outcome == RuleOutcome::Waived {
             assert!(rule.switch.is_some_and(|switch| rules_off.contains(&switch)), "`{evaluation}` is switched on");
         }
-        let is_new = !rule.reached.contains(&evaluation.outcome);
+
+        let is_new = !rule.reached_outcomes.contains(&evaluation.outcome);
         if is_new {
-            rule.reached.push(evaluation.outcome);
+            rule.reached_outcomes.push(evaluation.outcome);
         }
         is_new
     }
@@ -149,10 +153,10 @@ impl Harness {
     pub(super) fn unreached(&self) -> Vec<String> {
         let mut unreached = Vec::new();
         for (name, rule) in &self.rules {
-            if (rule.is_action || !rule.is_extension) && !rule.reached.contains(&RuleOutcome::Passed) {
+            if (rule.is_action || !rule.is_extension) && !rule.reached_outcomes.contains(&RuleOutcome::Passed) {
                 unreached.push(format!("{name} passed"));
             }
-            if !rule.is_action && !rule.reached.contains(&RuleOutcome::Failed) {
+            if !rule.is_action && !rule.reached_outcomes.contains(&RuleOutcome::Failed) {
                 unreached.push(format!("{name} failed"));
             }
         }
@@ -160,7 +164,7 @@ impl Harness {
     }
 }
 
-fn list<'a>(table: &'a DeValue<'a>, key: &str) -> Vec<&'a DeValue<'a>> {
+fn array_items<'a>(table: &'a DeValue<'a>, key: &str) -> Vec<&'a DeValue<'a>> {
     let array = table.get(key).and_then(|value| value.get_ref().as_array());
     array.into_iter().flatten().map(|item| item.get_ref()).collect()
 }
@@ -168,7 +172,7 @@ fn list<'a>(table: &'a DeValue<'a>, key: &str) -> Vec<&'a DeValue<'a>> {
 fn for_each_step(scenario: &Scenario, mut visit: impl FnMut(&Step<'_>)) {
     let mut run = Run::new(scenario).expect("a valid scenario");
     run.set_recording(true);
-    let mut messages = BTreeMap::new();
+    let mut sent_messages = BTreeMap::new();
     // Folding each record twice is cheaper than cloning a node's log for each step.
     let mut before = View::default();
     let mut after = View::default();
@@ -183,7 +187,7 @@ fn for_each_step(scenario: &Scenario, mut visit: impl FnMut(&Step<'_>)) {
                 && !after.is_byzantine
             {
                 let delivered =
-                    if let Body::Delivered { message } = &first.body { messages.get(message) } else { None };
+                    if let Body::Delivered { message } = &first.body { sent_messages.get(message) } else { None };
                 let message = delivered.map(|(from, message)| (*from, message));
                 visit(&Step { scenario, node, first, message, effects, before, after });
             }
@@ -192,7 +196,7 @@ fn for_each_step(scenario: &Scenario, mut visit: impl FnMut(&Step<'_>)) {
                 if let Body::Sent { message, .. } = &record.body
                     && let Some(from) = record.node
                 {
-                    messages.insert(record.id, (from, message.clone()));
+                    sent_messages.insert(record.id, (from, message.clone()));
                 }
             }
         }
@@ -222,7 +226,7 @@ fn fold_nodes(view: &mut View, records: &[Record]) {
     }
 }
 
-fn describe(step: &Step<'_>) -> String {
+fn describe_step(step: &Step<'_>) -> String {
     let Scenario { name, seed, rules_off, .. } = step.scenario;
     let mut lines = vec![
         format!("{name}, seed {seed}, without {rules_off:?}: {} at {:?}", step.node, step.first.at),

@@ -16,15 +16,15 @@ use crate::view::Content;
 /// The capabilities and the vocabulary of a protocol.
 pub(crate) struct ProtocolSpec {
     /// Whether the protocol tolerates Byzantine nodes.
-    pub(crate) byzantine: bool,
+    pub(crate) is_bft: bool,
     /// The optional features that the protocol supports.
     pub(crate) features: &'static [Feature],
     /// The role names that scenarios may use.
     pub(crate) roles: &'static [(&'static str, Role)],
     /// The names of the kinds of peer messages that scenarios may use.
-    pub(crate) kinds: &'static [&'static str],
+    pub(crate) message_kinds: &'static [&'static str],
     /// The kinds of messages with which a leader or a follower votes for an entry.
-    pub(crate) votes: &'static [&'static str],
+    pub(crate) vote_kinds: &'static [&'static str],
     /// The coverage counters that this protocol increments and at least one other does not.
     pub(crate) counters: &'static [&'static str],
 }
@@ -72,7 +72,7 @@ pub(crate) enum SettingField<'a> {
     /// A range of durations, as minimum and maximum.
     Range(&'a mut TimeDelta, &'a mut TimeDelta),
     /// A fraction up to 1, in parts per million.
-    Chance(&'a mut u32),
+    Fraction(&'a mut u32),
     /// Lists of nodes.
     Zones(&'a mut Vec<Vec<NodeId>>),
 }
@@ -94,10 +94,10 @@ impl Settings {
     pub fn timers(&mut self, protocol: ProtocolName) -> Option<Timers<'_>> {
         let mut timeout = None;
         let mut heartbeat = None;
-        for (key, field) in self.of_mut(protocol).fields() {
+        for (key, field) in self.for_protocol_mut(protocol).fields() {
             match field {
                 SettingField::Range(low, high) if key.ends_with("_timeout") => timeout = Some((key, (low, high))),
-                SettingField::Duration(span) if key == "heartbeat" => heartbeat = Some(span),
+                SettingField::Duration(interval) if key == "heartbeat" => heartbeat = Some(interval),
                 _ => {}
             }
         }
@@ -107,7 +107,7 @@ impl Settings {
     /// Whether a node of this protocol would start with these settings.
     #[must_use]
     pub fn is_valid(&self, protocol: ProtocolName) -> bool {
-        self.of(protocol).check().is_ok()
+        self.for_protocol(protocol).check().is_ok()
     }
 }
 
@@ -198,20 +198,20 @@ macro_rules! dispatch {
         }
 
         impl Settings {
-            pub(crate) fn of(&self, protocol: ProtocolName) -> &dyn Configure {
+            pub(crate) fn for_protocol(&self, protocol: ProtocolName) -> &dyn Configure {
                 match protocol {
                     $(ProtocolName::$variant => &self.$module,)+
                 }
             }
 
-            pub(crate) fn of_mut(&mut self, protocol: ProtocolName) -> &mut dyn Configure {
+            pub(crate) fn for_protocol_mut(&mut self, protocol: ProtocolName) -> &mut dyn Configure {
                 match protocol {
                     $(ProtocolName::$variant => &mut self.$module,)+
                 }
             }
 
             /// These settings for one protocol, and the defaults for all others.
-            pub(crate) fn only(self, protocol: ProtocolName) -> Self {
+            pub(crate) fn keep_only(self, protocol: ProtocolName) -> Self {
                 match protocol {
                     $(ProtocolName::$variant => Self { $module: self.$module, ..Self::default() },)+
                 }
@@ -236,7 +236,7 @@ impl Settings {
     /// The profile that supplies a protocol's defaults; `None` if it has no profiles.
     #[must_use]
     pub fn profile(&self, protocol: ProtocolName) -> Option<Profile> {
-        self.of(protocol).profile()
+        self.for_protocol(protocol).profile()
     }
 }
 
@@ -249,19 +249,19 @@ impl ProtocolName {
 
     /// Whether the protocol tolerates Byzantine nodes, and therefore signs its messages.
     #[must_use]
-    pub fn signs(self) -> bool {
-        self.spec().byzantine
+    pub fn is_bft(self) -> bool {
+        self.spec().is_bft
     }
 
     /// The number of faulty voters, out of `voters`, with which the protocol guarantees progress.
     pub(crate) fn tolerated_faults(self, voters: u32) -> u32 {
-        if self.signs() { max_faulty(voters) } else { voters.saturating_sub(1) / 2 }
+        if self.is_bft() { max_faulty(voters) } else { voters.saturating_sub(1) / 2 }
     }
 
     /// Whether a change of voters ends one epoch and starts the next.
     #[must_use]
     pub fn has_epochs(self) -> bool {
-        self.signs()
+        self.is_bft()
     }
 
     /// Whether the protocol supports `feature`.
@@ -272,7 +272,7 @@ impl ProtocolName {
 
     /// Whether the protocol supports this read mode.
     #[must_use]
-    pub fn reads(self, consistency: ReadConsistency) -> bool {
+    pub fn supports_reads(self, consistency: ReadConsistency) -> bool {
         self.supports(match consistency {
             ReadConsistency::Index => Feature::IndexReads,
             ReadConsistency::Lease => Feature::LeaseReads,
@@ -282,26 +282,26 @@ impl ProtocolName {
 
     /// The names of the protocol's message kinds, including client requests and responses.
     #[must_use]
-    pub fn kinds(self) -> Vec<&'static str> {
-        [self.spec().kinds, &["request", "answer"]].concat()
+    pub fn message_kinds(self) -> Vec<&'static str> {
+        [self.spec().message_kinds, &["request", "answer"]].concat()
     }
 
     /// The message kinds of all protocols, without duplicates.
     #[must_use]
-    pub fn all_kinds() -> Vec<&'static str> {
-        let mut all = Vec::new();
-        for kind in Self::ALL.into_iter().flat_map(Self::kinds) {
-            if !all.contains(&kind) {
-                all.push(kind);
+    pub fn all_message_kinds() -> Vec<&'static str> {
+        let mut kinds = Vec::new();
+        for kind in Self::ALL.into_iter().flat_map(Self::message_kinds) {
+            if !kinds.contains(&kind) {
+                kinds.push(kind);
             }
         }
-        all
+        kinds
     }
 
     /// Whether a run of this protocol can disable `rule`. The rule must be the protocol's own or a shared one that it
     /// uses.
     #[must_use]
-    pub fn has(self, rule: Rule) -> bool {
+    pub fn has_rule(self, rule: Rule) -> bool {
         let family = rule.name().split('.').next();
         matches!(family, Some("session" | "clock"))
             || family == Some(self.name())
@@ -310,12 +310,12 @@ impl ProtocolName {
 
     /// The protocol that best shows the effect of switching a rule off.
     #[must_use]
-    pub fn of_rule(rule: Rule) -> Self {
-        Self::ALL.into_iter().find(|protocol| protocol.has(rule)).unwrap_or(Self::Raft)
+    pub fn best_for_rule(rule: Rule) -> Self {
+        Self::ALL.into_iter().find(|protocol| protocol.has_rule(rule)).unwrap_or(Self::Raft)
     }
 
     /// The rules that at least one protocol can disable.
-    pub fn switchable() -> impl Iterator<Item = Rule> {
-        Rule::ALL.into_iter().filter(|rule| Self::ALL.into_iter().any(|protocol| protocol.has(*rule)))
+    pub fn switchable_rules() -> impl Iterator<Item = Rule> {
+        Rule::ALL.into_iter().filter(|rule| Self::ALL.into_iter().any(|protocol| protocol.has_rule(*rule)))
     }
 }

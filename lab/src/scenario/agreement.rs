@@ -48,7 +48,7 @@ impl FactContext<'_> {
         for (node, state) in self.live_honest()? {
             let convicted = small_sort::distinct(state.machine.convicted().iter().map(|conviction| conviction.culprit));
             if convicted != culprits {
-                let names = if convicted.is_empty() { "nobody".into() } else { text::list(&convicted) };
+                let names = if convicted.is_empty() { "nobody".into() } else { text::format_nodes(&convicted) };
                 return Err(format!("{node} has convicted {names}").into());
             }
         }

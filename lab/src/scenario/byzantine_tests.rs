@@ -169,7 +169,7 @@ fn bft_clients_must_read_through_log() {
     let line = text.lines().position(|line| line.starts_with("reads")).expect("the text has this line") + 1;
     let error = parse_error(&text);
     assert!(error.starts_with(&format!("line {line}: c1 bypasses the log for reads")), "{error}");
-    assert_eq!(ProtocolName::named("pbft").map(ProtocolName::signs), Some(true));
+    assert_eq!(ProtocolName::named("pbft").map(ProtocolName::is_bft), Some(true));
 }
 
 /// docs/reference/hybrid.md: every entry with commit evidence keeps its index and hash in every later instance. The

@@ -7,7 +7,7 @@ use super::{ProtocolName, Run, Scenario};
 const WRONG_CLOCK: &str = include_str!("../../../scenarios/wrong-clock.toml");
 
 fn run(text: &str, protocol: ProtocolName, rules_off: &[Rule]) -> Run {
-    let nodes = if protocol.signs() { "nodes = 4" } else { "nodes = 3" };
+    let nodes = if protocol.is_bft() { "nodes = 4" } else { "nodes = 3" };
     let text = text.replace("\"raft\"", &format!("\"{}\"", protocol.name())).replace("nodes = 3", nodes);
     let scenario = Scenario { rules_off: rules_off.to_vec(), ..Scenario::from_toml(&text).expect("valid scenario") };
     let mut run = Run::new(&scenario).expect("valid scenario");
@@ -67,7 +67,7 @@ fn failing_byzantine_protocols(text: &str) -> Vec<ProtocolName> {
         let text = text.replace("\"pbft\"", &format!("\"{}\"", protocol.name()));
         !run(&text, *protocol, &[]).succeeded()
     };
-    ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()).filter(fails).collect()
+    ProtocolName::ALL.into_iter().filter(|protocol| protocol.is_bft()).filter(fails).collect()
 }
 
 /// A proposal that was in flight for longer than the clock tolerance is not a lie about the time.

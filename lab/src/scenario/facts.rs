@@ -161,7 +161,7 @@ impl FactContext<'_> {
             if lists_match && members.is_joint() == joint {
                 return Ok(());
             }
-            Err(format!("the members according to {node} are {}", text::members(members)))
+            Err(format!("the members according to {node} are {}", text::format_membership(members)))
         })
     }
 

@@ -278,7 +278,7 @@ impl FaultPlan {
     pub fn fit(&self, protocol: ProtocolName) -> Self {
         let if_supported = |feature, count| if protocol.supports(feature) { count } else { 0 };
         Self {
-            byzantine: if protocol.signs() { self.byzantine } else { ByzantineCount::None },
+            byzantine: if protocol.is_bft() { self.byzantine } else { ByzantineCount::None },
             epochs: if protocol.has_epochs() { self.epochs } else { 0 },
             changes: if protocol.has_epochs() { 0 } else { self.changes },
             lost_disks: if_supported(Feature::LostDisks, self.lost_disks),
@@ -287,7 +287,7 @@ impl FaultPlan {
             edges: if_supported(Feature::Edges, self.edges),
             zones: self.zones && protocol.supports(Feature::Zones),
             transfers: if_supported(Feature::Transfers, self.transfers),
-            reads: self.reads.map(|consistency| consistency.filter(|consistency| protocol.reads(*consistency))),
+            reads: self.reads.map(|consistency| consistency.filter(|consistency| protocol.supports_reads(*consistency))),
             classes: if protocol.supports(Feature::EarlyAcks) { self.classes } else { [DurabilityClass::Critical; 4] },
             ..self.clone()
         }
@@ -296,9 +296,9 @@ impl FaultPlan {
     /// The minimum run length for the plan: 100 election timeouts, or three liveness bounds for a Byzantine protocol,
     /// and at least `SHORTEST_RUN`.
     pub(super) fn shortest(&self, protocol: ProtocolName, nodes: u32) -> Time {
-        let settings = self.settings.of(protocol);
+        let settings = self.settings.for_protocol(protocol);
         let timeout = settings.longest_timeout().0;
-        let base_length_us = if protocol.signs() {
+        let base_length_us = if protocol.is_bft() {
             let slowest_timeout_us = timeout * (1_000_000 + 2 * u64::from(self.drift_ppm)) / 1_000_000;
             byzantine_bound(nodes, TimeDelta(slowest_timeout_us), self.client_timeout, self.latency.1).0 * 3
         } else {

@@ -50,7 +50,7 @@ fn reference_lists_every_keyword() {
         .chain(Selector::WORDS.map(|(word, _)| word));
     let words = words.chain(Attack::ALL.into_iter().map(Attack::name));
     let words = words.chain(ClientAttack::ALL.map(ClientAttack::name));
-    let words = words.chain(ProtocolName::all_kinds());
+    let words = words.chain(ProtocolName::all_message_kinds());
     let roles = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.spec().roles.iter().map(|(name, _)| *name));
     let words = words.chain(roles).chain([forms::NOBODY]).map(String::from);
     for word in words.chain(properties::all().map(properties::slug)) {

@@ -146,7 +146,7 @@ impl Profile {
         if self.is_sustained() {
             let mut counters = SUSTAINED.to_vec();
             // With rotating leaders, a transfer often ends within the lag that any replica is allowed.
-            if !Settings::default().of(protocol).rotates_leaders() {
+            if !Settings::default().for_protocol(protocol).rotates_leaders() {
                 counters.push("replicas caught up under load");
             }
             if self.is_byzantine() {

@@ -274,7 +274,7 @@ fn invalid_documents_give_single_line_errors() {
 fn protocol_config_keys_override_profile() {
     let text = document_with("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"");
     let scenario = Scenario::from_toml(&text).expect("the input is valid");
-    let mut wan = crate::protocols::raft::setup::Settings::of(raft::Profile::Wan);
+    let mut wan = crate::protocols::raft::setup::Settings::from_profile(raft::Profile::Wan);
     wan.config.heartbeat = TimeDelta::from_millis(100);
     assert_eq!(scenario.settings.raft, wan);
     assert!(scenario.to_toml().contains("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"\n"));

@@ -11,7 +11,7 @@ const UNDECIDED: Option<bool> = None;
 fn assert_verdicts(protocol: ProtocolName, setup: &str, cases: &[(&str, Option<bool>)]) {
     let expect: Vec<_> = cases.iter().map(|(expect, _)| format!("{{ {expect} }}")).collect();
     let name = protocol.name();
-    let signer = if protocol.signs() { "signer = 'cheap'" } else { "" };
+    let signer = if protocol.is_bft() { "signer = 'cheap'" } else { "" };
     let text = format!("protocol = '{name}'\n{signer}\nnodes = 4\n{setup}\nexpect = [{}]", expect.join(", "));
     let mut run = Run::new(&Scenario::from_toml(&text).unwrap()).unwrap();
     run.set_recording(false);

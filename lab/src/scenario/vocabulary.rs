@@ -48,7 +48,7 @@ pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<(), Scenario
 }
 
 pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
-    find(protocol, "message kind", word, ProtocolName::kinds).map(drop)
+    find(protocol, "message kind", word, ProtocolName::message_kinds).map(drop)
 }
 
 pub(super) fn attack(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
@@ -108,7 +108,7 @@ fn unsupported_name(protocol: ProtocolName, what: &str, word: &str, expected: &[
 /// run, and the simulator's contracts.
 fn has_property(protocol: ProtocolName, name: &str) -> bool {
     if name == property::LATENCY_UNDER_LOAD {
-        return protocol.signs();
+        return protocol.is_bft();
     }
     let is_protocol_specific = ProtocolName::ALL.into_iter().any(|protocol| property::of(protocol).contains(&name));
     property::of(protocol).contains(&name) || !is_protocol_specific
@@ -138,7 +138,7 @@ fn has_counter(protocol: ProtocolName, counter: &str) -> bool {
         return attack.applies_to(protocol);
     }
     if BYZANTINE_COUNTERS.contains(&counter) {
-        return protocol.signs();
+        return protocol.is_bft();
     }
     // A counter that no protocol lists is common to all.
     let is_listed_by = |protocol: ProtocolName| protocol.spec().counters.contains(&counter);
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn runs_increment_only_declared_counters() {
         for protocol in ProtocolName::ALL {
-            let profile = if protocol.signs() { Profile::Byzantine } else { Profile::Heavy };
+            let profile = if protocol.is_bft() { Profile::Byzantine } else { Profile::Heavy };
             let mut total_coverage = Coverage::default();
             for seed in crate::sweep::seeds(0..6) {
                 let scenario = generate(protocol, 5, seed, &profile.plan(), SHORTEST_RUN, &[]);
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn every_message_matches_a_declared_kind() {
         for protocol in ProtocolName::ALL {
-            let profile = if protocol.signs() { Profile::Byzantine } else { Profile::Heavy };
+            let profile = if protocol.is_bft() { Profile::Byzantine } else { Profile::Heavy };
             let mut run =
                 Run::new(&generate(protocol, 4, 1, &profile.plan(), SHORTEST_RUN, &[])).expect("valid scenario");
             run.run_until(Time(10_000_000));
@@ -184,9 +184,9 @@ mod tests {
                 let Body::Sent { message, .. } = record.body else { continue };
                 let content = Content::Peer(message);
                 let mut matching_kinds =
-                    ProtocolName::all_kinds().into_iter().filter(|kind| is_kind(kind, &content)).peekable();
+                    ProtocolName::all_message_kinds().into_iter().filter(|kind| is_kind(kind, &content)).peekable();
                 assert!(matching_kinds.peek().is_some(), "{content:?}");
-                let foreign_kind = matching_kinds.find(|kind| !protocol.kinds().contains(kind));
+                let foreign_kind = matching_kinds.find(|kind| !protocol.message_kinds().contains(kind));
                 assert_eq!(foreign_kind, None, "{}", protocol.name());
             }
         }
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn required_counters_and_properties_belong_to_protocol() {
         for protocol in ProtocolName::ALL {
-            for profile in Profile::ALL.into_iter().filter(|profile| protocol.signs() || !profile.is_byzantine()) {
+            for profile in Profile::ALL.into_iter().filter(|profile| protocol.is_bft() || !profile.is_byzantine()) {
                 let required_counters = profile.must_cover(protocol);
                 assert!(
                     required_counters.iter().all(|counter| accepts_counter(protocol, counter)),

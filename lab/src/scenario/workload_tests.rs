@@ -11,7 +11,7 @@ use crate::view::View;
 
 /// Four nodes and two clients with 12 operations each. `rest` has further top-level keys.
 fn scenario(protocol: ProtocolName, client: &str, rest: &str) -> Scenario {
-    let signer = if protocol.signs() { "signer = 'cheap'" } else { "" };
+    let signer = if protocol.is_bft() { "signer = 'cheap'" } else { "" };
     let clients = format!("[[client]]\noperations = 12\nkeys = 1\nthink = '1ms'\n{client}\n").repeat(2);
     let text = format!("protocol = '{}'\nnodes = 4\nuntil = '8s'\n{signer}\n{rest}\n{clients}", protocol.name());
     let scenario = Scenario::from_toml(&text).expect("the input is valid");

@@ -8,7 +8,7 @@ use crate::scenario::{Run, Scenario};
 /// Starts a run in which 60 operations with values of 2 kB must complete, and all nodes must reach the same state.
 fn start(protocol: ProtocolName, settings: &str, steps: &str) -> Run {
     let name = protocol.name();
-    let signer = if protocol.signs() { "signer = \"cheap\"" } else { "" };
+    let signer = if protocol.is_bft() { "signer = \"cheap\"" } else { "" };
     let text = format!(
         r#"
         protocol = "{name}"

@@ -26,9 +26,9 @@ impl Coverage {
         macro_rules! dispatch {
             ($($variant:ident $module:ident,)+) => {
                 match event {
-                    $(Event::$variant(event) => protocols::$module::adapter::count(event, self),)+
-                    Event::Opening(event) => protocols::pbft::adapter::count(event, self),
-                    Event::Rounds(event) => protocols::hybrid::adapter::count_rounds(event, self),
+                    $(Event::$variant(event) => protocols::$module::adapter::count_event(event, self),)+
+                    Event::Opening(event) => protocols::pbft::adapter::count_event(event, self),
+                    Event::Rounds(event) => protocols::hybrid::adapter::count_two_round_event(event, self),
                     Event::Evidence(evidence::Event::Found(_)) => self.evidence_found += 1,
                     Event::Evidence(evidence::Event::Received { .. }) => self.evidence_heard += 1,
                     Event::Evidence(evidence::Event::Unfounded { .. }) => self.evidence_unfounded += 1,

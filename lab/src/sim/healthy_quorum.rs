@@ -76,8 +76,8 @@ impl<P: SimProtocol> World<P> {
         let Some(leader) = self.stable_leader() else { return false };
         let protocol = self.setup.protocol;
         let is_kept =
-            self.all_settings().any(|settings| leader.disk.latency.0 <= settings.of(protocol).longest_timeout());
-        !protocol.signs() && is_kept && !self.is_timely(self.links.conditions.latency.1, leader)
+            self.all_settings().any(|settings| leader.disk.latency.0 <= settings.for_protocol(protocol).longest_timeout());
+        !protocol.is_bft() && is_kept && !self.is_timely(self.links.conditions.latency.1, leader)
     }
 
     /// Finds a quorum of `nodes` that are all linked to each other. Under Raft, it suffices that they are linked to one
@@ -142,8 +142,8 @@ impl<P: SimProtocol> World<P> {
         let protocol = self.setup.protocol;
         let (_, apply_latency) = self.setup.machine.apply_latency.unwrap_or_default();
         let hop = latency.0.saturating_add(node.disk.latency.1.max(apply_latency).0);
-        let hops = if protocol.signs() { VIEW_HOPS } else { ELECTION_HOPS };
-        hop.saturating_mul(hops) <= self.setup.settings.of(protocol).longest_timeout().0
+        let hops = if protocol.is_bft() { VIEW_HOPS } else { ELECTION_HOPS };
+        hop.saturating_mul(hops) <= self.setup.settings.for_protocol(protocol).longest_timeout().0
     }
 
     /// Whether a client is cut off from a node that could lead `healthy`.

@@ -134,8 +134,8 @@ pub struct NodeRef<'a> {
 /// Validates a setup. Returns the protocol's configuration, and the keys if the protocol uses signatures.
 fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Signing>), SetupError> {
     setup.validate()?;
-    let signing = if setup.protocol.signs() { Some(Signing::new(setup, CLUSTER)) } else { None };
-    Ok((setup.settings.of(setup.protocol).configure(setup), signing))
+    let signing = if setup.protocol.is_bft() { Some(Signing::new(setup, CLUSTER)) } else { None };
+    Ok((setup.settings.for_protocol(setup.protocol).configure(setup), signing))
 }
 
 /// Evaluates an expression on the `World` of either `Inner` variant.

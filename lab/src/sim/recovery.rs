@@ -31,7 +31,7 @@ impl<P: SimProtocol> World<P> {
             && let Some(position) = watch.silent.iter().position(|node| Endpoint::Node(*node) == from)
         {
             let content = content_of(packet);
-            if self.setup.protocol.spec().votes.iter().any(|kind| is_kind(kind, &content)) {
+            if self.setup.protocol.spec().vote_kinds.iter().any(|kind| is_kind(kind, &content)) {
                 watch.silent.swap_remove(position);
             }
         }
@@ -110,7 +110,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Whether all healthy voters must send votes. A stable Byzantine leader can exclude f of them indefinitely.
     fn expects_votes(&self, healthy: &[&SimNode<P>]) -> bool {
-        let settings = self.setup.settings.of(self.setup.protocol);
+        let settings = self.setup.settings.for_protocol(self.setup.protocol);
         let quorum = ByzantineQuorum::of(self.voters(), false);
         let mut leaders = healthy.iter().filter_map(|node| quorum.primary_of(node.term.within_instance()));
         let attacker_leads = !settings.rotates_leaders() && leaders.any(|leader| self.is_attacker(leader));

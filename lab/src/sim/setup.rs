@@ -461,19 +461,19 @@ impl Setup {
         }
         for client in &self.clients {
             if let Some(consistency) = client.reads()
-                && !protocol.reads(consistency)
+                && !protocol.supports_reads(consistency)
             {
-                let error = if protocol.signs() { SetupError::ReadsBypassLog } else { SetupError::UnsupportedReads };
+                let error = if protocol.is_bft() { SetupError::ReadsBypassLog } else { SetupError::UnsupportedReads };
                 return Err(error(client.id, protocol.name()));
             }
         }
-        if let Some(client) = self.clients.iter().find(|client| client.is_byzantine() && !protocol.signs()) {
+        if let Some(client) = self.clients.iter().find(|client| client.is_byzantine() && !protocol.is_bft()) {
             return Err(SetupError::ByzantineClient(client.id, protocol.name()));
         }
         for settings in [&self.settings].into_iter().chain(self.own.iter().flat_map(NodeSetup::all_settings)) {
-            settings.of(protocol).check().map_err(SetupError::Settings)?;
+            settings.for_protocol(protocol).check().map_err(SetupError::Settings)?;
         }
-        self.settings.of(protocol).check_run(self)?;
+        self.settings.for_protocol(protocol).check_run(self)?;
         Ok(initial_state::check(&self.own, &self.voters, self.committed)?)
     }
 

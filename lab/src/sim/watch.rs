@@ -180,7 +180,7 @@ impl<P: SimProtocol> World<P> {
             _ if property::UNDER_LOAD.contains(&name) => {
                 (self.progress.covers(name, self.now), "it needs a long steady period under load")
             }
-            property::RESUBMISSION if !self.setup.protocol.signs() => (false, "it needs a Byzantine protocol"),
+            property::RESUBMISSION if !self.setup.protocol.is_bft() => (false, "it needs a Byzantine protocol"),
             property::REJECTION_IS_FINAL | property::RESUBMISSION | property::READINESS => {
                 (self.setup.has_drivers(), "it needs a driver")
             }

@@ -339,7 +339,7 @@ where
         let overrides = self.setup.own.iter().find(|overrides| overrides.node == node.id);
         let settings = overrides.and_then(|overrides| overrides.settings_after(node.incarnation.0 as usize));
         let own_config =
-            settings.and_then(|settings| P::own_config(settings.of(self.setup.protocol).configure(&self.setup)));
+            settings.and_then(|settings| P::own_config(settings.for_protocol(self.setup.protocol).configure(&self.setup)));
 
         node.incarnation = Incarnation(node.incarnation.0 + 1);
         Arc::make_mut(&mut node.disk.image).incarnation = node.incarnation;

@@ -317,7 +317,7 @@ fn each_profile_elects_leader_and_commits() {
         raft::Profile::ALL.into_iter().flat_map(|profile| sweep::seeds(0..50).map(move |seed| (profile, seed)))
     {
         let mut scenario = Scenario::new(ProtocolName::Raft, 5, seed);
-        scenario.settings.raft = quorumscope_lab::protocols::raft::setup::Settings::of(profile);
+        scenario.settings.raft = quorumscope_lab::protocols::raft::setup::Settings::from_profile(profile);
         let (shortest, longest) = links(profile);
         scenario.network.latency = (TimeDelta::from_millis(shortest), TimeDelta::from_millis(longest));
         let election_deadline = Time(scenario.settings.raft.config.election_timeout.1.0 * 4);

@@ -61,7 +61,7 @@ const UNIT_TESTED_RULES: [(Rule, &str); 11] = [
 
 /// The rules that have a witness.
 fn witnessed_rules() -> impl Iterator<Item = Rule> {
-    ProtocolName::switchable().filter(|rule| UNIT_TESTED_RULES.iter().all(|(unit_tested, _)| unit_tested != rule))
+    ProtocolName::switchable_rules().filter(|rule| UNIT_TESTED_RULES.iter().all(|(unit_tested, _)| unit_tested != rule))
 }
 
 fn kind(rule: Rule) -> &'static str {

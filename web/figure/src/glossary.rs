@@ -143,7 +143,7 @@ mod tests {
     #[test]
     fn glossary_defines_term_view_and_ballot() {
         for protocol in ProtocolName::ALL {
-            assert!(index(protocol.presentation().era).is_some(), "{protocol:?}");
+            assert!(index(protocol.presentation().term_noun).is_some(), "{protocol:?}");
         }
     }
 

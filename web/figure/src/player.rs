@@ -297,7 +297,7 @@ impl Figure {
             self.lanes_key = key;
         }
         if options.panels.contains(&Panel::Round)
-            && let Some(chart) = self.charts.follow(timeline, at)
+            && let Some(chart) = self.charts.chart_if_changed(timeline, at)
         {
             self.chart = chart;
         }

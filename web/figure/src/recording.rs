@@ -84,7 +84,7 @@ impl Recording {
             return true;
         }
         let is_due = |run: &Run| run.next_at().is_some_and(|at| at <= until);
-        let event_count = if self.scenario().protocol.signs() { SIGNED_SLICE_EVENTS } else { SLICE_EVENTS };
+        let event_count = if self.scenario().protocol.is_bft() { SIGNED_SLICE_EVENTS } else { SLICE_EVENTS };
         for _ in 0..event_count {
             if is_due(&self.run) {
                 self.run.step();
@@ -130,7 +130,7 @@ impl Recording {
     fn line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
         let record = self.timeline.record(position)?;
         let lookup = |id| self.timeline.record(self.timeline.find(id)?);
-        let line = narrate::line(record, self.scenario().protocol, lookup)?;
+        let line = narrate::event_line(record, self.scenario().protocol, lookup)?;
         Some((record.at, line))
     }
 
@@ -141,7 +141,7 @@ impl Recording {
             (MarkKind::Leader, _) => {
                 let band = self.timeline.terms().iter().rfind(|band| band.from == at && Some(band.leader) == node)?;
                 let term =
-                    quorumscope_lab::presentation::view_model::term(self.scenario().protocol, band.epoch, band.term);
+                    quorumscope_lab::presentation::view_model::term_label(self.scenario().protocol, band.epoch, band.term);
                 text = format!("{} leads in {term}", band.leader);
                 EventKind::Election(band.term)
             }
@@ -150,7 +150,7 @@ impl Recording {
                 EventKind::Commit(*index, *term)
             }
             (_, Body::Violated { property, .. }) => EventKind::Violation(property.clone()),
-            (MarkKind::Crash | MarkKind::Restart | MarkKind::Lie | MarkKind::Fault, _) => EventKind::Fault,
+            (MarkKind::Crash | MarkKind::Restart | MarkKind::Byzantine | MarkKind::Fault, _) => EventKind::Fault,
             (MarkKind::Switch | MarkKind::Return | MarkKind::Epoch, _) => EventKind::Change,
             (MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled, _) => return None,
             (MarkKind::Election | MarkKind::Commit | MarkKind::Violation | MarkKind::Gap, _) => return None,

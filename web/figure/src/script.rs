@@ -147,7 +147,7 @@ impl Script {
     /// Estimates when the cluster has finished reacting to all steps and to an action at time `after`.
     pub(crate) fn settled(&self, after: Time) -> Time {
         let last = self.scenario.steps.last().map_or(after, |step| step.at.max(after));
-        let timeouts = if self.scenario.protocol.signs() { BFT_SETTLE_MICROS } else { SETTLE_MICROS };
+        let timeouts = if self.scenario.protocol.is_bft() { BFT_SETTLE_MICROS } else { SETTLE_MICROS };
         let settled = Time(last.0 + timeouts + SETTLE_HOPS * latency(&self.scenario).whole());
         self.captions.last().map_or(settled, |(at, _)| settled.max(*at)).min(self.scenario.until)
     }
@@ -207,7 +207,7 @@ fn parse_with_overrides(text: &str, options: &Overrides) -> Result<(Scenario, bo
         let (_, value) = find("protocol")?;
         scenario::protocol(value.get_ref().as_str()?).ok()
     };
-    let signs = chosen_protocol.or_else(written_protocol).is_some_and(|protocol| protocol.signs());
+    let signs = chosen_protocol.or_else(written_protocol).is_some_and(|protocol| protocol.is_bft());
     let keys = [
         ("protocol", chosen_protocol.map(|protocol| format!("'{}'", protocol.name())), "'raft'"),
         ("nodes", options.nodes.map(|nodes| nodes.to_string()), if signs { "4" } else { "5" }),

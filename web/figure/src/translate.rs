@@ -61,16 +61,16 @@ fn translate_setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
     let settings = Settings::default();
     let name = translated_name(&from.name, from.protocol, protocol);
     let mut to = Scenario { name, about, protocol, settings, steps, expect, ..from.clone() };
-    to.rules_off.retain(|rule| protocol.has(*rule));
+    to.rules_off.retain(|rule| protocol.has_rule(*rule));
     for node_setup in &mut to.own {
         node_setup.settings = None;
         node_setup.restarts.clear();
     }
     to.own.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
 
-    if !protocol.signs() {
+    if !protocol.is_bft() {
         to.signer = Scenario::new(protocol, 1, 1).signer;
-    } else if !from.protocol.signs() {
+    } else if !from.protocol.is_bft() {
         let unused_ids = (1..=MAX_NODES).map(NodeId).filter(|node| from.nodes.iter().all(|other| other < node));
         for node in unused_ids.take(BYZANTINE_VOTERS.saturating_sub(from.voters.len())) {
             to.nodes.push(node);
@@ -84,7 +84,7 @@ fn translate_setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
             client.class = DurabilityClass::Critical;
         }
         if let Some(workload) = &mut client.workload {
-            workload.reads = workload.reads.filter(|consistency| protocol.reads(*consistency));
+            workload.reads = workload.reads.filter(|consistency| protocol.supports_reads(*consistency));
             workload.mixed &= has_early_acks;
         }
     }
@@ -99,13 +99,13 @@ fn adapt_command(command: StepCommand, protocol: ProtocolName) -> Option<StepCom
         return None;
     }
     Some(match command {
-        StepCommand::Read { to, consistency, query } if !protocol.reads(consistency) => {
+        StepCommand::Read { to, consistency, query } if !protocol.supports_reads(consistency) => {
             StepCommand::Propose { to, operation: query }
         }
         StepCommand::ProposeAs { to, operation, .. } if !has_early_acks => StepCommand::Propose { to, operation },
         StepCommand::Ask { client, to, operation, class, consistency } => {
             let class = if has_early_acks { class } else { None };
-            let consistency = consistency.filter(|consistency| protocol.reads(*consistency));
+            let consistency = consistency.filter(|consistency| protocol.supports_reads(*consistency));
             StepCommand::Ask { client, to, operation, class, consistency }
         }
         other => other,

@@ -102,7 +102,7 @@ fn command(request: Request, spelling: &Spelling, protocol: ProtocolName) -> Com
         Request::Get(slot) | Request::StaleGet(slot) => Operation::Get { key: key(slot) },
         Request::GetWithRevision(slot) => Operation::Read { key: key(slot) },
     };
-    if matches!(request, Request::StaleGet(_)) && !protocol.signs() {
+    if matches!(request, Request::StaleGet(_)) && !protocol.is_bft() {
         return Command::Read { to: Some(NodeId(4)), consistency: ReadConsistency::Stale, query: operation.encode() };
     }
     Command::Propose { to: Some(NodeId(1)), operation: operation.encode() }
@@ -110,7 +110,7 @@ fn command(request: Request, spelling: &Spelling, protocol: ProtocolName) -> Com
 
 /// Sends one request at a time, and isolates n4 after the first. Returns the outcomes, and the ranks in the summary.
 fn run(protocol: ProtocolName, requests: &[Request], spelling: &Spelling) -> (Vec<Outcome>, Vec<usize>) {
-    let election = if protocol.signs() { "" } else { "step = [{ at = '1ms', timeout = 'n1' }]" };
+    let election = if protocol.is_bft() { "" } else { "step = [{ at = '1ms', timeout = 'n1' }]" };
     let toml = format!("protocol = '{}'\nnodes = 4\nuntil = '60s'\n{election}", protocol.name());
     let mut run = Run::new(&Scenario::from_toml(&toml).unwrap()).unwrap();
     run.set_recording(true);

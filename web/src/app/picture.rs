@@ -156,7 +156,7 @@ impl App {
         let selection = controls.and_then(|player| player.selection);
         let compared = controls.and_then(Player::compared);
         let on = on.clone();
-        if views != Views::Log && view_model::board_kind(&view).is_some() {
+        if views != Views::Log && view_model::board_name(&view).is_some() {
             let alone = views == Views::Board;
             let tall = alone && self.viewport().has_two();
             // Two rows of grids do not fit in half the stage, so scale down a single row instead.

@@ -118,7 +118,7 @@ pub fn controls(Controls { view, committed, on }: &Controls) -> Html {
             <div class="status">
                 <div class="segments" role="group" aria-label={words::PROTOCOL}>{ for protocols }</div>
                 <p data-testid="score">{ words::score(*committed, view.violations.len()) }</p>
-                <p class="aloud" role="status">{ if view.presentation().rotates { String::new() } else { words::status(view) } }</p>
+                <p class="aloud" role="status">{ if view.presentation().rotates_leaders { String::new() } else { words::status(view) } }</p>
             </div>
         </>
     }

@@ -129,7 +129,7 @@ fn main_rules_show_small_counterexamples() {
             assert_eq!(pin.found.captions.iter().filter(|caption| caption.kind == kind).count(), 1, "{name}: {kind:?}");
         }
         page.run(Action::Break(SearchAction::Caption(pin.found.captions.len() - 1)));
-        let conflict = view_model::conflict(&page.model.run().cursor.view).expect(name);
+        let conflict = view_model::first_conflict(&page.model.run().cursor.view).expect(name);
         assert!(conflict.sides.len() > 1, "{name}: {conflict:?}");
         assert!(conflict.sides[0].label != conflict.sides[1].label, "{name}: {conflict:?}");
         let texts = String::from_iter(pin.found.captions.iter().map(|caption| caption.text.as_str()));

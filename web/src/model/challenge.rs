@@ -412,7 +412,7 @@ impl ChallengeScreen {
         let text = crate::words::captions::with_client_name(&latest.text);
         let is_election = |mark: &&Mark| mark.kind == MarkKind::Leader && start < mark.at && mark.at < latest.at;
         Some(match marks.marks.iter().rfind(is_election).and_then(|mark| mark.node) {
-            Some(winner) if !view.is_bft() => words::after_election(winner, view.era(), &text),
+            Some(winner) if !view.is_bft() => words::after_election(winner, view.term_noun(), &text),
             Some(_) | None => text,
         })
     }

@@ -9,7 +9,7 @@ use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::record::{Body, Record, StreamStart};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::chart::{Chart, Charts};
-use quorumscope_lab::presentation::explanation::committed::{CommitSupport, support};
+use quorumscope_lab::presentation::explanation::committed::{CommitSupport, commit_support};
 use quorumscope_lab::presentation::lanes::Lanes;
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, TermBand, Timeline};
 use quorumscope_lab::presentation::view_model::RingStyle;
@@ -193,7 +193,7 @@ impl Cursor {
     fn refresh_marks(&mut self) {
         self.began = self.timeline.record(0).map_or(Micros::ZERO, |record| Micros::from(record.at)).min(self.known);
         let is_described = |kind| {
-            matches!(kind, MarkKind::Switch | MarkKind::Return | MarkKind::Epoch | MarkKind::Lie)
+            matches!(kind, MarkKind::Switch | MarkKind::Return | MarkKind::Epoch | MarkKind::Byzantine)
                 || matches!(kind, MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled)
         };
         let described = self.timeline.marks().iter().filter(|mark| is_described(mark.kind));
@@ -236,7 +236,7 @@ impl Cursor {
             self.charts = Charts::default();
             self.charts_key = self.marks.clone();
         }
-        if let Some(chart) = self.charts.follow(&self.timeline, instant(self.time)) {
+        if let Some(chart) = self.charts.chart_if_changed(&self.timeline, instant(self.time)) {
             self.chart = Shared::new(chart);
         }
     }
@@ -462,7 +462,7 @@ impl Cursor {
         if let Some((index, term, _)) = recent.decided.last() {
             let newest_first = (position.saturating_sub(RECENT_LIMIT)..position).rev();
             let records = newest_first.filter_map(|earlier| self.timeline.record(earlier));
-            recent.support = support(records, &self.view, *index, *term);
+            recent.support = commit_support(records, &self.view, *index, *term);
         }
         recent
     }

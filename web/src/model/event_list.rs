@@ -182,7 +182,7 @@ impl EventList {
 fn row(timeline: &Timeline, position: u64) -> Option<ListedEvent> {
     let record = timeline.record(position.checked_sub(timeline.dropped())?)?;
     if let Body::Sent { to, message, .. } = &record.body {
-        let text = words::message(record.node?, *to, &view_model::peer(message).name);
+        let text = words::message(record.node?, *to, &view_model::peer_message_display(message).name);
         return Some(ListedEvent { position, at: record.at, text, is_headline: false });
     }
     let line = line(timeline, record)?;

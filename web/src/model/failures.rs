@@ -194,7 +194,7 @@ fn stalled_request(operation: &OperationView, view: &View, weakened: bool) -> Op
 fn has_traffic(view: &View, node: NodeId) -> bool {
     let involves_node = |message: &MessageView| {
         [message.from, message.to].contains(&Endpoint::Node(node))
-            && !view_model::message(&message.content).letter.is_empty()
+            && !view_model::message_display(&message.content).letter.is_empty()
     };
     view.messages.values().any(involves_node) || view.nodes.values().any(|node| !node.waiting.is_empty())
 }

@@ -73,7 +73,7 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
         _ if has_election && !playing => words::election_paused(device),
         _ if has_election => words::ELECTION.into(),
         (None, None) => pre_election_hint(view, playing, device),
-        (None, Some(Stopped { node, paused: true })) if view.nodes.get(&node).is_some_and(|node| view.leads(node)) => {
+        (None, Some(Stopped { node, paused: true })) if view.nodes.get(&node).is_some_and(|node| view.is_leader(node)) => {
             words::leader_paused(node)
         }
         (None, Some(_)) => words::NO_LEADER.into(),
@@ -108,7 +108,7 @@ fn partition_hint(view: &View) -> String {
     let is_raft_with_tabs = view.protocol_name() == ProtocolName::Raft && !view.tabs.roster.tabs.is_empty();
     if is_raft_with_tabs
         && let Some(new_leader) = view.leader()
-        && let Some((old_leader, _)) = view.nodes.iter().find(|(id, node)| **id != new_leader && view.leads(node))
+        && let Some((old_leader, _)) = view.nodes.iter().find(|(id, node)| **id != new_leader && view.is_leader(node))
     {
         return words::two_leaders(*old_leader, new_leader);
     }
@@ -166,10 +166,10 @@ fn leaderless_hint(view: &View) -> String {
     let voters = || view.voters.iter().filter_map(|voter| view.nodes.get(voter));
     let is_behind = |node: &NodeView| node.liveness == Liveness::Up && node.epoch() < view.epoch;
     let protocol = view.presentation();
-    match (protocol.leaderless)(view) {
+    match (protocol.explain_no_leader)(view) {
         Some(reason) => reason.into(),
         None if voters().any(is_behind) => words::epoch_begins(view.epoch),
-        None if protocol.rotates => words::IN_TURN.into(),
+        None if protocol.rotates_leaders => words::IN_TURN.into(),
         None => words::VIEW_CHANGE.into(),
     }
 }

@@ -9,11 +9,11 @@ use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
-use quorumscope_lab::presentation::explanation::committed::{CommitSupport, explain_commit, support};
+use quorumscope_lab::presentation::explanation::committed::{CommitSupport, explain_commit, commit_support};
 use quorumscope_lab::presentation::explanation::role::explain_role;
 use quorumscope_lab::presentation::explanation::{self, CausalLink, Explanation, LeaderRounds, leader};
 use quorumscope_lab::presentation::narrate::{self, Importance};
-use quorumscope_lab::presentation::state::state_of;
+use quorumscope_lab::presentation::state::replay_node_state;
 use quorumscope_lab::presentation::step::{StepInput, find};
 use quorumscope_lab::presentation::timeline::{Mark, MarkKind, Timeline};
 use quorumscope_lab::view::View;
@@ -124,7 +124,7 @@ pub fn about(
     match selection {
         Some(Selection::Node(node)) => {
             let decided_entry = |index| written.get(&(index, *view.decided.get(&index)?)).cloned();
-            insight.state = state_of(view, node, decided_entry);
+            insight.state = replay_node_state(view, node, decided_entry);
             origin = explain_node(&mut insight, timeline, view, position, node, manual_crashes);
         }
         Some(Selection::Entry(node, index)) => explain_entry(&mut insight, timeline, view, position, node, index),
@@ -145,7 +145,7 @@ pub fn about(
     let lookup = |id: RecordId| record_by_id(timeline, id);
     if insight.chain.is_empty()
         && let Some(origin) = origin
-        && let Some(chain) = explanation::chain(origin, view.protocol_name(), lookup)
+        && let Some(chain) = explanation::causal_chain(origin, view.protocol_name(), lookup)
     {
         insight.chain = chain.links.into_iter().skip(1).take(MAX_CAUSES).collect();
     }
@@ -183,7 +183,7 @@ fn explain_node(
     insight.lies = attack_state(timeline, position, node);
     insight.silent_since = silent_since(timeline, position, node);
     insight.rounds =
-        (view.presentation().rounds)(&mut newest_first(timeline, position, SEARCH_LIMIT), &lookup, view, node);
+        (view.presentation().leader_rounds)(&mut newest_first(timeline, position, SEARCH_LIMIT), &lookup, view, node);
 
     // The reason why a node cannot vote may be older than the search window, so find it through the marks.
     let epochs: Vec<&Record> = marked_records(timeline, position, MarkKind::Epoch).collect();
@@ -215,8 +215,8 @@ fn explain_node(
         insight.why.push(Explained { question: words::voters(view), answer, at: Some(record.at) });
     }
 
-    for record in find::latest_of_node(timeline, position, node, MAX_STEPS) {
-        let text = crate::words::stepper::title(node, &StepInput::of(timeline, record).name);
+    for record in find::latest_steps_of_node(timeline, position, node, MAX_STEPS) {
+        let text = crate::words::stepper::title(node, &StepInput::from_first_record(timeline, record).name);
         insight.steps.push(EventRow { id: record.id, at: record.at, text, headline: false });
     }
     origin
@@ -234,7 +234,7 @@ fn explain_entry(
     let records = || newest_first(timeline, position, SEARCH_LIMIT).chain(records_around_commit(timeline, index));
     let Some(answer) = explain_commit(records(), view, node, index) else { return };
     let term = view.nodes.get(&node).and_then(|node| node.term_at(index));
-    insight.support = term.map(|term| (index, support(records(), view, index, term)));
+    insight.support = term.map(|term| (index, commit_support(records(), view, index, term)));
     let question = words::committed(index, is_committed(view, node, index));
     insight.why.push(Explained { question, answer, at: None });
 }
@@ -275,9 +275,9 @@ fn leader_change(timeline: &Timeline, view: &View, selection: Option<Selection>)
     let new_leader = leaders.next().filter(|leader| view.leader() == Some(*leader))?;
     let old_leader = leaders.next().filter(|leader| *leader != new_leader)?;
     let is_relevant = match selection {
-        Some(Selection::Node(node)) => node == new_leader || (node == old_leader && !view.presentation().rotates),
+        Some(Selection::Node(node)) => node == new_leader || (node == old_leader && !view.presentation().rotates_leaders),
         Some(_) => false,
-        None => !view.presentation().rotates,
+        None => !view.presentation().rotates_leaders,
     };
     is_relevant.then_some((old_leader, new_leader))
 }
@@ -348,7 +348,7 @@ fn marked_records(timeline: &Timeline, position: u64, kind: MarkKind) -> impl It
 /// Returns a node's current Byzantine behaviour. The latest command wins, and a node never becomes honest again.
 fn attack_state(timeline: &Timeline, position: u64, node: NodeId) -> Option<AttackState> {
     let mut state: Option<AttackState> = None;
-    for record in marked_records(timeline, position, MarkKind::Lie).filter(|record| record.node == Some(node)) {
+    for record in marked_records(timeline, position, MarkKind::Byzantine).filter(|record| record.node == Some(node)) {
         if let Body::BecameByzantine { attacks, against } = &record.body {
             let since = state.as_ref().map_or(record.at, |before| before.since);
             state = Some(AttackState { since, at: record.at, attacks: attacks.clone(), against: against.clone() });
@@ -398,7 +398,7 @@ fn mark_line(timeline: &Timeline, mark: &Mark) -> Option<EventRow> {
 /// Returns the event list line for a record, if it has one.
 pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<EventRow> {
     let lookup = |id: RecordId| record_by_id(timeline, id);
-    let line = narrate::line(record, timeline.protocol(), lookup)?;
+    let line = narrate::event_line(record, timeline.protocol(), lookup)?;
     Some(EventRow { id: record.id, at: record.at, text: line.text, headline: line.importance == Importance::Headline })
 }
 

@@ -184,7 +184,7 @@ impl Laboratory {
                 return Views::named(run.view);
             }
             let is_built = scenarios::by_name(document.name()).is_some();
-            let by_phase = document.parsed().is_some_and(|scenario| scenario.protocol.presentation().by_phase);
+            let by_phase = document.parsed().is_some_and(|scenario| scenario.protocol.presentation().opens_with_phase_chart);
             if is_built && by_phase { Views::Round } else { Views::Both }
         };
         if self.player.views == usual(&self.player.run().scenario) || papers::by_title(next.name()).is_some() {

@@ -174,7 +174,7 @@ impl Model {
         if offers.network && view.nodes.len() > 1 && self.shows_cluster() {
             items.push(item("menu-partition", act::PARTITION, Action::Tool(Tool::Partition(small_sort::set([id])))));
         }
-        if offers.past && offers.crash && !view_model::attacks(view).is_empty() {
+        if offers.past && offers.crash && !view_model::available_attacks(view).is_empty() {
             let label = if node.is_byzantine { act::LIE_OTHERWISE } else { act::LIE };
             items.push(item("menu-attacks", label, Action::Menu(MenuPage::Attacks)));
         }

@@ -201,7 +201,7 @@ fn byzantine_fault_has_distinct_timeline_mark() {
         let marks = page.model.run().cursor.marks.marks.iter().filter(|mark| mark.at.0 == 1_500_000);
         marks.map(|mark| mark.kind).collect::<Vec<_>>()
     };
-    assert!(mark_kinds(&page).contains(&MarkKind::Lie), "{:?}", mark_kinds(&page));
+    assert!(mark_kinds(&page).contains(&MarkKind::Byzantine), "{:?}", mark_kinds(&page));
     page.run(Action::Act(Command::Pause(NodeId(3))));
     let marks = &page.model.run().cursor.marks.marks;
     assert!(marks.iter().any(|mark| mark.node == Some(NodeId(3)) && mark.kind == MarkKind::Fault), "{marks:?}");

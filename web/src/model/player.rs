@@ -103,8 +103,8 @@ impl Player {
     /// The name of the board, if either run has one.
     #[must_use]
     pub fn board_kind(&self) -> Option<&'static str> {
-        view_model::board_kind(&self.run().cursor.view)
-            .or_else(|| view_model::board_kind(&self.pair()?.other.cursor.view))
+        view_model::board_name(&self.run().cursor.view)
+            .or_else(|| view_model::board_name(&self.pair()?.other.cursor.view))
     }
 
     /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.

@@ -213,7 +213,7 @@ fn built_in_scenarios_survive_reseeding_and_crashes() {
             for crash_time in [None, Some(Micros(430_000.0)), Some(Micros(1_000_000.0))] {
                 let mut scenario = Scenario { seed, ..Scenario::from_toml(built_in.toml).expect("it is a scenario") };
                 // Ed25519 would take most of this test's time, so only the first seed uses it.
-                if seed > 1 && scenario.protocol.signs() {
+                if seed > 1 && scenario.protocol.is_bft() {
                     scenario.signer = quorumscope_lab::keys::Scheme::Cheap;
                 }
                 let end = Micros::from(scenario.until);

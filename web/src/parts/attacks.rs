@@ -22,7 +22,7 @@ pub fn attacks(id: NodeId, state: Option<&AttackState>, view: &View, on: &Callba
         liars.iter().flat_map(|liars| liars.nodes.iter().copied()).filter(|other| *other != id).collect();
     let start_attack = |nodes: Vec<NodeId>, name: &'static str| {
         let on = on.clone();
-        let victims = view_model::victims(view, name, &nodes);
+        let victims = view_model::possible_victims(view, name, &nodes);
         Callback::from(move |_: MouseEvent| {
             let checked = js::field::checked_values(&format!("[data-victims={name}]"));
             let against = victims.iter().filter(|victim| checked.contains(&victim.to_string())).copied().collect();
@@ -33,7 +33,7 @@ pub fn attacks(id: NodeId, state: Option<&AttackState>, view: &View, on: &Callba
         let coalition: Vec<NodeId> = accomplices.iter().copied().chain([id]).collect();
         let is_active = state.is_some_and(|state| state.attacks.iter().any(|attack| attack == name));
         let description_id = format!("trick-{name}");
-        let victims = view_model::victims(view, name, &[id]);
+        let victims = view_model::possible_victims(view, name, &[id]);
         html! {
             // The key includes the node, so that the targets checked for one node do not carry over to another.
             <li key={format!("{id}-{name}")}>
@@ -55,7 +55,7 @@ pub fn attacks(id: NodeId, state: Option<&AttackState>, view: &View, on: &Callba
     html! {
         <div class="attack-form" data-testid="attack-form">
             if let Some(liars) = &liars { <p class={classes!("quiet", liars.too_many.then_some("bad"))} data-testid="liars">{ &liars.text }</p> }
-            <ul>{ for view_model::attacks(view).into_iter().map(attack_row) }</ul>
+            <ul>{ for view_model::available_attacks(view).into_iter().map(attack_row) }</ul>
             <p class="quiet">{ act::LIE_HINT }</p>
         </div>
     }

@@ -40,7 +40,7 @@ fn has_profiles(protocol: ProtocolName) -> bool {
 
 /// The fewest voters that tolerate one crashed or Byzantine node, and the number of spare nodes.
 fn default_size(protocol: ProtocolName) -> (u32, u32) {
-    if protocol.signs() { (4, 1) } else { (3, 2) }
+    if protocol.is_bft() { (4, 1) } else { (3, 2) }
 }
 
 impl RunSettings {

@@ -47,7 +47,7 @@ pub fn nodes(NodesProps { view, selected, on }: &NodesProps) -> Html {
         <details class="nodes" data-testid="all-nodes">
             <summary>{ words::NODES }</summary>
             <table aria-label={words::NODES} data-testid="node-table">
-                { part((columns, view.era()), headings) }
+                { part((columns, view.term_noun()), headings) }
                 { for view.nodes.iter().map(row) }
             </table>
             if columns.contains(&Column::Next) { <p class="quiet">{ words::tracked_by(leader) }</p> }

@@ -88,7 +88,7 @@ pub(super) fn outcome_mark(sign: Option<Glyph>) -> (&'static str, &'static str) 
 
 fn operation_row(client: ClientId, operation: &OperationView, props: &ClientsProps) -> Html {
     let machine = props.machine;
-    let (mut sign, verdict) = view_model::operation(operation);
+    let (mut sign, verdict) = view_model::operation_status(operation);
     let is_rejected = operation.completion.as_ref().is_some_and(|(_, _, result)| result.is_rejection());
     if is_rejected {
         sign = Some(Glyph::Minus);
@@ -231,7 +231,7 @@ fn RequestForms(props: &RequestProps) -> Html {
     };
     let read_buttons: Html = READS
         .into_iter()
-        .filter(|(consistency, ..)| protocol.reads(*consistency))
+        .filter(|(consistency, ..)| protocol.supports_reads(*consistency))
         .map(|(consistency, test_id, label)| button(RequestKind::Read(consistency), test_id, label, read_disabled))
         .collect();
 

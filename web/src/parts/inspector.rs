@@ -140,8 +140,8 @@ fn node_details(id: NodeId, props: &Props) -> Html {
     let members = props.view.members_at(node);
     let cluster_members = props.view.members();
     let rounds = props.insight.rounds.as_ref();
-    let verdict = view_model::verdict(&props.view, id);
-    let conflict = ring::find_conflict(&props.view).filter(|conflict| conflict.at(id).is_some());
+    let verdict = view_model::conviction_display(&props.view, id);
+    let conflict = ring::find_conflict(&props.view).filter(|conflict| conflict.side_of(id).is_some());
 
     html! {
         <>
@@ -150,17 +150,17 @@ fn node_details(id: NodeId, props: &Props) -> Html {
                 <p class="note" data-testid="silent">{ words::inspector::silent(id, at) }</p>
             }
             <dl class="node-state" data-testid="node-state">{ for Column::of_node(&props.view).iter().map(|column| html! {
-                <div>{ row(&words::debugger::column(*column, props.view.era()), debugger::value(*column, &props.view, id, None)) }</div>
+                <div>{ row(&words::debugger::column(*column, props.view.term_noun()), debugger::value(*column, &props.view, id, None)) }</div>
             }) }</dl>
             if !status.progress.is_empty() { { progress(id, node, props) } }
             { why(props) }{ latest_steps(props) }
             <dl class="values">
                 if let Some(lies) = &props.insight.lies { { row(inspect::LIES, attack_rows(lies, props)) } }
                 if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
-                if let Some(threat) = view_model::threat(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
+                if let Some(threat) = view_model::threat_display(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
                 if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { row(inspect::EPOCH, words::inspector::epoch(node.epoch(), props.view.epoch, is_up)) } }
                 { row(inspect::PART, view_model::member_status_label(props.view.member_status_in(id, &cluster_members))) }
-                { row(inspect::MEMBERS, view_model::members(&members)) }
+                { row(inspect::MEMBERS, view_model::membership_label(&members)) }
                 if let Some(rounds) = rounds { { row(inspect::ROUND, words::inspector::rounds(rounds, props.view.at)) } }
                 if let Some(conflict) = conflict { { row(inspect::DIFFERS, html! { <span class="bad" data-testid="differs">{ conflict.text }</span> }) } }
                 { row(inspect::LOG, words::inspector::log(node.log.len() as u64, node.base.index, status.commit, is_up)) }
@@ -183,7 +183,7 @@ fn node_details(id: NodeId, props: &Props) -> Html {
 
 /// Describes a Byzantine node's current attacks and when they began.
 fn attack_rows(lies: &AttackState, props: &Props) -> Html {
-    let catalogue = view_model::attacks(&props.view);
+    let catalogue = view_model::available_attacks(&props.view);
     let description = |command: &String| {
         let name = Attack::from_command(command).map(Attack::name);
         match catalogue.iter().find(|(attack, _)| Some(*attack) == name) {
@@ -195,7 +195,7 @@ fn attack_rows(lies: &AttackState, props: &Props) -> Html {
         <span data-testid="lies">
             <b>{ words::inspector::since(lies.since, lies.at) }</b>
             { for lies.attacks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ description(name) }</span> }) }
-            <span class="quiet">{ words::inspector::against(&view_model::targeted(&props.view, &lies.attacks, &lies.against)) }</span>
+            <span class="quiet">{ words::inspector::against(&view_model::targeted_endpoints(&props.view, &lies.attacks, &lies.against)) }</span>
         </span>
     }
 }
@@ -282,7 +282,7 @@ fn message_details(id: RecordId, copy: u32, props: &Props) -> Html {
         };
         return html! { <><h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ why(props) }<p class="quiet" data-testid="not-on-its-way">{ text }</p></> };
     };
-    let display = view_model::message(&message.content);
+    let display = view_model::message_display(&message.content);
     html! {
         <>
             <h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ why(props) }
@@ -316,9 +316,9 @@ fn entry_details(node: NodeId, index: LogIndex, props: &Props) -> Html {
     html! {
         <>
             <h2>{ words::inspector::entry(index, node) }{ close_button(props) }</h2>{ why(props) }
-            <p class="title">{ view_model::entry(entry.borrowed()).text }</p>
+            <p class="title">{ view_model::entry_display(entry.borrowed()).text }</p>
             <dl class="values">
-                { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
+                { row(&words::inspector::era(props.view.term_noun()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
                 { row(inspect::ON, holders(&|_| true)) }
                 { row(inspect::DURABLE_ON, holders(&|other| other.durable >= index)) }
                 { row(inspect::COMMITTED_ON, holders(&|other| other.status.commit >= index)) }

@@ -45,7 +45,7 @@ pub fn menu(props: &MenuProps) -> Html {
         html! { <button data-testid={format!("compare-{test_id}")} {disabled} onclick={on_click}>{ text }</button> }
     };
     let rule_buttons = |is_listed: &dyn Fn(&Rule) -> bool| -> Html {
-        let listed_rules = Rule::ALL.into_iter().filter(|rule| props.protocol.has(*rule)).filter(is_listed);
+        let listed_rules = Rule::ALL.into_iter().filter(|rule| props.protocol.has_rule(*rule)).filter(is_listed);
         let button = |rule: Rule| {
             let (sentence, _) = rules::description(rule);
             offer(CompareWith::Rule(rule), rule.name().into(), sentence, false)

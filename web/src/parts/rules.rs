@@ -33,7 +33,7 @@ pub struct Switches {
 
 impl Switches {
     fn has(&self, rule: Rule) -> bool {
-        self.scenario.parsed().is_some_and(|scenario| scenario.protocol.has(rule))
+        self.scenario.parsed().is_some_and(|scenario| scenario.protocol.has_rule(rule))
     }
 
     fn button(&self, text: &'static str, name: &'static str, action: SearchAction) -> Html {

@@ -254,7 +254,7 @@ fn ground(props: &StaticLayerProps) -> Html {
 
 fn nodes(StaticLayerProps { cluster, view, selection, tool, on, .. }: &StaticLayerProps) -> Html {
     let shapes =
-        |chosen| cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::number(view.era())) });
+        |chosen| cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::number(view.term_noun())) });
     match tool {
         Tool::Partition(chosen) => choosing(shapes(chosen.iter().copied().collect()), on),
         Tool::Select => resting(shapes(Vec::new()), on),
@@ -265,7 +265,7 @@ fn nodes(StaticLayerProps { cluster, view, selection, tool, on, .. }: &StaticLay
 fn traffic(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) -> [Shape; 4] {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
     let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
-    let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.by, strength));
+    let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.nodes, strength));
     let highlights = match &props.compared {
         Some(compared) => cluster.compared_nodes(compared),
         None => Vec::from_iter(quorum),
@@ -305,10 +305,10 @@ fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
         .values()
         .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
     let caption = match entry {
-        Some(entry) if details.entries => words::committed(&view_model::entry(entry.borrowed()).label),
-        Some(_) | None => view.decided_caption(index),
+        Some(entry) if details.entries => words::committed(&view_model::entry_display(entry.borrowed()).label),
+        Some(_) | None => view.commit_caption(index),
     };
-    cluster.commit([&caption, &recent.support.words], &recent.support.by, strength)
+    cluster.commit([&caption, &recent.support.text], &recent.support.nodes, strength)
 }
 
 #[derive(PartialEq)]
@@ -341,7 +341,7 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details,
     if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         symbols.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }
-    if *ring && view.nodes.values().any(|node| view_model::threat(view, node).is_some()) {
+    if *ring && view.nodes.values().any(|node| view_model::threat_display(view, node).is_some()) {
         symbols.push((Shape::placed(Point::default(), 1.5, node::meter(2)), words::THREAT));
     }
     if *ring && !view.tabs.roster.tabs.is_empty() {

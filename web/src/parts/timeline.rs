@@ -324,7 +324,7 @@ fn render_band(band: &TermBand, protocol: ProtocolName, order: Ordering, height:
     let to = band.to.map_or(ruler.to, Micros::from);
     let (x, width) = ruler.span(Micros::from(band.from), to)?;
     let full_label = texts::band(protocol, band);
-    let labels = [full_label.clone(), view_model::term(protocol, band.epoch, band.term), texts::short_band(band.term)];
+    let labels = [full_label.clone(), view_model::term_label(protocol, band.epoch, band.term), texts::short_band(band.term)];
     let skipped = match order {
         Ordering::Equal => 0,
         Ordering::Less if width >= ruler.width * MIN_LABELLED_SHARE => 1,
@@ -375,7 +375,7 @@ fn priority(mark: &Mark) -> u8 {
         MarkKind::Crash => 5,
         MarkKind::Switch | MarkKind::Return | MarkKind::Epoch => 5,
         MarkKind::Leader | MarkKind::Restart => 4,
-        MarkKind::Lie => 4,
+        MarkKind::Byzantine => 4,
         MarkKind::Fault | MarkKind::Gap => 3,
         MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled => 3,
         MarkKind::Election => 2,
@@ -403,7 +403,7 @@ fn render_mark(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> 
         }
         MarkKind::Return => ("return", "M4.500 4.500V1A3.500 3.500 0 0 0 1-2.500H-5M-2-5.500-5-2.500-2 .5"),
         MarkKind::Epoch => ("epoch", "M-3.500 6V-5.500H5L2.500-2.500 5 .5H-3.500"),
-        MarkKind::Lie => (
+        MarkKind::Byzantine => (
             "lie",
             "M-6-6.500Q-5-3.500-3.200-3.200Q0-4.200 3.200-3.200Q5-3.500 6-6.500Q7-2 5 .5Q4.600 5 0 6.500Q-4.600 5-5 .5Q-7-2-6-6.500Z",
         ),

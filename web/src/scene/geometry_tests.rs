@@ -284,7 +284,7 @@ fn round_and_lane_labels_are_never_obscured() {
         for at in key_moments(&script, timeline.marks().iter().map(|mark| mark.at)) {
             let time = Micros::from(at);
             let span = window(Micros::from(at), Micros(120_000.0), Micros::ZERO);
-            chart = charts.follow(&timeline, at).unwrap_or(chart);
+            chart = charts.chart_if_changed(&timeline, at).unwrap_or(chart);
             let time_lanes = timeline.lanes(Time(span.0.whole()), Time(span.1.whole()));
             let new_flaws =
                 flaws_of_lanes(timeline.view_at(timeline.position_at(at)), &chart, (&time_lanes, span), time);

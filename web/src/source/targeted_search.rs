@@ -211,7 +211,7 @@ impl TargetedSearch {
         }
 
         // The targeted searches are tuned for these cluster sizes.
-        let nodes = if self.protocol.signs() { 4 } else { 5 };
+        let nodes = if self.protocol.is_bft() { 4 } else { 5 };
         let end = self.events + SLICE_EVENTS;
         while self.events < end {
             let scenario = generate_targeted(self.protocol, nodes, self.next_seed, &self.plan, &self.rules_off);

@@ -37,7 +37,7 @@ pub mod act {
     /// Button that selects a message.
     #[must_use]
     pub fn message(message: &MessageView) -> String {
-        let name = view_model::message(&message.content).name;
+        let name = view_model::message_display(&message.content).name;
         let state = if message.held { ", held" } else { "" };
         format!("{name} {}→{}{state}", message.from, message.to)
     }

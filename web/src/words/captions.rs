@@ -34,7 +34,7 @@ pub fn client(client: ClientId) -> String {
 
 /// An entry's content, as in the log panel.
 fn value(entry: &Entry) -> String {
-    let display = view_model::entry(entry.borrowed());
+    let display = view_model::entry_display(entry.borrowed());
     match display.class {
         EntryClass::Command => display.label,
         EntryClass::Session => format!("“{}”", display.label),
@@ -46,7 +46,7 @@ fn value(entry: &Entry) -> String {
 /// An entry's content, with the client if it has one: `Ann's x=1`.
 fn owned_value(entry: &Entry) -> String {
     let is_command =
-        entry.kind == EntryKind::Command && view_model::entry(entry.borrowed()).class == EntryClass::Command;
+        entry.kind == EntryKind::Command && view_model::entry_display(entry.borrowed()).class == EntryClass::Command;
     if is_command { format!("{}'s {}", client(entry.client), value(entry)) } else { value(entry) }
 }
 
@@ -123,7 +123,7 @@ pub fn still_waiting(requester: ClientId, operation: &ClientOperation, since: Ti
 #[must_use]
 pub fn leads(node: NodeId, term: Term, protocol: ProtocolName) -> String {
     let role = if protocol == ProtocolName::Pbft { "primary" } else { "leader" };
-    format!("{node} becomes the {role} of {} {}.", protocol.presentation().era, term.within_instance().0)
+    format!("{node} becomes the {role} of {} {}.", protocol.presentation().term_noun, term.within_instance().0)
 }
 
 /// The first difference between the run without a rule and the run with it. Returns `None` if neither has an event.

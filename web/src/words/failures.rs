@@ -47,7 +47,7 @@ pub fn sentences(failures: &[Failure]) -> String {
 /// Names an entry by its command, or else by its index and term.
 #[must_use]
 pub fn entry(index: LogIndex, term: Term, entry: Option<&Entry>) -> String {
-    match entry.map(|entry| view_model::entry(entry.borrowed())) {
+    match entry.map(|entry| view_model::entry_display(entry.borrowed())) {
         Some(display) if display.class == EntryClass::Command => display.label,
         Some(_) | None => format!("entry {} of term {}", index.0, term.0),
     }

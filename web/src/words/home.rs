@@ -49,7 +49,7 @@ pub fn pitch(view: &View, is_slowed: bool) -> String {
 
 /// The protocol's word for its leader.
 fn leader(view: &View) -> &'static str {
-    view_model::role(view.protocol_name(), Liveness::Up, Role::Leader).text
+    view_model::role_display(view.protocol_name(), Liveness::Up, Role::Leader).text
 }
 
 /// The size of a quorum: `3 of 5`.

@@ -214,7 +214,7 @@ fn expand_abbreviation(word: &str, protocol: ProtocolName) -> String {
     if let Some((prefix @ ("" | "("), number)) = word.split_once('t')
         && number.starts_with(|letter: char| letter.is_ascii_digit())
     {
-        return format!("{prefix}{} {number}", protocol.presentation().era);
+        return format!("{prefix}{} {number}", protocol.presentation().term_noun);
     }
     word.to_owned()
 }

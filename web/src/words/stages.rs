@@ -24,7 +24,7 @@ pub mod stage {
     /// A term's or view's name.
     #[must_use]
     pub fn term(view: &View, term: Term) -> String {
-        view_model::term(view.protocol_name(), view.epoch_of(term), term)
+        view_model::term_label(view.protocol_name(), view.epoch_of(term), term)
     }
 
     /// The notice that a value has been committed.

@@ -57,7 +57,7 @@ pub mod marks {
     #[must_use]
     pub fn band(protocol: ProtocolName, band: &TermBand) -> String {
         let verb = if protocol == ProtocolName::Paxos { "proposes" } else { "leads" };
-        format!("{} · {} {verb}", view_model::term(protocol, band.epoch, band.term), band.leader)
+        format!("{} · {} {verb}", view_model::term_label(protocol, band.epoch, band.term), band.leader)
     }
 
     /// The label of a narrow band: only the term number.

@@ -71,7 +71,7 @@ fn correct_bank_passes_under_every_protocol() {
         let report = passes(&test::<Bank>().protocol(protocol).commands(commands).seeds(sweep::seeds(0..10)));
         assert_applied(&report, commands);
         assert!(report.crashes > 0 && report.partitions > 0 && report.restores > 0, "{protocol:?}: {report:?}");
-        assert!(report.duplicates > 0 || protocol.signs(), "{protocol:?}: {report:?}");
+        assert!(report.duplicates > 0 || protocol.is_bft(), "{protocol:?}: {report:?}");
     }
 }
 
@@ -106,7 +106,7 @@ fn frozen_copy_that_shares_state_fails() {
 fn hash_map_fails_only_under_byzantine_protocols() {
     for protocol in ProtocolName::ALL {
         let test = test::<HashBank>().protocol(protocol).commands(50);
-        if protocol.signs() {
+        if protocol.is_bft() {
             fails(&test, FailureKind::Fatal, &["In the initial state", "`.balances`", "use a `BTreeMap`"]);
         } else {
             assert!(passes(&test).restores > 0);
@@ -127,7 +127,7 @@ fn output_may_have_hash_order_only_in_unsigned_set() {
 fn copied_hash_order_fails_under_every_protocol() {
     for protocol in ProtocolName::ALL {
         let test = test::<CopiedOrder>().protocol(protocol);
-        if protocol.signs() {
+        if protocol.is_bft() {
             fails(&test, FailureKind::Fatal, &["`.accounts`", "`HashSet`"]);
         } else {
             fails(&test, FailureKind::Determinism, &["`.audits[", "`HashSet`"]);
@@ -139,7 +139,7 @@ fn copied_hash_order_fails_under_every_protocol() {
 fn unsorted_snapshot_fails_only_under_byzantine_protocols() {
     for protocol in ProtocolName::ALL {
         let test = test::<UnsortedSnapshot>().protocol(protocol);
-        if protocol.signs() {
+        if protocol.is_bft() {
             fails(&test, FailureKind::Determinism, &["in another order", "`BTreeMap` and `BTreeSet`"]);
         } else {
             assert!(passes(&test).restores > 0);

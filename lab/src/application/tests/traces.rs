@@ -8,7 +8,7 @@ use quorumscope_core::record::{Body, Record, Verdict};
 use super::banks::{Bank, ClockInState, Panicking, SECOND_NS};
 use super::{fails, test};
 use crate::presentation::explanation;
-use crate::presentation::state::state_of;
+use crate::presentation::state::replay_node_state;
 use crate::presentation::timeline::Timeline;
 use crate::presentation::view_model::{self, Glyph};
 use crate::trace;
@@ -46,7 +46,7 @@ fn trace_shows_commands_outputs_and_violation() {
         assert!(violation.node.is_some() && violation.detail.ends_with("too rich"), "{violation:?}");
 
         let entries: Vec<&Entry> = view.nodes.values().flat_map(|node| &node.log).map(|entry| &**entry).collect();
-        let texts: Vec<String> = entries.iter().map(|entry| view_model::entry(entry.borrowed()).text).collect();
+        let texts: Vec<String> = entries.iter().map(|entry| view_model::entry_display(entry.borrowed()).text).collect();
         assert!(texts.iter().any(|text| text.starts_with("Deposit { account: ")), "{texts:?}");
         assert!(!texts.iter().any(|text| text.contains("not a known operation")), "{texts:?}");
 
@@ -61,18 +61,18 @@ fn trace_shows_commands_outputs_and_violation() {
         }
         for message in view.messages.values() {
             if let Content::Response { outcome, .. } = &message.content {
-                let display = view_model::outcome(outcome);
+                let display = view_model::outcome_display(outcome);
                 assert!(display.glyph != Glyph::Plus || display.text.parse::<u64>().is_ok(), "{display:?}");
             }
         }
 
         // The state is unknown, and must not appear as an empty key-value store.
         let earlier = |index| entries.iter().find(|entry| entry.index == index).map(|entry| (*entry).clone().into());
-        assert!(view.nodes.keys().all(|node| state_of(&view, *node, earlier).is_none()));
+        assert!(view.nodes.keys().all(|node| replay_node_state(&view, *node, earlier).is_none()));
 
         let last = records.last().unwrap();
         assert!(matches!(last.body, Body::Violated { .. }));
-        let chain = explanation::chain(last.id, protocol, |id| records.iter().find(|record| record.id == id)).unwrap();
+        let chain = explanation::causal_chain(last.id, protocol, |id| records.iter().find(|record| record.id == id)).unwrap();
         assert!(chain.links[0].explanation.sentence.contains("too rich"), "{:?}", chain.links[0].explanation);
     }
 }

@@ -6,7 +6,7 @@ use quorumscope_core::record::Record;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::Explanation;
-use crate::presentation::describe::{Description, Rationale, with};
+use crate::presentation::describe::{Description, Rationale, bind};
 use crate::presentation::{record, view_model};
 use crate::text::text;
 use crate::view::View;
@@ -15,29 +15,29 @@ use crate::view::View;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommitSupport {
     /// The nodes whose copies or votes count.
-    pub by: Vec<NodeId>,
+    pub nodes: Vec<NodeId>,
     /// The count as text: `on 3 of 5 disks`.
-    pub words: String,
+    pub text: String,
 }
 
 /// The support of the entry at `index`. `newest_first` are the records up to the view.
 #[must_use]
-pub fn support<'a>(
+pub fn commit_support<'a>(
     mut newest_first: impl Iterator<Item = &'a Record>,
     view: &View,
     index: LogIndex,
     term: Term,
 ) -> CommitSupport {
-    (view.presentation().support)(&mut newest_first, view, index, term)
+    (view.presentation().commit_support)(&mut newest_first, view, index, term)
 }
 
 /// The voters whose commit index covers `index`.
-pub(crate) fn known_to(view: &View, index: LogIndex) -> CommitSupport {
+pub(crate) fn support_from_commit_indexes(view: &View, index: LogIndex) -> CommitSupport {
     let voters = view.members().voters;
-    let knows = |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.status.commit >= index);
-    let by: Vec<NodeId> = voters.iter().copied().filter(knows).collect();
-    let words = if by.is_empty() { "no node knows yet" } else { "known to {have} of {of}" };
-    CommitSupport { words: text!(words, have = by.len(), of = voters.len()), by }
+    let knows_commit = |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.status.commit >= index);
+    let nodes: Vec<NodeId> = voters.iter().copied().filter(knows_commit).collect();
+    let template = if nodes.is_empty() { "no node knows yet" } else { "known to {have} of {of}" };
+    CommitSupport { text: text!(template, have = nodes.len(), of = voters.len()), nodes }
 }
 
 /// Why the entry that `node` holds at `index` is committed, or why not. `None` if the view does not know the node.
@@ -50,42 +50,53 @@ pub fn explain_commit<'a>(
 ) -> Option<Explanation> {
     let holder = view.nodes.get(&node)?;
     let protocol = view.presentation();
-    let out = &mut Description::new(node, true);
-    with!(out, index, base = holder.base.index, last = holder.last_index(), commit = holder.status.commit);
+    let out = &mut Description::with_text(node);
+    bind!(out, index, base = holder.base.index, last = holder.last_index(), commit = holder.status.commit);
+
     if index <= holder.base.index && index > LogIndex::ZERO {
         out.set_sentence(
             "Entry {index} is committed: {node} has applied it, and a snapshot has replaced its log up to index \
              {base}.",
         );
-        return Some(out.because(Rationale(record::SNAPSHOT, protocol.sections.snapshots)).to_explanation());
+        return Some(out.set_rationale(Rationale(record::SNAPSHOT, protocol.sections.snapshots)).to_explanation());
     }
+
     let Some(term) = holder.term_at(index) else {
         return Some(
             out.set_sentence("{node} holds no entry at index {index}: its log ends at {last}.").to_explanation(),
         );
     };
-    let era = view_model::term(view.protocol_name(), view.epoch_of(term), term);
+
+    let term_label = view_model::term_label(view.protocol_name(), view.epoch_of(term), term);
     let template = if view.protocol_name().has_epochs() { "{index} ({era})" } else { "{index} of {era}" };
-    with!(out, entry = text!(template, index, era));
+    bind!(out, entry = text!(template, index, era = term_label));
+
     match committed_term(view, index) {
         Some(committed) if committed == term => {
-            (protocol.explain_committed)(&mut newest_first, view, index, term, out.because(protocol.commit));
+            (protocol.explain_committed)(
+                &mut newest_first,
+                view,
+                index,
+                term,
+                out.set_rationale(protocol.commit_rationale),
+            );
             if holder.status.commit < index {
                 out.add_sentence("{node} has not learned it yet: its commit index is {commit}.");
             }
         }
-        Some(other) => {
-            with!(out, era = protocol.era, other = other.within_instance())
+        Some(other_term) => {
+            bind!(out, era = protocol.term_noun, other = other_term.within_instance())
                 .set_sentence(
                     "Entry {entry} of {node} can no longer be committed: an entry of {era} {other} is committed at \
                      this index.",
                 )
-                .because(protocol.conflict);
+                .set_rationale(protocol.conflict_rationale);
         }
-        None => (protocol.explain_uncommitted)(view, index, term, out.because(protocol.commit)),
+        None => (protocol.explain_uncommitted)(view, index, term, out.set_rationale(protocol.commit_rationale)),
     }
+
     let mut explanation = out.to_explanation();
-    if explanation.rules.is_empty() && explanation.principle == protocol.commit.0 {
+    if explanation.rules.is_empty() && explanation.principle == protocol.commit_rationale.principle() {
         explanation.rules = protocol.commit_rules.iter().map(|rule| rule.name()).collect();
     }
     Some(explanation)
@@ -93,8 +104,9 @@ pub fn explain_commit<'a>(
 
 /// The term of the entry committed at `index`, from the oracle or else from a node's commit index.
 fn committed_term(view: &View, index: LogIndex) -> Option<Term> {
-    let known = || view.nodes.values().find(|node| node.status.commit >= index).and_then(|node| node.term_at(index));
-    view.decided.get(&index).copied().or_else(known)
+    let term_known_to_a_node =
+        || view.nodes.values().find(|node| node.status.commit >= index).and_then(|node| node.term_at(index));
+    view.decided.get(&index).copied().or_else(term_known_to_a_node)
 }
 
 #[cfg(test)]

@@ -6,9 +6,9 @@
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
-use super::{CausalLink, Explanation, chain, explain};
+use super::{CausalLink, Explanation, causal_chain, explain};
 use crate::presentation::describe::{Description, Succession};
-use crate::presentation::record::{describe, is_lost_contact, restates};
+use crate::presentation::record::{describe, is_lost_contact, is_restatement};
 use crate::protocols::ProtocolName;
 use crate::text::text;
 
@@ -31,9 +31,9 @@ pub struct LeaderChange {
 
 /// Findings from the records between two leaders.
 #[derive(Default)]
-struct Transition<'a> {
+struct LeaderTransition<'a> {
     /// The new leader's takeover.
-    won: Option<&'a Record>,
+    takeover: Option<&'a Record>,
     /// The new leader's first campaign since it last heard from a leader, or the record that abandoned a view.
     campaign: Option<&'a Record>,
     /// The new leader's last contact with a leader.
@@ -41,15 +41,15 @@ struct Transition<'a> {
     /// Whether records are missing after that contact, or after the first campaign.
     has_gap: bool,
     /// Whether a step of the scenario fired the new leader's timer.
-    manual: bool,
+    is_timer_forced: bool,
     /// Whether leadership was transferred to the new leader.
-    transferred: bool,
+    is_transfer: bool,
     /// A template that describes what happened to the old leader.
-    fate: Option<&'static str>,
+    old_leader_fate: Option<&'static str>,
     /// Whether the link from old to new leader was cut.
-    cut: Option<bool>,
-    /// The records behind `fate` and `cut`.
-    faults: Vec<&'a Record>,
+    is_link_cut: Option<bool>,
+    /// The records behind `old_leader_fate` and `is_link_cut`.
+    fault_records: Vec<&'a Record>,
 }
 
 /// Explains why leadership passed from `old_leader` to `new_leader`. `newest_first` are the records up to the cursor.
@@ -61,43 +61,48 @@ pub fn explain_leader_change<'a>(
     old_leader: NodeId,
     new_leader: NodeId,
 ) -> Option<LeaderChange> {
-    let mut transition = Transition::default();
+    let mut transition = LeaderTransition::default();
     for record in newest_first {
-        if transition.won.is_none() {
+        if transition.takeover.is_none() {
             if record.node == Some(new_leader) && begins_to_lead(record, new_leader) {
-                transition.won = Some(record);
+                transition.takeover = Some(record);
             }
             continue;
         }
         // The old leader's last messages may arrive after its failure, but not long after.
-        let is_over =
+        let is_too_old =
             transition.last_contact.is_some_and(|contact| record.at.0.saturating_add(MAX_FLIGHT_TIME.0) < contact.at.0);
-        if is_over || (record.node == Some(old_leader) && begins_to_lead(record, old_leader)) {
+        if is_too_old || (record.node == Some(old_leader) && begins_to_lead(record, old_leader)) {
             break;
         }
-        transition.take(record, old_leader, new_leader);
+        transition.observe(record, old_leader, new_leader);
     }
 
-    let takeover = transition.won?;
-    let victory = describe(takeover, protocol.presentation(), &lookup, true);
-    let Explanation { sentence, principle, rules, paper, .. } = victory.to_explanation();
-    let explanation = if let Some(Succession::Elected(template)) = victory.succession {
-        let sentence = [transition.by_election(old_leader, new_leader, protocol), victory.fill(template)].join(" ");
+    let takeover = transition.takeover?;
+    let wants_text = true;
+    let takeover_description = describe(takeover, protocol.presentation(), &lookup, wants_text);
+    let Explanation { sentence, principle, rules, paper, .. } = takeover_description.to_explanation();
+    let explanation = if let Some(Succession::Elected(template)) = takeover_description.succession {
+        let sentence =
+            [transition.describe_election(old_leader, new_leader, protocol), takeover_description.fill(template)]
+                .join(" ");
         Explanation { sentence, principle, rules, paper, ..Explanation::default() }
     } else {
-        let fate = transition.fate.map(|fate| text!(fate, before = old_leader) + ".");
-        let gave_up = transition.campaign.map(|campaign| explain(campaign, protocol, &lookup).sentence);
-        let sentences: Vec<String> = [fate, gave_up, Some(sentence)].into_iter().flatten().collect();
-        Explanation { sentence: sentences.join(" "), ..victory.to_explanation() }
+        let fate = transition.old_leader_fate.map(|fate| text!(fate, before = old_leader) + ".");
+        let abandonment = transition.campaign.map(|campaign| explain(campaign, protocol, &lookup).sentence);
+        let sentences: Vec<String> = [fate, abandonment, Some(sentence)].into_iter().flatten().collect();
+        Explanation { sentence: sentences.join(" "), ..takeover_description.to_explanation() }
     };
 
     // Stop the causal chain at the election timer. Its own causes are a long series of heartbeats.
     let is_timer =
         |link: &CausalLink| lookup(link.id).is_some_and(|record| matches!(record.body, Body::DeadlineReached));
-    let campaign = chain(takeover.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
-    let steps = campaign.iter().position(is_timer).map_or(MAX_CAMPAIGN_STEPS, |timer| timer.min(MAX_CAMPAIGN_STEPS));
-    let mut causes: Vec<CausalLink> = campaign.into_iter().skip(1).take(steps).collect();
-    for record in transition.campaign.into_iter().chain(transition.faults).chain(transition.last_contact) {
+    let campaign_links = causal_chain(takeover.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
+    let step_count = campaign_links.iter().position(is_timer).unwrap_or(MAX_CAMPAIGN_STEPS).min(MAX_CAMPAIGN_STEPS);
+    let mut causes: Vec<CausalLink> = campaign_links.into_iter().skip(1).take(step_count).collect();
+
+    // Insert the other findings in the order of time.
+    for record in transition.campaign.into_iter().chain(transition.fault_records).chain(transition.last_contact) {
         let index = causes.iter().position(|link| link.at < record.at).unwrap_or(causes.len());
         let explanation = explain(record, protocol, &lookup);
         causes.insert(index, CausalLink { id: record.id, at: record.at, node: record.node, explanation });
@@ -107,29 +112,33 @@ pub fn explain_leader_change<'a>(
 
 /// Whether the record shows `node` becoming leader.
 fn begins_to_lead(record: &Record, node: NodeId) -> bool {
-    succession(record).is_some_and(|part| matches!(part, Succession::Elected(_)) || part == Succession::TurnOf(node))
+    succession_of(record).is_some_and(|succession| {
+        matches!(succession, Succession::Elected(_)) || succession == Succession::TurnOf(node)
+    })
 }
 
-fn succession(record: &Record) -> Option<Succession> {
+fn succession_of(record: &Record) -> Option<Succession> {
     Description::facts(record)?.succession
 }
 
-impl<'a> Transition<'a> {
-    fn take(&mut self, record: &'a Record, old_leader: NodeId, new_leader: NodeId) {
+impl<'a> LeaderTransition<'a> {
+    /// Takes note of one record. The records are visited from newest to oldest.
+    fn observe(&mut self, record: &'a Record, old_leader: NodeId, new_leader: NodeId) {
         let node = record.node;
         match &record.body {
-            _ if restates(record) => {}
+            _ if is_restatement(record) => {}
             Body::Gap { .. } => self.has_gap = true,
-            Body::LinksCut { cut } if self.cut.is_none() && self.campaign.is_some() => {
+            Body::LinksCut { cut } if self.is_link_cut.is_none() && self.campaign.is_some() => {
                 let is_cut = cut.contains(&(Endpoint::Node(old_leader), Endpoint::Node(new_leader)));
-                self.cut = Some(is_cut);
+                self.is_link_cut = Some(is_cut);
                 if is_cut {
-                    self.faults.push(record);
+                    self.fault_records.push(record);
                 }
             }
             Body::ConditionChanged { .. } => {
-                let follows_timer = |campaign: &Record| campaign.cause.is_some_and(|cause| follows(cause, record.id));
-                self.manual |= node == Some(new_leader) && self.campaign.is_some_and(follows_timer);
+                let follows_timer =
+                    |campaign: &Record| campaign.cause.is_some_and(|cause| directly_follows(cause, record.id));
+                self.is_timer_forced |= node == Some(new_leader) && self.campaign.is_some_and(follows_timer);
             }
             Body::Crashed { .. } if node == Some(old_leader) && is_lost_contact(record) => {
                 self.note_fate("{before} left the relay", record)
@@ -140,13 +149,14 @@ impl<'a> Transition<'a> {
             Body::BecameByzantine { .. } if node == Some(old_leader) => self.note_fate("{before} is Byzantine", record),
             _ => {}
         }
+
         let is_after_last_contact = node == Some(new_leader) && self.last_contact.is_none() && !self.has_gap;
-        match succession(record) {
+        match succession_of(record) {
             Some(Succession::SteppedDown(explanation)) if node == Some(old_leader) => {
                 self.note_fate(explanation, record)
             }
             Some(Succession::Campaigned) if is_after_last_contact => self.campaign = Some(record),
-            Some(Succession::Transferred) if is_after_last_contact => self.transferred = true,
+            Some(Succession::Transferred) if is_after_last_contact => self.is_transfer = true,
             Some(Succession::LeaderContact) if is_after_last_contact => self.last_contact = Some(record),
             // The first replica that abandoned the view has the original reason.
             Some(Succession::GaveUp) => self.campaign = Some(record),
@@ -156,38 +166,47 @@ impl<'a> Transition<'a> {
 
     /// Keeps the old leader's last event before another node reacted.
     fn note_fate(&mut self, template: &'static str, record: &'a Record) {
-        if self.campaign.is_some() && self.fate.is_none() {
-            self.fate = Some(template);
-            self.faults.push(record);
+        if self.campaign.is_some() && self.old_leader_fate.is_none() {
+            self.old_leader_fate = Some(template);
+            self.fault_records.push(record);
         }
     }
 
-    fn by_election(&self, before: NodeId, now: NodeId, protocol: ProtocolName) -> String {
+    /// Describes why the new leader began its campaign.
+    fn describe_election(&self, old_leader: NodeId, new_leader: NodeId, protocol: ProtocolName) -> String {
         let silence = match (self.campaign, self.last_contact) {
             // Round down to whole milliseconds.
             (Some(campaign), Some(contact)) => Some(TimeDelta((campaign.at - contact.at).0 / 1_000 * 1_000)),
             (None, _) | (_, None) => None,
         };
-        let fate = match self.fate {
-            None if self.cut == Some(true) => Some("The link from {before} to {now} was cut"),
+        let fate = match self.old_leader_fate {
+            None if self.is_link_cut == Some(true) => Some("The link from {before} to {now} was cut"),
             fate => fate,
         };
+
         let template = match (fate, silence) {
-            _ if self.transferred => "{before} transferred leadership to {now}, which {campaigned} at once.",
-            (None, _) if self.manual => "{now}'s timer was fired manually, and it {campaigned}.",
+            _ if self.is_transfer => "{before} transferred leadership to {now}, which {campaigned} at once.",
+            (None, _) if self.is_timer_forced => "{now}'s timer was fired manually, and it {campaigned}.",
             (Some(_), Some(_)) => "{fate}; {now} heard nothing for {silence} and {campaigned}.",
             (Some(_), None) => "{fate}; {now}'s timer expired and it {campaigned}.",
             (None, Some(_)) => "{now} heard nothing from {before} for {silence} and {campaigned}.",
             (None, None) => "{now}'s timer expired and it {campaigned}.",
         };
-        let fate = fate.map(|fate| text!(fate, before, now));
-        text!(template, fate, before, now, silence, campaigned = protocol.presentation().campaigned)
+        let fate = fate.map(|fate| text!(fate, before = old_leader, now = new_leader));
+        text!(
+            template,
+            fate,
+            before = old_leader,
+            now = new_leader,
+            silence,
+            campaigned = protocol.presentation().campaign_phrase
+        )
     }
 }
 
 /// Whether one record directly follows another. A timer that a step fires expires at once.
-fn follows(id: RecordId, before: RecordId) -> bool {
-    id.origin == before.origin && id.sequence == before.sequence + 1
+fn directly_follows(id: RecordId, previous: RecordId) -> bool {
+    id.origin == previous.origin && id.sequence == previous.sequence + 1
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
 //! Explanations of events.
 //!
 //! [`explain`] turns a record into a sentence with the deciding values, the rule and its section in the papers.
-//! [`chain`] follows a record's causes back to their origin. A sentence states only what its record holds. The general
-//! purpose of a rule is a separate text, the principle. [`role`], [`leader`] and [`committed`] answer a user's
+//! [`causal_chain`] follows a record's causes back to their origin. A sentence states only what its record holds. The
+//! general purpose of a rule is a separate text, the principle. [`role`], [`leader`] and [`committed`] answer a user's
 //! questions about a node or an entry. A closure looks up records, so the source can be a timeline, a live cluster or a
 //! file.
 
@@ -24,7 +24,7 @@ pub type Records<'i, 'a> = &'i mut dyn Iterator<Item = &'a Record>;
 pub type Lookup<'f, 'a> = &'f dyn Fn(RecordId) -> Option<&'a Record>;
 
 /// The maximum length of a causal chain.
-pub const MAX_LINKS: usize = 64;
+pub const MAX_CHAIN_LINKS: usize = 64;
 
 /// An explanation of an event, for display.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,11 +58,11 @@ pub struct CausalLink {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChainEnd {
     /// The last record has no cause: it is an external input or the passing of time.
-    Found,
+    Origin,
     /// The record of the next cause is not available.
     Missing(RecordId),
-    /// The chain reached [`MAX_LINKS`] links. Holds the next cause.
-    TooFar(RecordId),
+    /// The chain reached [`MAX_CHAIN_LINKS`] links. Holds the next cause.
+    TooLong(RecordId),
 }
 
 /// A record and its causes.
@@ -101,12 +101,13 @@ pub fn explain<'a>(
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
 ) -> Explanation {
-    super::record::describe(record, protocol.presentation(), &lookup, true).to_explanation()
+    let wants_text = true;
+    super::record::describe(record, protocol.presentation(), &lookup, wants_text).to_explanation()
 }
 
 /// Follows the causes of record `id` back to their origin. Returns `None` if `lookup` does not find the record.
 #[must_use]
-pub fn chain<'a>(
+pub fn causal_chain<'a>(
     id: RecordId,
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
@@ -116,12 +117,12 @@ pub fn chain<'a>(
     loop {
         let explanation = explain(record, protocol, &lookup);
         links.push(CausalLink { id: record.id, at: record.at, node: record.node, explanation });
-        let Some(cause) = record.cause else { return Some(CausalChain { links, origin: ChainEnd::Found }) };
-        if links.len() >= MAX_LINKS {
-            return Some(CausalChain { links, origin: ChainEnd::TooFar(cause) });
+        let Some(cause) = record.cause else { return Some(CausalChain { links, origin: ChainEnd::Origin }) };
+        if links.len() >= MAX_CHAIN_LINKS {
+            return Some(CausalChain { links, origin: ChainEnd::TooLong(cause) });
         }
         match lookup(cause) {
-            Some(earlier) => record = earlier,
+            Some(cause_record) => record = cause_record,
             None => return Some(CausalChain { links, origin: ChainEnd::Missing(cause) }),
         }
     }
@@ -136,23 +137,23 @@ mod tests {
     use quorumscope_core::record::Body;
     use quorumscope_core::types::{LogIndex, MonoTime, Term};
 
-    fn record(sequence: u64, cause: Option<u64>, node: u32, body: Body) -> Record {
+    fn new_record(sequence: u64, cause: Option<u64>, node: NodeId, body: Body) -> Record {
         Record {
             id: RecordId { origin: NodeId(0), sequence },
             cause: cause.map(|sequence| RecordId { origin: NodeId(0), sequence }),
             at: Time(sequence * 1_000),
-            node: Some(NodeId(node)),
+            node: Some(node),
             mono: MonoTime(0),
             body,
             evaluations: Vec::new(),
         }
     }
 
-    fn a_rejected_vote() -> Vec<Record> {
+    fn rejected_vote_records() -> Vec<Record> {
         let request =
             RequestVote { term: Term(2), last_log_index: LogIndex(5), last_log_term: Term(1), transfer: false };
         let message = AnyMessage::Raft(Message::RequestVote(request));
-        let decided = Event::VoteDecided {
+        let vote_decision = Event::VoteDecided {
             pre_vote: false,
             term: Term(2),
             candidate: NodeId(5),
@@ -161,22 +162,22 @@ mod tests {
             rejection: Some(VoteRejection::LogBehind),
         };
         vec![
-            record(1, None, 5, Body::DeadlineReached),
-            record(2, Some(1), 5, Body::Sent { to: NodeId(4), message, after: None }),
-            record(3, Some(2), 4, Body::Delivered { message: RecordId { origin: NodeId(0), sequence: 2 } }),
-            record(4, Some(3), 4, Body::Event(decided.into())),
+            new_record(1, None, NodeId(5), Body::DeadlineReached),
+            new_record(2, Some(1), NodeId(5), Body::Sent { to: NodeId(4), message, after: None }),
+            new_record(3, Some(2), NodeId(4), Body::Delivered { message: RecordId { origin: NodeId(0), sequence: 2 } }),
+            new_record(4, Some(3), NodeId(4), Body::Event(vote_decision.into())),
         ]
     }
 
-    fn find<'a>(records: &'a [Record]) -> impl Fn(RecordId) -> Option<&'a Record> + use<'a> {
+    fn lookup_in<'a>(records: &'a [Record]) -> impl Fn(RecordId) -> Option<&'a Record> + use<'a> {
         |id| records.iter().find(|record| record.id == id)
     }
 
     #[test]
     fn chain_follows_causes_to_origin() {
-        let records = a_rejected_vote();
-        let chain = chain(records[3].id, ProtocolName::Raft, find(&records)).expect("the record is there");
-        assert_eq!(chain.origin, ChainEnd::Found);
+        let records = rejected_vote_records();
+        let chain = causal_chain(records[3].id, ProtocolName::Raft, lookup_in(&records)).expect("the record is there");
+        assert_eq!(chain.origin, ChainEnd::Origin);
         let sentences: Vec<_> = chain.links.iter().map(|link| link.explanation.sentence.as_str()).collect();
         assert_eq!(
             sentences,
@@ -193,28 +194,33 @@ mod tests {
 
     #[test]
     fn chain_reports_missing_records() {
-        let records = a_rejected_vote();
-        let chain_without = chain(records[3].id, ProtocolName::Raft, find(&records[2..])).expect("the record is there");
-        assert_eq!(chain_without.origin, ChainEnd::Missing(records[1].id));
+        let records = rejected_vote_records();
+        let partial_chain =
+            causal_chain(records[3].id, ProtocolName::Raft, lookup_in(&records[2..])).expect("the record is there");
+        assert_eq!(partial_chain.origin, ChainEnd::Missing(records[1].id));
         assert_eq!(
-            chain_without.links[1].explanation.sentence,
+            partial_chain.links[1].explanation.sentence,
             "A message reached n4; its send record is missing from this trace."
         );
-        assert_eq!(chain(RecordId { origin: NodeId(9), sequence: 1 }, ProtocolName::Raft, find(&records)), None);
+        assert_eq!(
+            causal_chain(RecordId { origin: NodeId(9), sequence: 1 }, ProtocolName::Raft, lookup_in(&records)),
+            None
+        );
     }
 
     #[test]
     fn cyclic_chain_stops_at_max_links() {
-        let records = [record(1, Some(2), 1, Body::Paused), record(2, Some(1), 1, Body::Resumed)];
-        let chain = chain(records[0].id, ProtocolName::Raft, find(&records)).expect("the record is there");
-        assert_eq!((chain.links.len(), chain.origin), (MAX_LINKS, ChainEnd::TooFar(records[0].id)));
+        let records =
+            [new_record(1, Some(2), NodeId(1), Body::Paused), new_record(2, Some(1), NodeId(1), Body::Resumed)];
+        let chain = causal_chain(records[0].id, ProtocolName::Raft, lookup_in(&records)).expect("the record is there");
+        assert_eq!((chain.links.len(), chain.origin), (MAX_CHAIN_LINKS, ChainEnd::TooLong(records[0].id)));
     }
 
     #[test]
     fn every_record_kind_has_complete_sentence() {
         let records = crate::trace::tests::records();
         for record in &records {
-            let sentence = explain(record, ProtocolName::Raft, find(&records)).sentence;
+            let sentence = explain(record, ProtocolName::Raft, lookup_in(&records)).sentence;
             assert!(!sentence.is_empty() && !sentence.contains(['{', '}']), "{:?}: {sentence}", record.body);
         }
     }

@@ -7,7 +7,7 @@ use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{NodeId, RecordId};
 
 use super::{ExplainedRecord, Records, explain};
-use crate::presentation::describe::{Description, RoleCause, with};
+use crate::presentation::describe::{Description, RoleCause, bind};
 use crate::presentation::members::MemberStatus;
 use crate::protocols::replica::describe::OPERATOR;
 use crate::view::{Liveness, View};
@@ -20,26 +20,28 @@ pub fn explain_role<'a>(
     view: &View,
     node: NodeId,
 ) -> Option<ExplainedRecord> {
-    let state = view.nodes.get(&node)?;
+    let node_view = view.nodes.get(&node)?;
     let status = view.member_status(node);
     let has_vote = matches!(status, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving)
-        && !matches!(state.status.role, Role::Learner | Role::Observer | Role::Edge);
-    let is_own = |record: &&Record| record.node == Some(node);
-    let record = match state.liveness {
+        && !matches!(node_view.status.role, Role::Learner | Role::Observer | Role::Edge);
+
+    let is_from_node = |record: &&Record| record.node == Some(node);
+    let record = match node_view.liveness {
         Liveness::Down => None,
         Liveness::Crashed | Liveness::Halted => newest_first
-            .find(|record| is_own(record) && matches!(record.body, Body::Crashed { .. } | Body::Halted { .. })),
-        Liveness::Paused => newest_first.find(|record| is_own(record) && matches!(record.body, Body::Paused)),
-        Liveness::Up if view.abstains(state) => {
-            newest_first.find(|record| is_own(record) && matches!(record.body, Body::Started { .. }))
+            .find(|record| is_from_node(record) && matches!(record.body, Body::Crashed { .. } | Body::Halted { .. })),
+        Liveness::Paused => newest_first.find(|record| is_from_node(record) && matches!(record.body, Body::Paused)),
+        Liveness::Up if view.is_abstaining(node_view) => {
+            newest_first.find(|record| is_from_node(record) && matches!(record.body, Body::Started { .. }))
         }
-        Liveness::Up if !has_vote => membership_cause(newest_first, view, node),
-        Liveness::Up => (view.presentation().role_cause)(&mut newest_first.filter(is_own), state),
+        Liveness::Up if !has_vote => find_membership_cause(newest_first, view, node),
+        Liveness::Up => (view.presentation().role_cause)(&mut newest_first.filter(is_from_node), node_view),
     }?;
+
     let explanation = match &record.body {
-        Body::Began(began) => with!(Description::new(node, true), voters = began.voters)
+        Body::Began(began) => bind!(Description::with_text(node), voters = began.voters)
             .set_sentence("{node} is on standby: the initial voters are {voters}.")
-            .because(OPERATOR)
+            .set_rationale(OPERATOR)
             .to_explanation(),
         _ => explain(record, view.protocol_name(), lookup),
     };
@@ -48,7 +50,7 @@ pub fn explain_role<'a>(
 
 /// Finds the record that left a node without a vote: the earliest of the most recent configurations that give it its
 /// current status. If the node has not received that configuration, another node's record is used.
-fn membership_cause<'a>(
+fn find_membership_cause<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     view: &View,
     node: NodeId,
@@ -64,7 +66,7 @@ fn membership_cause<'a>(
                     // A Byzantine protocol only distinguishes voters from non-voters.
                     !members.is_voter(node)
                 } else {
-                    MemberStatus::of(node, &members) == status
+                    MemberStatus::in_configuration(node, &members) == status
                 }
             }
             Body::Began(began) if view.is_bft() => !began.voters.contains(&node),
@@ -76,49 +78,50 @@ fn membership_cause<'a>(
                 continue;
             }
         };
-        if record.node.is_none_or(|by| by == node) {
+
+        if record.node.is_none_or(|emitter| emitter == node) {
             own_streak.push(record, has_status);
         }
         if record.node != Some(node) {
             others_streak.push(record, has_status);
         }
-        if own_streak.is_over && others_streak.is_over {
+        if own_streak.has_ended && others_streak.has_ended {
             break;
         }
     }
-    own_streak.first.or(others_streak.first).or(latest_start)
+    own_streak.earliest.or(others_streak.earliest).or(latest_start)
 }
 
 /// The earliest record of the latest unbroken run of matching records.
 #[derive(Default)]
 struct Streak<'a> {
-    first: Option<&'a Record>,
-    is_over: bool,
+    earliest: Option<&'a Record>,
+    has_ended: bool,
 }
 
 impl<'a> Streak<'a> {
     fn push(&mut self, record: &'a Record, is_match: bool) {
         if !is_match {
-            self.is_over = true;
+            self.has_ended = true;
         }
-        if !self.is_over {
-            self.first = Some(record);
+        if !self.has_ended {
+            self.earliest = Some(record);
         }
     }
 }
 
 /// A node's latest role change since it started, or else its recovery, or else the start itself.
-pub(crate) fn latest_change<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
-    let mut recovered = None;
+pub(crate) fn latest_role_change<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
+    let mut recovery = None;
     for record in newest_first {
-        match Description::facts(record).and_then(|facts| facts.role) {
+        match Description::facts(record).and_then(|facts| facts.role_cause) {
             Some(RoleCause::Change) => return Some(record),
-            Some(RoleCause::Recovery) => recovered = recovered.or(Some(record)),
-            None if matches!(record.body, Body::Started { .. }) => return recovered.or(Some(record)),
+            Some(RoleCause::Recovery) => recovery = recovery.or(Some(record)),
+            None if matches!(record.body, Body::Started { .. }) => return recovery.or(Some(record)),
             None => {}
         }
     }
-    recovered
+    recovery
 }
 
 #[cfg(test)]

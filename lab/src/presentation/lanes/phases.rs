@@ -33,7 +33,9 @@ impl Round {
     /// The round's start and end.
     #[must_use]
     pub fn span(&self) -> (Time, Option<Time>) {
-        (self.phases.first().map_or(Time(0), |phase| phase.from), self.phases.last().and_then(|phase| phase.to))
+        let start = self.phases.first().map_or(Time(0), |phase| phase.from);
+        let end = self.phases.last().and_then(|phase| phase.to);
+        (start, end)
     }
 }
 
@@ -44,9 +46,9 @@ pub(crate) struct Track {
     pub(crate) name: &'static str,
     pub(crate) phases: &'static [&'static str],
     /// Whether a step also advances all items with lower numbers.
-    pub(crate) cumulative: bool,
+    pub(crate) is_cumulative: bool,
     /// Whether every node reports the first phase, and not the leader alone.
-    pub(crate) begun_by_all: bool,
+    pub(crate) is_begun_by_all: bool,
 }
 
 impl Track {
@@ -54,7 +56,7 @@ impl Track {
     pub(crate) const ENTRY: Self = Self::new("entry {number}", &["replicate"]);
 
     pub(crate) const fn new(name: &'static str, phases: &'static [&'static str]) -> Self {
-        Self { name, phases, cumulative: false, begun_by_all: false }
+        Self { name, phases, is_cumulative: false, is_begun_by_all: false }
     }
 }
 
@@ -68,49 +70,54 @@ pub(crate) struct PhaseStep {
 }
 
 impl PhaseStep {
-    fn of(record: &Record) -> Option<Self> {
+    fn from_record(record: &Record) -> Option<Self> {
         match record.body {
             Body::Decided { index, .. } => {
-                Some(Self { track: &Track::ENTRY, term: Term(0), number: index.0, phase: 1 })
+                Some(Self { track: &Track::ENTRY, term: Term(0), number: index.0, phase: Track::ENTRY.phases.len() })
             }
-            _ => Description::facts(record)?.step,
+            _ => Description::facts(record)?.phase_step,
         }
     }
 
-    fn covers(&self, item: &Self) -> bool {
-        let reaches = item.number == self.number || (self.track.cumulative && item.number < self.number);
-        reaches && item.term == self.term && item.track == self.track
+    fn applies_to(&self, item: &Self) -> bool {
+        let includes_number = item.number == self.number || (self.track.is_cumulative && item.number < self.number);
+        includes_number && item.term == self.term && item.track == self.track
     }
 }
 
 /// Builds the rounds of these records, omitting those that ended before `from`.
-pub(super) fn rounds<'a>(records: impl Iterator<Item = &'a Record>, from: Time) -> Vec<Round> {
+pub(super) fn collect_rounds<'a>(records: impl Iterator<Item = &'a Record>, from: Time) -> Vec<Round> {
     /// A step advances only this many of the newest rounds. Older ones are complete or stuck.
     const MAX_OPEN_ROUNDS: usize = 64;
-    let mut tracked: Vec<(PhaseStep, Round)> = Vec::new();
+    let mut tracked_rounds: Vec<(PhaseStep, Round)> = Vec::new();
     for record in records {
-        let Some(step) = PhaseStep::of(record) else { continue };
+        let Some(step) = PhaseStep::from_record(record) else { continue };
         let phase = step.track.phases.get(step.phase).map(|name| Phase { name, from: record.at, to: None });
+
+        // The first phase opens a round.
         if step.phase == 0 {
-            let has_begun = step.track.begun_by_all && tracked.iter().any(|(item, _)| step.covers(item));
+            let has_begun = step.track.is_begun_by_all && tracked_rounds.iter().any(|(item, _)| step.applies_to(item));
             if !has_begun {
                 let name = text!(step.track.name, number = step.number);
-                tracked.push((step, Round { name, phases: phase.into_iter().collect() }));
+                tracked_rounds.push((step, Round { name, phases: phase.into_iter().collect() }));
             }
             continue;
         }
-        for (item, round) in tracked.iter_mut().rev().take(MAX_OPEN_ROUNDS) {
+
+        // Any later phase ends the current one.
+        for (item, round) in tracked_rounds.iter_mut().rev().take(MAX_OPEN_ROUNDS) {
             if item.phase < step.phase
-                && step.covers(item)
-                && let Some(last) = round.phases.last_mut()
+                && step.applies_to(item)
+                && let Some(current_phase) = round.phases.last_mut()
             {
-                last.to = Some(record.at);
+                current_phase.to = Some(record.at);
                 item.phase = step.phase;
                 round.phases.extend(phase.clone());
             }
         }
     }
-    let rounds = tracked.into_iter().map(|(_, round)| round);
+
+    let rounds = tracked_rounds.into_iter().map(|(_, round)| round);
     let is_visible = |round: &Round| {
         let (_, end) = round.span();
         end.is_none_or(|end| end >= from)

@@ -13,7 +13,7 @@ const HYBRID: &str = include_str!("../../../../scenarios/hybrid-calm.toml");
 const HOTSTUFF: &str = include_str!("../../../../scenarios/hotstuff-silent-leader.toml");
 const RAFT: &str = include_str!("../../../../scenarios/leader-lost.toml");
 
-fn timeline(toml: &str, until_ms: u64) -> Timeline {
+fn run_scenario(toml: &str, until_ms: u64) -> Timeline {
     let scenario = Scenario::from_toml(toml).expect("the scenario can be read");
     let mut run = Run::new(&scenario).expect("the scenario can run");
     run.run_until(Time(until_ms * 1_000));
@@ -22,24 +22,26 @@ fn timeline(toml: &str, until_ms: u64) -> Timeline {
     timeline
 }
 
-fn lanes(timeline: &mut Timeline, from_ms: u64, to_ms: u64) -> Lanes {
+fn lanes_between(timeline: &mut Timeline, from_ms: u64, to_ms: u64) -> Lanes {
     timeline.lanes(Time(from_ms * 1_000), Time(to_ms * 1_000))
 }
 
 #[test]
 fn message_outcomes_match_records() {
     for toml in [PBFT, HYBRID, HOTSTUFF, RAFT] {
-        let mut timeline = timeline(toml, 2_000);
-        let lanes = lanes(&mut timeline, 0, 2_000);
+        let mut timeline = run_scenario(toml, 2_000);
+        let lanes = lanes_between(&mut timeline, 0, 2_000);
         assert_eq!(lanes.omitted, 0);
         let records = || (0..timeline.len()).filter_map(|position| timeline.record(position));
+
+        // Each flight that has ended has a matching record.
         let mut arrived = 0;
         let mut lost = 0;
         for flight in &lanes.flights {
             let is_end = |body: &Body| match (flight.end, body) {
                 (FlightEnd::Arrived(_), Body::Delivered { message }) => *message == flight.key.0,
-                (FlightEnd::Lost(_, reason), Body::Dropped { message, reason: why }) => {
-                    *message == flight.key.0 && reason == *why
+                (FlightEnd::Lost(_, reason), Body::Dropped { message, reason: recorded_reason }) => {
+                    *message == flight.key.0 && reason == *recorded_reason
                 }
                 _ => false,
             };
@@ -53,62 +55,72 @@ fn message_outcomes_match_records() {
             arrived += u32::from(matches!(flight.end, FlightEnd::Arrived(_)));
             lost += u32::from(matches!(flight.end, FlightEnd::Lost(..)));
         }
-        let count = |is: &dyn Fn(&Body) -> bool| records().filter(|record| is(&record.body)).count() as u32;
-        assert_eq!(arrived, count(&|body| matches!(body, Body::Delivered { .. })));
+
+        // The totals match the records.
+        let count_records =
+            |predicate: &dyn Fn(&Body) -> bool| records().filter(|record| predicate(&record.body)).count() as u32;
+        assert_eq!(arrived, count_records(&|body| matches!(body, Body::Delivered { .. })));
         // A message that waits for a write is never sent if its sender crashes first.
-        assert!(lost <= count(&|body| matches!(body, Body::Dropped { .. })) && lost > 0);
+        assert!(lost <= count_records(&|body| matches!(body, Body::Dropped { .. })) && lost > 0);
     }
 }
 
 #[test]
 fn window_includes_messages_sent_before_it() {
-    let mut timeline = timeline(HOTSTUFF, 600);
-    let all = lanes(&mut timeline, 0, 600).flights;
-    for from in [200, 303, 411] {
-        let part = lanes(&mut timeline, from, from + 50).flights;
-        for flight in &all {
-            let over = match flight.end {
+    let mut timeline = run_scenario(HOTSTUFF, 600);
+    let all_flights = lanes_between(&mut timeline, 0, 600).flights;
+    for from_ms in [200, 303, 411] {
+        let window_flights = lanes_between(&mut timeline, from_ms, from_ms + 50).flights;
+        for flight in &all_flights {
+            let end_time = match flight.end {
                 FlightEnd::Arrived(at) | FlightEnd::Lost(at, _) => at,
                 FlightEnd::InFlight(_) => Time(u64::MAX),
             };
-            let inside = flight.departed <= Time((from + 50) * 1_000) && over >= Time(from * 1_000);
-            assert_eq!(inside, part.iter().any(|known| known.key == flight.key), "{from}: {flight:?}");
+            let overlaps_window = flight.departed <= Time((from_ms + 50) * 1_000) && end_time >= Time(from_ms * 1_000);
+            assert_eq!(
+                overlaps_window,
+                window_flights.iter().any(|other| other.key == flight.key),
+                "{from_ms}: {flight:?}"
+            );
         }
     }
 }
 
 #[test]
 fn crash_and_restart_split_node_lane() {
-    let mut timeline = timeline(HYBRID, 4_400);
-    let lanes = lanes(&mut timeline, 900, 4_400);
-    let of_n1: Vec<(Liveness, u64)> = lanes
+    let mut timeline = run_scenario(HYBRID, 4_400);
+    let lanes = lanes_between(&mut timeline, 900, 4_400);
+    let n1_states: Vec<(Liveness, u64)> = lanes
         .intervals
         .iter()
-        .filter(|stretch| stretch.node == NodeId(1))
-        .map(|stretch| (stretch.state.liveness, stretch.from.0 / 1_000))
+        .filter(|interval| interval.node == NodeId(1))
+        .map(|interval| (interval.state.liveness, interval.from.0 / 1_000))
         .collect();
-    let crash = of_n1.iter().find(|(liveness, _)| *liveness == Liveness::Crashed);
-    assert_eq!(crash, Some(&(Liveness::Crashed, 1_000)), "{of_n1:?}");
-    assert!(of_n1.contains(&(Liveness::Up, 4_000)), "{of_n1:?}");
-    for pair in lanes.intervals.iter().filter(|stretch| stretch.node == NodeId(1)).collect::<Vec<_>>().windows(2) {
+    let crash = n1_states.iter().find(|(liveness, _)| *liveness == Liveness::Crashed);
+    assert_eq!(crash, Some(&(Liveness::Crashed, 1_000)), "{n1_states:?}");
+    assert!(n1_states.contains(&(Liveness::Up, 4_000)), "{n1_states:?}");
+
+    for pair in lanes.intervals.iter().filter(|interval| interval.node == NodeId(1)).collect::<Vec<_>>().windows(2) {
         assert_eq!(pair[0].to, Some(pair[1].from), "a lane has no gaps");
     }
 }
 
 #[test]
 fn rounds_follow_protocol_phases_in_order() {
-    for (toml, names) in [
+    for (toml, expected_phases) in [
         (PBFT, &["pre-prepare", "prepare", "commit"][..]),
         (HYBRID, &["append", "acknowledge", "name"]),
         (HOTSTUFF, &["propose", "vote"]),
         (RAFT, &["replicate"]),
     ] {
-        let mut timeline = timeline(toml, 900);
-        let rounds = lanes(&mut timeline, 0, 900).rounds;
-        let whole =
-            rounds.iter().find(|round| round.span().1.is_some()).unwrap_or_else(|| panic!("{names:?}: {rounds:?}"));
-        assert_eq!(whole.phases.iter().map(|phase| phase.name).collect::<Vec<_>>(), names);
-        for pair in whole.phases.windows(2) {
+        let mut timeline = run_scenario(toml, 900);
+        let rounds = lanes_between(&mut timeline, 0, 900).rounds;
+        let complete_round = rounds
+            .iter()
+            .find(|round| round.span().1.is_some())
+            .unwrap_or_else(|| panic!("{expected_phases:?}: {rounds:?}"));
+        assert_eq!(complete_round.phases.iter().map(|phase| phase.name).collect::<Vec<_>>(), expected_phases);
+        for pair in complete_round.phases.windows(2) {
             assert_eq!(pair[0].to, Some(pair[1].from));
             assert!(pair[0].from <= pair[1].from);
         }

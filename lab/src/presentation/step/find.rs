@@ -8,7 +8,7 @@ use crate::presentation::timeline::Timeline;
 /// The most records that are searched for the end of a message's flight.
 const MAX_FLIGHT_RECORDS: u64 = 100_000;
 /// The most records that a live stream puts between a request's delivery and its step.
-const MAX_INTERLEAVED: u64 = 64;
+const MAX_INTERLEAVED_RECORDS: u64 = 64;
 /// The most records that are searched for a node's latest steps.
 const MAX_RECENT_RECORDS: u64 = 6_000;
 
@@ -17,32 +17,32 @@ const MAX_RECENT_RECORDS: u64 = 6_000;
 pub fn end_of_flight(timeline: &Timeline, id: RecordId, copy: u32) -> Option<u64> {
     let start = timeline.departure(id, copy).or_else(|| timeline.find(id))?;
     let arrival = timeline.arrival(id, copy);
-    let mut end = None;
+    let mut end_position = None;
     for position in start..timeline.len().min(start + MAX_FLIGHT_RECORDS) {
         let record = timeline.record(position)?;
         // An earlier record may concern another copy.
-        if end.is_some() && arrival.is_none_or(|arrival| record.at > arrival) {
+        if end_position.is_some() && arrival.is_none_or(|arrival| record.at > arrival) {
             break;
         }
         if matches!(record.body, Body::Delivered { message } | Body::Dropped { message, .. } if message == id) {
-            end = Some(position);
+            end_position = Some(position);
             if arrival == Some(record.at) {
                 break;
             }
         }
     }
-    end
+    end_position
 }
 
 /// The step that the record at `position` begins, or in which its node emitted it.
 #[must_use]
-pub fn containing(timeline: &Timeline, position: u64) -> Option<u64> {
+pub fn step_containing(timeline: &Timeline, position: u64) -> Option<u64> {
     let record = timeline.record(position)?;
-    let first = if !record.evaluations.is_empty() {
+    let step_position = if !record.evaluations.is_empty() {
         position
     } else if matches!(record.body, Body::Delivered { .. }) {
         let is_request = |next: &Record| next.cause == Some(record.id) && matches!(next.body, Body::Proposed { .. });
-        (position..position + MAX_INTERLEAVED).find(|next| timeline.record(*next).is_some_and(is_request))?
+        (position..position + MAX_INTERLEAVED_RECORDS).find(|next| timeline.record(*next).is_some_and(is_request))?
     } else if matches!(
         record.body,
         Body::Event(_) | Body::Sent { .. } | Body::WriteBegan(_) | Body::ResponseSent { .. }
@@ -51,8 +51,8 @@ pub fn containing(timeline: &Timeline, position: u64) -> Option<u64> {
     } else {
         return None;
     };
-    let is_step = !timeline.record(first)?.evaluations.is_empty();
-    is_step.then_some(first)
+    let is_step = !timeline.record(step_position)?.evaluations.is_empty();
+    is_step.then_some(step_position)
 }
 
 /// The position of the `Delivered` record that precedes `first`, if that is a client's request.
@@ -62,27 +62,28 @@ pub(super) fn delivery_of_request(timeline: &Timeline, first: &Record) -> Option
     }
     let position = timeline.find(first.cause?)?;
     let Body::Delivered { message } = timeline.record(position)?.body else { return None };
-    matches!(super::lookup(timeline, message)?.body, Body::RequestSent { .. }).then_some(position)
+    let is_client_request = matches!(super::find_record(timeline, message)?.body, Body::RequestSent { .. });
+    if is_client_request { Some(position) } else { None }
 }
 
-/// The node's latest step in each handler before `position`, newest first, and at most `count` of them.
+/// The node's latest step in each handler before `position`, newest first, and at most `max_steps` of them.
 #[must_use]
-pub fn latest_of_node(timeline: &Timeline, position: u64, node: NodeId, count: usize) -> Vec<&Record> {
-    let mut handlers: Vec<&str> = Vec::new();
+pub fn latest_steps_of_node(timeline: &Timeline, position: u64, node: NodeId, max_steps: usize) -> Vec<&Record> {
+    let mut seen_handlers: Vec<&str> = Vec::new();
     let mut steps = Vec::new();
-    for earlier in (position.saturating_sub(MAX_RECENT_RECORDS)..position).rev() {
-        let Some(record) = timeline.record(earlier).filter(|record| record.node == Some(node)) else { continue };
-        let handler_count = handlers.len();
+    for candidate in (position.saturating_sub(MAX_RECENT_RECORDS)..position).rev() {
+        let Some(record) = timeline.record(candidate).filter(|record| record.node == Some(node)) else { continue };
+        let handler_count = seen_handlers.len();
         for evaluation in &record.evaluations {
             let handler = evaluation.rule.split('.').next().unwrap_or_default();
-            if !handlers.contains(&handler) {
-                handlers.push(handler);
+            if !seen_handlers.contains(&handler) {
+                seen_handlers.push(handler);
             }
         }
-        if handlers.len() > handler_count {
+        if seen_handlers.len() > handler_count {
             steps.push(record);
         }
-        if steps.len() == count {
+        if steps.len() == max_steps {
             break;
         }
     }

@@ -89,27 +89,27 @@ pub struct SentMessage {
     pub after_write: Option<u64>,
 }
 
-fn lookup(timeline: &Timeline, id: RecordId) -> Option<&Record> {
+fn find_record(timeline: &Timeline, id: RecordId) -> Option<&Record> {
     timeline.record(timeline.find(id)?)
 }
 
 impl Step {
     /// Describes the step that begins with the record at `position`. Returns `None` if the record has no known node,
     /// or if the protocol has no paper.
-    pub fn at(timeline: &mut Timeline, position: u64) -> Option<Self> {
+    pub fn starting_at(timeline: &mut Timeline, position: u64) -> Option<Self> {
         let paper = timeline.protocol().paper()?;
-        let first = timeline.record(position)?.clone();
-        let node = first.node?;
-        let delivery = find::delivery_of_request(timeline, &first);
+        let first_record = timeline.record(position)?.clone();
+        let node = first_record.node?;
+        let delivery = find::delivery_of_request(timeline, &first_record);
         let mut step = Self {
-            id: first.id,
+            id: first_record.id,
             position,
             before: delivery.unwrap_or(position),
             after: position + 1,
-            at: first.at,
+            at: first_record.at,
             node,
             is_byzantine: false,
-            input: StepInput::of(timeline, &first),
+            input: StepInput::from_first_record(timeline, &first_record),
             rules: Vec::new(),
             repeated: 0,
             unknown: 0,
@@ -121,13 +121,15 @@ impl Step {
         step.add_effects(timeline);
 
         let view = timeline.view_at(step.before);
-        step.add_rules(paper, &first.evaluations, view);
-        let state = view.nodes.get(&node)?;
-        step.is_byzantine = state.is_byzantine;
-        for (name, value) in (paper.variables)(state) {
+        step.add_rules(paper, &first_record.evaluations, view);
+        let node_before = view.nodes.get(&node)?;
+        step.is_byzantine = node_before.is_byzantine;
+        for (name, value) in (paper.variables)(node_before) {
             step.variables.push(Variable { name, before: Some(value), after: None });
         }
-        for (name, value) in (paper.variables)(timeline.view_at(step.after).nodes.get(&node)?) {
+
+        let node_after = timeline.view_at(step.after).nodes.get(&node)?;
+        for (name, value) in (paper.variables)(node_after) {
             match step.variables.iter_mut().find(|variable| variable.name == name) {
                 Some(variable) => variable.after = Some(value),
                 None => step.variables.push(Variable { name, before: None, after: Some(value) }),
@@ -144,24 +146,25 @@ impl Step {
             if record.id.origin != self.id.origin {
                 continue;
             }
-            let is_caused = record.cause == Some(self.id);
-            let is_backlog_notice = is_caused && matches!(record.body, Body::ConditionChanged { .. });
+            let is_caused_by_step = record.cause == Some(self.id);
+            let is_backlog_notice = is_caused_by_step && matches!(record.body, Body::ConditionChanged { .. });
             if record.body.begins_an_event() && !is_backlog_notice {
                 break;
             }
-            if is_caused || record.at == self.at {
+            if is_caused_by_step || record.at == self.at {
                 self.after = position + 1;
             }
-            if !is_caused {
+            if !is_caused_by_step {
                 continue;
             }
-            let sentence = || explain(record, timeline.protocol(), |id| lookup(timeline, id)).sentence;
+
+            let sentence = || explain(record, timeline.protocol(), |id| find_record(timeline, id)).sentence;
             if let Body::Sent { to, message, after } = &record.body {
                 let after_write = after.map(|write_id| write_id.sequence);
                 self.sent.push(SentMessage {
                     id: record.id,
                     to: *to,
-                    name: view_model::peer(message).name,
+                    name: view_model::peer_message_display(message).name,
                     after_write,
                 });
             } else if matches!(record.body, Body::Event(_) | Body::Halted { .. } | Body::Violated { .. }) {
@@ -177,15 +180,15 @@ impl Step {
 }
 
 impl StepInput {
-    /// Describes the input of the step that `first` began.
+    /// Describes the input of the step that `first_record` began.
     #[must_use]
-    pub fn of(timeline: &Timeline, first: &Record) -> Self {
-        let delivery = find::delivery_of_request(timeline, first).and_then(|position| timeline.record(position));
-        if let Body::Delivered { message: id } = delivery.unwrap_or(first).body
-            && let Some(sent) = lookup(timeline, id)
+    pub fn from_first_record(timeline: &Timeline, first_record: &Record) -> Self {
+        let delivery = find::delivery_of_request(timeline, first_record).and_then(|position| timeline.record(position));
+        if let Body::Delivered { message: id } = delivery.unwrap_or(first_record).body
+            && let Some(sent) = find_record(timeline, id)
         {
             if let Body::Sent { message, .. } = &sent.body {
-                let display = view_model::peer(message);
+                let display = view_model::peer_message_display(message);
                 let sender = sent.node.map(Endpoint::Node);
                 let is_reply = matches!(display.glyph, Some(Glyph::Plus | Glyph::Minus));
                 let name = if is_reply { text!("the reply “{name}”", name = display.name) } else { display.name };
@@ -196,7 +199,8 @@ impl StepInput {
                 return Self { name, message: Some(id), sender: Some(Endpoint::Client(*client)), fields: Vec::new() };
             }
         }
-        let name = match first.body {
+
+        let name = match first_record.body {
             Body::Delivered { .. } => "a message",
             Body::DeadlineReached => "a timeout",
             Body::Written { .. } => "a completed write",

@@ -110,11 +110,11 @@ impl Step {
         if !rule.is_extension && !evaluations.iter().any(|evaluation| evaluation.rule == rule.name) {
             self.rules.push(RuleRow::unreached(handler, rule));
         }
-        let start = self.rules.len();
+        let first_row = self.rules.len();
         for evaluation in evaluations.iter().filter(|evaluation| rule.describes(evaluation)) {
             let outcome = Some(evaluation.outcome);
-            let values = rule.values(evaluation);
-            let same_outcome_rows = || self.rules.iter().skip(start).filter(|row| row.outcome == outcome);
+            let values = rule.format_values(evaluation);
+            let same_outcome_rows = || self.rules.iter().skip(first_row).filter(|row| row.outcome == outcome);
             if same_outcome_rows().any(|row| row.values == values) {
                 continue;
             }
@@ -122,22 +122,23 @@ impl Step {
                 self.repeated += 1;
                 continue;
             }
-            let compared = self.compared(rule, evaluation, view);
+            let compared = self.compared_items(rule, evaluation, view);
             self.rules.push(RuleRow { handler, rule, outcome, values, compared });
         }
     }
 
-    fn compared(&self, rule: &'static PaperRule, evaluation: &Evaluation, view: &View) -> Compared {
-        let number = |name: &str| match rule.operand(name, evaluation) {
+    fn compared_items(&self, rule: &'static PaperRule, evaluation: &Evaluation, view: &View) -> Compared {
+        let numeric_operand = |name: &str| match rule.operand(name, evaluation) {
             Some([Operand::Number(number)]) => Some(*number),
             Some(_) | None => None,
         };
-        let includes = |name: &str, node: NodeId| match (rule.operand(name, evaluation), name) {
+        let includes_node = |name: &str, node: NodeId| match (rule.operand(name, evaluation), name) {
             (Some(operands), _) => operands.contains(&Operand::Node(node)),
             (None, "receiver") => node == self.node,
             (None, "sender") => self.input.sender == Some(Endpoint::Node(node)),
             (None, name) => name == "all",
         };
+
         let is_rejected = rule.kind == PaperRuleKind::Check && evaluation.outcome == RuleOutcome::Failed;
         let is_violated = is_rejected || evaluation.outcome == RuleOutcome::Waived;
         let mut compared = Compared { node: self.node, is_violated, ..Compared::default() };
@@ -145,17 +146,18 @@ impl Step {
         if rule.kind == PaperRuleKind::Action && evaluation.outcome == RuleOutcome::Failed {
             return compared;
         }
+
         for highlight in &rule.highlights {
-            let first = LogIndex(number(&highlight.index).unwrap_or(0));
-            let last = number(&highlight.through).map_or(first, LogIndex);
-            for (node, state) in view.nodes.iter() {
-                if includes(&highlight.log, *node) && LogIndex::ZERO < first && first <= last {
-                    compared.entries.push(ComparedEntries { node: *node, first, last, term: state.term_at(first) });
+            let first = LogIndex(numeric_operand(&highlight.index).unwrap_or(0));
+            let last = numeric_operand(&highlight.through).map_or(first, LogIndex);
+            for (node, node_view) in view.nodes.iter() {
+                if includes_node(&highlight.log, *node) && LogIndex::ZERO < first && first <= last {
+                    compared.entries.push(ComparedEntries { node: *node, first, last, term: node_view.term_at(first) });
                 }
-                if includes(&highlight.votes, *node) && !compared.voters.contains(node) {
+                if includes_node(&highlight.votes, *node) && !compared.voters.contains(node) {
                     compared.voters.push(*node);
                     compared.phase = &highlight.phase;
-                    compared.sequence = number(&highlight.sequence);
+                    compared.sequence = numeric_operand(&highlight.sequence);
                 }
             }
         }

@@ -8,45 +8,47 @@ use super::*;
 use crate::scenario::{Run, Scenario};
 use crate::trace::{self, Header};
 
-fn start(protocol: &str, settings: &str) -> Run {
+fn new_run(protocol: &str, settings: &str) -> Run {
     let text = format!(
         "protocol = '{protocol}'\nnodes = 4\nuntil = '700ms'\n{settings}\n[[client]]\nid = 'c1'\noperations = 2"
     );
     Run::new(&Scenario::from_toml(&text).unwrap()).unwrap()
 }
 
-fn records(protocol: &str, settings: &str) -> Vec<Record> {
-    let mut run = start(protocol, settings);
+fn recorded_run(protocol: &str, settings: &str) -> Vec<Record> {
+    let mut run = new_run(protocol, settings);
     run.run_to_end();
     run.take_records()
 }
 
-fn steps(records: Vec<Record>) -> (Timeline, Vec<Step>) {
+fn timeline_and_steps(records: Vec<Record>) -> (Timeline, Vec<Step>) {
     let positions: Vec<usize> =
         (0..records.len()).filter(|position| !records[*position].evaluations.is_empty()).collect();
     let mut timeline = Timeline::new();
     timeline.push(records);
-    let steps = positions.into_iter().map(|position| Step::at(&mut timeline, position as u64).unwrap()).collect();
+    let steps =
+        positions.into_iter().map(|position| Step::starting_at(&mut timeline, position as u64).unwrap()).collect();
     (timeline, steps)
 }
 
 fn first_hit<'a>(steps: &'a [Step], rule: &str) -> (&'a Step, &'a RuleRow) {
-    let hit = |step: &'a Step| Some((step, step.rules.iter().find(|row| row.rule.name == rule && row.is_hit())?));
-    steps.iter().find_map(hit).expect(rule)
+    let hit_in_step =
+        |step: &'a Step| Some((step, step.rules.iter().find(|row| row.rule.name == rule && row.is_hit())?));
+    steps.iter().find_map(hit_in_step).expect(rule)
 }
 
-fn change<'a>(step: &'a Step, name: &str) -> [&'a str; 2] {
+fn values_before_and_after<'a>(step: &'a Step, name: &str) -> [&'a str; 2] {
     let variable = step.variables.iter().find(|variable| variable.name == name).expect(name);
     [&variable.before, &variable.after].map(|value| value.as_deref().unwrap_or_default())
 }
 
 #[test]
 fn vote_shows_state_write_and_reply() {
-    let (_, steps) = steps(records("raft", ""));
+    let (_, steps) = timeline_and_steps(recorded_run("raft", ""));
     let (step, _) = first_hit(&steps, "vote.grant");
     let candidate = step.input.sender.unwrap();
     assert_eq!(step.input.name, "RequestVote t1");
-    assert_eq!(change(step, "votedFor"), ["none", &candidate.to_string()]);
+    assert_eq!(values_before_and_after(step, "votedFor"), ["none", &candidate.to_string()]);
     assert!(step.effects[0].contains("its term and vote"), "{:?}", step.effects);
     let [reply] = &step.sent[..] else { panic!("one reply") };
     assert!(Endpoint::Node(reply.to) == candidate && reply.after_write.is_some());
@@ -58,9 +60,9 @@ fn vote_shows_state_write_and_reply() {
 
 #[test]
 fn prepared_quorum_names_its_voters() {
-    let (_, steps) = steps(records("pbft", ""));
+    let (_, steps) = timeline_and_steps(recorded_run("pbft", ""));
     let (step, row) = first_hit(&steps, "prepared.quorum");
-    assert_eq!(change(step, "s1 prepared"), ["false", "true"]);
+    assert_eq!(values_before_and_after(step, "s1 prepared"), ["false", "true"]);
     assert_eq!((row.compared.phase, row.compared.sequence), ("prepare", Some(1)));
     assert!(row.compared.voters.iter().any(|voter| Some(Endpoint::Node(*voter)) == step.input.sender));
 }
@@ -68,23 +70,25 @@ fn prepared_quorum_names_its_voters() {
 #[test]
 fn every_message_leads_to_its_step() {
     for protocol in ["raft", "pbft"] {
-        let (timeline, steps) = steps(records(protocol, ""));
+        let (timeline, steps) = timeline_and_steps(recorded_run(protocol, ""));
         assert!(steps.iter().any(|step| matches!(step.input.sender, Some(Endpoint::Client(_)))));
         for step in &steps {
             assert_eq!(step.unknown, 0);
             let Some(message) = step.input.message else { continue };
             let end = find::end_of_flight(&timeline, message, 0).unwrap();
-            assert_eq!((end, find::containing(&timeline, end)), (step.before, Some(step.position)));
+            assert_eq!((end, find::step_containing(&timeline, end)), (step.before, Some(step.position)));
         }
     }
 }
 
 #[test]
 fn evaluations_survive_trace_file_and_wire() {
-    let records = records("pbft", "");
+    let records = recorded_run("pbft", "");
     assert!(records.iter().any(|record| !record.evaluations.is_empty()));
+
     let text = trace::write(Header::recording("pbft", "run"), &records);
     assert!(trace::read(&text).unwrap().1 == records);
+
     let frames = RecordBatch::frames(records.clone(), Time(0));
     assert!(matches!(Frame::decode(&frames[0]), Ok(Frame::Records(decoded)) if decoded.records == records));
 }
@@ -92,46 +96,51 @@ fn evaluations_survive_trace_file_and_wire() {
 #[test]
 fn evaluations_do_not_depend_on_slicing() {
     let settings = "apply_latency = '5ms'";
-    let mut run = start("raft", settings);
-    let mut sliced = Vec::new();
+    let mut run = new_run("raft", settings);
+    let mut sliced_records = Vec::new();
     for milliseconds in 0..=700 {
         run.run_until(Time(milliseconds * 1_000));
-        sliced.append(&mut run.take_records());
+        sliced_records.append(&mut run.take_records());
     }
-    assert!(sliced == records("raft", settings));
+    assert!(sliced_records == recorded_run("raft", settings));
 }
 
 #[test]
 fn foreign_evaluations_are_counted() {
     let evaluation =
         |rule: &'static str, operands| Evaluation { rule: rule.into(), outcome: RuleOutcome::Failed, operands };
-    let mut records = records("raft", "");
-    let first = records.iter_mut().find(|record| !record.evaluations.is_empty()).unwrap();
-    first.evaluations = vec![
+    let mut records = recorded_run("raft", "");
+    let first_step = records.iter_mut().find(|record| !record.evaluations.is_empty()).unwrap();
+    first_step.evaluations = vec![
         evaluation("no.such-rule", Vec::new()),
         evaluation("append.term", Vec::new()),
         evaluation("append.term", vec![Operand::Absent; 9]),
         evaluation("append.previous-entry", vec![Operand::Node(NodeId(99)); 3]),
     ];
     for offset in 0..10 {
-        first.evaluations.push(evaluation("append.previous-entry", vec![Operand::Number(u64::MAX - offset); 3]));
+        first_step.evaluations.push(evaluation("append.previous-entry", vec![Operand::Number(u64::MAX - offset); 3]));
     }
-    let (_, steps) = steps(records);
-    assert_eq!((steps[0].unknown, steps[0].repeated), (3, 3));
+
+    let (_, steps) = timeline_and_steps(records);
+    assert_eq!(steps[0].unknown, 3, "the first three evaluations match no rule");
+    assert_eq!(steps[0].repeated, 3, "8 of the other 11 are listed");
     assert!(steps[0].rules.iter().all(|row| row.rule.name != "append.term"));
 }
 
 #[test]
 fn long_step_omits_only_repetitions() {
-    let mut records = records("raft", "");
+    let mut records = recorded_run("raft", "");
     records.truncate(1);
     records[0].evaluations.clear();
-    let first = records[0].id;
+    let step_id = records[0].id;
     let evaluation = |rule: &'static str, outcome| Evaluation { rule: rule.into(), outcome, operands: Vec::new() };
-    let repeated = vec![evaluation("request.new", RuleOutcome::Passed); 10_000];
-    let others = [evaluation("request.new", RuleOutcome::Failed), evaluation("order.assign", RuleOutcome::Passed)];
-    for evaluation in repeated.into_iter().chain(others.clone()) {
-        quorumscope_core::record::attach(&mut records, first, evaluation);
+    let repeated_evaluations = vec![evaluation("request.new", RuleOutcome::Passed); 10_000];
+    let distinct_evaluations =
+        [evaluation("request.new", RuleOutcome::Failed), evaluation("order.assign", RuleOutcome::Passed)];
+    for evaluation in repeated_evaluations.into_iter().chain(distinct_evaluations.clone()) {
+        quorumscope_core::record::attach(&mut records, step_id, evaluation);
     }
-    assert_eq!(records[0].evaluations[512..], others);
+
+    let kept_repetitions = 512;
+    assert_eq!(records[0].evaluations[kept_repetitions..], distinct_evaluations);
 }

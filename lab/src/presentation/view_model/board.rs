@@ -23,7 +23,7 @@ pub enum Board {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Table {
     /// The legend.
-    pub key: &'static str,
+    pub legend: &'static str,
     /// The positions, oldest first.
     pub columns: Vec<Heading>,
     /// The nodes.
@@ -38,7 +38,7 @@ pub struct Heading {
     /// A short description of the position's cluster-wide state.
     pub state: String,
     /// The position's progress.
-    pub reached: VoteProgress,
+    pub progress: VoteProgress,
 }
 
 /// One node of a table.
@@ -64,7 +64,7 @@ pub struct Cell {
     /// The term that determines the cell's colour.
     pub term: Option<Term>,
     /// The cell's progress, drawn as dashed, solid or filled.
-    pub reached: VoteProgress,
+    pub progress: VoteProgress,
 }
 
 impl Cell {
@@ -84,7 +84,7 @@ pub struct Grid {
     /// A description of the replica's current activity.
     pub description: String,
     /// Whether the replica is a voter.
-    pub votes: bool,
+    pub is_voter: bool,
     /// The voters, one per row.
     pub rows: Vec<NodeId>,
     /// The items being voted on, oldest first.
@@ -131,7 +131,7 @@ pub struct VoteGroup {
     /// The batch's letter (`A`, `B`), if running replicas hold conflicting batches at this position.
     pub batch: Option<char>,
     /// The item's progress.
-    pub reached: VoteProgress,
+    pub progress: VoteProgress,
     /// The voting phases.
     pub columns: Vec<VoteColumn>,
 }
@@ -142,7 +142,7 @@ pub enum VoteProgress {
     /// No phase has reached a quorum yet.
     Open,
     /// The first voting phase has reached a quorum.
-    Half,
+    Partial,
     /// The decision is final.
     Done,
 }
@@ -161,21 +161,27 @@ pub struct VoteColumn {
     /// The number of votes in a quorum.
     pub needed: u32,
     /// Whether the phase has reached a quorum.
-    pub full: bool,
+    pub has_quorum: bool,
 }
 
 impl VoteColumn {
-    /// Creates a column in which only the voters in `by` have voted.
-    pub(crate) fn of(letter: &'static str, name: &'static str, voters: &[NodeId], by: &[NodeId], needed: u32) -> Self {
-        let marks = voters.iter().map(received_from(by)).collect();
-        let full = voters.iter().filter(|voter| by.contains(voter)).count() >= needed as usize;
-        Self { letter, name, short_name: name, marks, needed, full }
+    /// Creates a column in which only the voters in `senders` have voted.
+    pub(crate) fn from_senders(
+        letter: &'static str,
+        name: &'static str,
+        voters: &[NodeId],
+        senders: &[NodeId],
+        needed: u32,
+    ) -> Self {
+        let marks = voters.iter().map(received_from(senders)).collect();
+        let has_quorum = voters.iter().filter(|voter| senders.contains(voter)).count() >= needed as usize;
+        Self { letter, name, short_name: name, marks, needed, has_quorum }
     }
 
     /// The number of votes received.
     #[must_use]
     pub fn received(&self) -> usize {
-        self.marks.iter().filter(|mark| matches!(mark, VoteMark::Received | VoteMark::Counts)).count()
+        self.marks.iter().filter(|mark| matches!(mark, VoteMark::Received | VoteMark::CarriedOver)).count()
     }
 }
 
@@ -183,18 +189,18 @@ impl VoteColumn {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteMark {
     /// No vote is expected.
-    Never,
+    NotExpected,
     /// The vote is expected and has not arrived.
     Awaited,
     /// The vote has arrived.
     Received,
     /// The voter's vote in the previous phase also counts for this one.
-    Counts,
+    CarriedOver,
 }
 
-/// Marks the voters in `by` as `Received`, and all others as `Awaited`.
-pub(crate) fn received_from(by: &[NodeId]) -> impl Fn(&NodeId) -> VoteMark {
-    |voter| if by.contains(voter) { VoteMark::Received } else { VoteMark::Awaited }
+/// Marks the voters in `senders` as `Received`, and all others as `Awaited`.
+pub(crate) fn received_from(senders: &[NodeId]) -> impl Fn(&NodeId) -> VoteMark {
+    |voter| if senders.contains(voter) { VoteMark::Received } else { VoteMark::Awaited }
 }
 
 /// The tree of all blocks that any running replica knows.
@@ -242,14 +248,14 @@ pub struct Block {
 
 /// The name of a run's board; `None` if its protocol has none.
 #[must_use]
-pub fn board_kind(view: &View) -> Option<&'static str> {
+pub fn board_name(view: &View) -> Option<&'static str> {
     view.presentation().board.map(|(name, _)| name)
 }
 
 /// The board with the newest `max_columns` positions or views; `None` if the protocol has none.
 #[must_use]
 pub fn board(view: &View, max_columns: usize) -> Option<Board> {
-    view.presentation().board.map(|(_, draw)| draw(view, max_columns))
+    view.presentation().board.map(|(_, build_board)| build_board(view, max_columns))
 }
 
 /// Whether a node is up or paused, so that its last reported status is still valid.

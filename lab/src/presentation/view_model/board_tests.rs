@@ -4,7 +4,10 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId, Time};
 
-use super::{Board, Grid, Tree, VoteColumn, VoteMark, VoteProgress, board, board_kind, targeted, threat, victims};
+use super::{
+    Board, Grid, Tree, VoteColumn, VoteMark, VoteProgress, board, board_name, possible_victims, targeted_endpoints,
+    threat_display,
+};
 use crate::scenario::{Run, Scenario};
 use crate::view::{Liveness, View};
 
@@ -15,7 +18,7 @@ const ATTACK: &str = include_str!("../../../../scenarios/hybrid-under-attack.tom
 const RAFT: &str = include_str!("../../../../scenarios/reads.toml");
 
 /// Runs a scenario until `until_ms` and calls `inspect` with the view after each event.
-fn watch(toml: &str, until_ms: u64, mut inspect: impl FnMut(&View)) -> View {
+fn run_and_inspect(toml: &str, until_ms: u64, mut inspect: impl FnMut(&View)) -> View {
     let scenario = Scenario::from_toml(toml).expect("the scenario can be read");
     let mut run = Run::new(&scenario).expect("the scenario can run");
     let mut view = View::default();
@@ -30,14 +33,14 @@ fn watch(toml: &str, until_ms: u64, mut inspect: impl FnMut(&View)) -> View {
     }
 }
 
-fn grids(view: &View) -> Vec<Grid> {
+fn board_grids(view: &View) -> Vec<Grid> {
     match board(view, 8) {
         Some(Board::Grids(grids)) => grids,
         other => panic!("PBFT has grids, and here is {other:?}"),
     }
 }
 
-fn tree(view: &View) -> Tree {
+fn board_tree(view: &View) -> Tree {
     match board(view, 8) {
         Some(Board::Tree(tree)) => tree,
         other => panic!("HotStuff has a tree, and here is {other:?}"),
@@ -46,42 +49,48 @@ fn tree(view: &View) -> Tree {
 
 #[test]
 fn prepare_column_is_full_only_with_quorum() {
-    let mut partial = 0;
-    let mut full = 0;
+    let mut partial_columns = 0;
+    let mut full_columns = 0;
     let inspect = |view: &View| {
-        for grid in grids(view) {
+        for grid in board_grids(view) {
             for group in
-                grid.groups.iter().filter(|group| group.columns.len() == 3 && group.reached != VoteProgress::Done)
+                grid.groups.iter().filter(|group| group.columns.len() == 3 && group.progress != VoteProgress::Done)
             {
                 let has_quorum = |column: &VoteColumn| column.received() >= column.needed as usize;
                 for column in &group.columns {
                     assert_eq!(column.marks.len(), 4);
-                    if column.full {
-                        full += 1;
+                    if column.has_quorum {
+                        full_columns += 1;
                     } else if column.received() > 0 {
-                        partial += 1;
+                        partial_columns += 1;
                     }
                 }
-                let [order, prepare, _] = &group.columns[..] else { panic!("three phases") };
-                assert_eq!(prepare.full, order.full && has_quorum(prepare), "{group:?}");
-                assert_eq!(group.reached == VoteProgress::Half, prepare.full, "{group:?}");
+                let [pre_prepare, prepare, _] = &group.columns[..] else { panic!("three phases") };
+                assert_eq!(prepare.has_quorum, pre_prepare.has_quorum && has_quorum(prepare), "{group:?}");
+                assert_eq!(group.progress == VoteProgress::Partial, prepare.has_quorum, "{group:?}");
             }
         }
     };
-    watch(PBFT, 900, inspect);
-    assert!(partial > 10 && full > 10, "the run shows quorums that grow: {partial} {full}");
+    run_and_inspect(PBFT, 900, inspect);
+    assert!(
+        partial_columns > 10 && full_columns > 10,
+        "the run shows quorums that grow: {partial_columns} {full_columns}"
+    );
 }
 
 #[test]
 fn primary_pre_prepare_counts_as_prepare() {
-    let view = watch(PBFT, 100, |_| {});
-    let grids = grids(&view);
+    let view = run_and_inspect(PBFT, 100, |_| {});
+    let grids = board_grids(&view);
     assert_eq!(grids.len(), 4);
     for grid in &grids {
         let group = grid.groups.last().expect("one request was ordered");
-        assert_eq!((group.label.as_str(), group.reached), ("s1", VoteProgress::Done), "{}", group.description);
-        assert_eq!(group.columns[0].marks, [VoteMark::Received, VoteMark::Never, VoteMark::Never, VoteMark::Never]);
-        assert_eq!(group.columns[1].marks[0], VoteMark::Counts);
+        assert_eq!((group.label.as_str(), group.progress), ("s1", VoteProgress::Done), "{}", group.description);
+        assert_eq!(
+            group.columns[0].marks,
+            [VoteMark::Received, VoteMark::NotExpected, VoteMark::NotExpected, VoteMark::NotExpected]
+        );
+        assert_eq!(group.columns[1].marks[0], VoteMark::CarriedOver);
         assert_eq!(group.columns[2].needed, 3);
     }
     assert_eq!(grids[0].description, "view 0, primary n1");
@@ -90,8 +99,8 @@ fn primary_pre_prepare_counts_as_prepare() {
 #[test]
 fn grid_shows_view_change_votes() {
     let mut view_change_votes = 0;
-    let view = watch(PBFT, 3_000, |view| {
-        for grid in grids(view) {
+    let view = run_and_inspect(PBFT, 3_000, |view| {
+        for grid in board_grids(view) {
             if let Some(group) = grid.groups.iter().find(|group| group.columns.len() == 1) {
                 view_change_votes = view_change_votes.max(group.columns[0].received());
                 assert_eq!(group.label, "view 1");
@@ -99,16 +108,16 @@ fn grid_shows_view_change_votes() {
         }
     });
     assert!(view_change_votes >= 2, "{view_change_votes} replicas requested view 1");
-    let down = grids(&view).into_iter().find(|grid| !grid.up).expect("n1 has crashed");
-    assert_eq!((down.node, down.groups.len()), (NodeId(1), 0));
+    let crashed_grid = board_grids(&view).into_iter().find(|grid| !grid.up).expect("n1 has crashed");
+    assert_eq!((crashed_grid.node, crashed_grid.groups.len()), (NodeId(1), 0));
 }
 
 #[test]
 fn tree_orders_committed_locked_and_high_blocks() {
     let mut locked_blocks = 0;
     let mut committed_blocks = 0;
-    watch(HOTSTUFF, 900, |view| {
-        let Tree { blocks, .. } = tree(view);
+    run_and_inspect(HOTSTUFF, 900, |view| {
+        let Tree { blocks, .. } = board_tree(view);
         for block in &blocks {
             assert!(block.parent.is_none_or(|parent| blocks[parent].term < block.term));
             if !block.locked.is_empty() || !block.committed.is_empty() {
@@ -121,6 +130,8 @@ fn tree_orders_committed_locked_and_high_blocks() {
                 committed_blocks += 1;
             }
         }
+
+        // In each replica's chain, the commit precedes the lock, and the lock the highest QC.
         for node in view.nodes.keys() {
             let high = blocks.iter().position(|block| block.high.contains(node));
             let locked = blocks.iter().position(|block| block.locked.contains(node));
@@ -137,11 +148,11 @@ fn tree_orders_committed_locked_and_high_blocks() {
 
 #[test]
 fn tree_omits_blocks_of_crashed_nodes() {
-    let mut view = watch(HOTSTUFF, 500, |_| {});
+    let mut view = run_and_inspect(HOTSTUFF, 500, |_| {});
     for (_, node) in view.nodes.iter_mut() {
         node.liveness = Liveness::Crashed;
     }
-    assert_eq!(tree(&view).blocks, []);
+    assert_eq!(board_tree(&view).blocks, []);
 }
 
 #[test]
@@ -149,15 +160,18 @@ fn hybrid_leader_counts_votes_followers_see_certificates() {
     let mut partial_tallies = 0;
     let mut certificates = 0;
     let mut heading = String::new();
-    watch(FAULT_FREE, 900, |view| {
-        for grid in grids(view).iter().filter(|grid| grid.up) {
+    run_and_inspect(FAULT_FREE, 900, |view| {
+        for grid in board_grids(view).iter().filter(|grid| grid.up) {
             heading.clone_from(&grid.description);
             for group in grid.groups.iter().filter(|group| group.columns.len() == 3) {
                 let [append, acknowledged, commit] = &group.columns[..] else { panic!("three steps") };
-                assert!(append.full && append.received() == 1);
-                assert!(!commit.full || acknowledged.full, "no commit certificate without a prepare certificate");
-                assert!(!acknowledged.full || acknowledged.received() >= 3, "{group:?}");
-                assert_eq!(group.reached == VoteProgress::Done, commit.full);
+                assert!(append.has_quorum && append.received() == 1);
+                assert!(
+                    !commit.has_quorum || acknowledged.has_quorum,
+                    "no commit certificate without a prepare certificate"
+                );
+                assert!(!acknowledged.has_quorum || acknowledged.received() >= 3, "{group:?}");
+                assert_eq!(group.progress == VoteProgress::Done, commit.has_quorum);
                 let is_leader = grid.node == NodeId(1);
                 if is_leader && acknowledged.received() == 2 {
                     partial_tallies += 1;
@@ -178,8 +192,8 @@ fn hybrid_grid_names_current_instance() {
     let mut instances = Vec::new();
     let mut alarms = 0;
     let mut stops = 0;
-    watch(ATTACK, 6_500, |view| {
-        for grid in grids(view).into_iter().filter(|grid| grid.node == NodeId(2)) {
+    run_and_inspect(ATTACK, 6_500, |view| {
+        for grid in board_grids(view).into_iter().filter(|grid| grid.node == NodeId(2)) {
             for group in &grid.groups {
                 match group.label.as_str() {
                     "alarm" => alarms = alarms.max(group.columns[0].received()),
@@ -201,8 +215,8 @@ fn hybrid_grid_names_current_instance() {
 fn threat_level_rises_and_names_suspect() {
     let mut steps = Vec::new();
     let mut reasons = String::new();
-    watch(ATTACK, 4_000, |view| {
-        let Some(threat) = view.nodes.get(&NodeId(2)).and_then(|node| threat(view, node)) else { return };
+    run_and_inspect(ATTACK, 4_000, |view| {
+        let Some(threat) = view.nodes.get(&NodeId(2)).and_then(|node| threat_display(view, node)) else { return };
         if steps.last() != Some(&threat.step) {
             steps.push(threat.step);
             reasons = threat.reasons;
@@ -210,35 +224,48 @@ fn threat_level_rises_and_names_suspect() {
     });
     assert!(steps.starts_with(&[0, 1, 2, 3]), "{steps:?}");
     assert!(reasons.contains("on the link from n1"), "{reasons}");
-    let fault_free = watch(FAULT_FREE, 900, |_| {});
-    let meters: Vec<u8> =
-        fault_free.nodes.values().filter_map(|node| threat(&fault_free, node)).map(|threat| threat.step).collect();
-    assert_eq!(meters, [0; 3], "three run, and n1 has crashed by then");
-    let pbft = watch(PBFT, 100, |_| {});
-    assert!(pbft.nodes.values().all(|node| threat(&pbft, node).is_none()), "PBFT measures no threat");
+
+    let fault_free = run_and_inspect(FAULT_FREE, 900, |_| {});
+    let threat_steps: Vec<u8> = fault_free
+        .nodes
+        .values()
+        .filter_map(|node| threat_display(&fault_free, node))
+        .map(|threat| threat.step)
+        .collect();
+    assert_eq!(threat_steps, [0; 3], "three run, and n1 has crashed by then");
+
+    let pbft = run_and_inspect(PBFT, 100, |_| {});
+    assert!(pbft.nodes.values().all(|node| threat_display(&pbft, node).is_none()), "PBFT measures no threat");
 }
 
 #[test]
 fn raft_has_no_vote_board() {
-    let view = watch(RAFT, 500, |_| {});
-    assert_eq!((board_kind(&view), board(&view, 8)), (None, None));
-    assert!(board_kind(&watch(PBFT, 1, |_| {})).is_some());
+    let view = run_and_inspect(RAFT, 500, |_| {});
+    assert_eq!((board_name(&view), board(&view, 8)), (None, None));
+    assert!(board_name(&run_and_inspect(PBFT, 1, |_| {})).is_some());
 }
 
 const TWO_BYZANTINE: &str = include_str!("../../../../scenarios/pbft-two-liars.toml");
 const STANDBY: &str = include_str!("../../../../scenarios/hotstuff-members.toml");
 
-/// The position, replica, digest and letter of every batch on the board.
-fn letters(view: &View) -> Vec<(String, NodeId, Hash256, Option<char>)> {
-    let mut letters = Vec::new();
-    for grid in grids(view) {
+/// A batch in one replica's grid.
+struct BoardBatch {
+    position: String,
+    node: NodeId,
+    hash: Hash256,
+    letter: Option<char>,
+}
+
+fn board_batches(view: &View) -> Vec<BoardBatch> {
+    let mut batches = Vec::new();
+    for grid in board_grids(view) {
         for group in grid.groups {
             if let Some(hash) = group.hash {
-                letters.push((group.label, grid.node, hash, group.batch));
+                batches.push(BoardBatch { position: group.label, node: grid.node, hash, letter: group.batch });
             }
         }
     }
-    letters
+    batches
 }
 
 #[test]
@@ -248,30 +275,32 @@ fn only_conflicting_batches_get_distinct_letters() {
     let hybrid = hybrid.split("[[expect]]").next().expect("there is a part before").to_owned();
     for toml in [TWO_BYZANTINE, hybrid.as_str()] {
         let mut conflicts = 0;
-        watch(toml, 1_500, |view| {
-            let letters = letters(view);
-            for (index, node, hash, letter) in &letters {
-                let others = || letters.iter().filter(|(other, ..)| other == index);
-                let has_conflict = others().any(|(_, _, other, _)| other != hash);
-                assert_eq!(letter.is_some(), has_conflict, "{index} at {node}");
-                for (_, _, other, other_letter) in others() {
-                    assert!(!has_conflict || (other == hash) == (other_letter == letter), "{index} at {node}");
-                }
+        run_and_inspect(toml, 1_500, |view| {
+            let batches = board_batches(view);
+            for BoardBatch { position, node, hash, letter } in &batches {
+                let at_same_position = || batches.iter().filter(|other| other.position == *position);
+                let has_conflict = at_same_position().any(|other| other.hash != *hash);
+                assert_eq!(letter.is_some(), has_conflict, "{position} at {node}");
                 if has_conflict {
                     conflicts += 1;
+                    for other in at_same_position() {
+                        assert_eq!(other.hash == *hash, other.letter == *letter, "{position} at {node}");
+                    }
                 }
             }
         });
         assert!(conflicts > 0, "the replicas hold different batches: {toml}");
     }
-    watch(PBFT, 900, |view| assert!(letters(view).iter().all(|(.., letter)| letter.is_none())));
+
+    // Without equivocation, no batch has a letter.
+    run_and_inspect(PBFT, 900, |view| assert!(board_batches(view).iter().all(|batch| batch.letter.is_none())));
 }
 
 #[test]
 fn tree_excludes_non_voters() {
     let mut committed_by_all = 0;
-    watch(STANDBY, 900, |view| {
-        for block in tree(view).blocks {
+    run_and_inspect(STANDBY, 900, |view| {
+        for block in board_tree(view).blocks {
             let mut replicas = block.committed.iter().chain(&block.locked).chain(&block.high);
             assert!(replicas.all(|node| view.voters.contains(node)), "{}", block.description);
             if block.committed.len() == view.voters.len() {
@@ -286,24 +315,27 @@ fn tree_excludes_non_voters() {
 /// A targeted attack can target honest nodes or clients. Other attacks have no victims.
 #[test]
 fn victims_depend_on_attack_kind() {
-    let mut view = watch(PBFT, 500, |_| {});
+    let mut view = run_and_inspect(PBFT, 500, |_| {});
     view.nodes.get_mut(&NodeId(4)).expect("n4 is there").is_byzantine = true;
-    let names = |attack: &str, byzantine: &[NodeId]| {
-        victims(&view, attack, byzantine).iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+    let victim_names = |attack: &str, byzantine: &[NodeId]| {
+        possible_victims(&view, attack, byzantine).iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
     };
-    assert_eq!(names("withhold", &[NodeId(1)]), "n2 n3");
-    assert_eq!(names("twins", &[NodeId(1), NodeId(2)]), "n3");
-    assert_eq!(names("censor", &[NodeId(1)]), "c1");
-    assert_eq!((names("delay", &[NodeId(1)]), names("no such attack", &[NodeId(1)])), (String::new(), String::new()));
+    assert_eq!(victim_names("withhold", &[NodeId(1)]), "n2 n3");
+    assert_eq!(victim_names("twins", &[NodeId(1), NodeId(2)]), "n3");
+    assert_eq!(victim_names("censor", &[NodeId(1)]), "c1");
+    assert_eq!(
+        (victim_names("delay", &[NodeId(1)]), victim_names("no such attack", &[NodeId(1)])),
+        (String::new(), String::new())
+    );
 }
 
 #[test]
 fn targeted_keeps_only_targets_of_attacks() {
-    let view = watch(PBFT, 500, |_| {});
+    let view = run_and_inspect(PBFT, 500, |_| {});
     let against = [Endpoint::Node(NodeId(3)), Endpoint::Client(ClientId(1))];
     let targets = |attacks: &[&str]| {
         let attacks: Vec<String> = attacks.iter().map(|name| (*name).to_owned()).collect();
-        targeted(&view, &attacks, &against)
+        targeted_endpoints(&view, &attacks, &against)
     };
     assert_eq!((targets(&["twins"]), targets(&["censor"])), (against[..1].to_vec(), against[1..].to_vec()));
     assert_eq!((targets(&["forge", "silent"]), targets(&["censor", "withhold"])), (Vec::new(), against.to_vec()));

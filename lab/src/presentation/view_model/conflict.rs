@@ -5,7 +5,7 @@
 
 use quorumscope_core::types::{LogIndex, NodeId};
 
-use super::entries::entry;
+use super::entries::entry_display;
 use crate::text::text;
 use crate::view::{NodeView, View};
 
@@ -34,7 +34,7 @@ pub struct ConflictSide {
 impl Conflict {
     /// The entry that `node` holds, if it is part of the conflict.
     #[must_use]
-    pub fn at(&self, node: NodeId) -> Option<&ConflictSide> {
+    pub fn side_of(&self, node: NodeId) -> Option<&ConflictSide> {
         self.sides.iter().find(|side| side.nodes.contains(&node))
     }
 }
@@ -42,18 +42,18 @@ impl Conflict {
 /// The first index at which honest nodes committed different entries. Prefers a later difference in commands to one in
 /// log time only.
 #[must_use]
-pub fn conflict(view: &View) -> Option<Conflict> {
+pub fn first_conflict(view: &View) -> Option<Conflict> {
     let honest_nodes = || view.nodes.iter().filter(|(_, node)| !node.is_byzantine);
-    let last = honest_nodes().map(|(_, node)| committed(node)).max()?;
-    let first = honest_nodes().map(|(_, node)| node.base.index.0).min()?;
+    let highest_commit = honest_nodes().map(|(_, node)| last_committed_index(node)).max()?;
+    let lowest_base = honest_nodes().map(|(_, node)| node.base.index.0).min()?;
     let mut time_conflict = None;
-    for index in (first + 1..=last.0).map(LogIndex) {
+    for index in (lowest_base + 1..=highest_commit.0).map(LogIndex) {
         let mut sides: Vec<ConflictSide> = Vec::new();
         let mut entries = Vec::new();
-        for (id, node) in honest_nodes().filter(|(_, node)| index <= committed(node)) {
+        for (id, node) in honest_nodes().filter(|(_, node)| index <= last_committed_index(node)) {
             let Some(node_entry) = node.entry(index) else { continue };
             entries.push(node_entry);
-            let display = entry(node_entry.borrowed());
+            let display = entry_display(node_entry.borrowed());
             match sides.iter_mut().find(|side| side.text == display.text) {
                 Some(side) => side.nodes.push(*id),
                 None => sides.push(ConflictSide { label: display.label, text: display.text, nodes: vec![*id] }),
@@ -76,16 +76,16 @@ pub fn conflict(view: &View) -> Option<Conflict> {
     time_conflict
 }
 
-fn committed(node: &NodeView) -> LogIndex {
+fn last_committed_index(node: &NodeView) -> LogIndex {
     node.status.commit.min(node.last_index())
 }
 
 fn describe_conflict(index: LogIndex, sides: Vec<ConflictSide>) -> Conflict {
-    let side = |side: &ConflictSide| {
+    let describe_side = |side: &ConflictSide| {
         let template = if side.nodes.len() == 1 { "{nodes} holds {entry}" } else { "{nodes} hold {entry}" };
         text!(template, nodes = side.nodes, entry = side.text)
     };
-    let descriptions: Vec<String> = sides.iter().map(side).collect();
+    let descriptions: Vec<String> = sides.iter().map(describe_side).collect();
     let sentence = text!(
         "Entry {index} differs: {sides}, and each considers its own committed.",
         index,
@@ -100,7 +100,7 @@ mod tests {
     use crate::scenario::{Run, Scenario};
     use quorumscope_core::types::Time;
 
-    fn view(scenario: &str, milliseconds: u64) -> View {
+    fn view_at(scenario: &str, milliseconds: u64) -> View {
         let mut run = Run::new(&Scenario::from_toml(scenario).expect("it is a scenario")).expect("it can run");
         run.run_until(Time(milliseconds * 1_000));
         run.simulation().view()
@@ -109,18 +109,18 @@ mod tests {
     #[test]
     fn conflict_reports_diverging_honest_replicas() {
         let scenario = include_str!("../../../../scenarios/pbft-two-liars.toml");
-        assert_eq!(conflict(&view(scenario, 900)), None, "nobody lies yet");
-        let found = conflict(&view(scenario, 3_000)).expect("they disagree");
-        let at = |node| found.at(NodeId(node)).expect("it holds something").text.clone();
-        assert!(at(3).contains("set coin = Ann"), "{found:?}");
-        assert!(at(4).contains("set coin = Bob"), "{found:?}");
-        assert!(found.text.contains("n3 holds") && found.text.contains("n4 holds"), "{}", found.text);
-        assert_eq!(found.at(NodeId(1)), None, "of who lies nothing is told");
+        assert_eq!(first_conflict(&view_at(scenario, 900)), None, "nobody lies yet");
+        let conflict = first_conflict(&view_at(scenario, 3_000)).expect("they disagree");
+        let entry_text_at = |node| conflict.side_of(NodeId(node)).expect("it holds something").text.clone();
+        assert!(entry_text_at(3).contains("set coin = Ann"), "{conflict:?}");
+        assert!(entry_text_at(4).contains("set coin = Bob"), "{conflict:?}");
+        assert!(conflict.text.contains("n3 holds") && conflict.text.contains("n4 holds"), "{}", conflict.text);
+        assert_eq!(conflict.side_of(NodeId(1)), None, "a Byzantine node is on no side");
     }
 
     #[test]
     fn agreeing_replicas_have_no_conflict() {
         let scenario = include_str!("../../../../scenarios/pbft-members.toml");
-        assert_eq!(conflict(&view(scenario, 11_000)), None);
+        assert_eq!(first_conflict(&view_at(scenario, 11_000)), None);
     }
 }

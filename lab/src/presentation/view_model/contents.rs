@@ -11,7 +11,7 @@ use quorumscope_core::record::{ClientOperation, Endpoint, Verdict};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term};
 
 use super::{EntryClass, Glyph, MessageDisplay, is_running};
-use crate::text::{Value as _, printable, text};
+use crate::text::{TemplateValue as _, printable, text};
 use crate::view::{Content, MessageView, NodeView, OperationView, View};
 
 /// The maximum number of values listed for one message.
@@ -43,8 +43,8 @@ pub struct ShownValue {
 }
 
 impl ShownValue {
-    pub(crate) fn of(entry: EntryRef<'_>) -> Self {
-        let display = super::entry(entry);
+    pub(crate) fn from_entry(entry: EntryRef<'_>) -> Self {
+        let display = super::entry_display(entry);
         let client = (display.class == EntryClass::Command).then_some(entry.client);
         let label = if display.class == EntryClass::Session { "session".into() } else { display.label };
         Self { client, label, term: Some(entry.term), retries: 0 }
@@ -68,7 +68,7 @@ impl MessageLabel {
     }
 
     /// Adds entries. Retries are recognised if the log of the `sender` is given.
-    pub(crate) fn carrying<'a>(
+    pub(crate) fn with_entries<'a>(
         mut self,
         entries: impl IntoIterator<Item = EntryRef<'a>>,
         sender: Option<&NodeLog<'_>>,
@@ -77,7 +77,7 @@ impl MessageLabel {
             if self.values.len() < MAX_VALUES {
                 let value = match sender {
                     Some(log) => log.value(entry),
-                    None => ShownValue::of(entry),
+                    None => ShownValue::from_entry(entry),
                 };
                 self.values.push(value);
             } else {
@@ -88,20 +88,21 @@ impl MessageLabel {
     }
 }
 
-/// Returns the text of a message in flight. `display` is the result of [`message`](super::message) for its content.
+/// Returns the text of a message in flight. `display` is the result of [`message_display`](super::message_display) for
+/// its content.
 #[must_use]
 pub fn message_label(view: &View, message: &MessageView, display: &MessageDisplay) -> MessageLabel {
-    let client = |endpoint| if let Endpoint::Client(client) = endpoint { Some(client) } else { None };
+    let client_at = |endpoint| if let Endpoint::Client(client) = endpoint { Some(client) } else { None };
     match &message.content {
         Content::Peer(_) if display.letter.is_empty() => MessageLabel::default(),
         Content::Peer(content) => {
             let receiver = if let Endpoint::Node(node) = message.to { view.nodes.get(&node) } else { None };
-            let delivery = Delivery { view, message, receiver };
-            (view.presentation().message_label)(content, delivery).unwrap_or_else(|| MessageLabel::named(&display.name))
+            let context = MessageContext { view, message, receiver };
+            (view.presentation().message_label)(content, context).unwrap_or_else(|| MessageLabel::named(&display.name))
         }
         Content::Request { operation, .. } => MessageLabel {
             values: vec![ShownValue {
-                client: client(message.from),
+                client: client_at(message.from),
                 label: request_label(operation),
                 term: None,
                 retries: 0,
@@ -109,9 +110,10 @@ pub fn message_label(view: &View, message: &MessageView, display: &MessageDispla
             ..MessageLabel::named("request")
         },
         Content::Response { number, outcome } => {
-            let operations = client(message.to).and_then(|client| Some(&view.clients.get(&client)?.operations));
-            let request = operations.and_then(|all| all.iter().rfind(|request| request.number == *number));
-            let result = super::outcome(outcome);
+            let operations = client_at(message.to).and_then(|client| Some(&view.clients.get(&client)?.operations));
+            let request =
+                operations.and_then(|operations| operations.iter().rfind(|request| request.number == *number));
+            let result = super::outcome_display(outcome);
             let name = match (outcome, result.glyph) {
                 (Outcome::NotLeader { .. }, _) => "not leader".into(),
                 (_, Glyph::Plus) if request.is_some_and(|request| request.operation.is_read()) => result.text,
@@ -126,13 +128,13 @@ pub fn message_label(view: &View, message: &MessageView, display: &MessageDispla
 
 /// The context of a message between nodes.
 #[derive(Clone, Copy)]
-pub(crate) struct Delivery<'a> {
+pub(crate) struct MessageContext<'a> {
     pub(crate) view: &'a View,
     pub(crate) message: &'a MessageView,
     pub(crate) receiver: Option<&'a NodeView>,
 }
 
-impl<'a> Delivery<'a> {
+impl<'a> MessageContext<'a> {
     pub(crate) fn sender_log(self) -> Option<NodeLog<'a>> {
         let Endpoint::Node(sender) = self.message.from else { return None };
         Some(NodeLog::new(self.view, self.view.nodes.get(&sender)?))
@@ -163,7 +165,7 @@ pub struct RequestStatus {
 /// Describes a request as its client sees it.
 #[must_use]
 pub fn request_status(operation: &OperationView) -> RequestStatus {
-    let (glyph, status) = super::operation(operation);
+    let (glyph, status) = super::operation_status(operation);
     let best_reply = operation.replies.iter().max_by_key(|reply| reply.equal);
     let (glyph, state) = match (&operation.completion, best_reply) {
         (None, Some(reply)) => (None, text!("{equal} of {needed} replies", equal = reply.equal, needed = reply.needed)),
@@ -213,16 +215,17 @@ impl<'a> NodeLog<'a> {
     /// The log of one of the view's nodes.
     #[must_use]
     pub fn new(view: &'a View, node: &'a NodeView) -> Self {
-        Self { view, node, accepted: (view.presentation().accepted)(node) }
+        Self { view, node, accepted: (view.presentation().accepted_entries)(node) }
     }
 
     /// Describes `entry` as a part of this log.
     #[must_use]
     pub fn value(&self, entry: EntryRef<'_>) -> ShownValue {
-        ShownValue { retries: self.is_retry(entry).into(), ..ShownValue::of(entry) }
+        ShownValue { retries: self.is_retry(entry).into(), ..ShownValue::from_entry(entry) }
     }
 
-    /// Whether the node knows that `index` is committed. A node that is down has no commit index, so the oracle decides.
+    /// Whether the node knows that `index` is committed. A node that is down has no commit index, so the oracle
+    /// decides.
     #[must_use]
     pub fn is_committed(&self, index: LogIndex) -> bool {
         let Some(entry) = self.node.entry(index) else { return false };
@@ -245,11 +248,11 @@ impl<'a> NodeLog<'a> {
 
     fn is_retry(&self, entry: EntryRef<'_>) -> bool {
         let indexes = entry.index.0.saturating_sub(SEARCH_DEPTH)..entry.index.0;
-        let mut earlier = indexes.rev().filter_map(|index| self.entry(LogIndex(index)));
-        entry.kind == EntryKind::Command
-            && earlier.any(|other| {
-                other.number == entry.number && other.client == entry.client && other.payload == entry.payload
-            })
+        let mut earlier_entries = indexes.rev().filter_map(|index| self.entry(LogIndex(index)));
+        let is_same_request = |other: &Entry| {
+            other.number == entry.number && other.client == entry.client && other.payload == entry.payload
+        };
+        entry.kind == EntryKind::Command && earlier_entries.any(is_same_request)
     }
 
     fn slot(&self, index: LogIndex) -> LogSlot {
@@ -261,20 +264,25 @@ impl<'a> NodeLog<'a> {
         }
     }
 
+    /// Whether the entry at `index` and `next_value` are retries with the same term and the same commit state.
+    fn shares_slot_with_next(&self, index: LogIndex, next_value: &ShownValue) -> bool {
+        if next_value.retries == 0 || self.is_committed(index) != self.is_committed(index.next()) {
+            return false;
+        }
+        self.entry(index).is_some_and(|entry| next_value.term == Some(entry.term) && self.is_retry(entry.borrowed()))
+    }
+
     /// The last `count` slots with their first indexes, newest first. Adjacent retries share a slot if they have the
     /// same term and the same commit state.
     fn newest_slots(&self, count: usize) -> Vec<(u64, LogSlot)> {
         let mut slots: Vec<(u64, LogSlot)> = Vec::new();
         for index in (1..=self.last_index()).rev().map(LogIndex) {
-            if let Some((first, LogSlot::Accepted(later) | LogSlot::Committed(later))) = slots.last_mut()
-                && later.retries > 0
-                && self.is_committed(index) == self.is_committed(index.next())
-                && self
-                    .entry(index)
-                    .is_some_and(|entry| later.term == Some(entry.term) && self.is_retry(entry.borrowed()))
+            if let Some((first_index, LogSlot::Accepted(next_value) | LogSlot::Committed(next_value))) =
+                slots.last_mut()
+                && self.shares_slot_with_next(index, next_value)
             {
-                *first = index.0;
-                later.retries += 1;
+                *first_index = index.0;
+                next_value.retries += 1;
             } else if slots.len() < count {
                 slots.push((index.0, self.slot(index)));
             } else {
@@ -292,22 +300,28 @@ impl<'a> NodeLog<'a> {
 #[must_use]
 pub fn log_tails(view: &View, count: usize) -> Vec<(NodeId, Vec<LogSlot>)> {
     let logs = node_logs(view);
-    let longest = logs.iter().max_by_key(|log| log.last_index()).map(|log| log.newest_slots(count)).unwrap_or_default();
-    let writes = if view.tabs.roster.tabs.is_empty() { Vec::new() } else { last_indexes(view, &logs, count as u64) };
-    let tail = |log: &NodeLog<'_>| {
-        let last = log.last_index();
-        let lacks_every_write =
-            |first: &LogIndex| first.0 > last && logs.iter().any(|other| other.entry(*first).is_some());
-        if !writes.first().is_none_or(lacks_every_write) {
-            return writes.iter().map(|index| log.slot(*index)).collect();
+    let longest_tail =
+        logs.iter().max_by_key(|log| log.last_index()).map(|log| log.newest_slots(count)).unwrap_or_default();
+    let write_indexes =
+        if view.tabs.roster.tabs.is_empty() { Vec::new() } else { last_filled_indexes(view, &logs, count as u64) };
+
+    let tail_of = |log: &NodeLog<'_>| {
+        let last_index = log.last_index();
+        let lacks_every_write = |first_index: &LogIndex| {
+            first_index.0 > last_index && logs.iter().any(|other| other.entry(*first_index).is_some())
+        };
+        let shows_writes = write_indexes.first().is_some_and(|first_index| !lacks_every_write(first_index));
+        if shows_writes {
+            return write_indexes.iter().map(|index| log.slot(*index)).collect();
         }
-        let missing = longest.iter().filter(|(first, _)| *first > last).count();
-        let own_slots = log.newest_slots((count - missing).max(1));
+
+        let missing_slots = longest_tail.iter().filter(|(first_index, _)| *first_index > last_index).count();
+        let own_slots = log.newest_slots((count - missing_slots).max(1));
         let mut slots: Vec<LogSlot> = own_slots.into_iter().rev().map(|(_, slot)| slot).collect();
         slots.resize(count, LogSlot::Empty);
         slots
     };
-    view.nodes.keys().copied().zip(logs.iter().map(tail)).collect()
+    view.nodes.keys().copied().zip(logs.iter().map(tail_of)).collect()
 }
 
 fn node_logs(view: &View) -> Vec<NodeLog<'_>> {
@@ -315,7 +329,7 @@ fn node_logs(view: &View) -> Vec<NodeLog<'_>> {
 }
 
 /// The last `count` indexes that any node has filled or, among browser tabs, those of the last writes.
-fn last_indexes(view: &View, logs: &[NodeLog<'_>], count: u64) -> Vec<LogIndex> {
+fn last_filled_indexes(view: &View, logs: &[NodeLog<'_>], count: u64) -> Vec<LogIndex> {
     let last = logs.iter().map(NodeLog::last_index).fold(0, u64::max);
     if view.tabs.roster.tabs.is_empty() {
         return (last.saturating_sub(count) + 1..=last).map(LogIndex).collect();
@@ -329,30 +343,32 @@ fn last_indexes(view: &View, logs: &[NodeLog<'_>], count: u64) -> Vec<LogIndex> 
 fn indexes_of_writes(view: &View, logs: &[NodeLog<'_>], count: u64, last: u64) -> Vec<LogIndex> {
     // Replicas also submit requests of their own, such as evidence.
     let is_write =
-        |entry: &Entry| ShownValue::of(entry.borrowed()).client.is_some_and(|client| !request::is_node(client));
-    let is_accepted = |index: &LogIndex| {
+        |entry: &Entry| ShownValue::from_entry(entry.borrowed()).client.is_some_and(|client| !request::is_node(client));
+    let has_accepted_write = |index: &LogIndex| {
         logs.iter().flat_map(|log| &log.accepted).any(|entry| entry.index == *index && is_write(entry))
     };
-    let searched = || (last.saturating_sub(SEARCH_DEPTH)..=last).map(LogIndex);
-    let entries = |index: LogIndex| view.nodes.values().filter_map(move |node| node.entry(index));
+
+    let searched_indexes = || (last.saturating_sub(SEARCH_DEPTH)..=last).map(LogIndex);
+    let entries_at = |index: LogIndex| view.nodes.values().filter_map(move |node| node.entry(index));
     let holds_command = |index: &LogIndex| {
-        let mut commands = entries(*index).filter(|entry| entry.kind == EntryKind::Command);
+        let mut commands = entries_at(*index).filter(|entry| entry.kind == EntryKind::Command);
         commands.any(|entry| matches!(Payload::decode(&entry.payload), Some(Payload::Command { .. })))
     };
     let is_disputed = |index: &LogIndex| {
-        let mut pairs = entries(*index).zip(entries(*index).skip(1));
+        let mut pairs = entries_at(*index).zip(entries_at(*index).skip(1));
         pairs.any(|(previous, next)| previous.payload != next.payload) && holds_command(index)
     };
 
-    let disputed = searched().find(is_disputed);
-    let commands =
-        searched().rev().filter(|index| Some(*index) != disputed && (is_accepted(index) || holds_command(index)));
-    let mut indexes: Vec<LogIndex> = disputed.into_iter().chain(commands).take(count as usize).collect();
+    let first_disputed = searched_indexes().find(is_disputed);
+    let commands = searched_indexes()
+        .rev()
+        .filter(|index| Some(*index) != first_disputed && (has_accepted_write(index) || holds_command(index)));
+    let mut indexes: Vec<LogIndex> = first_disputed.into_iter().chain(commands).take(count as usize).collect();
 
-    let first = indexes.iter().copied().min().unwrap_or(LogIndex::MAX);
-    let is_no_op = |index: &LogIndex| entries(*index).any(|entry| entry.kind == EntryKind::NoOp);
-    if let Some(no_op) = searched().rfind(is_no_op)
-        && no_op > first
+    let lowest_index = indexes.iter().copied().min().unwrap_or(LogIndex::MAX);
+    let is_no_op = |index: &LogIndex| entries_at(*index).any(|entry| entry.kind == EntryKind::NoOp);
+    if let Some(no_op) = searched_indexes().rfind(is_no_op)
+        && no_op > lowest_index
         && !indexes.contains(&no_op)
     {
         indexes.push(no_op);
@@ -384,12 +400,12 @@ pub fn node_sets(view: &View) -> Vec<NodeSet> {
 }
 
 /// Groups the nodes by the command that they hold at the highest index that has one.
-pub(crate) fn holders(view: &View) -> Vec<NodeSet> {
+pub(crate) fn newest_command_holders(view: &View) -> Vec<NodeSet> {
     /// How far back a command is searched for.
-    const DEPTH: u64 = 8;
+    const COMMAND_SEARCH_DEPTH: u64 = 8;
     let logs = node_logs(view);
     let mut sets: Vec<NodeSet> = Vec::new();
-    for index in last_indexes(view, &logs, DEPTH).into_iter().rev() {
+    for index in last_filled_indexes(view, &logs, COMMAND_SEARCH_DEPTH).into_iter().rev() {
         for (node, log) in view.nodes.keys().zip(&logs) {
             let slot = log.slot(index);
             let Some(ShownValue { client: Some(_), label, .. }) = slot.value() else {

@@ -9,13 +9,13 @@ use crate::protocols::ProtocolName;
 use crate::scenario::{Run, Scenario};
 
 /// Returns the view after each event of a scenario.
-fn views(scenario: &str) -> Vec<View> {
+fn views_after_each_event(scenario: &str) -> Vec<View> {
     let mut run = Run::new(&Scenario::from_toml(scenario).expect("a valid scenario")).expect("it can run");
     core::iter::from_fn(|| run.step().then(|| run.simulation().view())).collect()
 }
 
-fn one_write(protocol: ProtocolName) -> String {
-    let signer = if protocol.signs() { "signer = 'cheap'" } else { "" };
+fn single_write_scenario(protocol: ProtocolName) -> String {
+    let signer = if protocol.is_bft() { "signer = 'cheap'" } else { "" };
     format!(
         "protocol = '{}'\nnodes = 4\nuntil = '900ms'\nopen_sessions = true\n{signer}\n\
          [[step]]\nat = '600ms'\npropose = {{ to = 'leader', set = {{ key = 'x', value = '1' }} }}",
@@ -23,28 +23,33 @@ fn one_write(protocol: ProtocolName) -> String {
     )
 }
 
-fn labels(view: &View) -> impl Iterator<Item = (&MessageView, MessageLabel)> {
-    view.messages.values().map(|sent| (sent, message_label(view, sent, &super::super::message(&sent.content))))
+fn message_labels(view: &View) -> impl Iterator<Item = (&MessageView, MessageLabel)> {
+    view.messages
+        .values()
+        .map(|message| (message, message_label(view, message, &super::super::message_display(&message.content))))
 }
 
 #[test]
 fn write_is_visible_from_request_to_commit() {
     let is_write = |value: &ShownValue| value.client == Some(ClientId(1)) && value.label == "x=1";
     for protocol in ProtocolName::ALL {
-        let views = views(&one_write(protocol));
-        let first =
-            |holds: &dyn Fn(&View) -> bool| views.iter().position(holds).unwrap_or_else(|| panic!("{protocol:?}"));
-        let carried = |from_client: bool| {
-            let is_carrier = |(sent, label): (&MessageView, MessageLabel)| {
-                matches!(sent.from, Endpoint::Client(_)) == from_client && label.values.iter().any(is_write)
+        let views = views_after_each_event(&single_write_scenario(protocol));
+        let first_view_where = |predicate: &dyn Fn(&View) -> bool| {
+            views.iter().position(predicate).unwrap_or_else(|| panic!("{protocol:?}"))
+        };
+        let first_carried_at = |from_client: bool| {
+            let is_carrier = |(message, label): (&MessageView, MessageLabel)| {
+                matches!(message.from, Endpoint::Client(_)) == from_client && label.values.iter().any(is_write)
             };
-            first(&|view| labels(view).any(is_carrier))
+            first_view_where(&|view| message_labels(view).any(is_carrier))
         };
         let is_committed = |(_, slots): &(NodeId, Vec<LogSlot>)| {
             slots.iter().any(|slot| matches!(slot, LogSlot::Committed(value) if is_write(value)))
         };
-        let committed = first(&|view| log_tails(view, 4).iter().all(is_committed));
-        assert!(carried(true) < carried(false) && carried(false) < committed, "{protocol:?}");
+        let committed_at = first_view_where(&|view| log_tails(view, 4).iter().all(is_committed));
+        let requested_at = first_carried_at(true);
+        let replicated_at = first_carried_at(false);
+        assert!(requested_at < replicated_at && replicated_at < committed_at, "{protocol:?}");
 
         let states: Vec<String> = views
             .iter()
@@ -58,35 +63,44 @@ fn write_is_visible_from_request_to_commit() {
 fn accepted_value_shows_before_it_commits() {
     for protocol in [ProtocolName::Raft, ProtocolName::Paxos, ProtocolName::Pbft, ProtocolName::HotStuff] {
         let is_accepted = |slot: &LogSlot| matches!(slot, LogSlot::Accepted(value) if value.label == "x=1");
-        let accepts = |view: &View| log_tails(view, 4).iter().any(|(_, slots)| slots.iter().any(is_accepted));
-        assert!(views(&one_write(protocol)).iter().any(accepts), "{protocol:?}");
+        let shows_accepted_value =
+            |view: &View| log_tails(view, 4).iter().any(|(_, slots)| slots.iter().any(is_accepted));
+        assert!(
+            views_after_each_event(&single_write_scenario(protocol)).iter().any(shows_accepted_value),
+            "{protocol:?}"
+        );
     }
 }
 
 #[test]
 fn idle_raft_traffic_has_no_labels() {
-    let views = views(&one_write(ProtocolName::Raft));
-    let idle: Vec<_> = views.iter().filter(|view| view.at > Time(750_000)).flat_map(labels).collect();
+    let views = views_after_each_event(&single_write_scenario(ProtocolName::Raft));
+    let idle: Vec<_> = views.iter().filter(|view| view.at > Time(750_000)).flat_map(message_labels).collect();
     assert!(!idle.is_empty() && idle.iter().all(|(_, label)| label.name.is_empty()), "{idle:?}");
 }
 
 #[test]
 fn holders_overlap_voters_of_next_leader() {
-    let scenario = format!("{}\n[[step]]\nat = '700ms'\ncrash = 'leader'", one_write(ProtocolName::Raft));
-    let last = views(&scenario.replace("900ms", "2s")).pop().expect("it has events");
-    let [holders, voters] = &node_sets(&last)[..] else { panic!("{:?}", node_sets(&last)) };
+    let scenario = format!("{}\n[[step]]\nat = '700ms'\ncrash = 'leader'", single_write_scenario(ProtocolName::Raft));
+    let final_view = views_after_each_event(&scenario.replace("900ms", "2s")).pop().expect("it has events");
+    let [holders, voters] = &node_sets(&final_view)[..] else { panic!("{:?}", node_sets(&final_view)) };
     assert_eq!((holders.predicate.as_str(), holders.nodes.len()), ("hold x=1", 4));
-    assert_eq!(voters.predicate, format!("voted for {}", last.leader().expect("a new leader")));
+    assert_eq!(voters.predicate, format!("voted for {}", final_view.leader().expect("a new leader")));
     assert_eq!(voters.nodes.len(), 3);
 }
 
 #[test]
 fn rival_pbft_quorums_share_only_byzantine_nodes() {
-    let views = views(include_str!("../../../../scenarios/pbft-two-liars.toml"));
-    let violated = views.iter().find(|view| !view.violations.is_empty()).expect("two of four are too many");
-    let [one, other] = &node_sets(violated)[..] else { panic!("{:?}", node_sets(violated)) };
-    let shared: Vec<_> = one.nodes.iter().filter(|node| other.nodes.contains(node)).collect();
-    assert!(!shared.is_empty() && shared.iter().all(|node| violated.nodes[*node].is_byzantine), "{one:?} {other:?}");
+    let views = views_after_each_event(include_str!("../../../../scenarios/pbft-two-liars.toml"));
+    let violating_view = views.iter().find(|view| !view.violations.is_empty()).expect("two of four are too many");
+    let [first_quorum, second_quorum] = &node_sets(violating_view)[..] else {
+        panic!("{:?}", node_sets(violating_view))
+    };
+    let shared_nodes: Vec<_> = first_quorum.nodes.iter().filter(|node| second_quorum.nodes.contains(node)).collect();
+    assert!(
+        !shared_nodes.is_empty() && shared_nodes.iter().all(|node| violating_view.nodes[*node].is_byzantine),
+        "{first_quorum:?} {second_quorum:?}"
+    );
 }
 
 #[test]

@@ -13,7 +13,7 @@ use quorumscope_core::replica::evidence::submission;
 use crate::text::text;
 
 /// The maximum length of an entry's label in characters, so that it fits a log cell.
-const MAX_LABEL: usize = 10;
+const MAX_LABEL_CHARS: usize = 10;
 
 /// The purpose of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -41,7 +41,7 @@ pub struct EntryDisplay {
 
 /// Builds the display data for a log entry.
 #[must_use]
-pub fn entry(entry: EntryRef<'_>) -> EntryDisplay {
+pub fn entry_display(entry: EntryRef<'_>) -> EntryDisplay {
     match entry.kind {
         // Only the no-ops of a scenario's `[logs]` have a request number but no client.
         EntryKind::NoOp if entry.client.0 == 0 && entry.number.0 > 0 => EntryDisplay {
@@ -74,7 +74,7 @@ pub fn entry(entry: EntryRef<'_>) -> EntryDisplay {
             text: "tick: advances log time, so that values and sessions expire at the same entry on all replicas"
                 .into(),
         },
-        EntryKind::Command => command(entry),
+        EntryKind::Command => command_display(entry),
         EntryKind::Elided => EntryDisplay {
             class: EntryClass::Command,
             label: "·".into(),
@@ -86,18 +86,19 @@ pub fn entry(entry: EntryRef<'_>) -> EntryDisplay {
     }
 }
 
-fn command(entry: EntryRef<'_>) -> EntryDisplay {
+fn command_display(entry: EntryRef<'_>) -> EntryDisplay {
     let client = entry.client;
-    let session = |label, text| EntryDisplay {
+    let session_display = |label, text| EntryDisplay {
         class: EntryClass::Session,
         label: text!(label, client),
         text: text!(text, client),
     };
-    let unreadable = |count: usize| EntryDisplay {
+    let undecodable_display = |count: usize| EntryDisplay {
         class: EntryClass::Command,
         label: text!("{count} B", count),
         text: text!("{count} bytes from {client} that are not a known operation", count, client),
     };
+
     if change::is_marked(entry.payload) {
         let text =
             text!("a membership change (request {number} of {client})", client, number = entry.number.to_string());
@@ -107,10 +108,11 @@ fn command(entry: EntryRef<'_>) -> EntryDisplay {
         let text = "evidence against a replica: it leads to a conviction if it is valid".into();
         return EntryDisplay { class: EntryClass::Command, label: "evidence".into(), text };
     }
+
     match Payload::decode(entry.payload) {
-        Some(Payload::Open | Payload::OpenFor { .. }) => session("open {client}", "{client} opens its session"),
-        Some(Payload::Close) => session("close {client}", "{client} closes its session"),
-        Some(Payload::RaiseFormat { .. }) => session("upgrade", "{client} upgrades the disk format"),
+        Some(Payload::Open | Payload::OpenFor { .. }) => session_display("open {client}", "{client} opens its session"),
+        Some(Payload::Close) => session_display("close {client}", "{client} closes its session"),
+        Some(Payload::RaiseFormat { .. }) => session_display("upgrade", "{client} upgrades the disk format"),
         Some(Payload::Command { command, .. }) if command.is_empty() => EntryDisplay {
             class: EntryClass::NoOp,
             label: "no-op".into(),
@@ -119,7 +121,7 @@ fn command(entry: EntryRef<'_>) -> EntryDisplay {
         Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {
             Some(operation) => EntryDisplay {
                 class: EntryClass::Command,
-                label: shortened(&operation.label(), MAX_LABEL),
+                label: truncate_label(&operation.label(), MAX_LABEL_CHARS),
                 text: text!(
                     "{operation} (request {number} of {client})",
                     operation = operation.to_string(),
@@ -127,14 +129,14 @@ fn command(entry: EntryRef<'_>) -> EntryDisplay {
                     client
                 ),
             },
-            None => unreadable(command.len()),
+            None => undecodable_display(command.len()),
         },
-        None => unreadable(entry.payload.len()),
+        None => undecodable_display(entry.payload.len()),
     }
 }
 
 /// Truncates a label to `limit` characters, which must be positive.
-pub(crate) fn shortened(label: &str, limit: usize) -> String {
+pub(crate) fn truncate_label(label: &str, limit: usize) -> String {
     if label.chars().count() <= limit {
         return label.into();
     }

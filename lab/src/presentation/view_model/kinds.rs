@@ -1,6 +1,7 @@
 //! The shape, letter and name of each message kind.
 //!
-//! Kinds are defined by purpose, so that protocols can share them. A protocol adds its own with [`MessageKind::Own`].
+//! Kinds are defined by purpose, so that protocols can share them. A protocol adds its own with
+//! [`MessageKind::ProtocolSpecific`].
 
 use quorumscope_core::types::{Digest, Term};
 
@@ -14,7 +15,7 @@ use crate::text::{Values, fill_texts};
 pub struct MessageStyle {
     pub(crate) shape: Shape,
     pub(crate) letter: &'static str,
-    pub(crate) style: FillStyle,
+    pub(crate) fill: FillStyle,
     /// The name in the legend.
     pub(crate) label: &'static str,
     /// The description in the help panel.
@@ -30,27 +31,27 @@ pub(crate) enum FillStyle {
 }
 
 macro_rules! kinds {
-    ($($kind:ident: $shape:ident, $letter:literal, $style:ident, $words:literal, $help:literal;)+) => {
+    ($($kind:ident: $shape:ident, $letter:literal, $fill:ident, $label:literal, $help:literal;)+) => {
         /// The purpose of a message, in legend order.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum MessageKind {
             $(#[doc = $help] $kind,)+
             /// A kind that one protocol defines for itself.
-            Own(&'static MessageStyle),
+            ProtocolSpecific(&'static MessageStyle),
         }
 
         impl MessageKind {
     /// A Paxos acceptor's promise, or its rejection of a ballot.
-    pub const PROMISE: Self = Self::Own(paxos::messages::PROMISE);
+    pub const PROMISE: Self = Self::ProtocolSpecific(paxos::messages::PROMISE);
 
             const SHARED: &[Self] = &[$(Self::$kind),+];
 
-            fn row(self) -> &'static MessageStyle {
+            fn style(self) -> &'static MessageStyle {
                 match self {
                     $(Self::$kind => {
-                        &MessageStyle { shape: Shape::$shape, letter: $letter, style: FillStyle::$style, label: $words, help: $help }
+                        &MessageStyle { shape: Shape::$shape, letter: $letter, fill: FillStyle::$fill, label: $label, help: $help }
                     })+
-                    Self::Own(style) => style,
+                    Self::ProtocolSpecific(style) => style,
                 }
             }
         }
@@ -66,7 +67,7 @@ kinds! {
     PreVoteRequest: Triangle, "P", Filled, "pre-vote", "Raft: asks whether a vote would be granted";
     PreVoteReply: Triangle, "P", Response, "pre-vote reply", "the reply";
     ClientRequest: Pill, "C", Filled, "client's request", "a client's request";
-    ClientAnswer: Pill, "C", Response, "answer to a client", "the response: +, −, or ? if the outcome is unknown";
+    ClientResponse: Pill, "C", Response, "answer to a client", "the response: +, −, or ? if the outcome is unknown";
     Snapshot: Block, "S", Filled, "snapshot chunk", "a chunk of a snapshot or of a checkpoint's state";
     SnapshotReply: Block, "S", Response, "snapshot reply", "how much has been received, or which chunk is requested";
     ReadIndex: Pill, "R", Filled, "read index request", "Raft: requests a read index";
@@ -84,7 +85,7 @@ kinds! {
         "PBFT: view change; HotStuff: timeout; hybrid: request for a later term";
     NewView: Triangle, "N", Filled, "new view",
         "PBFT: new view; HotStuff: a quorum's timeouts (TC); hybrid: a term begins";
-    Question: Dot, "", Hollow, "status or fetch", "a replica's status, or a request for missing data";
+    Query: Dot, "", Hollow, "status or fetch", "a replica's status, or a request for missing data";
     Proof: Square, "D", Hollow, "catch-up proof", "missing data with proof; misbehaviour evidence; epoch certificates";
     Alarm: Triangle, "!", Filled, "alarm", "hybrid: replicas report a high threat, or that it is over";
     Stop: Square, "X", Filled, "end of an instance", "hybrid: stop statement, which ends two-round mode";
@@ -175,33 +176,33 @@ pub struct MessageDisplay {
 impl MessageKind {
     /// The kinds of all protocols.
     pub fn all() -> impl Iterator<Item = Self> {
-        let protocol_kinds = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.presentation().kinds);
-        Self::SHARED.iter().copied().chain(protocol_kinds.copied().map(Self::Own))
+        let protocol_kinds = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.presentation().message_styles);
+        Self::SHARED.iter().copied().chain(protocol_kinds.copied().map(Self::ProtocolSpecific))
     }
 
     /// The name in the legend.
     #[must_use]
     pub fn label(self) -> &'static str {
-        self.row().label
+        self.style().label
     }
 
     /// The description in the help panel.
     #[must_use]
     pub fn help(self) -> &'static str {
-        self.row().help
+        self.style().help
     }
 
     /// The shape, the letter, and whether the shape is filled.
     #[must_use]
     pub fn appearance(self) -> (Shape, &'static str, bool) {
-        let row = self.row();
-        (row.shape, row.letter, row.style == FillStyle::Filled)
+        let style = self.style();
+        (style.shape, style.letter, style.fill == FillStyle::Filled)
     }
 
     /// Whether this kind is a response. A response shows its outcome symbol in place of its letter.
     #[must_use]
     pub fn is_response(self) -> bool {
-        self.row().style == FillStyle::Response
+        self.style().fill == FillStyle::Response
     }
 
     /// Builds the display data for a message of this kind. `name` is a template over `fields`.
@@ -222,17 +223,17 @@ impl MessageKind {
             fields: Vec::new(),
             summary: "{from} sends {to} “{name}”".into(),
         };
-        display.with(fields).named(name)
+        display.with_fields(fields).with_name(name)
     }
 }
 
 impl MessageDisplay {
-    pub(crate) fn with(mut self, fields: Values<'_>) -> Self {
+    pub(crate) fn with_fields(mut self, fields: Values<'_>) -> Self {
         self.fields.extend(fields.iter().map(|(name, value)| (*name, value.text())));
         self
     }
 
-    pub(crate) fn named(self, template: &str) -> Self {
+    pub(crate) fn with_name(self, template: &str) -> Self {
         Self { name: fill_texts(template, &self.fields), ..self }
     }
 
@@ -244,23 +245,23 @@ impl MessageDisplay {
         Self { summary: template.into(), ..self }
     }
 
-    pub(crate) fn in_term(self, term: Term) -> Self {
+    pub(crate) fn with_term(self, term: Term) -> Self {
         Self { term: Some(term), ..self }
     }
 
     /// Marks a reply as granted or rejected.
-    pub(crate) fn granted(self, is_granted: bool) -> Self {
+    pub(crate) fn with_outcome(self, is_granted: bool) -> Self {
         Self { glyph: Some(if is_granted { Glyph::Plus } else { Glyph::Minus }), ..self }
     }
 
-    pub(crate) fn carrying(self, snapshot: Digest, offset: u64, data: &[u8], total: u64) -> Self {
+    pub(crate) fn with_chunk(self, snapshot: Digest, offset: u64, data: &[u8], total: u64) -> Self {
         if data.is_empty() {
             return self;
         }
         Self { snapshot: Some(snapshot), chunk: Some(ChunkRange { offset, bytes: data.len() as u64, total }), ..self }
     }
 
-    pub(crate) fn about(self, vote_tag: VoteTag) -> Self {
+    pub(crate) fn with_vote_tag(self, vote_tag: VoteTag) -> Self {
         Self { vote_tag: Some(vote_tag), ..self }
     }
 }

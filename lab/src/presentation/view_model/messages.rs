@@ -2,22 +2,22 @@
 //!
 //! This module covers client messages. Each protocol covers its own in its module `messages`.
 
-use super::{MessageDisplay, MessageKind, peer};
+use super::{MessageDisplay, MessageKind, peer_message_display};
 use crate::text::values;
 use crate::view::Content;
 
 /// Builds the display data for a message in flight.
 #[must_use]
-pub fn message(content: &Content) -> MessageDisplay {
+pub fn message_display(content: &Content) -> MessageDisplay {
     match content {
-        Content::Peer(message) => peer(message),
+        Content::Peer(message) => peer_message_display(message),
         Content::Request { number, operation } => {
             MessageKind::ClientRequest.display("{operation}", values![number = number.0, operation])
         }
         Content::Response { number, outcome } => {
-            let outcome = super::outcome(outcome);
+            let outcome = super::outcome_display(outcome);
             let display =
-                MessageKind::ClientAnswer.display("{outcome}", values![number = number.0, outcome = outcome.text]);
+                MessageKind::ClientResponse.display("{outcome}", values![number = number.0, outcome = outcome.text]);
             MessageDisplay { glyph: Some(outcome.glyph), ..display }
         }
     }

@@ -23,30 +23,31 @@ mod threat;
 mod verdict;
 mod vote_tag;
 
-pub use super::present::peer;
+pub use super::present::peer_message_display;
 pub use board::{
     Block, Board, Cell, CommitChain, Grid, Heading, NewViewDisplay, PreparedCertificate, Row, Table, Tree, VoteColumn,
-    VoteGroup, VoteMark, VoteProgress, board, board_kind,
+    VoteGroup, VoteMark, VoteProgress, board, board_name,
 };
 pub(crate) use board::{is_running, received_from};
-pub use conflict::{Conflict, ConflictSide, conflict};
-pub(crate) use contents::{Delivery, holders};
+pub use conflict::{Conflict, ConflictSide, first_conflict};
 pub use contents::{
     LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, client_name, log_tails, message_label,
     node_sets, request_status,
 };
-pub(crate) use entries::shortened;
-pub use entries::{EntryClass, EntryDisplay, entry};
+pub(crate) use contents::{MessageContext, newest_command_holders};
+pub(crate) use entries::truncate_label;
+pub use entries::{EntryClass, EntryDisplay, entry_display};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
-pub use messages::message;
+pub use messages::message_display;
 pub use nodes::{
-    ByzantineVoters, RingStyle, RoleDisplay, attacks, bare_role, byzantine_voters, marked, member_status_label,
-    members, role, short_role, status_label, targeted, term, timer_label, victims,
+    ByzantineVoters, RingStyle, RoleDisplay, available_attacks, bare_role, byzantine_voters, member_status_label,
+    membership_label, possible_victims, role_display, short_role, status_label, targeted_endpoints, term_label,
+    timer_label, with_byzantine_remarks,
 };
 pub(crate) use outcomes::outcome_phrase;
-pub use outcomes::{OutcomeDisplay, operation, outcome};
+pub use outcomes::{OutcomeDisplay, operation_status, outcome_display};
 pub use replication::carried_entries;
 pub use tallies::{Tally, tallies, tally_legend};
-pub use threat::{STEPS, ThreatDisplay, threat};
-pub use verdict::{VerdictDisplay, verdict};
+pub use threat::{THREAT_STEPS, ThreatDisplay, threat_display};
+pub use verdict::{ConvictionDisplay, conviction_display};
 pub use vote_tag::{VoteTag, VoteTags};

@@ -48,14 +48,14 @@ impl RoleDisplay {
     }
 
     /// The style of a leader without followers, such as the leader of a past view.
-    pub(crate) fn left_behind(self, label: &'static str) -> Self {
+    pub(crate) fn without_followers(self, label: &'static str) -> Self {
         Self { ring: RingStyle::Plain, text: label, ..self }
     }
 }
 
 /// Builds the display data for a node with this role and liveness.
 #[must_use]
-pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleDisplay {
+pub fn role_display(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleDisplay {
     let votes = matches!(role, Role::PreCandidate | Role::Candidate);
     let ring = match role {
         Role::Follower => RingStyle::Plain,
@@ -116,14 +116,14 @@ pub fn bare_role(view: &View, id: NodeId, node: &NodeView) -> &'static str {
         (RingStyle::Small, MemberStatus::Standby) => "standby",
         (RingStyle::Small, MemberStatus::Retired) => "retired",
         (RingStyle::Small, MemberStatus::Spare) => "not a member",
-        (RingStyle::Small, _) if view.abstains(node) => "new disk",
+        (RingStyle::Small, _) if view.is_abstaining(node) => "new disk",
         (_, _) => display.text,
     }
 }
 
 /// Extends a node's label if the node is Byzantine or the cluster has convicted it.
 #[must_use]
-pub fn marked(role_label: &str, is_byzantine: bool, is_convicted: bool) -> String {
+pub fn with_byzantine_remarks(role_label: &str, is_byzantine: bool, is_convicted: bool) -> String {
     let mut label = role_label.to_owned();
     if is_byzantine {
         label = text!("{role}, lies", role = label);
@@ -137,7 +137,7 @@ pub fn marked(role_label: &str, is_byzantine: bool, is_convicted: bool) -> Strin
 /// The Byzantine attacks available in this run, as pairs of command name and description. Empty for crash-tolerant
 /// protocols.
 #[must_use]
-pub fn attacks(view: &View) -> Vec<(&'static str, &'static str)> {
+pub fn available_attacks(view: &View) -> Vec<(&'static str, &'static str)> {
     Attack::of(view.protocol_name()).map(|attack| (attack.name(), attack_label(attack))).collect()
 }
 
@@ -178,7 +178,7 @@ fn attack_label(attack: Attack) -> &'static str {
 
 /// The endpoints that `byzantine` can target with `attack`: honest nodes or clients, depending on the attack.
 #[must_use]
-pub fn victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<Endpoint> {
+pub fn possible_victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<Endpoint> {
     let attack = Attack::of(view.protocol_name()).find(|known| known.name() == attack);
     let Some(attack) = attack else { return Vec::new() };
     let mut victims = Vec::new();
@@ -197,11 +197,12 @@ pub fn victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<Endpoint>
 
 /// The endpoints in `against` that at least one of these attacks can target.
 #[must_use]
-pub fn targeted(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
-    let attacks = || Attack::of(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()));
+pub fn targeted_endpoints(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
+    let active_attacks =
+        || Attack::of(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()));
     let is_targeted = |victim: &&Endpoint| match victim {
-        Endpoint::Node(_) => attacks().any(Attack::targets_nodes),
-        Endpoint::Client(_) => attacks().any(Attack::targets_clients),
+        Endpoint::Node(_) => active_attacks().any(Attack::targets_nodes),
+        Endpoint::Client(_) => active_attacks().any(Attack::targets_clients),
     };
     against.iter().filter(is_targeted).copied().collect()
 }
@@ -209,10 +210,10 @@ pub fn targeted(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<En
 /// Formats a term for display. In the hybrid, each instance numbers its own terms, and the label names the inner
 /// protocol. The epoch is included unless it is 0.
 #[must_use]
-pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
+pub fn term_label(protocol: ProtocolName, epoch: u64, term: Term) -> String {
     let number = term.within_instance().0;
     let presentation = protocol.presentation();
-    let name = (presentation.inner_era)(term).unwrap_or(presentation.era);
+    let name = (presentation.inner_protocol_name)(term).unwrap_or(presentation.term_noun);
     match epoch {
         0 => format!("{name} {number}"),
         _ => text!("epoch {epoch}, {name} {number}", epoch, name, number),
@@ -242,13 +243,13 @@ pub fn byzantine_voters(view: &View) -> Option<ByzantineVoters> {
     let too_many = nodes.len() > quorum.max_faulty() as usize;
     let subject_template = if nodes.len() == 1 { "{nodes} is Byzantine" } else { "{nodes} are Byzantine" };
     let subject = text!(subject_template, nodes);
-    let bound = if too_many {
+    let template = if too_many {
         "{they}, but only {most} of {voters} can be tolerated: no guarantee holds, and honest nodes may disagree."
     } else {
         "{they}. Up to {most} of {voters} can be tolerated, so all guarantees still hold."
     };
     let voters = quorum.voters().len();
-    let text = text!(bound, they = subject, most = quorum.max_faulty(), voters);
+    let text = text!(template, they = subject, most = quorum.max_faulty(), voters);
     Some(ByzantineVoters { nodes, too_many, text })
 }
 
@@ -270,8 +271,8 @@ pub fn member_status_label(status: MemberStatus) -> &'static str {
 
 /// Formats a configuration, for example `voters n1, n2; outgoing voters n3; learners n4`.
 #[must_use]
-pub fn members(members: &Membership) -> String {
-    crate::text::members(members)
+pub fn membership_label(members: &Membership) -> String {
+    crate::text::format_membership(members)
 }
 
 /// The label of a timer.
@@ -291,38 +292,47 @@ mod tests {
 
     #[test]
     fn status_label_describes_removed_nodes() {
-        let of = |of| status_label(role(ProtocolName::Raft, Liveness::Up, of), MemberStatus::Spare);
-        assert_eq!(of(Role::Leader), "leader, leaving");
-        assert_eq!([Role::Follower, Role::Candidate].map(of), ["follower, not a member", "candidate, not a member"]);
-        assert_eq!(of(Role::Learner), "not a member");
+        let label_when_removed =
+            |role| status_label(role_display(ProtocolName::Raft, Liveness::Up, role), MemberStatus::Spare);
+        assert_eq!(label_when_removed(Role::Leader), "leader, leaving");
+        assert_eq!(
+            [Role::Follower, Role::Candidate].map(label_when_removed),
+            ["follower, not a member", "candidate, not a member"]
+        );
+        assert_eq!(label_when_removed(Role::Learner), "not a member");
     }
 
     #[test]
     fn role_labels_follow_each_paper() {
-        let of = |protocol| [Role::Leader, Role::Follower].map(|of| role(protocol, Liveness::Up, of).text);
-        assert_eq!(of(ProtocolName::Raft), ["leader", "follower"]);
-        assert_eq!(of(ProtocolName::Pbft), ["primary", "backup"]);
-        assert_eq!(of(ProtocolName::HotStuff), ["leader", "replica"]);
+        let role_labels =
+            |protocol| [Role::Leader, Role::Follower].map(|role| role_display(protocol, Liveness::Up, role).text);
+        assert_eq!(role_labels(ProtocolName::Raft), ["leader", "follower"]);
+        assert_eq!(role_labels(ProtocolName::Pbft), ["primary", "backup"]);
+        assert_eq!(role_labels(ProtocolName::HotStuff), ["leader", "replica"]);
     }
 
     #[test]
     fn byzantine_and_convicted_marks_are_independent() {
         let cases = [(false, false), (true, false), (false, true), (true, true)];
-        let labels = cases.map(|(is_byzantine, is_convicted)| marked("backup", is_byzantine, is_convicted));
+        let labels =
+            cases.map(|(is_byzantine, is_convicted)| with_byzantine_remarks("backup", is_byzantine, is_convicted));
         assert_eq!(labels, ["backup", "backup, lies", "backup, convicted", "backup, lies, convicted"]);
     }
 
     #[test]
     fn term_label_names_instance_and_epoch() {
-        let of = |era, epoch, instance, number| term(era, epoch, Term(number).in_instance(instance));
-        let hybrid = |epoch, instance, number| of(ProtocolName::Hybrid, epoch, instance, number);
+        let label = |protocol, epoch, instance, number| term_label(protocol, epoch, Term(number).in_instance(instance));
+        let hybrid_label = |epoch, instance, number| label(ProtocolName::Hybrid, epoch, instance, number);
         assert_eq!(
-            [hybrid(0, 0, 7), hybrid(0, 1, 0), hybrid(0, 2, 3), hybrid(0, 3, 1)],
+            [hybrid_label(0, 0, 7), hybrid_label(0, 1, 0), hybrid_label(0, 2, 3), hybrid_label(0, 3, 1)],
             ["term 7", "switch 0", "PBFT 3", "term 1"]
         );
-        assert_eq!([hybrid(1, 6, 2), hybrid(2, 11, 3)], ["epoch 1, term 2", "epoch 2, PBFT 3"]);
-        let view = |epoch, number| of(ProtocolName::Pbft, epoch, epoch, number);
-        assert_eq!([view(0, 7), view(1, 0), view(2, 3)], ["view 7", "epoch 1, view 0", "epoch 2, view 3"]);
+        assert_eq!([hybrid_label(1, 6, 2), hybrid_label(2, 11, 3)], ["epoch 1, term 2", "epoch 2, PBFT 3"]);
+        let pbft_label = |epoch, number| label(ProtocolName::Pbft, epoch, epoch, number);
+        assert_eq!(
+            [pbft_label(0, 7), pbft_label(1, 0), pbft_label(2, 3)],
+            ["view 7", "epoch 1, view 0", "epoch 2, view 3"]
+        );
     }
 
     #[test]
@@ -335,17 +345,17 @@ mod tests {
         let mut summaries = Vec::new();
         for id in [5, 2, 4] {
             view.nodes.get_mut(&NodeId(id)).expect("it is there").is_byzantine = true;
-            summaries.push(byzantine_voters(&view).map(|byzantine| (byzantine.too_many, byzantine.text)));
+            summaries.push(byzantine_voters(&view));
         }
         assert_eq!(summaries[0], None, "a Byzantine non-voter does not count");
-        let some = summaries[1].clone().expect("one lies");
-        let many = summaries[2].clone().expect("two lie");
-        assert_eq!((some.0, many.0), (false, true));
-        assert_eq!(some.1, "n2 is Byzantine. Up to 1 of 4 can be tolerated, so all guarantees still hold.");
-        assert!(
-            many.1.starts_with("n2, n4 are Byzantine, but only 1 of 4 can be tolerated: no guarantee holds"),
-            "{}",
-            many.1
-        );
+
+        let tolerated = summaries[1].clone().expect("one voter is Byzantine");
+        assert!(!tolerated.too_many);
+        assert_eq!(tolerated.text, "n2 is Byzantine. Up to 1 of 4 can be tolerated, so all guarantees still hold.");
+
+        let exceeded = summaries[2].clone().expect("two voters are Byzantine");
+        assert!(exceeded.too_many);
+        let expected_start = "n2, n4 are Byzantine, but only 1 of 4 can be tolerated: no guarantee holds";
+        assert!(exceeded.text.starts_with(expected_start), "{}", exceeded.text);
     }
 }

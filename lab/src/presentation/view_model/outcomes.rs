@@ -24,21 +24,21 @@ pub struct OutcomeDisplay {
 
 /// Builds the display data for a response to a client.
 #[must_use]
-pub fn outcome(outcome: &Outcome) -> OutcomeDisplay {
-    display(outcome, OperationResult::ABSENT)
+pub fn outcome_display(outcome: &Outcome) -> OutcomeDisplay {
+    build_display(outcome, OperationResult::ABSENT)
 }
 
 /// Formats a response to a client for use in a sentence.
 pub(crate) fn outcome_phrase(outcome: &Outcome) -> String {
-    display(outcome, NO_VALUE).text
+    build_display(outcome, NO_VALUE).text
 }
 
-/// `absent` is the text for a key that has no value.
-fn display(outcome: &Outcome, absent: &str) -> OutcomeDisplay {
+/// `absent_text` is the text for a key that has no value.
+fn build_display(outcome: &Outcome, absent_text: &str) -> OutcomeDisplay {
     match outcome {
-        Outcome::Applied { result, .. } => applied(result, absent),
-        Outcome::Replied(reply) => applied(&reply.result, absent),
-        Outcome::NotLeader { leader } => OutcomeDisplay { glyph: Glyph::Minus, text: not_leader(*leader) },
+        Outcome::Applied { result, .. } => result_display(result, absent_text),
+        Outcome::Replied(reply) => result_display(&reply.result, absent_text),
+        Outcome::NotLeader { leader } => OutcomeDisplay { glyph: Glyph::Minus, text: not_leader_text(*leader) },
         Outcome::Overloaded => OutcomeDisplay { glyph: Glyph::Minus, text: "overloaded".into() },
         Outcome::Unknown => OutcomeDisplay { glyph: Glyph::Question, text: "unknown".into() },
         Outcome::TooLarge { bytes, limit } => {
@@ -52,23 +52,23 @@ fn display(outcome: &Outcome, absent: &str) -> OutcomeDisplay {
             }
         }
         Outcome::Read { consistency: ReadConsistency::Index | ReadConsistency::Lease, result, .. } => {
-            applied(result, absent)
+            result_display(result, absent_text)
         }
         Outcome::Read { consistency: ReadConsistency::Stale, result, .. } => {
-            let OutcomeDisplay { glyph, text: value } = applied(result, absent);
+            let OutcomeDisplay { glyph, text: value } = result_display(result, absent_text);
             OutcomeDisplay { glyph, text: text!("{value} (stale)", value) }
         }
     }
 }
 
-fn not_leader(leader: Option<NodeId>) -> String {
+fn not_leader_text(leader: Option<NodeId>) -> String {
     match leader {
         Some(leader) => text!("not the leader, try {leader}", leader),
         None => "not the leader".into(),
     }
 }
 
-fn applied(result: &[u8], absent: &str) -> OutcomeDisplay {
+fn result_display(result: &[u8], absent_text: &str) -> OutcomeDisplay {
     let (glyph, text) = match SessionResponse::decode(result) {
         Some(SessionResponse::Opened(_)) => (Glyph::Plus, "session opened".into()),
         Some(SessionResponse::Closed) => (Glyph::Plus, "session closed".into()),
@@ -80,7 +80,7 @@ fn applied(result: &[u8], absent: &str) -> OutcomeDisplay {
                 }
                 Some(CommandResult::Written { written, .. }) => (Glyph::Minus, written.to_string()),
                 Some(CommandResult::Item(Some(item))) => (Glyph::Plus, printable(&item.to_string())),
-                Some(CommandResult::Value(None) | CommandResult::Item(None)) => (Glyph::Plus, absent.into()),
+                Some(CommandResult::Value(None) | CommandResult::Item(None)) => (Glyph::Plus, absent_text.into()),
                 Some(CommandResult::Rejected(rejection)) => {
                     (Glyph::Minus, text!("rejected: {reason}", reason = rejection.to_string()))
                 }
@@ -100,7 +100,7 @@ fn applied(result: &[u8], absent: &str) -> OutcomeDisplay {
 
 /// An operation's outcome symbol and status text. The symbol is `None` before the first reply.
 #[must_use]
-pub fn operation(operation: &OperationView) -> (Option<Glyph>, &'static str) {
+pub fn operation_status(operation: &OperationView) -> (Option<Glyph>, &'static str) {
     match &operation.completion {
         None if operation.replies.is_empty() => (None, "awaiting response"),
         None => (Some(Glyph::Question), "unconfirmed"),

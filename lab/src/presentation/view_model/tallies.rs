@@ -38,7 +38,7 @@ pub fn tally_legend(view: &View) -> Option<&'static str> {
         let has_change = |node: &NodeView| node.log.iter().any(|entry| entry.kind == EntryKind::Configuration);
         return view.nodes.values().any(has_change).then_some("acknowledged the last entry, or voted");
     }
-    let mut replicas = view.nodes.values().filter_map(replica);
+    let mut replicas = view.nodes.values().filter_map(pbft_status);
     let checkpoints_matter = replicas.any(|replica| replica.checkpoint.0 > 0 || has_small_window(replica));
     checkpoints_matter.then_some("in use, or signed; h, H: watermarks")
 }
@@ -47,43 +47,47 @@ pub fn tally_legend(view: &View) -> Option<&'static str> {
 #[must_use]
 pub fn tallies(view: &View, id: NodeId) -> Vec<Tally> {
     let Some(node) = view.nodes.get(&id).filter(|node| is_running(node)) else { return Vec::new() };
-    if let Some(replica) = replica(node) {
-        let mut tallies = vec![window(replica)];
+    if let Some(replica) = pbft_status(node) {
+        let mut tallies = vec![watermark_tally(replica)];
         if replica.checkpoint.0 > 0 {
-            tallies.push(checkpoint(replica, &view.voters));
+            tallies.push(checkpoint_tally(replica, &view.voters));
         }
         return tallies;
     }
     let members = view.members_at(node);
     if members.is_joint() {
-        vec![configuration("old", &members.outgoing, id, node), configuration("new", &members.voters, id, node)]
+        vec![
+            configuration_tally("old", &members.outgoing, id, node),
+            configuration_tally("new", &members.voters, id, node),
+        ]
     } else {
-        vec![configuration("voters", &members.voters, id, node)]
+        vec![configuration_tally("voters", &members.voters, id, node)]
     }
 }
 
 /// A leader counts the `voters` that have its last entry, and a candidate those that voted for it (Raft paper, §6).
-fn configuration(title: &str, voters: &[NodeId], id: NodeId, node: &NodeView) -> Tally {
+fn configuration_tally(title: &str, voters: &[NodeId], id: NodeId, node: &NodeView) -> Tally {
     let status = &node.status;
-    let last = node.last_index();
-    let counts = |voter: NodeId| match status.role {
-        Role::Leader if voter == id => status.durable >= last,
-        Role::Leader => status.progress.iter().any(|progress| progress.node == voter && progress.matched >= last),
+    let last_index = node.last_index();
+    let is_counted = |voter: NodeId| match status.role {
+        Role::Leader if voter == id => status.durable >= last_index,
+        Role::Leader => status.progress.iter().any(|progress| progress.node == voter && progress.matched >= last_index),
         Role::PreCandidate | Role::Candidate => status.votes.contains(&(voter, true)),
         Role::Follower | Role::Learner | Role::Observer | Role::Edge => false,
     };
-    let items = node_items(voters, &counts);
+    let items = node_items(voters, &is_counted);
     if !matches!(status.role, Role::Leader | Role::PreCandidate | Role::Candidate) {
         return Tally { title: title.into(), items, result: String::new(), is_met: None };
     }
-    let count = items.iter().filter(|(_, counts)| *counts).count();
+
+    let count = items.iter().filter(|(_, is_counted)| *is_counted).count();
     let is_majority = count as u32 >= majority(voters.len() as u32);
     let result = if is_majority { "✓ majority" } else { "too few" };
     Tally { title: title.into(), items, result: result.into(), is_met: Some(is_majority) }
 }
 
 /// The sequence numbers between the watermarks (PBFT paper, §4.3).
-fn window(replica: &ReplicaStatus) -> Tally {
+fn watermark_tally(replica: &ReplicaStatus) -> Tally {
     let low = replica.stable.0;
     let high = replica.high_watermark.0;
     let is_used = |number| replica.slots.iter().any(|slot| slot.sequence.0 == number && slot.hash.is_some());
@@ -94,6 +98,7 @@ fn window(replica: &ReplicaStatus) -> Tally {
             items.push((text!("s{number}", number), is_used(number)));
         }
     }
+
     let is_full = is_used(high);
     let result = if replica.executed.0 >= high && replica.waiting > 0 {
         text!("H={high}, {count} waiting", high, count = replica.waiting)
@@ -105,7 +110,7 @@ fn window(replica: &ReplicaStatus) -> Tally {
 }
 
 /// The signers of the replica's latest checkpoint.
-fn checkpoint(replica: &ReplicaStatus, voters: &[NodeId]) -> Tally {
+fn checkpoint_tally(replica: &ReplicaStatus, voters: &[NodeId]) -> Tally {
     let is_stable = replica.checkpoint <= replica.stable;
     Tally {
         title: text!("checkpoint s{number}", number = replica.checkpoint.0),
@@ -115,8 +120,8 @@ fn checkpoint(replica: &ReplicaStatus, voters: &[NodeId]) -> Tally {
     }
 }
 
-fn node_items(nodes: &[NodeId], counts: &dyn Fn(NodeId) -> bool) -> Vec<(String, bool)> {
-    nodes.iter().map(|node| (node.to_string(), counts(*node))).collect()
+fn node_items(nodes: &[NodeId], is_counted: &dyn Fn(NodeId) -> bool) -> Vec<(String, bool)> {
+    nodes.iter().map(|node| (node.to_string(), is_counted(*node))).collect()
 }
 
 fn has_small_window(replica: &ReplicaStatus) -> bool {
@@ -124,6 +129,6 @@ fn has_small_window(replica: &ReplicaStatus) -> bool {
     (1..=MAX_ITEMS as u64).contains(&size)
 }
 
-fn replica(node: &NodeView) -> Option<&ReplicaStatus> {
+fn pbft_status(node: &NodeView) -> Option<&ReplicaStatus> {
     if let Detail::Pbft(replica) = node.status.detail.as_deref()? { Some(replica) } else { None }
 }

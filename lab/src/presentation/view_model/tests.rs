@@ -33,19 +33,20 @@ fn log_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
 fn operator_entry_displays_as_membership_change() {
     let payload = Bytes::from_static(b"members\0 and what it asks for");
     let request = Entry { client: ClientId::OPERATOR, ..log_entry(3, EntryKind::Command, payload) };
-    let display = entry(request.borrowed());
+    let display = entry_display(request.borrowed());
     assert_eq!((display.label.as_str(), display.class), ("members", EntryClass::Configuration));
     assert_eq!(display.text, "a membership change (request #4 of the operator)");
 }
 
-fn set(key: &str, value: &str) -> Bytes {
+fn set_payload(key: &str, value: &str) -> Bytes {
     let command = Operation::Set { key: key.into(), value: value.into() }.encode();
     Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode()
 }
 
 fn append_display(indexes: core::ops::RangeInclusive<u64>) -> MessageDisplay {
-    let entries: Entries = indexes.map(|index| Arc::new(log_entry(index, EntryKind::Command, set("x", "1")))).collect();
-    peer(&AnyMessage::Raft(Message::AppendEntries(AppendEntries {
+    let entries: Entries =
+        indexes.map(|index| Arc::new(log_entry(index, EntryKind::Command, set_payload("x", "1")))).collect();
+    peer_message_display(&AnyMessage::Raft(Message::AppendEntries(AppendEntries {
         term: Term(2),
         prev_log_index: LogIndex(2),
         prev_log_term: Term(1),
@@ -83,11 +84,12 @@ fn empty_append_displays_as_heartbeat() {
 fn replies_are_hollow_and_show_outcome() {
     for (granted, glyph) in [(true, Glyph::Plus), (false, Glyph::Minus)] {
         let reply = RequestVoteReply { term: Term(2), vote_granted: granted };
-        let display = peer(&AnyMessage::Raft(Message::RequestVoteReply(reply)));
+        let display = peer_message_display(&AnyMessage::Raft(Message::RequestVoteReply(reply)));
         assert_eq!((display.shape, display.filled, display.glyph), (Shape::Diamond, false, Some(glyph)));
     }
+
     let outcome = AppendOutcome::Conflict { rejected: LogIndex(5), term: None, first: LogIndex(3) };
-    let display = peer(&AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply {
+    let display = peer_message_display(&AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply {
         term: Term(2),
         outcome,
         round: 1,
@@ -107,7 +109,7 @@ fn message_kinds_are_distinct_without_colour() {
         MessageKind::PreVoteRequest,
         MessageKind::PreVoteReply,
         MessageKind::ClientRequest,
-        MessageKind::ClientAnswer,
+        MessageKind::ClientResponse,
         MessageKind::Snapshot,
         MessageKind::SnapshotReply,
     ];
@@ -119,30 +121,37 @@ fn message_kinds_are_distinct_without_colour() {
 
 #[test]
 fn entry_labels_decode_sessions_and_commands() {
-    assert_eq!(entry(log_entry(1, EntryKind::NoOp, Bytes::new()).borrowed()).label, "no-op");
-    assert_eq!(entry(log_entry(1, EntryKind::Command, Payload::Open.encode()).borrowed()).label, "open c1");
-    let command = entry(log_entry(1, EntryKind::Command, set("x", "1")).borrowed());
+    let display_of = |kind, payload: Bytes| entry_display(log_entry(1, kind, payload).borrowed());
+    assert_eq!(display_of(EntryKind::NoOp, Bytes::new()).label, "no-op");
+    assert_eq!(display_of(EntryKind::Command, Payload::Open.encode()).label, "open c1");
+
+    let command = display_of(EntryKind::Command, set_payload("x", "1"));
     assert_eq!((command.label.as_str(), command.text.as_str()), ("x=1", "set x = 1 (request #4 of c1)"));
-    assert_eq!(entry(log_entry(1, EntryKind::Command, set("x", "a long value")).borrowed()).label, "x=a long …");
-    assert_eq!(entry(log_entry(1, EntryKind::Command, vec![9; 5].into()).borrowed()).label, "5 B");
-    assert_eq!(entry(log_entry(1, EntryKind::Command, "evidence".into()).borrowed()).label, "evidence");
+    assert_eq!(display_of(EntryKind::Command, set_payload("x", "a long value")).label, "x=a long …");
+
+    let undecodable_payload = Bytes::from(vec![9; 5]);
+    assert_eq!(display_of(EntryKind::Command, undecodable_payload).label, "5 B");
+    assert_eq!(display_of(EntryKind::Command, "evidence".into()).label, "evidence");
 }
 
 #[test]
 fn crashed_leader_has_no_crown() {
-    assert_eq!(role(ProtocolName::Raft, Liveness::Up, Role::Leader).ring, RingStyle::Crowned);
-    let crashed = role(ProtocolName::Raft, Liveness::Crashed, Role::Leader);
+    assert_eq!(role_display(ProtocolName::Raft, Liveness::Up, Role::Leader).ring, RingStyle::Crowned);
+    let crashed = role_display(ProtocolName::Raft, Liveness::Crashed, Role::Leader);
     assert_eq!((crashed.ring, crashed.text), (RingStyle::Crossed, "crashed"));
 }
 
 #[test]
 fn outcome_glyphs_distinguish_success_failure_unknown() {
     let result = SessionResponse::Result(CommandResult::Value(Some("1".into())).encode()).encode();
-    let ok = outcome(&Outcome::Applied { index: LogIndex(3), result });
-    assert_eq!((ok.glyph, ok.text.as_str()), (Glyph::Plus, "1"));
-    let rejected = outcome(&Outcome::NotLeader { leader: Some(NodeId(2)) });
+    let success = outcome_display(&Outcome::Applied { index: LogIndex(3), result });
+    assert_eq!((success.glyph, success.text.as_str()), (Glyph::Plus, "1"));
+
+    let rejected = outcome_display(&Outcome::NotLeader { leader: Some(NodeId(2)) });
     assert_eq!((rejected.glyph, rejected.text.as_str()), (Glyph::Minus, "not the leader, try n2"));
-    assert_eq!(outcome(&Outcome::Unknown).glyph, Glyph::Question);
-    let evicted = outcome(&Outcome::Applied { index: LogIndex(3), result: SessionResponse::NoSession.encode() });
+    assert_eq!(outcome_display(&Outcome::Unknown).glyph, Glyph::Question);
+
+    let evicted =
+        outcome_display(&Outcome::Applied { index: LogIndex(3), result: SessionResponse::NoSession.encode() });
     assert_eq!(evicted.glyph, Glyph::Minus, "nothing was executed");
 }

@@ -3,12 +3,12 @@
 use crate::view::{NodeView, View};
 
 /// The number of steps from no threat to the highest level.
-pub const STEPS: u8 = 4;
+pub const THREAT_STEPS: u8 = 4;
 
 /// A replica's threat level, for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ThreatDisplay {
-    /// From 0 up to [`STEPS`].
+    /// From 0 up to [`THREAT_STEPS`].
     pub step: u8,
     /// The level's name.
     pub level: &'static str,
@@ -18,7 +18,7 @@ pub struct ThreatDisplay {
 
 /// A node's threat level; `None` if its protocol has none or the node does not run.
 #[must_use]
-pub fn threat(view: &View, node: &NodeView) -> Option<ThreatDisplay> {
+pub fn threat_display(view: &View, node: &NodeView) -> Option<ThreatDisplay> {
     if !super::is_running(node) {
         return None;
     }

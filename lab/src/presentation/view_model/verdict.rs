@@ -6,13 +6,13 @@
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::{NodeId, Time};
 
-use crate::protocols::replica::describe::offence;
+use crate::protocols::replica::describe::describe_offence;
 use crate::text::text;
 use crate::view::{NodeView, View};
 
 /// Display data for a conviction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VerdictDisplay {
+pub struct ConvictionDisplay {
     /// When the first honest node applied the conviction.
     pub at: Time,
     /// A sentence with the offence, the violated rule, and the nodes that know of the conviction.
@@ -21,14 +21,15 @@ pub struct VerdictDisplay {
 
 /// The conviction of `culprit`; `None` if it has not been convicted.
 #[must_use]
-pub fn verdict(view: &View, culprit: NodeId) -> Option<VerdictDisplay> {
+pub fn conviction_display(view: &View, culprit: NodeId) -> Option<ConvictionDisplay> {
     let convicted = view.convicted.get(&culprit)?;
-    let (description, paper) = offence(convicted.conviction.offence);
+    let (description, paper) = describe_offence(convicted.conviction.offence);
     let has_conviction = |node: &NodeView| {
         let convictions = node.status.detail.as_deref().map(Detail::convictions).unwrap_or_default();
         convictions.iter().any(|conviction| conviction.culprit == culprit)
     };
     let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| has_conviction(node)).map(|(id, _)| *id).collect();
+
     let sentence = text!(
         "The cluster has convicted {culprit}: it {offence} ({paper}). {first} applied the conviction first; known to \
          {nodes}.",
@@ -38,7 +39,7 @@ pub fn verdict(view: &View, culprit: NodeId) -> Option<VerdictDisplay> {
         first = convicted.by,
         nodes
     );
-    Some(VerdictDisplay { at: convicted.at, text: sentence })
+    Some(ConvictionDisplay { at: convicted.at, text: sentence })
 }
 
 #[cfg(test)]
@@ -51,19 +52,18 @@ mod tests {
 
     use super::*;
 
-    fn conviction_report(by: NodeId, at: u64, culprit: NodeId) -> Record {
+    fn conviction_report(reporter: NodeId, at: Time, culprit: NodeId) -> Record {
         let evidence = Hash256::of(b"two words");
         let conviction = Conviction { culprit, offence: Offence::TwoValues, evidence, instance: 0 };
         let detail =
             Detail::Pbft(pbft::ReplicaStatus { convictions: vec![conviction], ..pbft::ReplicaStatus::default() });
         let status = NodeStatus { detail: Some(Box::new(detail)), ..NodeStatus::default() };
-        let id = RecordId { origin: NodeId(0), sequence: at };
-        let at = Time(at);
+        let id = RecordId { origin: NodeId(0), sequence: at.0 };
         Record {
             id,
             cause: None,
             at,
-            node: Some(by),
+            node: Some(reporter),
             mono: MonoTime(0),
             body: Body::Status(status.into()),
             evaluations: Vec::new(),
@@ -74,17 +74,19 @@ mod tests {
     fn verdict_uses_first_honest_report() {
         let mut view = View::default();
         view.nodes.extend((1..=4).map(|id| (NodeId(id), NodeView { is_byzantine: id == 1, ..NodeView::default() })));
-        view.fold(&conviction_report(NodeId(1), 1, NodeId(4)));
-        assert_eq!(verdict(&view, NodeId(4)), None, "a Byzantine node's report is ignored");
-        view.fold(&conviction_report(NodeId(3), 2, NodeId(1)));
-        view.fold(&conviction_report(NodeId(2), 3, NodeId(1)));
-        view.fold(&conviction_report(NodeId(2), 4, NodeId(9)));
+        view.fold(&conviction_report(NodeId(1), Time(1), NodeId(4)));
+        assert_eq!(conviction_display(&view, NodeId(4)), None, "a Byzantine node's report is ignored");
+
+        view.fold(&conviction_report(NodeId(3), Time(2), NodeId(1)));
+        view.fold(&conviction_report(NodeId(2), Time(3), NodeId(1)));
+        view.fold(&conviction_report(NodeId(2), Time(4), NodeId(9)));
         assert_eq!(view.convicted.len(), 1, "nodes that are not there are not convicted");
-        let display = verdict(&view, NodeId(1)).expect("n1 is convicted");
+
+        let display = conviction_display(&view, NodeId(1)).expect("n1 is convicted");
         assert_eq!(display.at, Time(2));
         let sentence = "The cluster has convicted n1: it signed two batches for one sequence number of one view (PBFT \
             §4.2). n3 applied the conviction first; known to n3.";
         assert_eq!(display.text, sentence, "n2's latest status lists another conviction");
-        assert_eq!(verdict(&view, NodeId(2)), None);
+        assert_eq!(conviction_display(&view, NodeId(2)), None);
     }
 }

@@ -23,32 +23,37 @@ pub struct VoteTag {
 
 /// All vote targets at one time, sorted so that their letters are the same for every viewer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct VoteTags(Vec<(u64, VoteTag)>);
+pub struct VoteTags {
+    /// Each target with the protocol instance that it belongs to.
+    targets: Vec<(u64, VoteTag)>,
+}
 
 impl VoteTags {
     /// Collects the vote targets of these messages.
     #[must_use]
-    pub fn of<'a>(displays: impl Iterator<Item = &'a MessageDisplay>) -> Self {
-        Self::sorted(displays.filter_map(|display| Some((instance(display.term), display.vote_tag?))).collect())
+    pub fn from_messages<'a>(displays: impl Iterator<Item = &'a MessageDisplay>) -> Self {
+        let targets = displays.filter_map(|display| Some((instance_of(display.term), display.vote_tag?)));
+        Self::sorted(targets.collect())
     }
 
     /// Collects the proposals that replicas have accepted and the vote targets of messages in flight.
     #[must_use]
-    pub fn at(view: &View) -> Self {
-        let mut targets = Vec::new();
+    pub fn from_view(view: &View) -> Self {
         // Only a Byzantine node proposes two values for one position.
         if !view.is_bft() {
             return Self::default();
         }
+
+        let mut targets = Vec::new();
         for node in view.nodes.values().filter(|node| is_running(node)) {
             let accepted = (view.presentation().vote_tags)(node);
             targets.extend(accepted.into_iter().map(|target| (node.status.term.instance(), target)));
         }
         for message in view.messages.values() {
             if let Content::Peer(message) = &message.content {
-                let display = super::peer(message);
+                let display = super::peer_message_display(message);
                 if let Some(target) = display.vote_tag {
-                    targets.push((instance(display.term), target));
+                    targets.push((instance_of(display.term), target));
                 }
             }
         }
@@ -58,7 +63,7 @@ impl VoteTags {
     fn sorted(mut targets: Vec<(u64, VoteTag)>) -> Self {
         targets.sort_unstable();
         targets.dedup();
-        Self(targets)
+        Self { targets }
     }
 
     /// A vote's label: its sequence number, and a letter if there are conflicting batches.
@@ -77,9 +82,9 @@ impl VoteTags {
     pub fn letter(&self, display: &MessageDisplay) -> Option<char> {
         let target = display.vote_tag?;
         let has_same_position = |(other_instance, other): &&(u64, VoteTag)| {
-            *other_instance == instance(display.term) && other.number == target.number
+            *other_instance == instance_of(display.term) && other.number == target.number
         };
-        let rivals: Vec<&VoteTag> = self.0.iter().filter(has_same_position).map(|(_, other)| other).collect();
+        let rivals: Vec<&VoteTag> = self.targets.iter().filter(has_same_position).map(|(_, other)| other).collect();
         if rivals.len() < 2 {
             return None;
         }
@@ -95,7 +100,7 @@ impl VoteTags {
     }
 }
 
-fn instance(term: Option<Term>) -> u64 {
+fn instance_of(term: Option<Term>) -> u64 {
     term.map_or(0, Term::instance)
 }
 
@@ -108,12 +113,12 @@ mod tests {
     fn conflicting_votes_get_order_independent_tags() {
         let vote = |index, hash| MessageDisplay {
             vote_tag: Some(VoteTag { prefix: "s", number: index, hash: Hash256([hash; 32]) }),
-            ..MessageKind::Prepare.display("", &[]).in_term(Term(0))
+            ..MessageKind::Prepare.display("", &[]).with_term(Term(0))
         };
         let votes = [vote(5, 9), vote(6, 1), vote(5, 2), vote(5, 9)];
         let tags = |targets: &VoteTags| votes.each_ref().map(|vote| targets.tag(vote).expect("it votes"));
-        assert_eq!(tags(&VoteTags::of(votes.iter())), ["s5B", "s6", "s5A", "s5B"]);
-        assert_eq!(tags(&VoteTags::of(votes.iter().rev())), ["s5B", "s6", "s5A", "s5B"]);
+        assert_eq!(tags(&VoteTags::from_messages(votes.iter())), ["s5B", "s6", "s5A", "s5B"]);
+        assert_eq!(tags(&VoteTags::from_messages(votes.iter().rev())), ["s5B", "s6", "s5A", "s5B"]);
         assert_eq!(VoteTags::default().tag(&votes[1]).as_deref(), Some("s6"));
     }
 }

@@ -39,7 +39,7 @@ impl Replica for HotStuff<Switches> {
 }
 
 /// Updates the coverage counters for an event.
-pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+pub(crate) fn count_event(event: &Event, coverage: &mut Coverage) {
     match event {
         Event::CertificateFormed { .. } => coverage.certificates += 1,
         Event::VoteCounted { in_timeout: true, .. } => coverage.late_votes += 1,

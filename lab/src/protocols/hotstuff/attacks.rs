@@ -30,15 +30,15 @@ const MAX_VIEW_INCREASE: u64 = 1_000;
 impl Attackable for HotStuff<Switches> {
     fn attack(attack: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
         match attack {
-            Attack::BadParent => bad_parent(message, attacker),
+            Attack::BadParent => propose_with_bad_parent(message, attacker),
             Attack::VoteTwice => vote_twice(message, attacker),
-            Attack::OtherCluster => for_other_cluster(message, attacker).map(|message| vec![message]),
-            Attack::Inflate => inflate(message, attacker),
-            Attack::Forge => forge(message, attacker),
-            Attack::ForgeRival => rival::forged(message, attacker),
-            Attack::SignThrice => rival::signed_thrice(message, attacker),
-            Attack::Rename => rival::renamed(message, attacker),
-            Attack::FalseTime => rival::with_zero_log_time(message, attacker),
+            Attack::OtherCluster => sign_for_other_cluster(message, attacker).map(|message| vec![message]),
+            Attack::Inflate => add_inflated_view(message, attacker),
+            Attack::Forge => add_forged_certificate(message, attacker),
+            Attack::ForgeRival => rival::fork_with_forged_signatures(message, attacker),
+            Attack::SignThrice => rival::fork_with_repeated_signature(message, attacker),
+            Attack::Rename => rival::fork_with_relabelled_qc(message, attacker),
+            Attack::FalseTime => rival::propose_with_zero_log_time(message, attacker),
             Attack::OmitBlock => tail_fork::skip_parent(message, attacker),
             _ => None,
         }
@@ -50,7 +50,7 @@ impl Attackable for HotStuff<Switches> {
                 tail_fork::fork_after_timeouts(timeout.view, attacker).unwrap_or_default()
             }
             (Attack::VoteAll, Message::Proposal(proposal)) => {
-                let vote = vote(proposal.block.view(), proposal.block.hash(), attacker);
+                let vote = sign_vote(proposal.block.view(), proposal.block.hash(), attacker);
                 match attacker.plan.quorum.primary_of(vote.view) {
                     Some(leader) if leader != attacker.me => vec![(leader, Message::Vote(vote))],
                     _ => Vec::new(),
@@ -65,23 +65,23 @@ impl Attackable for HotStuff<Switches> {
     }
 }
 
-pub(super) fn domain(attacker: &Attacker<'_, Replica>) -> Domain {
+pub(super) fn signing_domain(attacker: &Attacker<'_, Replica>) -> Domain {
     attacker.config.domain()
 }
 
-fn vote_in_domain(domain: &Domain, view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
+fn sign_vote_in_domain(domain: &Domain, view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
     let names_view = attacker.config.rules.on(Rule::HotStuffCertificateNamesView);
     let signature = attacker.sign(&vote_statement(domain, view, &block, names_view));
     Vote { view, block, signature }
 }
 
-pub(super) fn vote(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
-    vote_in_domain(&domain(attacker), view, block, attacker)
+pub(super) fn sign_vote(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
+    sign_vote_in_domain(&signing_domain(attacker), view, block, attacker)
 }
 
 /// A forged quorum certificate for a block that has no votes.
 fn forged_certificate(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Arc<QuorumCertificate> {
-    let domain = domain(attacker);
+    let domain = signing_domain(attacker);
     let names_view = attacker.config.rules.on(Rule::HotStuffCertificateNamesView);
     let certificate = attacker.certificate(|_| vote_statement(&domain, view, &block, names_view));
     Arc::new(QuorumCertificate { view, block, certificate })
@@ -101,44 +101,48 @@ fn proposed_block(message: &Message) -> Option<&Arc<Block>> {
     }
 }
 
-fn bad_parent(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+fn propose_with_bad_parent(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let Message::Proposal(honest) = message else { return None };
     let block = &honest.block;
     if attacker.plan.quorum.primary_of(block.view()) != Some(attacker.me) {
         return None;
     }
-    let highest = block.justify();
-    let older: Vec<_> = known_blocks(attacker).into_iter().map(|block| Arc::clone(block.justify())).collect();
-    let older = older.into_iter().filter(|other| other.view < highest.view).max_by_key(|other| other.view);
-    let justify = match (attacker.rng.below(3), older) {
-        (0, Some(older)) => older,
-        (1, _) => Arc::new(QuorumCertificate { view: highest.view, block: block.hash(), ..highest.as_ref().clone() }),
+    let highest_qc = block.justify();
+    let known_qcs: Vec<_> = known_blocks(attacker).into_iter().map(|block| Arc::clone(block.justify())).collect();
+    let older_qc = known_qcs.into_iter().filter(|qc| qc.view < highest_qc.view).max_by_key(|qc| qc.view);
+
+    // Choose at random between an outdated QC, a QC for the wrong block, and the genesis QC.
+    let justify = match (attacker.rng.below(3), older_qc) {
+        (0, Some(older_qc)) => older_qc,
+        (1, _) => {
+            Arc::new(QuorumCertificate { view: highest_qc.view, block: block.hash(), ..highest_qc.as_ref().clone() })
+        }
         (_, _) => Arc::new(QuorumCertificate::genesis()),
     };
     let forgery = Block::new(block.view(), justify, block.batch().clone());
     if forgery.hash() == block.hash() {
         return None;
     }
-    Some(vec![propose(forgery, honest, attacker)])
+    Some(vec![sign_proposal(forgery, honest, attacker)])
 }
 
-fn propose(block: Block, honest: &Proposal, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let signature = attacker.sign(&proposal_statement(&domain(attacker), block.view(), &block.hash()));
+fn sign_proposal(block: Block, honest: &Proposal, attacker: &mut Attacker<'_, Replica>) -> Message {
+    let signature = attacker.sign(&proposal_statement(&signing_domain(attacker), block.view(), &block.hash()));
     Message::Proposal(Arc::new(Proposal { block: Arc::new(block), signature, entered_by: honest.entered_by.clone() }))
 }
 
 fn vote_twice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let Message::Vote(honest) = message else { return None };
-    let others = known_blocks(attacker);
-    let other = others.iter().rev().map(|block| block.hash()).find(|hash| *hash != honest.block);
-    let other = other.unwrap_or_else(|| Hash256::of(&honest.block.0));
-    let second = Message::Vote(vote(honest.view, other, attacker));
-    Some(if attacker.one_in(2) { vec![message.clone(), second] } else { vec![second, message.clone()] })
+    let blocks = known_blocks(attacker);
+    let other_hash = blocks.iter().rev().map(|block| block.hash()).find(|hash| *hash != honest.block);
+    let other_hash = other_hash.unwrap_or_else(|| Hash256::of(&honest.block.0));
+    let second_vote = Message::Vote(sign_vote(honest.view, other_hash, attacker));
+    Some(if attacker.one_in(2) { vec![message.clone(), second_vote] } else { vec![second_vote, message.clone()] })
 }
 
 /// Signs the message for another cluster.
-fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
-    let own_domain = domain(attacker);
+fn sign_for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let own_domain = signing_domain(attacker);
     let other_domain = Domain { cluster: own_domain.cluster.wrapping_add(1), ..own_domain };
     Some(match message {
         Message::Proposal(honest) => {
@@ -146,7 +150,7 @@ fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) ->
                 attacker.sign(&proposal_statement(&other_domain, honest.block.view(), &honest.block.hash()));
             Message::Proposal(Arc::new(Proposal { signature, ..honest.as_ref().clone() }))
         }
-        Message::Vote(honest) => Message::Vote(vote_in_domain(&other_domain, honest.view, honest.block, attacker)),
+        Message::Vote(honest) => Message::Vote(sign_vote_in_domain(&other_domain, honest.view, honest.block, attacker)),
         Message::Timeout(honest) => {
             let signature = attacker.sign(&timeout_statement(&other_domain, honest.view, honest.high.view));
             Message::Timeout(Box::new(Timeout { signature, ..honest.as_ref().clone() }))
@@ -160,14 +164,14 @@ fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) ->
 }
 
 /// Adds a message for a view far ahead.
-fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+fn add_inflated_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let increase = 1 + attacker.rng.below(MAX_VIEW_INCREASE);
     let inflated = |view: Term| Term(view.0.saturating_add(increase).min(Term::MAX.0 - 1));
     let forgery = match message {
-        Message::Vote(honest) => Message::Vote(vote(inflated(honest.view), honest.block, attacker)),
+        Message::Vote(honest) => Message::Vote(sign_vote(inflated(honest.view), honest.block, attacker)),
         Message::Timeout(honest) => {
             let view = inflated(honest.view);
-            let signature = attacker.sign(&timeout_statement(&domain(attacker), view, honest.high.view));
+            let signature = attacker.sign(&timeout_statement(&signing_domain(attacker), view, honest.high.view));
             Message::Timeout(Box::new(Timeout { view, signature, ..honest.as_ref().clone() }))
         }
         Message::Proposal(honest) if attacker.plan.quorum.primary_of(honest.block.view()) == Some(attacker.me) => {
@@ -176,7 +180,7 @@ fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Ve
                 Arc::clone(honest.block.justify()),
                 honest.block.batch().clone(),
             );
-            propose(block, honest, attacker)
+            sign_proposal(block, honest, attacker)
         }
         _ => return None,
     };
@@ -184,7 +188,7 @@ fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Ve
 }
 
 /// Adds a forged certificate.
-fn forge(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+fn add_forged_certificate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let forgery = match message {
         Message::Vote(honest) => {
             Message::Certificate(forged_certificate(honest.view, Hash256::of(&honest.block.0), attacker))
@@ -192,9 +196,9 @@ fn forge(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<
         Message::Proposal(honest) if attacker.plan.quorum.primary_of(honest.block.view()) == Some(attacker.me) => {
             let justify =
                 forged_certificate(honest.block.justify().view, Hash256::of(&honest.block.hash().0), attacker);
-            propose(Block::new(honest.block.view(), justify, honest.block.batch().clone()), honest, attacker)
+            sign_proposal(Block::new(honest.block.view(), justify, honest.block.batch().clone()), honest, attacker)
         }
-        Message::Timeout(honest) => forged_timeouts(honest, attacker),
+        Message::Timeout(honest) => forged_timeout_certificate(honest, attacker),
         Message::Checkpoint(honest) => forged_checkpoint(honest.checkpoint, attacker),
         _ => return None,
     };
@@ -210,13 +214,14 @@ fn forged_evidence(message: &Message, attacker: &mut Attacker<'_, Replica>) -> O
     if !attacker.config.settings.evidence {
         return None;
     }
-    let vote = |block| Attestation::Vote(BlockId { view: *view, block });
-    frame(&domain(attacker), [vote(*block), vote(Hash256::of(&block.0))], attacker).map(Message::Evidence)
+    let attestation = |block| Attestation::Vote(BlockId { view: *view, block });
+    frame(&signing_domain(attacker), [attestation(*block), attestation(Hash256::of(&block.0))], attacker)
+        .map(Message::Evidence)
 }
 
 /// A forged timeout certificate for the next view.
-fn forged_timeouts(honest: &Timeout, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let domain = domain(attacker);
+fn forged_timeout_certificate(honest: &Timeout, attacker: &mut Attacker<'_, Replica>) -> Message {
+    let domain = signing_domain(attacker);
     let view = honest.view.next();
     let high = honest.high.view;
     let certificate = attacker.certificate(|_| timeout_statement(&domain, view, high));
@@ -225,10 +230,11 @@ fn forged_timeouts(honest: &Timeout, attacker: &mut Attacker<'_, Replica>) -> Me
 }
 
 fn forged_checkpoint(mut checkpoint: Checkpoint, attacker: &mut Attacker<'_, Replica>) -> Message {
+    // Claim the next checkpoint, with a state that no replica has.
     checkpoint.sequence.0 += u64::from(attacker.config.settings.checkpoint_interval);
     checkpoint.index.0 += 1;
     checkpoint.digest.0 ^= 1;
-    let domain = domain(attacker);
+    let domain = signing_domain(attacker);
     let certificate = attacker.certificate(|_| checkpoint.statement(&domain));
     Message::Stable(Box::new(StableCheckpoint { checkpoint, certificate }))
 }

@@ -10,16 +10,19 @@ use quorumscope_core::record::{AnyHard, Detail};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::presentation::view_model::{self, Block, Board, CommitChain, Tree, is_running};
-use crate::protocols::replica::board::requests;
+use crate::protocols::replica::board::format_request_count;
 use crate::text::{list, text};
 use crate::view::View;
 
 /// Builds the tree of the newest `max_views` views.
-pub(super) fn tree(view: &View, max_views: usize) -> Board {
+pub(super) fn block_tree(view: &View, max_views: usize) -> Board {
     let replicas = voting_replicas(view);
     let all_blocks = replicas.iter().flat_map(|(_, replica)| &replica.blocks);
     let views = small_sort::distinct(all_blocks.clone().map(|block| block.view));
-    let first_view = views.len().checked_sub(max_views).and_then(|skip| views.get(skip)).copied().unwrap_or(Term(0));
+    let first_view = match views.len().checked_sub(max_views) {
+        Some(omitted_views) => views.get(omitted_views).copied().unwrap_or(Term(0)),
+        None => Term(0),
+    };
     let recent_blocks = all_blocks.filter(|block| block.view >= first_view);
     let block_ids = small_sort::distinct(recent_blocks.map(|block| (block.view, block.hash)));
 
@@ -30,11 +33,12 @@ pub(super) fn tree(view: &View, max_views: usize) -> Board {
         let Some((_, status)) = copies.first() else { continue };
         let parent = block_ids.iter().take(index).position(|(_, hash)| *hash == status.parent);
         let parent_view = parent.and_then(|parent| block_ids.get(parent)).map(|(view, _)| *view);
+
         let mut block = Block {
             term: *term,
-            twin: block_ids.iter().take(index).filter(|(view, _)| view == term).map(|_| 1).sum(),
+            twin: block_ids.iter().take(index).filter(|(view, _)| view == term).count() as u32,
             parent,
-            commands: commands(view, status),
+            commands: request_labels(view, status),
             certified: copies.iter().any(|(_, block)| block.certified),
             committed: copies.iter().filter(|(_, block)| block.committed).map(|(id, _)| *id).collect(),
             locked: matching_replicas(&replicas, &|replica| replica.lock.block == *hash),
@@ -45,7 +49,7 @@ pub(super) fn tree(view: &View, max_views: usize) -> Board {
         block.term = block.term.in_instance(view.epoch);
         blocks.push(block);
     }
-    Board::Tree(Tree { proof: chain_of_three(&blocks), blocks })
+    Board::Tree(Tree { proof: commit_chain(&blocks), blocks })
 }
 
 /// The running voters of the newest epoch. Views restart in each epoch, so one tree cannot show two epochs.
@@ -70,25 +74,25 @@ fn matching_replicas(replicas: &[(NodeId, &ReplicaStatus)], predicate: &dyn Fn(&
 }
 
 /// The labels of a block's requests, from any replica that stores it.
-fn commands(view: &View, block: &BlockStatus) -> Vec<String> {
+fn request_labels(view: &View, block: &BlockStatus) -> Vec<String> {
     if block.requests == 0 {
         return Vec::new();
     }
-    let stored = view.nodes.values().find_map(|node| match &node.hard {
-        Some(AnyHard::HotStuff(hard)) => hard.blocks.iter().rfind(|stored| stored.hash() == block.hash),
+    let stored_block = view.nodes.values().find_map(|node| match &node.hard {
+        Some(AnyHard::HotStuff(hard)) => hard.blocks.iter().rfind(|stored_block| stored_block.hash() == block.hash),
         _ => None,
     });
-    match stored.map(|stored| stored.batch().entries(LogIndex::ZERO, block.view)) {
-        Some(entries) => entries.iter().map(|entry| view_model::entry(entry).label).collect(),
-        None => vec![requests(block.requests)],
+    match stored_block.map(|stored_block| stored_block.batch().entries(LogIndex::ZERO, block.view)) {
+        Some(entries) => entries.iter().map(|entry| view_model::entry_display(entry).label).collect(),
+        None => vec![format_request_count(block.requests)],
     }
 }
 
 /// The newest committed block with its certified child and grandchild, if their views are consecutive (§5).
-fn chain_of_three(blocks: &[Block]) -> Option<CommitChain> {
+fn commit_chain(blocks: &[Block]) -> Option<CommitChain> {
     let certified_child = |parent: usize| {
-        let follows = |block: &Block| block.parent == Some(parent) && block.term.0 == blocks[parent].term.0 + 1;
-        blocks.iter().position(|block| block.certified && follows(block))
+        let is_direct_child = |block: &Block| block.parent == Some(parent) && block.term.0 == blocks[parent].term.0 + 1;
+        blocks.iter().position(|block| block.certified && is_direct_child(block))
     };
     let first = blocks.iter().rposition(|block| !block.committed.is_empty())?;
     let sentence =
@@ -105,7 +109,7 @@ fn find_block(replica: &ReplicaStatus, hash: Hash256) -> Option<&BlockStatus> {
 }
 
 fn describe_block(block: &Block, request_count: u64, parent: Option<Term>, replica_count: usize) -> String {
-    let mut contents = requests(request_count);
+    let mut contents = format_request_count(request_count);
     if request_count > 0 && block.commands != [contents.clone()] {
         contents = format!("{contents} ({})", block.commands.join(", "));
     }
@@ -118,6 +122,7 @@ fn describe_block(block: &Block, request_count: u64, parent: Option<Term>, repli
         ),
         None => text!("block of view {view}: {requests}", view = block.term.0, requests = contents),
     };
+
     if block.certified {
         text.push_str("; certified");
     }

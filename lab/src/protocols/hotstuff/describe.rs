@@ -4,13 +4,13 @@ use quorumscope_core::protocols::hotstuff::{Event, IgnoreReason, ViewReason, Vot
 use quorumscope_core::rules::Rule;
 
 use super::present::PRESENTATION;
-use crate::presentation::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
+use crate::presentation::describe::{CommitProof, Description, Rationale, RoleCause, Succession, bind};
 use crate::presentation::lanes::Track;
 use crate::presentation::timeline::MarkKind;
-use crate::protocols::replica::describe::{CHECKPOINT, bad_state, forged};
+use crate::protocols::replica::describe::{CHECKPOINT, describe_forged_message, describe_invalid_state};
 use crate::text::Count::{Blocks, Bytes, Requests};
 
-const ROTATE: Rationale =
+const LEADER_ROTATION: Rationale =
     Rationale("Each [[view]] has a different leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
 const CHAIN: Rationale = Rationale(
     "Each [[block]] carries the [[certificate|quorum certificate]] of its parent: one vote serves three phases of three blocks.",
@@ -29,7 +29,7 @@ const ONE_VOTE: Rationale =
     Rationale("Two votes in one view could certify two [[blocks|block]].", "HotStuff §5, Algorithm 1");
 const LOG_TIME: Rationale =
     Rationale("A leader that lies about the time could expire sessions and values early.", "HotStuff §5, Algorithm 1");
-const BOUNDED: Rationale =
+const BOUNDED_MEMORY: Rationale =
     Rationale("Uncommitted blocks stay in memory, so empty blocks must commit them first.", "HotStuff §5, Algorithm 1");
 const CERTIFICATE_SECTION: &str = "HotStuff §4.2";
 const CERTIFICATE: Rationale = Rationale(
@@ -40,7 +40,7 @@ pub(crate) const COMMIT: Rationale = Rationale(
     "[[Three certified blocks|three-chain]] in consecutive views lock a quorum, so no other branch can be certified.",
     "HotStuff §5, Theorem 2",
 );
-const CONSECUTIVE: Rationale =
+const CONSECUTIVE_VIEWS: Rationale =
     Rationale("Another branch could have been certified in the view between them.", "HotStuff §5, Theorem 2");
 const TIMEOUT: Rationale = Rationale(
     "A [[quorum]] abandons a [[view]] that makes no progress. The timeout doubles, up to a limit.",
@@ -53,167 +53,172 @@ const LAST_VOTE: Rationale = Rationale(
 const FETCH: Rationale =
     Rationale("A certificate proves that honest replicas have the block, so others can fetch it.", "");
 
-const BY_CHAIN: &str = "Entry {entry} is committed at {node} by a three-chain: three certified blocks in consecutive \
-    views, starting at view {view}, commit the first block and its ancestors.";
+const COMMITTED_BY_CHAIN: &str = "Entry {entry} is committed at {node} by a three-chain: three certified blocks in \
+    consecutive views, starting at view {view}, commit the first block and its ancestors.";
 
-const BLOCK: Track = Track::new("view {number}", &["propose", "vote"]);
+const BLOCK_TRACK: Track = Track::new("view {number}", &["propose", "vote"]);
+
+// The indexes of the phases of `BLOCK_TRACK`. The last one completes the block.
+const PROPOSE_PHASE: usize = 0;
+const VOTE_PHASE: usize = 1;
+const BLOCK_CERTIFIED: usize = 2;
 
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::ViewEntered { view, leader, reason } => {
-            with!(out, view, leader)
+            bind!(out, view, leader)
                 .set_sentence("{node} entered view {view}, led by {leader}: {reason}.")
-                .because(ROTATE);
+                .set_rationale(LEADER_ROTATION);
             match reason {
                 ViewReason::Started => {
-                    out.set_sentence("{node} starts in view {view}, led by {leader}.").recovers(&PRESENTATION)
+                    out.set_sentence("{node} starts in view {view}, led by {leader}.").mark_as_recovery(&PRESENTATION)
                 }
                 ViewReason::Certificate => {
-                    out.reason("the previous view has a certificate").cites("HotStuff §4.4; DiemBFT v4 §3.3")
+                    out.set_reason("the previous view has a certificate").set_section("HotStuff §4.4; DiemBFT v4 §3.3")
                 }
-                ViewReason::TimeoutCertificate => out.reason("a quorum timed out in the previous view"),
-                ViewReason::Alone => out.reason("its own timer expired"),
+                ViewReason::TimeoutCertificate => out.set_reason("a quorum timed out in the previous view"),
+                ViewReason::Alone => out.set_reason("its own timer expired"),
             };
-            out.role(RoleCause::Change).succession(Succession::TurnOf(*leader))
+            out.set_role_cause(RoleCause::Change).set_succession(Succession::TurnOf(*leader))
         }
         Event::Proposed { view, block, justify, requests } => {
-            with!(out, view, block, justify, requests = Requests(*requests))
+            bind!(out, view, block, justify, requests = Requests(*requests))
                 .set_sentence(
                     "{node}, the leader of view {view}, proposed block {block} with {requests}; its parent is \
                      certified in view {justify}.",
                 )
-                .detail("{node} proposed block {block} in view {view}")
-                .because(CHAIN)
-                .step(&BLOCK, *view, view.0, 0)
+                .set_detail_line("{node} proposed block {block} in view {view}")
+                .set_rationale(CHAIN)
+                .enter_phase(&BLOCK_TRACK, *view, view.0, PROPOSE_PHASE)
         }
-        Event::Voted { view, block, justify, lock } => with!(out, view, block, justify, lock)
+        Event::Voted { view, block, justify, lock } => bind!(out, view, block, justify, lock)
             .set_sentence(
                 "{node} voted for block {block} of view {view}: its parent is certified in view {justify}, and the \
                  lock is at view {lock}.",
             )
-            .because(VOTE)
-            .by(&[Rule::HotStuffVoteOncePerView, Rule::HotStuffSafeNode])
-            .step(&BLOCK, *view, view.0, 1),
+            .set_rationale(VOTE)
+            .add_rules(&[Rule::HotStuffVoteOncePerView, Rule::HotStuffSafeNode])
+            .enter_phase(&BLOCK_TRACK, *view, view.0, VOTE_PHASE),
         Event::VoteRejected { view, block, reason } => {
-            with!(out, view, block)
+            bind!(out, view, block)
                 .set_sentence("{node} did not vote for block {block} of view {view}: {reason}.")
-                .headline("{node} did not vote for block {block}");
+                .set_headline("{node} did not vote for block {block}");
             match reason {
-                VoteRejection::Voted { voted } => with!(out, voted)
-                    .reason("it votes only in views after {voted}")
-                    .because(ONE_VOTE)
-                    .by(&[Rule::HotStuffVoteOncePerView]),
-                VoteRejection::Unsafe { justify, lock } => with!(out, justify, lock)
-                    .reason(
+                VoteRejection::Voted { voted } => bind!(out, voted)
+                    .set_reason("it votes only in views after {voted}")
+                    .set_rationale(ONE_VOTE)
+                    .add_rules(&[Rule::HotStuffVoteOncePerView]),
+                VoteRejection::Unsafe { justify, lock } => bind!(out, justify, lock)
+                    .set_reason(
                         "the block conflicts with its lock (view {lock}) and has no later certificate (view {justify})",
                     )
-                    .because(LOCK)
-                    .by(&[Rule::HotStuffSafeNode]),
-                VoteRejection::LogTime { stamp, clock } => with!(out, stamp, clock)
-                    .reason("its log time {stamp} µs is implausible at {clock} µs")
-                    .because(LOG_TIME)
-                    .by(&[Rule::HotStuffLogTime]),
+                    .set_rationale(LOCK)
+                    .add_rules(&[Rule::HotStuffSafeNode]),
+                VoteRejection::LogTime { stamp, clock } => bind!(out, stamp, clock)
+                    .set_reason("its log time {stamp} µs is implausible at {clock} µs")
+                    .set_rationale(LOG_TIME)
+                    .add_rules(&[Rule::HotStuffLogTime]),
                 VoteRejection::Equivocation => out
-                    .reason("the leader has proposed another block in this view")
-                    .because(ONE_VOTE)
-                    .by(&[Rule::HotStuffVoteOncePerView]),
+                    .set_reason("the leader has proposed another block in this view")
+                    .set_rationale(ONE_VOTE)
+                    .add_rules(&[Rule::HotStuffVoteOncePerView]),
                 VoteRejection::TooLong => out
-                    .reason("the block has requests, and too many earlier blocks await a commit or a checkpoint")
-                    .because(BOUNDED),
+                    .set_reason("the block has requests, and too many earlier blocks await a commit or a checkpoint")
+                    .set_rationale(BOUNDED_MEMORY),
             }
         }
         Event::VoteCounted { view, block, voter, have, needed, in_timeout } => {
-            with!(out, view, block, voter, have, needed)
-                .clause("source", if *in_timeout { ", from a timeout" } else { "" })
+            bind!(out, view, block, voter, have, needed)
+                .bind_clause("source", if *in_timeout { ", from a timeout" } else { "" })
                 .set_sentence(
                     "{node} counted {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.",
                 )
-                .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
-                .cites(CERTIFICATE_SECTION)
-                .by(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
+                .set_rationale(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
+                .set_section(CERTIFICATE_SECTION)
+                .add_rules(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
         }
-        Event::CertificateFormed { view, block, voters } => with!(out, view, block, voters)
+        Event::CertificateFormed { view, block, voters } => bind!(out, view, block, voters)
             .set_sentence("{node} has a quorum certificate for block {block} of view {view}: {voters} voted for it.")
-            .detail("{node} certified block {block} of view {view}")
-            .because(CERTIFICATE)
-            .by(&[Rule::HotStuffQuorum])
-            .step(&BLOCK, *view, view.0, 2),
-        Event::HighCertificate { view, block } => with!(out, view, block)
+            .set_detail_line("{node} certified block {block} of view {view}")
+            .set_rationale(CERTIFICATE)
+            .add_rules(&[Rule::HotStuffQuorum])
+            .enter_phase(&BLOCK_TRACK, *view, view.0, BLOCK_CERTIFIED),
+        Event::HighCertificate { view, block } => bind!(out, view, block)
             .set_sentence("{node}'s highest certificate is for block {block} of view {view}.")
-            .because(CHAIN),
-        Event::Locked { view, block } => with!(out, view, block)
+            .set_rationale(CHAIN),
+        Event::Locked { view, block } => bind!(out, view, block)
             .set_sentence("{node} is locked on block {block} of view {view}: it has a certified child.")
-            .detail("{node} is locked on the block of view {view}")
-            .because(LOCK)
-            .by(&[Rule::HotStuffSafeNode]),
-        Event::Committed { view, block, blocks, index } => with!(out, view, block, index, blocks = Blocks(*blocks))
+            .set_detail_line("{node} is locked on the block of view {view}")
+            .set_rationale(LOCK)
+            .add_rules(&[Rule::HotStuffSafeNode]),
+        Event::Committed { view, block, blocks, index } => bind!(out, view, block, index, blocks = Blocks(*blocks))
             .set_sentence(
                 "{node} committed {blocks}, up to block {block} of view {view}. Its log now ends at index {index}.",
             )
-            .detail("{node} committed block {block} of view {view}")
-            .because(COMMIT)
-            .by(&[Rule::HotStuffConsecutiveViews])
-            .proves(CommitProof::EntriesThrough(*index, BY_CHAIN)),
-        Event::CommitHeld { views: [first, second, third] } => with!(out, first, second, third)
+            .set_detail_line("{node} committed block {block} of view {view}")
+            .set_rationale(COMMIT)
+            .add_rules(&[Rule::HotStuffConsecutiveViews])
+            .set_commit_proof(CommitProof::EntriesThrough(*index, COMMITTED_BY_CHAIN)),
+        Event::CommitHeld { views: [first, second, third] } => bind!(out, first, second, third)
             .set_sentence(
                 "{node} commits nothing: the views {first}, {second} and {third} of its chain are not consecutive.",
             )
-            .detail("{node} commits nothing: the three views are not consecutive")
-            .because(CONSECUTIVE)
-            .by(&[Rule::HotStuffConsecutiveViews]),
-        Event::TimedOut { view, waited, others } => with!(out, view, waited, others)
+            .set_detail_line("{node} commits nothing: the three views are not consecutive")
+            .set_rationale(CONSECUTIVE_VIEWS)
+            .add_rules(&[Rule::HotStuffConsecutiveViews]),
+        Event::TimedOut { view, waited, others } => bind!(out, view, waited, others)
             .set_sentence(match others {
                 0 => "{node} abandoned view {view} after waiting {waited}.",
                 _ => "{node} abandoned view {view} after {waited}: {others} others had timed out.",
             })
-            .headline("{node} abandoned view {view}")
-            .because(TIMEOUT)
-            .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
-            .succession(Succession::GaveUp),
-        Event::LeaderSkipped { view, leader } => with!(out, view, leader)
+            .set_headline("{node} abandoned view {view}")
+            .set_rationale(TIMEOUT)
+            .add_rules(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
+            .set_succession(Succession::GaveUp),
+        Event::LeaderSkipped { view, leader } => bind!(out, view, leader)
             .set_sentence("{node} abandoned view {view} without waiting: its leader {leader} is silent or slow.")
-            .headline("{node} abandoned view {view}")
-            .because(ROTATE)
-            .by(&[Rule::HotStuffSkipFaultyLeader])
-            .succession(Succession::GaveUp),
-        Event::TimeoutCounted { view, voter, have, needed } => with!(out, view, voter, have, needed)
+            .set_headline("{node} abandoned view {view}")
+            .set_rationale(LEADER_ROTATION)
+            .add_rules(&[Rule::HotStuffSkipFaultyLeader])
+            .set_succession(Succession::GaveUp),
+        Event::TimeoutCounted { view, voter, have, needed } => bind!(out, view, voter, have, needed)
             .set_sentence("{node} counted {voter}'s timeout for view {view}: {have} of {needed}.")
-            .because(LAST_VOTE)
-            .by(&[Rule::HotStuffVotesInTimeouts]),
-        Event::TimeoutCertificateFormed { view, highest } => with!(out, view, highest)
+            .set_rationale(LAST_VOTE)
+            .add_rules(&[Rule::HotStuffVotesInTimeouts]),
+        Event::TimeoutCertificateFormed { view, highest } => bind!(out, view, highest)
             .set_sentence(
                 "{node} has timeouts from a quorum for view {view}; their highest certificate is from view {highest}.",
             )
-            .detail("{node}: a quorum timed out in view {view}")
-            .because(TIMEOUT)
-            .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped]),
-        Event::FetchBegan { block, view, from } => with!(out, block, view, from)
+            .set_detail_line("{node}: a quorum timed out in view {view}")
+            .set_rationale(TIMEOUT)
+            .add_rules(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped]),
+        Event::FetchBegan { block, view, from } => bind!(out, block, view, from)
             .set_sentence("{node} is missing block {block}, certified in view {view}, and requested it from {from}.")
-            .detail("{node} requested block {block} from {from}")
-            .because(FETCH),
-        Event::Fetched { blocks, view } => with!(out, view, blocks = Blocks(*blocks))
+            .set_detail_line("{node} requested block {block} from {from}")
+            .set_rationale(FETCH),
+        Event::Fetched { blocks, view } => bind!(out, view, blocks = Blocks(*blocks))
             .set_sentence("{node} fetched {blocks}, up to view {view}.")
-            .because(FETCH),
-        Event::CheckpointStable { index, signers } => with!(out, index, signers)
+            .set_rationale(FETCH),
+        Event::CheckpointStable { index, signers } => bind!(out, index, signers)
             .set_sentence("The checkpoint at entry {index} is stable at {node}: {signers} have signed it.")
-            .detail("{node}: the checkpoint at entry {index} is stable")
-            .because(CHECKPOINT),
-        Event::TransferBegan { index, from, bytes } => with!(out, index, from, bytes = Bytes(*bytes))
+            .set_detail_line("{node}: the checkpoint at entry {index} is stable")
+            .set_rationale(CHECKPOINT),
+        Event::TransferBegan { index, from, bytes } => bind!(out, index, from, bytes = Bytes(*bytes))
             .set_sentence(
                 "{node} learned of the checkpoint at entry {index} from {from}, and fetches what it lacks of \
                  its {bytes}.",
             )
-            .headline("{node} fetches the state after entry {index}")
-            .mark(MarkKind::SnapshotSent)
-            .because(CHECKPOINT),
-        Event::InvalidChunk { by } => bad_state(*by, out).because(CHECKPOINT),
-        Event::StateInstalled { index } => with!(out, index)
+            .set_headline("{node} fetches the state after entry {index}")
+            .set_mark(MarkKind::SnapshotSent)
+            .set_rationale(CHECKPOINT),
+        Event::InvalidChunk { by } => describe_invalid_state(*by, out).set_rationale(CHECKPOINT),
+        Event::StateInstalled { index } => bind!(out, index)
             .set_sentence("{node} installed the checkpoint at entry {index}.")
-            .headline("{node} installed the checkpoint at entry {index}")
-            .mark(MarkKind::SnapshotInstalled)
-            .because(CHECKPOINT),
+            .set_headline("{node} installed the checkpoint at entry {index}")
+            .set_mark(MarkKind::SnapshotInstalled)
+            .set_rationale(CHECKPOINT),
         Event::Ignored { from, reason } => {
-            with!(out, from).set_sentence("{node} ignored a message from {from}: {reason}.").reason(match reason {
+            bind!(out, from).set_sentence("{node} ignored a message from {from}: {reason}.").set_reason(match reason {
                 IgnoreReason::NotAVoter => "the sender is not a voter",
                 IgnoreReason::Outdated => "it is for an earlier view",
                 IgnoreReason::Malformed => "it is malformed",
@@ -222,6 +227,6 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 IgnoreReason::Unsolicited => "it was not requested",
             })
         }
-        Event::Forged { from } => forged(*from, out),
+        Event::Forged { from } => describe_forged_message(*from, out),
     };
 }

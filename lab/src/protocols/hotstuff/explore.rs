@@ -9,7 +9,7 @@ use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
-const COVERS: RequiredCoverage = [
+const REQUIRED_COVERAGE: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "certificates formed", "checkpoints stable"],
     &["views given up", "timeout certificates formed", "blocks fetched"],
     &[
@@ -61,7 +61,7 @@ impl Explore for Settings {
     }
 
     fn covers(&self) -> RequiredCoverage {
-        COVERS
+        REQUIRED_COVERAGE
     }
 
     fn targeted_plan(&self, rule: Rule) -> FaultPlan {

@@ -4,7 +4,7 @@ use quorumscope_core::protocols::hotstuff::Message;
 
 use crate::presentation::view_model::{MessageDisplay, MessageKind, VoteTag};
 use crate::protocols::replica::messages as shared;
-use crate::text::{Count, Value as _, values};
+use crate::text::{Count, TemplateValue as _, values};
 
 pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {
@@ -12,36 +12,39 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             let view = proposal.block.view();
             let block = proposal.block.hash();
             let justify = proposal.block.justify();
-            let cmd = Count::Requests(proposal.block.batch().len() as u64);
+            let requests = Count::Requests(proposal.block.batch().len() as u64);
             MessageKind::Proposal
-                .display("Proposal {view}", values![view, block, parent = justify.block, justify = justify.view, cmd])
-                .in_term(view)
-                .about(VoteTag { prefix: "", number: view.0, hash: block })
+                .display(
+                    "Proposal {view}",
+                    values![view, block, parent = justify.block, justify = justify.view, cmd = requests],
+                )
+                .with_term(view)
+                .with_vote_tag(VoteTag { prefix: "", number: view.0, hash: block })
                 .with_summary("{from} sends {to} its proposal for view {view}, with {cmd}")
         }
         Message::Vote(vote) => MessageKind::Vote
             .display("Vote {view}", values![view = vote.view, block = vote.block])
-            .in_term(vote.view)
-            .about(VoteTag { prefix: "", number: vote.view.0, hash: vote.block })
+            .with_term(vote.view)
+            .with_vote_tag(VoteTag { prefix: "", number: vote.view.0, hash: vote.block })
             .with_summary("{from} sends {to} its vote for the block of view {view}"),
         Message::Certificate(qc) => MessageKind::Certificate
             .display("QC {view}", values![view = qc.view, block = qc.block])
             .with_short_name("QC")
-            .with(values![voters = Vec::from_iter(qc.certificate.voters())])
-            .in_term(qc.view)
+            .with_fields(values![voters = Vec::from_iter(qc.certificate.voters())])
+            .with_term(qc.view)
             .with_summary("{from} shows {to} that a quorum has voted for the block of view {view}"),
         Message::Timeout(timeout) => MessageKind::ViewChange
             .display("Timeout {view}", values![view = timeout.view, highQC = timeout.high.view])
-            .with(&[("last vote", &timeout.vote.map(|vote| vote.view))])
-            .in_term(timeout.view)
+            .with_fields(&[("last vote", &timeout.vote.map(|vote| vote.view))])
+            .with_term(timeout.view)
             .with_summary("{from} tells {to} that it is abandoning view {view}"),
         Message::TimeoutCertificate(tc) => MessageKind::NewView
             .display("TC {view}", values![view = tc.view, voters = Vec::from_iter(tc.certificate.voters())])
             .with_short_name("TC")
-            .in_term(tc.view)
+            .with_term(tc.view)
             .with_summary("{from} shows {to} that a quorum timed out in view {view}"),
         Message::Fetch(request) => {
-            MessageKind::Question.display("Fetch block", values![block = request.block, above = request.above])
+            MessageKind::Query.display("Fetch block", values![block = request.block, above = request.above])
         }
         Message::Blocks(blocks) => MessageDisplay {
             term: blocks.first().map(|block| block.view()),
@@ -55,11 +58,11 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             "Proof of checkpoint {index}",
             values![index = proof.checkpoint.index, state = proof.checkpoint.snapshot],
         ),
-        Message::FetchChunk(request) => shared::fetch_chunk(request),
-        Message::Chunk(chunk) => shared::chunk(chunk),
-        Message::Probe(probe) => shared::probe(probe),
-        Message::Evidence(evidence) => shared::evidence(evidence),
-        Message::Epoch(message) => shared::epoch(message),
-        Message::Later { epoch, message } => display(message).with(values![epoch]),
+        Message::FetchChunk(request) => shared::display_chunk_request(request),
+        Message::Chunk(chunk) => shared::display_chunk(chunk),
+        Message::Probe(probe) => shared::display_probe(probe),
+        Message::Evidence(evidence) => shared::display_evidence(evidence),
+        Message::Epoch(message) => shared::display_epoch_message(message),
+        Message::Later { epoch, message } => display(message).with_fields(values![epoch]),
     }
 }

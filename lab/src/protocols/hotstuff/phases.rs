@@ -3,33 +3,42 @@
 use quorumscope_core::protocols::hotstuff::Message;
 use quorumscope_core::types::{NodeId, Term};
 
-use crate::presentation::chart::{MessageRole, Route};
-use crate::protocols::replica::messages::requests;
+use crate::presentation::chart::{MessageRole, RoundKind};
+use crate::protocols::replica::messages::request_keys;
 
-const VIEW: Route = Route {
+const VIEW: RoundKind = RoundKind {
     title: "View {term}",
     label: "view {term}",
     abbreviations: &["{term}"],
     phases: &["proposal", "vote", "QC", "timeout", "TC"],
-    chained: true,
-    counted: &[],
+    is_chained: true,
+    counted_phases: &[],
 };
 
+// Indexes into `VIEW.phases`.
+const PROPOSAL_PHASE: usize = 0;
+const VOTE_PHASE: usize = 1;
+const QC_PHASE: usize = 2;
+const TIMEOUT_PHASE: usize = 3;
+const TC_PHASE: usize = 4;
+
 pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> {
-    role_of(message)
+    role_in_round(message)
 }
 
-fn role_of(message: &Message) -> Option<MessageRole> {
-    let view = |view: Term| VIEW.round(view, view.0);
+fn role_in_round(message: &Message) -> Option<MessageRole> {
+    let round_of = |view: Term| VIEW.round(view, view.0);
     Some(match message {
-        Message::Proposal(proposal) => {
-            MessageRole::Of(view(proposal.block.view()), 0, requests(proposal.block.batch().bundles()))
-        }
-        Message::Vote(vote) => view(vote.view).phase(1),
-        Message::Certificate(qc) => view(qc.view).phase(2),
-        Message::Timeout(timeout) => view(timeout.view).phase(3),
-        Message::TimeoutCertificate(tc) => view(tc.view).phase(4),
-        Message::Later { epoch, message } => role_of(message)?.within(*epoch, 0),
+        Message::Proposal(proposal) => MessageRole::InPhase(
+            round_of(proposal.block.view()),
+            PROPOSAL_PHASE,
+            request_keys(proposal.block.batch().bundles()),
+        ),
+        Message::Vote(vote) => round_of(vote.view).in_phase(VOTE_PHASE),
+        Message::Certificate(qc) => round_of(qc.view).in_phase(QC_PHASE),
+        Message::Timeout(timeout) => round_of(timeout.view).in_phase(TIMEOUT_PHASE),
+        Message::TimeoutCertificate(tc) => round_of(tc.view).in_phase(TC_PHASE),
+        Message::Later { epoch, message } => role_in_round(message)?.in_epoch(*epoch),
         Message::Fetch(_)
         | Message::Blocks(_)
         | Message::Checkpoint(_)

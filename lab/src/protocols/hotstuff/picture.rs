@@ -4,12 +4,12 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::protocols::hotstuff::Message;
 use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
 
-use crate::presentation::view_model::{Delivery, MessageLabel};
-use crate::protocols::pbft::picture::{appended, with_batch};
+use crate::presentation::view_model::{MessageContext, MessageLabel};
+use crate::protocols::pbft::picture::{batch_message_label, entries_appended_by};
 use crate::text::text;
 use crate::view::NodeView;
 
-pub(super) fn message_label(message: &AnyMessage, _: Delivery<'_>) -> Option<MessageLabel> {
+pub(super) fn message_label(message: &AnyMessage, _: MessageContext<'_>) -> Option<MessageLabel> {
     let AnyMessage::HotStuff(message) = message else { return None };
     let mut message: &Message = message;
     while let Message::Later { message: inner, .. } = message {
@@ -17,15 +17,17 @@ pub(super) fn message_label(message: &AnyMessage, _: Delivery<'_>) -> Option<Mes
     }
     let Message::Proposal(proposal) = message else { return None };
     let view = proposal.block.view();
-    Some(with_batch(&text!("Proposal {view}", view), proposal.block.batch(), view))
+    Some(batch_message_label(&text!("Proposal {view}", view), proposal.block.batch(), view))
 }
 
 /// The requests in the blocks that a replica holds above its newest committed block.
-pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
+pub(super) fn accepted_entries(node: &NodeView) -> Vec<Entry> {
     let Some(Detail::HotStuff(replica)) = node.status.detail.as_deref() else { return Vec::new() };
     let Some(AnyHard::HotStuff(hard)) = &node.hard else { return Vec::new() };
     let committed_view = replica.blocks.iter().filter(|block| block.committed).map(|block| block.view).max();
-    let uncommitted = replica.blocks.iter().filter(|block| block.requests > 0 && Some(block.view) > committed_view);
-    let stored = uncommitted.filter_map(|block| hard.blocks.iter().rfind(|stored| stored.hash() == block.hash));
-    appended(node, stored.map(|block| (block.batch(), block.view())))
+    let uncommitted_blocks =
+        replica.blocks.iter().filter(|block| block.requests > 0 && Some(block.view) > committed_view);
+    let stored_blocks =
+        uncommitted_blocks.filter_map(|block| hard.blocks.iter().rfind(|stored| stored.hash() == block.hash));
+    entries_appended_by(node, stored_blocks.map(|block| (block.batch(), block.view())))
 }

@@ -10,17 +10,17 @@ use crate::protocols::replica::present as shared;
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "HotStuff",
     request_routing: "to all replicas",
-    rotates: true,
-    durable: (DURABLE, &[Rule::HotStuffPersistBeforeVote]),
-    commit: describe::COMMIT,
+    rotates_leaders: true,
+    persistence: (PERSISTENT_STATE, &[Rule::HotStuffPersistBeforeVote]),
+    commit_rationale: describe::COMMIT,
     commit_rules: &[Rule::HotStuffQuorum, Rule::HotStuffConsecutiveViews],
-    board: Some(("Blocks", board::tree)),
+    board: Some(("Blocks", board::block_tree)),
     message_label: picture::message_label,
-    accepted: picture::accepted,
+    accepted_entries: picture::accepted_entries,
     ..shared::BASE
 };
 
-const DURABLE: Rationale = Rationale(
+const PERSISTENT_STATE: Rationale = Rationale(
     "The last vote, the lock, the highest certificate and the blocks survive a crash: a replica that forgot them could \
      vote twice in a view, or against its lock.",
     "HotStuff §5; DiemBFT v4, Safety",

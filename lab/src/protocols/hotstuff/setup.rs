@@ -10,7 +10,7 @@ use crate::protocols::{Configure, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, CLUSTER, Setup};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
-    byzantine: true,
+    is_bft: true,
     features: &[],
     roles: &[
         ("leader", Role::Leader),
@@ -18,8 +18,8 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         ("follower", Role::Follower),
         ("learner", Role::Learner),
     ],
-    kinds: &["proposal", "vote", "certificate", "timeout", "timeout-certificate", "checkpoint", "catch-up"],
-    votes: &["vote"],
+    message_kinds: &["proposal", "vote", "certificate", "timeout", "timeout-certificate", "checkpoint", "catch-up"],
+    vote_kinds: &["vote"],
     counters: &[
         "certificates formed",
         "votes counted out of timeouts",
@@ -76,7 +76,12 @@ impl Configure for Settings {
     /// A view has three hops. A request may wait a whole rotation for consecutive leaders that are up, and then needs
     /// three more views to commit.
     fn request_hops(&self, voters: u32) -> u64 {
-        3 * (u64::from(voters) + 3) + 4
+        const HOPS_PER_VIEW: u64 = 3;
+        const VIEWS_TO_COMMIT: u64 = 3;
+        const HOPS_OUTSIDE_VIEWS: u64 = 4;
+
+        let views = u64::from(voters) + VIEWS_TO_COMMIT;
+        HOPS_PER_VIEW * views + HOPS_OUTSIDE_VIEWS
     }
 
     fn rotates_leaders(&self) -> bool {

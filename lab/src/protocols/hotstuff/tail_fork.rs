@@ -11,8 +11,8 @@ use quorumscope_core::protocols::hotstuff::{Block, Message, Timeout, TimeoutCert
 use quorumscope_core::replica::{Batch, Certificate};
 use quorumscope_core::types::{NodeId, Term};
 
-use super::attacks::{Replica, domain, known_blocks, vote};
-use super::rival::{own_proposal, propose};
+use super::attacks::{Replica, known_blocks, sign_vote, signing_domain};
+use super::rival::{own_proposal, sign_proposal};
 use crate::adversary::Attacker;
 
 /// Moves the attacker's proposal from its parent to its grandparent.
@@ -20,7 +20,7 @@ pub(super) fn skip_parent(message: &Message, attacker: &mut Attacker<'_, Replica
     let honest = own_proposal(message, attacker)?;
     let parent = known_blocks(attacker).into_iter().find(|block| block.hash() == honest.block.parent())?;
     let fork = Block::new(honest.block.view(), Arc::clone(parent.justify()), honest.block.batch().clone());
-    Some(vec![propose(fork, honest.entered_by.clone(), attacker)])
+    Some(vec![sign_proposal(fork, honest.entered_by.clone(), attacker)])
 }
 
 /// Proposes a sibling of the block of `view` and votes for it. Returns `None` unless the attacker leads the next view
@@ -33,7 +33,7 @@ pub(super) fn fork_after_timeouts(view: Term, attacker: &mut Attacker<'_, Replic
     }
     let omitted_block = known_blocks(attacker).into_iter().find(|block| block.view() == view)?;
     let justify = Arc::clone(omitted_block.justify());
-    let own_statement = timeout_statement(&domain(attacker), view, justify.view);
+    let own_statement = timeout_statement(&signing_domain(attacker), view, justify.view);
 
     // Collect each voter's highest certified view and timeout signature.
     let memory = attacker.memory;
@@ -44,11 +44,13 @@ pub(super) fn fork_after_timeouts(view: Term, attacker: &mut Attacker<'_, Replic
             continue;
         }
         let received = (0..).map_while(|index| memory.sender(index).zip(memory.at(index)));
-        let mut timeouts = received.filter(|(sender, _)| *sender == voter).filter_map(|(_, message)| timeout(message));
+        let mut timeouts =
+            received.filter(|(sender, _)| *sender == voter).filter_map(|(_, message)| timeout_in(message));
         if let Some(timeout) = timeouts.find(|timeout| timeout.view == view && timeout.high.view <= justify.view) {
             signatures.push((voter, timeout.high.view, timeout.signature));
         }
     }
+
     let needed = plan.quorum.needed();
     let signatures = signatures.get(..needed as usize)?;
     let certificate = Certificate::of(signatures.iter().map(|(voter, _, signature)| (*voter, *signature)), needed);
@@ -56,17 +58,17 @@ pub(super) fn fork_after_timeouts(view: Term, attacker: &mut Attacker<'_, Replic
         TimeoutCertificate { view, highs: signatures.iter().map(|(_, high, _)| *high).collect(), certificate };
 
     let fork = Block::new(view.next(), justify, Batch::null());
-    let own_vote = Message::Vote(vote(fork.view(), fork.hash(), attacker));
-    let proposal = propose(fork, Some(Arc::new(timeout_certificate)), attacker);
+    let own_vote = Message::Vote(sign_vote(fork.view(), fork.hash(), attacker));
+    let proposal = sign_proposal(fork, Some(Arc::new(timeout_certificate)), attacker);
     let peers = plan.quorum.voters().iter().filter(|voter| **voter != attacker.me);
     Some(peers.flat_map(|peer| [(*peer, proposal.clone()), (*peer, own_vote.clone())]).collect())
 }
 
 /// The timeout in a message of any epoch.
-fn timeout(message: &Message) -> Option<&Timeout> {
+fn timeout_in(message: &Message) -> Option<&Timeout> {
     match message {
         Message::Timeout(timeout) => Some(timeout),
-        Message::Later { message, .. } => timeout(message),
+        Message::Later { message, .. } => timeout_in(message),
         _ => None,
     }
 }

@@ -38,7 +38,7 @@ impl Replica for Hybrid<Switches> {
 }
 
 /// Updates the coverage counters for an event of the two-round mode.
-pub(crate) fn count_rounds(event: &rounds::Event, coverage: &mut Coverage) {
+pub(crate) fn count_two_round_event(event: &rounds::Event, coverage: &mut Coverage) {
     match event {
         rounds::Event::TermEntered { .. } => coverage.terms_entered += 1,
         rounds::Event::Kernel(KernelEvent::CheckpointStable { .. }) => coverage.stable_checkpoints += 1,
@@ -54,7 +54,7 @@ pub(crate) fn count_rounds(event: &rounds::Event, coverage: &mut Coverage) {
 }
 
 /// Updates the coverage counters for an event.
-pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+pub(crate) fn count_event(event: &Event, coverage: &mut Coverage) {
     match event {
         Event::Alarmed { .. } => coverage.alarms += 1,
         Event::Stopped { .. } => coverage.stops += 1,

@@ -13,7 +13,8 @@ use quorumscope_core::crypto::{Domain, Family, Hash256, Signature};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::hybrid::history::Stop;
 use quorumscope_core::protocols::hybrid::rounds::{
-    Ack, Append, ChainLink, Committed, Decided, Mark, Message as Round, Prepared, Rounds, StatusReport, Vote, Wish,
+    Ack, Append, ChainLink, Committed, Decided, Mark, Message as TwoRoundMessage, Prepared, Rounds, StatusReport, Vote,
+    Wish,
 };
 use quorumscope_core::protocols::hybrid::{Hybrid, Message, alarm, root};
 use quorumscope_core::protocols::pbft::{self, Pbft, PrePrepare, Value, VoteTarget};
@@ -29,7 +30,7 @@ use crate::adversary::{Attack, Attackable, Attacker};
 type Replica = Hybrid<Switches>;
 
 /// The maximum amount by which `Attack::Inflate` raises a term.
-const MAX_INCREASE: u64 = 1_000;
+const MAX_TERM_INCREASE: u64 = 1_000;
 
 /// A placeholder until the message is signed.
 const UNSIGNED: Signature = Signature([0; 64]);
@@ -43,12 +44,12 @@ impl Attackable for Hybrid<Switches> {
 
     fn censor(message: Message, is_censored: &dyn Fn(ClientId) -> bool) -> Option<Message> {
         match message {
-            Message::Rounds(Round::Requests(mut bundles, committed)) => {
+            Message::Rounds(TwoRoundMessage::Requests(mut bundles, committed)) => {
                 bundles.retain(|bundle| !is_censored(bundle.client()));
                 if bundles.is_empty() {
                     return None;
                 }
-                Some(Message::Rounds(Round::Requests(bundles, committed)))
+                Some(Message::Rounds(TwoRoundMessage::Requests(bundles, committed)))
             }
             Message::Bft(message) => Pbft::<Switches>::censor(message, is_censored).map(Message::Bft),
             Message::Later { era, message } => {
@@ -70,7 +71,7 @@ fn attack_in_era(
     match message {
         Message::Opening(message) => {
             if attack == Attack::FalseOpening {
-                let forgery = false_opening(message, &attacker.config.opening(era), attacker)?;
+                let forgery = forged_opening(message, &attacker.config.opening(era), attacker)?;
                 return Some(vec![Message::Opening(forgery)]);
             }
             let forgeries = attack_in_pbft(attack, message, &attacker.config.opening(era), attacker)?;
@@ -78,7 +79,7 @@ fn attack_in_era(
         }
         Message::Bft(message) => {
             if attack == Attack::FalseEnd {
-                let forgery = false_end(era, message, attacker)?;
+                let forgery = forged_pbft_end(era, message, attacker)?;
                 return Some(vec![Message::Bft(message.clone()), forgery]);
             }
             let forgeries = attack_in_pbft(attack, message, &attacker.config.bft(era), attacker)?;
@@ -86,6 +87,7 @@ fn attack_in_era(
         }
         _ => {}
     }
+
     let domain = Rounds::domain(&attacker.config.rounds(era));
     match attack {
         Attack::HidePrepared => hide_prepared(message, &domain, attacker).map(|message| vec![message]),
@@ -93,10 +95,10 @@ fn attack_in_era(
             let forgery = Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&domain)))]);
             Some(vec![forgery, message.clone()])
         }
-        Attack::OtherCluster => for_other_cluster(message, &domain, attacker).map(|message| vec![message]),
-        Attack::Inflate => inflate(message, &domain, attacker).map(|forgery| vec![message.clone(), forgery]),
+        Attack::OtherCluster => sign_for_other_cluster(message, &domain, attacker).map(|message| vec![message]),
+        Attack::Inflate => with_inflated_term(message, &domain, attacker).map(|forgery| vec![message.clone(), forgery]),
         Attack::Forge => {
-            let forgery = forge(message, &domain, attacker)?;
+            let forgery = with_forged_certificate(message, &domain, attacker)?;
             Some(match forged_evidence(message, &domain, attacker) {
                 Some(evidence) => vec![evidence, forgery, message.clone()],
                 None => vec![forgery, message.clone()],
@@ -107,7 +109,7 @@ fn attack_in_era(
 }
 
 /// Proposes an empty batch instead of the stop statements.
-fn false_opening(
+fn forged_opening(
     message: &pbft::Message,
     config: &pbft::Config<Switches>,
     attacker: &mut Attacker<'_, Replica>,
@@ -115,13 +117,13 @@ fn false_opening(
     let pbft::Message::PrePrepare(honest) = message else { return None };
     let batch = Batch::new(honest.value.batch().log_time(), Vec::new());
     let value = Arc::new(Value::new(honest.value.origin(), batch));
-    let subject = VoteTarget { hash: value.hash(), ..honest.target() };
-    let signature = attacker.sign(&subject.pre_prepare(&config.settings.domain()));
+    let target = VoteTarget { hash: value.hash(), ..honest.target() };
+    let signature = attacker.sign(&target.pre_prepare(&config.settings.domain()));
     Some(pbft::Message::PrePrepare(PrePrepare { value, signature, ..honest.clone() }))
 }
 
 /// Turns a PBFT commit into a claim that PBFT ended with an empty state, from which the two-round mode would resume.
-fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+fn forged_pbft_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let pbft::Message::Commit(_) = message else { return None };
     let domain = attacker.config.domain(era.saturating_add(1), 0, Family::Hybrid);
     let empty_state = Checkpoint {
@@ -149,14 +151,15 @@ fn attack_in_pbft(
     let plan = attacker.plan;
     let me = attacker.me;
     let memory = VecDeque::new();
-    let mut inner: Attacker<'_, Pbft<Switches>> = Attacker { config, plan, me, rng: attacker.rng, memory: &memory };
-    Pbft::attack(attack, message, &mut inner)
+    let mut pbft_attacker: Attacker<'_, Pbft<Switches>> =
+        Attacker { config, plan, me, rng: attacker.rng, memory: &memory };
+    Pbft::attack(attack, message, &mut pbft_attacker)
 }
 
 /// Removes the prepare certificate from the attacker's vote or stop statement.
 fn hide_prepared(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     match message {
-        Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me && vote.prepared.is_some() => {
+        Message::Rounds(TwoRoundMessage::Vote(vote)) if vote.by == attacker.me && vote.prepared.is_some() => {
             Some(signed_vote(Vote { prepared: None, ..vote.as_ref().clone() }, domain, attacker))
         }
         Message::Stop(stop) if stop.replica == attacker.me && stop.prepared.is_some() => {
@@ -168,7 +171,7 @@ fn hide_prepared(message: &Message, domain: &Domain, attacker: &mut Attacker<'_,
 
 fn signed_vote(mut vote: Vote, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
     vote.signature = attacker.sign(&vote.statement(domain));
-    Message::Rounds(Round::Vote(Arc::new(vote)))
+    Message::Rounds(TwoRoundMessage::Vote(Arc::new(vote)))
 }
 
 fn signed_stop(mut stop: Stop, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
@@ -181,17 +184,21 @@ fn signed_ack(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) 
 }
 
 /// Signs the message for another cluster.
-fn for_other_cluster(message: &Message, own_domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+fn sign_for_other_cluster(
+    message: &Message,
+    own_domain: &Domain,
+    attacker: &mut Attacker<'_, Replica>,
+) -> Option<Message> {
     let other_domain = Domain { cluster: own_domain.cluster.wrapping_add(1), ..*own_domain };
     Some(match message {
-        Message::Rounds(Round::Append(append)) => {
+        Message::Rounds(TwoRoundMessage::Append(append)) => {
             let ack = signed_ack(&append.ack, &other_domain, attacker);
-            Message::Rounds(Round::Append(Box::new(Append { ack, ..append.as_ref().clone() })))
+            Message::Rounds(TwoRoundMessage::Append(Box::new(Append { ack, ..append.as_ref().clone() })))
         }
-        Message::Rounds(Round::Ack(ack)) => {
-            Message::Rounds(Round::Ack(Box::new(signed_ack(ack, &other_domain, attacker))))
+        Message::Rounds(TwoRoundMessage::Ack(ack)) => {
+            Message::Rounds(TwoRoundMessage::Ack(Box::new(signed_ack(ack, &other_domain, attacker))))
         }
-        Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me => {
+        Message::Rounds(TwoRoundMessage::Vote(vote)) if vote.by == attacker.me => {
             signed_vote(vote.as_ref().clone(), &other_domain, attacker)
         }
         Message::Stop(stop) if stop.replica == attacker.me => {
@@ -203,28 +210,29 @@ fn for_other_cluster(message: &Message, own_domain: &Domain, attacker: &mut Atta
 }
 
 /// A wish, a vote or a history for a term far ahead of the other replicas.
-fn inflate(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+fn with_inflated_term(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
     let inflated = |term: Term, attacker: &mut Attacker<'_, Replica>| {
-        Term(term.0.saturating_add(1 + attacker.rng.below(MAX_INCREASE)).min(Term::MAX.0))
+        let increase = 1 + attacker.rng.below(MAX_TERM_INCREASE);
+        Term(term.0.saturating_add(increase).min(Term::MAX.0))
     };
     let Message::Rounds(message) = message else { return None };
     Some(match message {
-        Round::Ack(ack) => {
+        TwoRoundMessage::Ack(ack) => {
             let term = inflated(ack.mark.term, attacker);
             let signature = attacker.sign(&Wish::statement(domain, term));
-            Message::Rounds(Round::Wishes(vec![(attacker.me, Wish { term, signature })]))
+            Message::Rounds(TwoRoundMessage::Wishes(vec![(attacker.me, Wish { term, signature })]))
         }
-        Round::Append(append) => {
+        TwoRoundMessage::Append(append) => {
             let mark = Mark { term: inflated(append.ack.mark.term, attacker), ..append.ack.mark };
             let ack = signed_ack(&Ack { mark, ..append.ack }, domain, attacker);
-            Message::Rounds(Round::Append(Box::new(Append { ack, ..append.as_ref().clone() })))
+            Message::Rounds(TwoRoundMessage::Append(Box::new(Append { ack, ..append.as_ref().clone() })))
         }
-        Round::Vote(vote) if vote.by == attacker.me => {
+        TwoRoundMessage::Vote(vote) if vote.by == attacker.me => {
             signed_vote(Vote { term: inflated(vote.term, attacker), ..vote.as_ref().clone() }, domain, attacker)
         }
-        Round::StatusReport(report) => {
-            let committed = Sequence(report.committed.0 + attacker.rng.below(MAX_INCREASE));
-            Message::Rounds(Round::StatusReport(StatusReport {
+        TwoRoundMessage::StatusReport(report) => {
+            let committed = Sequence(report.committed.0 + attacker.rng.below(MAX_TERM_INCREASE));
+            Message::Rounds(TwoRoundMessage::StatusReport(StatusReport {
                 term: inflated(report.term, attacker),
                 committed,
                 ..*report
@@ -235,14 +243,18 @@ fn inflate(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Repli
 }
 
 /// Builds a message with a forged certificate.
-fn forge(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+fn with_forged_certificate(
+    message: &Message,
+    domain: &Domain,
+    attacker: &mut Attacker<'_, Replica>,
+) -> Option<Message> {
     match message {
-        Message::Rounds(Round::Append(append)) => {
+        Message::Rounds(TwoRoundMessage::Append(append)) => {
             let prepared = Some(forged_prepared(append.ack.mark, domain, attacker));
-            Some(Message::Rounds(Round::Append(Box::new(Append { prepared, ..append.as_ref().clone() }))))
+            Some(Message::Rounds(TwoRoundMessage::Append(Box::new(Append { prepared, ..append.as_ref().clone() }))))
         }
-        Message::Rounds(Round::Ack(ack)) => Some(forged_decision(ack.mark, domain, attacker)),
-        Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me => {
+        Message::Rounds(TwoRoundMessage::Ack(ack)) => Some(forged_decision(ack.mark, domain, attacker)),
+        Message::Rounds(TwoRoundMessage::Vote(vote)) if vote.by == attacker.me => {
             let earlier_mark =
                 Mark { term: Term(vote.term.0.saturating_sub(1)), sequence: Sequence(0), hash: Hash256::ZERO };
             let prepared = Some(forged_prepared(earlier_mark, domain, attacker));
@@ -260,17 +272,17 @@ fn forge(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica
 
 /// Forges evidence that an honest replica has acknowledged two histories.
 fn forged_evidence(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
-    let Message::Rounds(Round::Ack(ack)) = message else { return None };
+    let Message::Rounds(TwoRoundMessage::Ack(ack)) = message else { return None };
     if !attacker.config.settings.bft.evidence {
         return None;
     }
     let attestation = |mark| Attestation::Acknowledged { mark, named: None };
-    let other = Mark { hash: Hash256::of(&ack.mark.hash.0), ..ack.mark };
-    frame(domain, [attestation(ack.mark), attestation(other)], attacker).map(Message::Evidence)
+    let conflicting_mark = Mark { hash: Hash256::of(&ack.mark.hash.0), ..ack.mark };
+    frame(domain, [attestation(ack.mark), attestation(conflicting_mark)], attacker).map(Message::Evidence)
 }
 
 /// A fabricated history that extends `mark`.
-fn fabricated(mark: Mark) -> Mark {
+fn fabricated_successor(mark: Mark) -> Mark {
     Mark { sequence: Sequence(mark.sequence.0 + 1), hash: Hash256::of(&mark.hash.0), ..mark }
 }
 
@@ -282,7 +294,7 @@ fn forged_acks(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>)
 }
 
 fn forged_prepared(base_mark: Mark, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Arc<Prepared> {
-    let mark = fabricated(base_mark);
+    let mark = fabricated_successor(base_mark);
     Arc::new(Prepared { mark, acks: forged_acks(&Ack { mark, named: None, signature: UNSIGNED }, domain, attacker) })
 }
 
@@ -292,5 +304,5 @@ fn forged_decision(base_mark: Mark, domain: &Domain, attacker: &mut Attacker<'_,
     let mark = Mark { sequence: link.sequence(), hash: link.hash(), ..base_mark };
     let acks = forged_acks(&Ack { mark, named: Some(mark), signature: UNSIGNED }, domain, attacker);
     let committed = Arc::new(Committed { mark, acks });
-    Message::Rounds(Round::Decided(Box::new(Decided { links: vec![Arc::new(link)], committed })))
+    Message::Rounds(TwoRoundMessage::Decided(Box::new(Decided { links: vec![Arc::new(link)], committed })))
 }

@@ -8,11 +8,11 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Sequence, Term};
 
 use super::present::PRESENTATION;
-use crate::presentation::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
+use crate::presentation::describe::{CommitProof, Description, Rationale, RoleCause, Succession, bind};
 use crate::presentation::lanes::Track;
 use crate::presentation::timeline::MarkKind;
 use crate::protocols::pbft::describe as pbft;
-use crate::protocols::replica::describe::{self as shared, RETRY, bad_state, forged};
+use crate::protocols::replica::describe::{self as shared, RETRY, describe_forged_message, describe_invalid_state};
 use crate::text::Count::Requests;
 use crate::text::text;
 
@@ -36,7 +36,7 @@ const VOTE: Rationale = Rationale(
     "After voting, a replica acknowledges nothing in older terms. Its vote reports what it prepared.",
     "Hybrid, 2",
 );
-const ENTERED: Rationale =
+const TERM_START: Rationale =
     Rationale("A term continues from the highest certificate among its votes, which covers every commit.", "Hybrid, 2");
 const STOPPED: Rationale =
     Rationale("A stopped replica acknowledges nothing more, so its stop statement is final.", "Hybrid, 4; Abstract §4");
@@ -61,13 +61,21 @@ const RETURNED: Rationale = Rationale(
     "Hybrid, 5",
 );
 const CHECKPOINT: Rationale = Rationale(shared::CHECKPOINT_PRINCIPLE, "Hybrid, 6");
-const CHANGE: Rationale =
-    Rationale("A membership change that was ordered in two-round mode stays valid if that mode ends.", shared::MANUAL);
+const MEMBERSHIP_CHANGE: Rationale = Rationale(
+    "A membership change that was ordered in two-round mode stays valid if that mode ends.",
+    shared::BYZANTINE_REFERENCE,
+);
 
-const BY_CONFIRMATIONS: &str = "Entry {entry} is committed: in term {term}, {have} of {of} replicas ({by}) confirmed \
-    the prepare certificate up to sequence number {sequence}; a quorum is {needed}.";
+const COMMITTED_BY_CONFIRMATIONS: &str = "Entry {entry} is committed: in term {term}, {have} of {of} replicas ({by}) \
+    confirmed the prepare certificate up to sequence number {sequence}; a quorum is {needed}.";
 
-const BATCH: Track = Track { cumulative: true, ..Track::new("s{number}", &["append", "acknowledge", "name"]) };
+const BATCH_TRACK: Track = Track { is_cumulative: true, ..Track::new("s{number}", &["append", "acknowledge", "name"]) };
+
+// The indexes of the phases of `BATCH_TRACK`. The last one completes the batch.
+const APPEND_PHASE: usize = 0;
+const ACKNOWLEDGE_PHASE: usize = 1;
+const CONFIRM_PHASE: usize = 2;
+const BATCH_COMMITTED: usize = 3;
 
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
@@ -77,65 +85,65 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 Some(_) => "{node}'s threat level rose from {before} to {level}; the most suspicious peer is {worst}.",
                 None => "{node}'s threat level rose from {before} to {level}.",
             };
-            with!(out, before = <&str>::from(from), level = <&str>::from(to), worst)
-                .because(THREAT)
+            bind!(out, before = <&str>::from(from), level = <&str>::from(to), worst)
+                .set_rationale(THREAT)
                 .set_sentence(sentence);
             let line = "{node}: threat level {level}";
-            if *to >= Level::High { out.headline(line) } else { out.detail(line) }
+            if *to >= Level::High { out.set_headline(line) } else { out.set_detail_line(line) }
         }
-        Event::Alarmed { count, needed } => with!(out, count, needed)
+        Event::Alarmed { count, needed } => bind!(out, count, needed)
             .set_sentence("{node} raised an alarm: {count} of the {needed} needed to end two-round mode.")
-            .headline("{node} raised an alarm: {count} of {needed}")
-            .because(ALARM)
-            .by(&[Rule::HybridAlarmsOfSeveral]),
-        Event::AlarmReceived { from, count, needed } => with!(out, from, count, needed)
+            .set_headline("{node} raised an alarm: {count} of {needed}")
+            .set_rationale(ALARM)
+            .add_rules(&[Rule::HybridAlarmsOfSeveral]),
+        Event::AlarmReceived { from, count, needed } => bind!(out, from, count, needed)
             .set_sentence("{node} received an alarm from {from}: {count} of the {needed} needed to end two-round mode.")
-            .because(ALARM)
-            .by(&[Rule::HybridAlarmsOfSeveral]),
+            .set_rationale(ALARM)
+            .add_rules(&[Rule::HybridAlarmsOfSeveral]),
         Event::Stopped { reason } => {
             out.set_sentence("{node} left two-round mode: {reason}.")
-                .headline("{node} left two-round mode")
-                .because(STOPPED)
-                .by(&[Rule::HybridStopEndsAcks])
-                .role(RoleCause::Change);
+                .set_headline("{node} left two-round mode")
+                .set_rationale(STOPPED)
+                .add_rules(&[Rule::HybridStopEndsAcks])
+                .set_role_cause(RoleCause::Change);
             match reason {
-                StopReason::Alarms(by) => with!(out, by).reason("{by} raised alarms"),
-                StopReason::OthersStopped(by) => with!(out, by).reason("{by} already left it"),
-                StopReason::Decided => out.reason("the switch to PBFT is already decided"),
+                StopReason::Alarms(by) => bind!(out, by).set_reason("{by} raised alarms"),
+                StopReason::OthersStopped(by) => bind!(out, by).set_reason("{by} already left it"),
+                StopReason::Decided => out.set_reason("the switch to PBFT is already decided"),
             }
         }
         Event::StopReceived { from, shows, count, needed } => {
-            with!(out, from, count, needed, shows = certificate_text(*shows))
+            bind!(out, from, count, needed, shows = certificate_text(*shows))
                 .set_sentence("{node} received {from}'s stop statement, which shows {shows}: {count} of {needed}.")
-                .because(STOPPED)
-                .by(&[Rule::HybridStopEndsAcks])
+                .set_rationale(STOPPED)
+                .add_rules(&[Rule::HybridStopEndsAcks])
         }
-        Event::Opened { by, goes_on } => with!(out, by, start = certificate_text(*goes_on))
+        Event::Opened { by, goes_on } => bind!(out, by, start = certificate_text(*goes_on))
             .set_sentence("{node} learned the decision: PBFT starts from the statements of {by}, which show {start}.")
-            .headline("{node} learned PBFT's initial state")
-            .because(OPENED)
-            .by(&[Rule::HybridOpeningHoldsStatements]),
-        Event::Switched { last, held } => with!(out, last)
-            .clause("waits", if *held { "; no peer has that state, so it waits for a later one" } else { "" })
+            .set_headline("{node} learned PBFT's initial state")
+            .set_rationale(OPENED)
+            .add_rules(&[Rule::HybridOpeningHoldsStatements]),
+        Event::Switched { last, held } => bind!(out, last)
+            .bind_clause("waits", if *held { "; no peer has that state, so it waits for a later one" } else { "" })
             .set_sentence("{node} continues with PBFT after index {last}{waits}.")
-            .headline("{node} switched to PBFT after index {last}")
-            .because(SWITCHED)
-            .role(RoleCause::Change)
-            .mark(MarkKind::Switch),
-        Event::Returned { last, .. } => with!(out, last)
+            .set_headline("{node} switched to PBFT after index {last}")
+            .set_rationale(SWITCHED)
+            .set_role_cause(RoleCause::Change)
+            .set_mark(MarkKind::Switch),
+        Event::Returned { last, .. } => bind!(out, last)
             .set_sentence("{node} switched from PBFT back to two-round mode, with a log that ends at index {last}.")
-            .headline("{node} is back in two-round mode")
-            .because(RETURNED)
-            .by(&[Rule::HybridReturnFromProven])
-            .role(RoleCause::Change)
-            .mark(MarkKind::Return),
-        Event::EndedByConclusion { sequence } => with!(out, sequence)
+            .set_headline("{node} is back in two-round mode")
+            .set_rationale(RETURNED)
+            .add_rules(&[Rule::HybridReturnFromProven])
+            .set_role_cause(RoleCause::Change)
+            .set_mark(MarkKind::Return),
+        Event::EndedByConclusion { sequence } => bind!(out, sequence)
             .set_sentence(
                 "{node} found a membership change at sequence number {sequence} of the stopped instance: the epoch \
                 ends without PBFT.",
             )
-            .headline("{node}: the epoch ends at sequence number {sequence}, without PBFT")
-            .because(CHANGE),
+            .set_headline("{node}: the epoch ends at sequence number {sequence}, without PBFT")
+            .set_rationale(MEMBERSHIP_CHANGE),
     };
 }
 
@@ -149,136 +157,136 @@ fn certificate_text(rank: Option<(Term, Sequence)>) -> String {
 }
 
 /// Describes an event of the PBFT instance that decides the switch.
-pub(crate) fn opening(event: &PbftEvent, out: &mut Description) {
+pub(crate) fn describe_opening_event(event: &PbftEvent, out: &mut Description) {
     pbft::describe(event, out);
-    out.nest(
+    out.wrap_inner_event(
         "{sentence} This is part of the switch: a separate PBFT instance that decides PBFT's initial state.",
         "{line} (switch to PBFT)",
     );
 }
 
 /// Describes an event of the two-round mode.
-pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
+pub(crate) fn describe_two_round_event(event: &rounds::Event, out: &mut Description) {
     use rounds::Event;
     match event {
-        Event::Recovered { term, committed } => with!(out, term, committed)
+        Event::Recovered { term, committed } => bind!(out, term, committed)
             .set_sentence("{node} starts in term {term}. It has committed up to sequence number {committed}.")
-            .recovers(&PRESENTATION),
+            .mark_as_recovery(&PRESENTATION),
         Event::Kernel(KernelEvent::RequestsRelayed { leader, bundles }) => {
-            with!(out, leader, bundles = Requests(*bundles))
+            bind!(out, leader, bundles = Requests(*bundles))
                 .set_sentence("{node} forwarded {bundles} to {leader}, the leader.")
-                .because(RETRY)
+                .set_rationale(RETRY)
         }
-        Event::Proposed { term, sequence, requests, .. } => with!(out, term, sequence, requests = Requests(*requests))
+        Event::Proposed { term, sequence, requests, .. } => bind!(out, term, sequence, requests = Requests(*requests))
             .set_sentence("{node}, the leader of term {term}, assigned sequence number {sequence} to {requests}.")
-            .detail("{node} assigned sequence number {sequence} to {requests}")
-            .because(ONE_HISTORY)
-            .by(&[Rule::HybridOneHashPerIndex])
-            .step(&BATCH, *term, sequence.0, 0),
-        Event::LinkAccepted { term, sequence, .. } => with!(out, term, sequence)
+            .set_detail_line("{node} assigned sequence number {sequence} to {requests}")
+            .set_rationale(ONE_HISTORY)
+            .add_rules(&[Rule::HybridOneHashPerIndex])
+            .enter_phase(&BATCH_TRACK, *term, sequence.0, APPEND_PHASE),
+        Event::LinkAccepted { term, sequence, .. } => bind!(out, term, sequence)
             .set_sentence("{node} accepted the leader's batch for sequence number {sequence} in term {term}.")
-            .because(ONE_HISTORY)
-            .by(&[Rule::HybridOneHashPerIndex])
-            .step(&BATCH, *term, sequence.0, 1),
-        Event::LinkRejected { term, sequence, .. } => with!(out, term, sequence)
+            .set_rationale(ONE_HISTORY)
+            .add_rules(&[Rule::HybridOneHashPerIndex])
+            .enter_phase(&BATCH_TRACK, *term, sequence.0, ACKNOWLEDGE_PHASE),
+        Event::LinkRejected { term, sequence, .. } => bind!(out, term, sequence)
             .set_sentence("{node} rejected the leader's batch for sequence number {sequence} in term {term}.")
-            .headline("{node} rejected the leader's batch for sequence number {sequence}")
-            .because(ONE_HISTORY)
-            .by(&[Rule::HybridOneHashPerIndex]),
-        Event::Prepared { term, sequence, by, .. } => with!(out, term, sequence, by)
+            .set_headline("{node} rejected the leader's batch for sequence number {sequence}")
+            .set_rationale(ONE_HISTORY)
+            .add_rules(&[Rule::HybridOneHashPerIndex]),
+        Event::Prepared { term, sequence, by, .. } => bind!(out, term, sequence, by)
             .set_sentence(
                 "{node} holds a prepare certificate of term {term} up to sequence number {sequence}: {by} have that \
                  history.",
             )
-            .detail("{node} prepared sequence number {sequence}")
-            .because(PREPARED)
-            .by(&[Rule::HybridQuorum])
-            .step(&BATCH, *term, sequence.0, 2),
-        Event::Committed { term, sequence, by, .. } => with!(out, term, sequence, by, have = by.len())
+            .set_detail_line("{node} prepared sequence number {sequence}")
+            .set_rationale(PREPARED)
+            .add_rules(&[Rule::HybridQuorum])
+            .enter_phase(&BATCH_TRACK, *term, sequence.0, CONFIRM_PHASE),
+        Event::Committed { term, sequence, by, .. } => bind!(out, term, sequence, by, have = by.len())
             .set_sentence(
                 "{node} committed all batches up to sequence number {sequence}: {by} confirmed the prepare \
                 certificate in term {term}.",
             )
-            .detail("{node} committed sequence number {sequence}")
-            .because(COMMITTED)
-            .by(&[Rule::HybridTwoRounds])
-            .cites("Hybrid, 1; Revisiting Fast Practical BFT")
-            .step(&BATCH, *term, sequence.0, 3)
-            .proves(CommitProof::BatchesThrough(*sequence, BY_CONFIRMATIONS))
-            .signed(by, "certificate confirmed by {have} of {of}"),
-        Event::Executed { sequence, entries, last } => {
-            pbft::executed(*sequence, *entries, *last, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
-        }
+            .set_detail_line("{node} committed sequence number {sequence}")
+            .set_rationale(COMMITTED)
+            .add_rules(&[Rule::HybridTwoRounds])
+            .set_section("Hybrid, 1; Revisiting Fast Practical BFT")
+            .enter_phase(&BATCH_TRACK, *term, sequence.0, BATCH_COMMITTED)
+            .set_commit_proof(CommitProof::BatchesThrough(*sequence, COMMITTED_BY_CONFIRMATIONS))
+            .set_signers(by, "certificate confirmed by {have} of {of}"),
+        Event::Executed { sequence, entries, last } => pbft::describe_execution(*sequence, *entries, *last, out)
+            .set_rationale(COMMITTED)
+            .add_rules(&[Rule::HybridTwoRounds]),
         Event::CaughtUp { sequence, from } => {
-            pbft::caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
+            pbft::describe_catch_up(*sequence, *from, out).set_rationale(COMMITTED).add_rules(&[Rule::HybridTwoRounds])
         }
-        Event::Wished { term, reason: rounds::event::WishReason::LeaderSlow(delay) } => with!(out, term, delay)
+        Event::Wished { term, reason: rounds::event::WishReason::LeaderSlow(delay) } => bind!(out, term, delay)
             .set_sentence("{node} requests term {term}, because the leader is slow: it takes {delay}.")
-            .headline("{node} requests term {term}")
-            .because(pbft::SLOW)
-            .by(&[Rule::HybridReplaceSlowLeader, Rule::HybridWishesOfSeveral])
-            .succession(Succession::GaveUp),
-        Event::Wished { term, .. } => with!(out, term)
+            .set_headline("{node} requests term {term}")
+            .set_rationale(pbft::SLOW_LEADER)
+            .add_rules(&[Rule::HybridReplaceSlowLeader, Rule::HybridWishesOfSeveral])
+            .set_succession(Succession::GaveUp),
+        Event::Wished { term, .. } => bind!(out, term)
             .set_sentence("{node} requests term {term}.")
-            .headline("{node} requests term {term}")
-            .because(WISH)
-            .by(&[Rule::HybridWishesOfSeveral])
-            .succession(Succession::GaveUp),
-        Event::TermAdopted { from, to } => with!(out, from, term = to)
+            .set_headline("{node} requests term {term}")
+            .set_rationale(WISH)
+            .add_rules(&[Rule::HybridWishesOfSeveral])
+            .set_succession(Succession::GaveUp),
+        Event::TermAdopted { from, to } => bind!(out, from, term = to)
             .set_sentence("{node} left term {from} for term {term}.")
-            .because(VOTE)
-            .by(&[Rule::HybridVoteShowsCertificate])
-            .role(RoleCause::Change),
-        Event::VoteCounted { term, from, count, needed } => with!(out, term, from, count, needed)
+            .set_rationale(VOTE)
+            .add_rules(&[Rule::HybridVoteShowsCertificate])
+            .set_role_cause(RoleCause::Change),
+        Event::VoteCounted { term, from, count, needed } => bind!(out, term, from, count, needed)
             .set_sentence("{node} received {from}'s vote for term {term}: {count} of {needed}.")
-            .because(VOTE)
-            .by(&[Rule::HybridVoteShowsCertificate]),
+            .set_rationale(VOTE)
+            .add_rules(&[Rule::HybridVoteShowsCertificate]),
         Event::TermEntered { term, leader, .. } => {
-            with!(out, term, leader)
+            bind!(out, term, leader)
                 .set_sentence("{node} entered term {term}, led by {leader}.")
-                .because(ENTERED)
-                .by(&[Rule::HybridGoesOnFromHighest])
-                .role(RoleCause::Change)
-                .succession(Succession::TurnOf(*leader));
+                .set_rationale(TERM_START)
+                .add_rules(&[Rule::HybridGoesOnFromHighest])
+                .set_role_cause(RoleCause::Change)
+                .set_succession(Succession::TurnOf(*leader));
             if *leader == out.node {
-                out.headline("{node} leads term {term}")
+                out.set_headline("{node} leads term {term}")
             } else {
-                out.detail("{node} entered term {term}, led by {leader}")
+                out.set_detail_line("{node} entered term {term}, led by {leader}")
             }
         }
-        Event::Kernel(KernelEvent::CheckpointTaken { sequence, index, .. }) => with!(out, sequence, index)
+        Event::Kernel(KernelEvent::CheckpointTaken { sequence, index, .. }) => bind!(out, sequence, index)
             .set_sentence("{node} signed its state after sequence number {sequence} (index {index} of its log).")
-            .because(CHECKPOINT),
-        Event::Kernel(KernelEvent::CheckpointStable { sequence, by, .. }) => with!(out, sequence, by)
+            .set_rationale(CHECKPOINT),
+        Event::Kernel(KernelEvent::CheckpointStable { sequence, by, .. }) => bind!(out, sequence, by)
             .set_sentence("The checkpoint at sequence number {sequence} is stable at {node}: {by} have signed it.")
-            .detail("{node}: checkpoint {sequence} is stable")
-            .because(CHECKPOINT),
-        Event::Kernel(KernelEvent::TransferBegan { sequence, from, .. }) => with!(out, sequence, from)
+            .set_detail_line("{node}: checkpoint {sequence} is stable")
+            .set_rationale(CHECKPOINT),
+        Event::Kernel(KernelEvent::TransferBegan { sequence, from, .. }) => bind!(out, sequence, from)
             .set_sentence(
                 "{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that \
                      state.",
             )
-            .headline("{node} fetches checkpoint {sequence}")
-            .mark(MarkKind::SnapshotSent)
-            .because(CHECKPOINT),
+            .set_headline("{node} fetches checkpoint {sequence}")
+            .set_mark(MarkKind::SnapshotSent)
+            .set_rationale(CHECKPOINT),
         Event::Kernel(KernelEvent::InvalidChunk { sequence, by }) => {
-            bad_state(*by, out).because(CHECKPOINT).shows("n", sequence)
+            describe_invalid_state(*by, out).set_rationale(CHECKPOINT).show_value("n", sequence)
         }
-        Event::Kernel(KernelEvent::Transferred { sequence, index }) => with!(out, sequence, index)
+        Event::Kernel(KernelEvent::Transferred { sequence, index }) => bind!(out, sequence, index)
             .set_sentence("{node} installed the state at sequence number {sequence} and continues after index {index}.")
-            .headline("{node} installed checkpoint {sequence}")
-            .mark(MarkKind::SnapshotInstalled)
-            .because(CHECKPOINT),
-        Event::MissingRequested { committed } => with!(out, sequence = committed)
+            .set_headline("{node} installed checkpoint {sequence}")
+            .set_mark(MarkKind::SnapshotInstalled)
+            .set_rationale(CHECKPOINT),
+        Event::MissingRequested { committed } => bind!(out, sequence = committed)
             .set_sentence("{node} has committed up to sequence number {sequence} and requests the missing batches.")
-            .because(RETRY),
+            .set_rationale(RETRY),
         Event::Stopped { .. } => out
             .set_sentence("{node} has stopped: it acknowledges nothing more in this instance.")
-            .because(STOPPED)
-            .by(&[Rule::HybridStopEndsAcks]),
-        Event::Forged { from } => forged(*from, out),
+            .set_rationale(STOPPED)
+            .add_rules(&[Rule::HybridStopEndsAcks]),
+        Event::Forged { from } => describe_forged_message(*from, out),
         Event::Ignored { from, .. } => {
-            with!(out, from).set_sentence("{node} ignored a message from {from}.").because(RETRY)
+            bind!(out, from).set_sentence("{node} ignored a message from {from}.").set_rationale(RETRY)
         }
     };
 }

@@ -1,33 +1,49 @@
 //! The phases of the hybrid: two-round replication, leader change, and the switch to PBFT. PBFT keeps its own phases.
 
 use quorumscope_core::protocols::hybrid::Message;
-use quorumscope_core::protocols::hybrid::rounds::{Append, Mark, Message as Round};
+use quorumscope_core::protocols::hybrid::rounds::{Append, Mark, Message as TwoRoundMessage};
 use quorumscope_core::types::{NodeId, Term};
 
-use super::messages::{BFT, INSTANCES, OPENING};
-use crate::presentation::chart::{MessageRole, Route};
+use super::messages::{INSTANCES_PER_ERA, OPENING_OFFSET, PBFT_OFFSET, TWO_ROUND_OFFSET};
+use crate::presentation::chart::{MessageRole, RoundKind};
 use crate::protocols::pbft::phases as pbft;
-use crate::protocols::replica::messages::requests;
+use crate::protocols::replica::messages::request_keys;
 
-const BATCH: Route = Route {
+const BATCH: RoundKind = RoundKind {
     title: "Term {term}, sequence number {number}",
     label: "s{number}",
     abbreviations: &[],
     phases: &["append", "ack", "prepared", "name", "committed"],
-    chained: false,
-    counted: &[(1, "prepared"), (3, "committed")],
+    is_chained: false,
+    counted_phases: &[(ACK_PHASE, "prepared"), (CONFIRM_PHASE, "committed")],
 };
 
-const TERM: Route = Route {
+// Indexes into `BATCH.phases`.
+const APPEND_PHASE: usize = 0;
+const ACK_PHASE: usize = 1;
+const PREPARED_PHASE: usize = 2;
+const CONFIRM_PHASE: usize = 3;
+const COMMITTED_PHASE: usize = 4;
+
+const TERM_CHANGE: RoundKind = RoundKind {
     title: "Change to term {term}",
     label: "",
     abbreviations: &[],
     phases: &["ask", "vote", "new term"],
-    chained: false,
-    counted: &[],
+    is_chained: false,
+    counted_phases: &[],
 };
 
-const SWITCH: Route = Route { title: "End of two-round mode", phases: &["alarm", "stop"], ..TERM };
+// Indexes into `TERM_CHANGE.phases`.
+const WISH_PHASE: usize = 0;
+const VOTE_PHASE: usize = 1;
+const NEW_TERM_PHASE: usize = 2;
+
+const SWITCH: RoundKind = RoundKind { title: "End of two-round mode", phases: &["alarm", "stop"], ..TERM_CHANGE };
+
+// Indexes into `SWITCH.phases`.
+const ALARM_PHASE: usize = 0;
+const STOP_PHASE: usize = 1;
 
 pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> {
     role_in_era(0, message)
@@ -36,12 +52,12 @@ pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> 
 fn role_in_era(era: u64, message: &Message) -> Option<MessageRole> {
     let (role, offset) = match message {
         Message::Later { era, message } => return role_in_era(*era, message),
-        Message::InEpoch { epoch, message } => return Some(role_in_era(era, message)?.within(*epoch, 0)),
-        Message::Rounds(message) => (two_round_role(message)?, 0),
-        Message::Opening(message) => (pbft::of(message)?, OPENING),
-        Message::Bft(message) => (pbft::of(message)?, BFT),
-        Message::Alarms(_) => (SWITCH.round(Term(0), 0).phase(0), 0),
-        Message::Stop(_) => (SWITCH.round(Term(0), 0).phase(1), 0),
+        Message::InEpoch { epoch, message } => return Some(role_in_era(era, message)?.in_epoch(*epoch)),
+        Message::Rounds(message) => (two_round_role(message)?, TWO_ROUND_OFFSET),
+        Message::Opening(message) => (pbft::role_in_round(message)?, OPENING_OFFSET),
+        Message::Bft(message) => (pbft::role_in_round(message)?, PBFT_OFFSET),
+        Message::Alarms(_) => (SWITCH.round_of_term(Term(0)).in_phase(ALARM_PHASE), TWO_ROUND_OFFSET),
+        Message::Stop(_) => (SWITCH.round_of_term(Term(0)).in_phase(STOP_PHASE), TWO_ROUND_OFFSET),
         Message::Calm(_)
         | Message::Opened(_)
         | Message::InPhase(_)
@@ -49,38 +65,44 @@ fn role_in_era(era: u64, message: &Message) -> Option<MessageRole> {
         | Message::Evidence(_)
         | Message::Epoch(_) => return None,
     };
-    Some(role.within(0, era.saturating_mul(INSTANCES).saturating_add(offset)))
+    let instance = era.saturating_mul(INSTANCES_PER_ERA).saturating_add(offset);
+    Some(role.in_instance(instance))
 }
 
-fn two_round_role(message: &Round) -> Option<MessageRole> {
+fn two_round_role(message: &TwoRoundMessage) -> Option<MessageRole> {
     Some(match message {
-        Round::Requests(bundles, _) => MessageRole::Forward(requests(bundles)),
-        Round::Append(append) => append_role(append)?,
-        Round::Ack(_) => MessageRole::Response,
-        Round::Wishes(wishes) => TERM.round(wishes.iter().map(|(_, wish)| wish.term).max()?, 0).phase(0),
-        Round::Vote(vote) => TERM.round(vote.term, 0).phase(1),
-        Round::Lead(lead) => TERM.round(lead.term, 0).phase(2),
-        Round::Checkpoint(_)
-        | Round::StatusReport(_)
-        | Round::Decided(_)
-        | Round::Stable(_)
-        | Round::FetchLinks { .. }
-        | Round::Links(_)
-        | Round::FetchChunk(_)
-        | Round::Probe(_)
-        | Round::Chunk(_) => return None,
+        TwoRoundMessage::Requests(bundles, _) => MessageRole::Forward(request_keys(bundles)),
+        TwoRoundMessage::Append(append) => append_role(append)?,
+        TwoRoundMessage::Ack(_) => MessageRole::Response,
+        TwoRoundMessage::Wishes(wishes) => {
+            let highest_term = wishes.iter().map(|(_, wish)| wish.term).max()?;
+            TERM_CHANGE.round_of_term(highest_term).in_phase(WISH_PHASE)
+        }
+        TwoRoundMessage::Vote(vote) => TERM_CHANGE.round_of_term(vote.term).in_phase(VOTE_PHASE),
+        TwoRoundMessage::Lead(lead) => TERM_CHANGE.round_of_term(lead.term).in_phase(NEW_TERM_PHASE),
+        TwoRoundMessage::Checkpoint(_)
+        | TwoRoundMessage::StatusReport(_)
+        | TwoRoundMessage::Decided(_)
+        | TwoRoundMessage::Stable(_)
+        | TwoRoundMessage::FetchLinks { .. }
+        | TwoRoundMessage::Links(_)
+        | TwoRoundMessage::FetchChunk(_)
+        | TwoRoundMessage::Probe(_)
+        | TwoRoundMessage::Chunk(_) => return None,
     })
 }
 
 /// An append can carry data for three batches at once. It is assigned to the round of the newest.
 fn append_role(append: &Append) -> Option<MessageRole> {
-    let batch = |mark: Mark| BATCH.round(mark.term, mark.sequence.0);
+    let round_of = |mark: Mark| BATCH.round(mark.term, mark.sequence.0);
     let committed = append.committed.as_ref().map(|certificate| certificate.mark);
     let prepared = append.prepared.as_ref().map(|certificate| certificate.mark);
     let only_prepared = prepared.filter(|mark| Some(*mark) != committed);
     match (append.links.last(), only_prepared) {
-        (Some(link), _) => Some(MessageRole::Of(batch(append.ack.mark), 0, requests(link.batch().bundles()))),
-        (None, Some(prepared)) => Some(batch(prepared).phase(2)),
-        (None, None) => Some(batch(committed?).phase(4)),
+        (Some(link), _) => {
+            Some(MessageRole::InPhase(round_of(append.ack.mark), APPEND_PHASE, request_keys(link.batch().bundles())))
+        }
+        (None, Some(prepared)) => Some(round_of(prepared).in_phase(PREPARED_PHASE)),
+        (None, None) => Some(round_of(committed?).in_phase(COMMITTED_PHASE)),
     }
 }

@@ -12,7 +12,7 @@ use crate::protocols::{Configure, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, Setup};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
-    byzantine: true,
+    is_bft: true,
     features: &[],
     roles: &[
         ("leader", Role::Leader),
@@ -21,7 +21,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         ("backup", Role::Follower),
         ("learner", Role::Learner),
     ],
-    kinds: &[
+    message_kinds: &[
         "append-entries",
         "heartbeat",
         "entries",
@@ -38,7 +38,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         "alarm",
         "stop",
     ],
-    votes: &["entries", "append-entries-reply", "pre-prepare", "prepare", "commit"],
+    vote_kinds: &["entries", "append-entries-reply", "pre-prepare", "prepare", "commit"],
     counters: &[
         "view changes",
         "views begun",
@@ -70,13 +70,13 @@ fn threat_fields(threat: &mut threat::Settings) -> [(&'static str, &mut TimeDelt
 impl Configure for Settings {
     fn fields(&mut self) -> Vec<(&'static str, SettingField<'_>)> {
         let mut fields = self.bft.fields();
-        fields.extend(threat_fields(&mut self.threat).map(|(key, span)| (key, SettingField::Duration(span))));
+        fields.extend(threat_fields(&mut self.threat).map(|(key, duration)| (key, SettingField::Duration(duration))));
         fields
     }
 
     fn check(&self) -> Result<(), String> {
         let mut threat = self.threat;
-        match threat_fields(&mut threat).into_iter().find(|(_, span)| span.0 == 0) {
+        match threat_fields(&mut threat).into_iter().find(|(_, duration)| duration.0 == 0) {
             Some((key, _)) => Err(format!("{key} must be greater than zero")),
             None => self.bft.check(),
         }

@@ -69,7 +69,7 @@ impl SimProtocol for ProtocolNode {
 }
 
 /// Updates the coverage counters for an event.
-pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+pub(crate) fn count_event(event: &Event, coverage: &mut Coverage) {
     if matches!(event, Event::SteppedDown(_, StepDownReason::DiskHangs)) {
         coverage.left_to_others += 1;
     }

@@ -55,13 +55,14 @@ impl PaxosChecks {
         let votes = Arc::make_mut(&mut self.votes);
         votes.resize_with(votes.len().max(position + 1), Vec::new);
         votes[position].push((node, vote.clone()));
+
         // An instance's members depend on the chosen prefix, so an instance after a gap cannot be decided yet.
         while position <= self.chosen.len()
             && let Some(value) = self.chosen_value(at, position)
             && position == self.chosen.len()
         {
             if value.kind == EntryKind::Configuration
-                && self.voters.last().is_some_and(|(from, _)| *from <= value.index.0)
+                && self.voters.last().is_some_and(|(first_instance, _)| *first_instance <= value.index.0)
                 && let Some(members) = Membership::decode(&value.payload)
             {
                 self.voters.push((value.index.0 + self.window, members.voters));
@@ -77,14 +78,14 @@ impl PaxosChecks {
     fn chosen_value(&mut self, at: Time, position: usize) -> Option<Arc<Entry>> {
         let votes = self.votes.get(position)?;
         let instance = position as u64 + 1;
-        let (_, voters) = self.voters.iter().rfind(|(from, _)| *from <= instance)?;
+        let (_, voters) = self.voters.iter().rfind(|(first_instance, _)| *first_instance <= instance)?;
         let quorum = majority(voters.len() as u32) as usize;
         let has_stored = |voter: NodeId, vote: &Vote| votes.iter().any(|(node, other)| *node == voter && other == vote);
         let has_quorum = |vote: &Vote| voters.iter().filter(|voter| has_stored(**voter, vote)).count() >= quorum;
 
-        let mut winners = votes.iter().map(|(_, vote)| vote).filter(|vote| has_quorum(vote));
-        let first = winners.next()?;
-        if let Some(second) = winners.find(|vote| vote.value != first.value) {
+        let mut chosen_votes = votes.iter().map(|(_, vote)| vote).filter(|vote| has_quorum(vote));
+        let first = chosen_votes.next()?;
+        if let Some(second) = chosen_votes.find(|vote| vote.value != first.value) {
             let detail = describe_conflict(instance, first, second);
             self.execution.report(at, None, (DECIDED_IS_FINAL, detail));
         }
@@ -194,47 +195,78 @@ mod tests {
 
     use super::*;
 
-    /// Stores votes (node, instance, round, value) at three voters with a window of 2. The value 0 makes n4 the only
-    /// voter. Returns the length of the chosen prefix and the number of violations.
-    fn outcome_of(votes: &[(u32, u64, u64, u64)]) -> (u64, usize) {
-        let mut checks = PaxosChecks::new(&[1, 2, 3].map(NodeId), 2);
-        for &(node, instance, round, value) in votes {
-            let value = Arc::new(Entry {
-                index: LogIndex(instance),
-                term: Term(1),
-                kind: if value == 0 { EntryKind::Configuration } else { EntryKind::Command },
-                log_time: WallTime(0),
-                client: ClientId(1),
-                number: RequestNumber(value),
-                class: DurabilityClass::Critical,
-                tags: Tags::new(),
-                payload: Membership::of(vec![NodeId(4)]).encode(),
-            });
-            let ballot = Ballot { round: Term(round), node: NodeId(1) };
-            checks.record_vote(Time(0), NodeId(node), &Vote { ballot, value });
+    /// The number of instances after which a membership change takes effect.
+    const WINDOW: u32 = 2;
+
+    // A value is identified by its request number. The change makes n4 the only voter.
+    const MEMBERSHIP_CHANGE: RequestNumber = RequestNumber(0);
+    const VALUE_A: RequestNumber = RequestNumber(7);
+    const VALUE_B: RequestNumber = RequestNumber(8);
+    const VALUE_C: RequestNumber = RequestNumber(9);
+
+    fn three_voter_checks() -> PaxosChecks {
+        PaxosChecks::new(&[1, 2, 3].map(NodeId), WINDOW)
+    }
+
+    /// Stores the same vote at each of `acceptors`, in order.
+    fn store_votes(checks: &mut PaxosChecks, acceptors: &[u32], instance: LogIndex, round: Term, value: RequestNumber) {
+        let entry = Arc::new(Entry {
+            index: instance,
+            term: Term(1),
+            kind: if value == MEMBERSHIP_CHANGE { EntryKind::Configuration } else { EntryKind::Command },
+            log_time: WallTime(0),
+            client: ClientId(1),
+            number: value,
+            class: DurabilityClass::Critical,
+            tags: Tags::new(),
+            payload: Membership::of(vec![NodeId(4)]).encode(),
+        });
+        let vote = Vote { ballot: Ballot { round, node: NodeId(1) }, value: entry };
+        for acceptor in acceptors {
+            checks.record_vote(Time(0), NodeId(*acceptor), &vote);
         }
-        (checks.through().0, checks.take_findings().len())
     }
 
     #[test]
     fn choosing_needs_distinct_voters_in_one_ballot() {
-        assert_eq!(outcome_of(&[(1, 1, 1, 7), (1, 1, 1, 7), (4, 1, 1, 7), (2, 1, 3, 7)]), (0, 0));
+        let mut checks = three_voter_checks();
+        store_votes(&mut checks, &[1, 1, 4], LogIndex(1), Term(1), VALUE_A);
+        store_votes(&mut checks, &[2], LogIndex(1), Term(3), VALUE_A);
+        assert_eq!(checks.chosen.len(), 0);
+        assert_eq!(checks.take_findings(), []);
     }
 
     #[test]
     fn overwritten_vote_still_counts() {
-        assert_eq!(outcome_of(&[(1, 1, 1, 7), (1, 1, 2, 7), (2, 1, 1, 7)]), (1, 0));
+        let mut checks = three_voter_checks();
+        store_votes(&mut checks, &[1], LogIndex(1), Term(1), VALUE_A);
+        store_votes(&mut checks, &[1], LogIndex(1), Term(2), VALUE_A);
+        store_votes(&mut checks, &[2], LogIndex(1), Term(1), VALUE_A);
+        assert_eq!(checks.chosen.len(), 1);
+        assert_eq!(checks.take_findings(), []);
     }
 
     #[test]
     fn second_chosen_value_is_violation() {
-        assert_eq!(outcome_of(&[(1, 1, 1, 7), (2, 1, 1, 7), (2, 1, 2, 8), (3, 1, 2, 8)]), (1, 1));
+        let mut checks = three_voter_checks();
+        store_votes(&mut checks, &[1, 2], LogIndex(1), Term(1), VALUE_A);
+        store_votes(&mut checks, &[2, 3], LogIndex(1), Term(2), VALUE_B);
+        assert_eq!(checks.chosen.len(), 1);
+        assert_eq!(checks.take_findings().len(), 1);
     }
 
     #[test]
     fn membership_change_applies_after_window() {
-        let old_votes = [(1, 2, 1, 7), (2, 2, 1, 7), (1, 1, 1, 0), (2, 1, 1, 0), (1, 3, 1, 8), (2, 3, 1, 8)];
-        assert_eq!(outcome_of(&old_votes), (2, 0));
-        assert_eq!(outcome_of(&[&old_votes[..], &[(4, 3, 2, 9)]].concat()), (3, 0));
+        // The old voters still decide instance 2, but not instance 3.
+        let mut checks = three_voter_checks();
+        store_votes(&mut checks, &[1, 2], LogIndex(2), Term(1), VALUE_A);
+        store_votes(&mut checks, &[1, 2], LogIndex(1), Term(1), MEMBERSHIP_CHANGE);
+        store_votes(&mut checks, &[1, 2], LogIndex(3), Term(1), VALUE_B);
+        assert_eq!(checks.chosen.len(), 2);
+
+        // The new voter decides instance 3.
+        store_votes(&mut checks, &[4], LogIndex(3), Term(2), VALUE_C);
+        assert_eq!(checks.chosen.len(), 3);
+        assert_eq!(checks.take_findings(), []);
     }
 }

@@ -9,7 +9,7 @@ use crate::explore::targeted_search::{SLOW_DISK, busy, slow_disk_crashes};
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
-const COVERS: RequiredCoverage = [
+const REQUIRED_COVERAGE: RequiredCoverage = [
     &["elections", "leaders elected"],
     &["index reads", "snapshots taken"],
     &[
@@ -74,7 +74,7 @@ impl Explore for Settings {
     }
 
     fn covers(&self) -> RequiredCoverage {
-        COVERS
+        REQUIRED_COVERAGE
     }
 
     /// Most rules matter only when ballots compete, so every plan has many partitions and high message loss.

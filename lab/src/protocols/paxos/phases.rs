@@ -3,30 +3,36 @@
 use quorumscope_core::protocols::paxos::{Body, Message};
 use quorumscope_core::types::NodeId;
 
-use crate::presentation::chart::{MessageRole, Route, request_of};
+use crate::presentation::chart::{MessageRole, RoundKind, request_key};
 
-/// Both routes have all phases, so that each phase keeps its colour.
+/// Both kinds of round have all phases, so that each phase keeps its colour.
 pub(super) const PHASES: &[&str] = &["prepare", "promise", "accept", "accepted", "chosen"];
 
-const BALLOT: Route = Route {
+// Indexes into `PHASES`. A response takes the phase after that of its request.
+const PREPARE_PHASE: usize = 0;
+const ACCEPT_PHASE: usize = 2;
+const CHOSEN_PHASE: usize = 4;
+
+const BALLOT: RoundKind = RoundKind {
     title: "Ballot {term}.{owner}",
     label: "{term}.{owner}",
     abbreviations: &[],
     phases: PHASES,
-    chained: true,
-    counted: &[],
+    is_chained: true,
+    counted_phases: &[],
 };
 
-const INSTANCE: Route = Route { title: "Ballot {term}.{owner}, instance {number}", ..BALLOT };
+const INSTANCE: RoundKind = RoundKind { title: "Ballot {term}.{owner}, instance {number}", ..BALLOT };
 
 pub(crate) fn message_role(Message { ballot, chosen, body }: &Message, _: NodeId) -> Option<MessageRole> {
-    let round = |route: &'static Route, instance| route.round(ballot.round, instance).owned_by(ballot.node);
+    let instance_round = |instance| INSTANCE.round(ballot.round, instance).owned_by(ballot.node);
     Some(match body {
-        Body::Prepare => round(&BALLOT, 0).phase(0),
+        Body::Prepare => BALLOT.round_of_term(ballot.round).owned_by(ballot.node).in_phase(PREPARE_PHASE),
         Body::Accept(value) => {
-            MessageRole::Of(round(&INSTANCE, value.index.0), 2, request_of(value.borrowed()).into_iter().collect())
+            let requests = request_key(value.borrowed()).into_iter().collect();
+            MessageRole::InPhase(instance_round(value.index.0), ACCEPT_PHASE, requests)
         }
-        Body::Chosen => round(&INSTANCE, chosen.0).phase(4),
+        Body::Chosen => instance_round(chosen.0).in_phase(CHOSEN_PHASE),
         Body::Promise(_) | Body::Accepted(_) | Body::Rejected => MessageRole::Response,
         Body::Heartbeat(_)
         | Body::HeartbeatReply { .. }

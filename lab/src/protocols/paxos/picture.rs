@@ -5,22 +5,23 @@ use quorumscope_core::protocols::paxos::{Body, HardState, Message, Vote};
 use quorumscope_core::record::{AnyHard, AnyMessage};
 use quorumscope_core::types::NodeId;
 
-use crate::presentation::view_model::{Delivery, MessageLabel, NodeSet, holders};
+use crate::presentation::view_model::{MessageContext, MessageLabel, NodeSet, newest_command_holders};
 use crate::text::text;
 use crate::view::{NodeView, View};
 
-pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
+pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
     let AnyMessage::Paxos(Message { ballot, body, .. }) = message else { return None };
     let label_with_ballot = |template| MessageLabel::named(text!(template, ballot));
     Some(match body {
-        Body::Promise(votes) => {
-            label_with_ballot("Promise {ballot}").carrying(votes.iter().map(in_ballot), delivery.sender_log().as_ref())
-        }
+        Body::Promise(votes) => label_with_ballot("Promise {ballot}")
+            .with_entries(votes.iter().map(value_with_vote_round), context.sender_log().as_ref()),
         Body::Accept(value) => label_with_ballot("Accept {ballot}")
-            .carrying([EntryRef { term: ballot.round, ..value.borrowed() }], delivery.sender_log().as_ref()),
+            .with_entries([EntryRef { term: ballot.round, ..value.borrowed() }], context.sender_log().as_ref()),
         Body::Accepted(_) => label_with_ballot("Accepted {ballot}"),
         Body::Chosen => MessageLabel::named("Chosen"),
-        Body::Values(values) => MessageLabel::named("Chosen").carrying(values.iter(), delivery.sender_log().as_ref()),
+        Body::Values(values) => {
+            MessageLabel::named("Chosen").with_entries(values.iter(), context.sender_log().as_ref())
+        }
         Body::Prepare
         | Body::Rejected
         | Body::Heartbeat(_)
@@ -31,24 +32,25 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
 }
 
 /// An acceptor's votes.
-pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
-    let Some(hard) = hard(node) else { return Vec::new() };
-    hard.accepted.iter().map(|vote| in_ballot(vote).into()).collect()
+pub(super) fn accepted_entries(node: &NodeView) -> Vec<Entry> {
+    let Some(hard) = paxos_hard_state(node) else { return Vec::new() };
+    hard.accepted.iter().map(|vote| value_with_vote_round(vote).into()).collect()
 }
 
 /// A vote's value, with the round in which it was accepted in place of the round of its first proposal.
-fn in_ballot(vote: &Vote) -> EntryRef<'_> {
+fn value_with_vote_round(vote: &Vote) -> EntryRef<'_> {
     EntryRef { term: vote.ballot.round, ..vote.value.borrowed() }
 }
 
 /// The holders of the newest value, and the acceptors that have promised a ballot in which none has voted yet. The
 /// proposer learns the value from their overlap (§2.2).
 pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
-    let mut sets = holders(view);
-    let acceptors = || view.nodes.iter().filter_map(|(id, node)| Some((*id, hard(node)?)));
+    let mut sets = newest_command_holders(view);
+    let acceptors = || view.nodes.iter().filter_map(|(id, node)| Some((*id, paxos_hard_state(node)?)));
     let Some(ballot) = acceptors().map(|(_, hard)| hard.promised).max().filter(|ballot| ballot.round.0 > 0) else {
         return sets;
     };
+
     let has_vote = acceptors().any(|(_, hard)| hard.accepted.iter().any(|vote| vote.ballot == ballot));
     let has_chosen = view.nodes.values().any(|node| node.log.last().is_some_and(|entry| entry.term == ballot.round));
     if !has_vote && !has_chosen {
@@ -58,6 +60,6 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
     sets
 }
 
-fn hard(node: &NodeView) -> Option<&HardState> {
+fn paxos_hard_state(node: &NodeView) -> Option<&HardState> {
     if let AnyHard::Paxos(hard) = node.hard.as_ref()? { Some(hard) } else { None }
 }

@@ -9,7 +9,7 @@ use crate::protocols::{Configure, Feature, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, Setup};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
-    byzantine: false,
+    is_bft: false,
     features: &[
         Feature::Learners,
         Feature::Observers,
@@ -27,7 +27,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         ("learner", Role::Learner),
         ("observer", Role::Observer),
     ],
-    kinds: &[
+    message_kinds: &[
         "prepare",
         "promise",
         "accept",
@@ -38,7 +38,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         "heartbeat-reply",
         "catch-up",
     ],
-    votes: &["accept", "accepted"],
+    vote_kinds: &["accept", "accepted"],
     counters: &[
         "elections",
         "learners promoted",

@@ -11,17 +11,17 @@ use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{Run, Scenario};
 use crate::view::View;
 
-fn records(scenario: &Scenario) -> Vec<Record> {
+fn run_to_end(scenario: &Scenario) -> Vec<Record> {
     let mut run = Run::new(scenario).expect("it can run");
     run.run_to_end();
     run.take_records()
 }
 
 /// The board after each record, from the first vote in instance 2 on.
-fn boards(scenario: &Scenario) -> Vec<Table> {
+fn boards_of_instance_2(scenario: &Scenario) -> Vec<Table> {
     let mut view = View::default();
     let mut tables = Vec::new();
-    for record in &records(scenario) {
+    for record in &run_to_end(scenario) {
         view.fold(record);
         if let Some(Board::Table(table)) = view_model::board(&view, 1)
             && table.columns[0].label == "2"
@@ -34,8 +34,8 @@ fn boards(scenario: &Scenario) -> Vec<Table> {
 
 #[test]
 fn instance_is_chosen_before_any_node_learns() {
-    let text = include_str!("../../../../scenarios/paxos-chosen-unknown.toml");
-    let boards = boards(&Scenario::from_toml(text).expect("a scenario"));
+    let toml = include_str!("../../../../scenarios/paxos-chosen-unknown.toml");
+    let boards = boards_of_instance_2(&Scenario::from_toml(toml).expect("a scenario"));
     let mut states: Vec<_> = boards.iter().map(|table| table.columns[0].state.as_str()).collect();
     states.dedup();
     assert_eq!(states, ["not chosen", "chosen, not yet learned", "known to n5", "executed"]);
@@ -43,9 +43,10 @@ fn instance_is_chosen_before_any_node_learns() {
 
 #[test]
 fn equal_values_in_different_ballots_stay_unchosen() {
-    let text = include_str!("../../../../scenarios/witness/paxos-count-one-ballot.toml");
-    let scenario = Scenario::from_toml(text).expect("a scenario");
-    let table = boards(&Scenario { rules_off: vec![], until: Time(390_000), ..scenario }).pop().expect("a board");
+    let toml = include_str!("../../../../scenarios/witness/paxos-count-one-ballot.toml");
+    let scenario = Scenario::from_toml(toml).expect("a scenario");
+    let table =
+        boards_of_instance_2(&Scenario { rules_off: vec![], until: Time(390_000), ..scenario }).pop().expect("a board");
     let cells: Vec<_> = table.rows.iter().map(|row| row.cells[0].text.as_str()).collect();
     assert_eq!(cells, ["x=1 @1.n1", "y=1 @2.n2", "x=1 @3.n3"]);
     assert_eq!((table.columns[0].state.as_str(), table.rows[0].note.as_str()), ("not chosen", "promised 3.n3"));
@@ -54,10 +55,10 @@ fn equal_values_in_different_ballots_stay_unchosen() {
 #[test]
 fn explanations_are_complete_and_never_cite_raft() {
     for seed in crate::sweep::seeds(0..3) {
-        let records = records(&generate(ProtocolName::Paxos, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
-        let find = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|index| &records[index]);
+        let records = run_to_end(&generate(ProtocolName::Paxos, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
+        let lookup = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|index| &records[index]);
         for record in &records {
-            let explanation = explain(record, ProtocolName::Paxos, find);
+            let explanation = explain(record, ProtocolName::Paxos, lookup);
             assert!(!explanation.sentence.is_empty() && !explanation.sentence.contains('{'), "{explanation:?}");
             assert!(!explanation.paper.contains("Raft"), "{explanation:?}");
         }
@@ -66,10 +67,10 @@ fn explanations_are_complete_and_never_cite_raft() {
 
 #[test]
 fn event_list_says_chosen_not_committed() {
-    let records = records(
+    let records = run_to_end(
         &Scenario::from_toml(include_str!("../../../../scenarios/paxos-chosen-unknown.toml")).expect("a scenario"),
     );
-    let lines = records.iter().filter_map(|record| narrate::line(record, ProtocolName::Paxos, |_| None));
+    let lines = records.iter().filter_map(|record| narrate::event_line(record, ProtocolName::Paxos, |_| None));
     let lines: Vec<String> = lines.map(|line| line.text).collect();
     assert!(lines.contains(&"instance 2 is chosen".into()), "{lines:?}");
     assert!(!lines.concat().contains("committed"), "{lines:?}");

@@ -36,7 +36,7 @@ impl Replica for Pbft<Switches> {
 }
 
 /// Updates the coverage counters for an event.
-pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+pub(crate) fn count_event(event: &Event, coverage: &mut Coverage) {
     match event {
         Event::ViewChangeBegan { .. } => coverage.view_changes += 1,
         Event::NewViewMade { after, through, .. } => {

@@ -23,7 +23,7 @@ use crate::adversary::{Attack, Attackable, Attacker};
 type Replica = Pbft<Switches>;
 
 /// The maximum amount by which `Attack::Inflate` raises a view.
-const MAX_INCREASE: u64 = 1_000;
+const MAX_VIEW_INCREASE: u64 = 1_000;
 
 /// A placeholder until the message is signed.
 const UNSIGNED: Signature = Signature([0; 64]);
@@ -32,10 +32,10 @@ impl Attackable for Pbft<Switches> {
     fn attack(attack: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
         match attack {
             Attack::HidePrepared => hide_prepared(message, attacker),
-            Attack::FalseNewView => false_new_view(message, attacker),
-            Attack::OtherCluster => for_other_cluster(message, attacker).map(|message| vec![message]),
-            Attack::Inflate => inflate(message, attacker),
-            Attack::Forge => forge(message, attacker),
+            Attack::FalseNewView => falsify_new_view(message, attacker),
+            Attack::OtherCluster => sign_for_other_cluster(message, attacker).map(|message| vec![message]),
+            Attack::Inflate => add_inflated_view(message, attacker),
+            Attack::Forge => add_forged_certificate(message, attacker),
             _ => None,
         }
     }
@@ -50,7 +50,7 @@ impl Attackable for Pbft<Switches> {
     }
 }
 
-fn domain(attacker: &Attacker<'_, Replica>) -> Domain {
+fn signing_domain(attacker: &Attacker<'_, Replica>) -> Domain {
     attacker.config.settings.domain()
 }
 
@@ -69,17 +69,23 @@ fn hide_prepared(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Opt
     // Hide all prepared batches, or only the last, which few replicas may know.
     let kept_count = if attacker.one_in(2) { 0 } else { prepared.len() - 1 };
     prepared.truncate(kept_count);
-    Some(vec![sign_view_change(ViewChange { prepared, ..change.as_ref().clone() }, &domain(attacker), attacker)])
+    Some(vec![sign_view_change(
+        ViewChange { prepared, ..change.as_ref().clone() },
+        &signing_domain(attacker),
+        attacker,
+    )])
 }
 
-fn false_new_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+fn falsify_new_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let Message::NewView(honest) = message else { return None };
     if attacker.plan.quorum.primary_of(honest.view) != Some(attacker.me) {
         return None; // Relayed for another primary.
     }
     let mut forgery = honest.as_ref().clone();
-    let low = forgery.view_changes.iter().map(|change| change.low()).max().unwrap_or_default();
+    let low_watermark = forgery.view_changes.iter().map(|change| change.low()).max().unwrap_or_default();
     let null_digest = Value::null().hash();
+
+    // Choose at random: nullify the last batch, omit it, omit a view change, or replace all batches.
     match (attacker.rng.below(3), forgery.pre_prepares.last_mut()) {
         (0, Some(last)) => last.hash = null_digest,
         (1, Some(_)) => {
@@ -89,7 +95,7 @@ fn false_new_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Op
             forgery.view_changes.pop();
         }
         (_, None | Some(_)) => {
-            let sequence = Sequence(low.0 + 1);
+            let sequence = Sequence(low_watermark.0 + 1);
             forgery.pre_prepares = vec![Assigned { sequence, hash: null_digest, signature: honest.signature }];
         }
     }
@@ -100,7 +106,7 @@ fn false_new_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Op
 }
 
 fn sign_new_view(mut forgery: NewView, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let domain = domain(attacker);
+    let domain = signing_domain(attacker);
     for Assigned { sequence, hash, signature } in &mut forgery.pre_prepares {
         let subject = VoteTarget { view: forgery.view, sequence: *sequence, hash: *hash };
         *signature = attacker.sign(&subject.pre_prepare(&domain));
@@ -110,8 +116,8 @@ fn sign_new_view(mut forgery: NewView, attacker: &mut Attacker<'_, Replica>) -> 
 }
 
 /// Signs the message for another cluster.
-fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
-    let own_domain = domain(attacker);
+fn sign_for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let own_domain = signing_domain(attacker);
     let other_domain = Domain { cluster: own_domain.cluster.wrapping_add(1), ..own_domain };
     Some(match message {
         Message::PrePrepare(honest) => {
@@ -137,7 +143,7 @@ fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) ->
 }
 
 /// Adds a message for a view far ahead.
-fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+fn add_inflated_view(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let view = match message {
         Message::PrePrepare(honest) => honest.view,
         Message::Prepare(vote) | Message::Commit(vote) => vote.subject.view,
@@ -145,13 +151,15 @@ fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Ve
         Message::StatusReport(report) => report.view,
         _ => return None,
     };
-    let view = Term(view.0.saturating_add(1 + attacker.rng.below(MAX_INCREASE)).min(Term::MAX.0));
-    let domain = domain(attacker);
+    let increase = 1 + attacker.rng.below(MAX_VIEW_INCREASE);
+    let view = Term(view.0.saturating_add(increase).min(Term::MAX.0));
+
+    let domain = signing_domain(attacker);
     let forgery = match message {
         Message::StatusReport(report) => {
             let mut report = report.clone();
             report.view = view;
-            report.executed = Sequence(report.executed.0 + attacker.rng.below(MAX_INCREASE));
+            report.executed = Sequence(report.executed.0 + attacker.rng.below(MAX_VIEW_INCREASE));
             Message::StatusReport(report)
         }
         Message::PrePrepare(honest) => {
@@ -172,10 +180,13 @@ fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Ve
 }
 
 /// Adds a forged certificate.
-fn forge(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+fn add_forged_certificate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let forgery = match message {
         Message::Prepare(vote) | Message::Commit(vote) => forged_decision(vote.subject, attacker),
-        Message::Checkpoint(honest) => forged_checkpoint(honest.0, attacker),
+        Message::Checkpoint(honest) => {
+            let (checkpoint, _) = **honest;
+            forged_checkpoint(checkpoint, attacker)
+        }
         Message::ViewChange(change) if change.replica == attacker.me => forged_prepared(change, attacker),
         Message::NewView(new_view) if attacker.plan.quorum.primary_of(new_view.view) == Some(attacker.me) => {
             forged_view_changes(new_view, attacker)
@@ -194,29 +205,30 @@ fn forged_evidence(message: &Message, attacker: &mut Attacker<'_, Replica>) -> O
     if !attacker.config.settings.evidence {
         return None;
     }
-    let other = VoteTarget { hash: Value::null().hash(), ..*subject };
-    let attestations = [Attestation::Commit(*subject), Attestation::Commit(other)];
-    frame(&domain(attacker), attestations, attacker).map(Message::Evidence)
+    let conflicting_target = VoteTarget { hash: Value::null().hash(), ..*subject };
+    let attestations = [Attestation::Commit(*subject), Attestation::Commit(conflicting_target)];
+    frame(&signing_domain(attacker), attestations, attacker).map(Message::Evidence)
 }
 
 /// Forges a proof that the null request is committed at this sequence number.
 fn forged_decision(subject: VoteTarget, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let domain = domain(attacker);
+    let domain = signing_domain(attacker);
     attacker.forger().pbft_decision(&domain, subject)
 }
 
 fn forged_checkpoint(mut checkpoint: Checkpoint, attacker: &mut Attacker<'_, Replica>) -> Message {
+    // Claim the next checkpoint, with a state that no replica has.
     checkpoint.sequence.0 += u64::from(attacker.config.settings.checkpoint_interval);
     checkpoint.index.0 += 1;
     checkpoint.digest.0 ^= 1;
-    let domain = domain(attacker);
+    let domain = signing_domain(attacker);
     let certificate = attacker.certificate(|_| checkpoint.statement(&domain));
     Message::Stable(Box::new(Stable { proof: Arc::new(StableCheckpoint { checkpoint, certificate }), gone: true }))
 }
 
 /// Forges a view change that shows the null request as prepared.
 fn forged_prepared(change: &ViewChange, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let domain = domain(attacker);
+    let domain = signing_domain(attacker);
     let view = Term(change.view.0.saturating_sub(1));
     let sequence = Sequence(change.low().0 + 1);
     let subject = VoteTarget { view, sequence, hash: Value::null().hash() };
@@ -232,7 +244,7 @@ fn forged_prepared(change: &ViewChange, attacker: &mut Attacker<'_, Replica>) ->
 
 /// Forges view changes in which no replica has prepared a batch.
 fn forged_view_changes(honest: &NewView, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let domain = domain(attacker);
+    let domain = signing_domain(attacker);
     let mut forgery = honest.clone();
     for change in &mut forgery.view_changes {
         let mut empty_change = ViewChange { stable: None, prepared: Vec::new(), ..change.as_ref().clone() };

@@ -15,9 +15,9 @@ use crate::text::text;
 use crate::view::View;
 
 pub(crate) fn grids(view: &View, max_groups: usize) -> Board {
-    let mut board = board::grids(view, &|_, detail, quorum| {
+    let mut board = board::replica_grids(view, &|_, detail, quorum| {
         let Detail::Pbft(replica) = detail else { return None };
-        Some((heading(replica), groups(replica, quorum, max_groups)))
+        Some((describe_activity(replica), vote_groups(replica, quorum, max_groups)))
     });
     if let Board::Grids(grids) = &mut board {
         for grid in grids {
@@ -28,17 +28,17 @@ pub(crate) fn grids(view: &View, max_groups: usize) -> Board {
 }
 
 /// The groups for the newest sequence numbers, and for a view change in progress.
-pub(crate) fn groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, max_groups: usize) -> Vec<VoteGroup> {
+pub(crate) fn vote_groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, max_groups: usize) -> Vec<VoteGroup> {
     let has_votes = |slot: &&SlotStatus| slot.hash.is_some() || !slot.prepares.is_empty() || !slot.commits.is_empty();
     let slots: Vec<&SlotStatus> = replica.slots.iter().filter(has_votes).collect();
     let view_change = if replica.phase == Phase::ViewChange { Some(view_change_group(replica, quorum)) } else { None };
     let max_slots = if view_change.is_some() { max_groups.saturating_sub(1) } else { max_groups };
-    let newest = slots.iter().skip(slots.len().saturating_sub(max_slots));
-    newest.map(|slot| slot_group(slot, replica.primary, quorum)).chain(view_change).collect()
+    let newest_slots = slots.iter().skip(slots.len().saturating_sub(max_slots));
+    newest_slots.map(|slot| slot_group(slot, replica.primary, quorum)).chain(view_change).collect()
 }
 
 /// Describes the replica's current activity.
-pub(crate) fn heading(replica: &ReplicaStatus) -> String {
+pub(crate) fn describe_activity(replica: &ReplicaStatus) -> String {
     match replica.phase {
         Phase::Normal => {
             let primary = replica.primary.map(|primary| primary.to_string()).unwrap_or_default();
@@ -51,29 +51,31 @@ pub(crate) fn heading(replica: &ReplicaStatus) -> String {
 
 fn slot_group(slot: &SlotStatus, primary: Option<NodeId>, quorum: &ByzantineQuorum) -> VoteGroup {
     let pre_prepare_mark = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
-        (false, _) => VoteMark::Never,
+        (false, _) => VoteMark::NotExpected,
         (true, true) => VoteMark::Received,
         (true, false) => VoteMark::Awaited,
     };
     let prepare_mark = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
-        (true, true) => VoteMark::Counts,
-        (true, false) => VoteMark::Never,
+        (true, true) => VoteMark::CarriedOver,
+        (true, false) => VoteMark::NotExpected,
         (false, true) => VoteMark::Received,
         (false, false) => VoteMark::Awaited,
     };
-    let column = |letter, name, marks: Vec<VoteMark>, needed, full| VoteColumn {
+
+    let column = |letter, name, marks: Vec<VoteMark>, needed, has_quorum| VoteColumn {
         letter,
         name,
         short_name: name,
         marks,
         needed,
-        full,
+        has_quorum,
     };
     let voter_marks = |mark: &dyn Fn(&NodeId) -> VoteMark| quorum.voters().iter().map(mark).collect::<Vec<_>>();
+
     let progress = match (slot.executed, slot.committed, slot.prepared) {
         (true, ..) => (VoteProgress::Done, "executed"),
         (false, true, _) => (VoteProgress::Done, "committed"),
-        (false, false, true) => (VoteProgress::Half, "prepared"),
+        (false, false, true) => (VoteProgress::Partial, "prepared"),
         (false, false, false) => (VoteProgress::Open, "not prepared yet"),
     };
     let columns = vec![
@@ -81,12 +83,16 @@ fn slot_group(slot: &SlotStatus, primary: Option<NodeId>, quorum: &ByzantineQuor
         column("p", "prepare", voter_marks(&prepare_mark), quorum.needed(), slot.prepared || slot.committed),
         column("c", "commit", voter_marks(&received_from(&slot.commits)), quorum.needed(), slot.committed),
     ];
-    board::slot(slot.sequence, slot.hash, slot.requests, progress, columns)
+    board::sequence_group(slot.sequence, slot.hash, slot.requests, progress, columns)
 }
 
 fn view_change_group(replica: &ReplicaStatus, quorum: &ByzantineQuorum) -> VoteGroup {
-    let by = &replica.view_changes;
-    let column = VoteColumn::of("vc", "view change", quorum.voters(), by, quorum.needed());
+    let senders = &replica.view_changes;
+    let column = VoteColumn::from_senders("vc", "view change", quorum.voters(), senders, quorum.needed());
     let view = replica.view;
-    board::tally(text!("view {view}", view), text!("view {view}: requested by {by}", view, by), column)
+    board::single_column_group(
+        text!("view {view}", view),
+        text!("view {view}: requested by {by}", view, by = senders),
+        column,
+    )
 }

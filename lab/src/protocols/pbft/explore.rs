@@ -9,7 +9,7 @@ use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attac
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
-const COVERS: RequiredCoverage = [
+const REQUIRED_COVERAGE: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
     &["view changes", "views begun", "batches caught up by proof"],
     &[
@@ -62,7 +62,7 @@ impl Explore for Settings {
     }
 
     fn covers(&self) -> RequiredCoverage {
-        COVERS
+        REQUIRED_COVERAGE
     }
 
     fn targeted_plan(&self, rule: Rule) -> FaultPlan {

@@ -6,16 +6,16 @@ use quorumscope_core::types::Sequence;
 
 use crate::presentation::view_model::{MessageDisplay, MessageKind, VoteTag};
 use crate::protocols::replica::messages as shared;
-use crate::text::{Count, Value as _, values};
+use crate::text::{Count, TemplateValue as _, values};
 
 pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {
         Message::Requests(relayed) => {
-            shared::forwarded(relayed.bundles.iter().map(|bundle| bundle.proposals().len()).sum())
+            shared::display_forwarded_requests(relayed.bundles.iter().map(|bundle| bundle.proposals().len()).sum())
         }
         Message::PrePrepare(proposal) => phase_message(MessageKind::Proposal, "Pre-prepare s{n}", proposal.target())
             .with_short_name("Pre-prepare")
-            .with(values![m = Count::Requests(proposal.value.batch().len() as u64)])
+            .with_fields(values![m = Count::Requests(proposal.value.batch().len() as u64)])
             .with_summary("{from} tells {to} that sequence number {n} is assigned to {m}"),
         Message::Prepare(vote) => phase_message(MessageKind::Prepare, "Prepare s{n}", vote.subject)
             .with_summary("{from} tells {to} that it accepts the pre-prepare for sequence number {n}"),
@@ -23,52 +23,51 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             .with_summary("{from} tells {to} that it has prepared sequence number {n}"),
         Message::Checkpoint(signed) => {
             let (checkpoint, _) = &**signed;
-            shared::checkpoint(checkpoint).with(values![index = checkpoint.index])
+            shared::display_checkpoint(checkpoint).with_fields(values![index = checkpoint.index])
         }
         Message::ViewChange(change) => {
-            let prepared = sequences(change.prepared.iter().map(|prepared| prepared.subject.sequence));
+            let prepared = format_sequences(change.prepared.iter().map(|prepared| prepared.subject.sequence));
             MessageKind::ViewChange
                 .display(
                     "View-change {v}",
                     values![v = change.view, n = change.low(), P = prepared, i = change.replica],
                 )
                 .with_short_name("View-change")
-                .in_term(change.view)
+                .with_term(change.view)
                 .with_summary("{from} tells {to} that it wants to change to view {v}")
         }
         Message::NewView(new_view) => {
             let senders: Vec<_> = new_view.view_changes.iter().map(|change| change.replica).collect();
-            let assigned_sequences = sequences(new_view.pre_prepares.iter().map(|assigned| assigned.sequence));
+            let assigned_sequences = format_sequences(new_view.pre_prepares.iter().map(|assigned| assigned.sequence));
             MessageKind::NewView
                 .display("New-view {v}", values![v = new_view.view, V = senders, O = assigned_sequences])
                 .with_short_name("New-view")
-                .in_term(new_view.view)
+                .with_term(new_view.view)
                 .with_summary("{from} shows {to} that view {v} begins")
         }
-        Message::StatusReport(status) => MessageKind::Question
+        Message::StatusReport(status) => MessageKind::Query
             .display("Status", values![view = status.view, stable = status.stable, executed = status.executed])
-            .in_term(status.view),
+            .with_term(status.view),
         Message::Committed(committed) => MessageDisplay {
             vote_tag: None,
             ..phase_message(MessageKind::Proof, "Proof that s{n} is committed", committed.proof.subject)
         },
-        Message::Stable(stable) => shared::stable(&stable.proof.checkpoint),
-        Message::FetchValues(request) => {
-            MessageKind::Question.display("Fetch batches", values![n = sequences(request.iter().map(|(n, _)| *n))])
+        Message::Stable(stable) => shared::display_stable_checkpoint(&stable.proof.checkpoint),
+        Message::FetchValues(request) => MessageKind::Query
+            .display("Fetch batches", values![n = format_sequences(request.iter().map(|(sequence, _)| *sequence))]),
+        Message::Body(sequence, value) => {
+            MessageKind::Proof.display("Batch s{n}", values![n = sequence, d = value.hash()]).with_term(value.origin())
         }
-        Message::Body(n, value) => {
-            MessageKind::Proof.display("Batch s{n}", values![n, d = value.hash()]).in_term(value.origin())
-        }
-        Message::FetchChunk(request) => shared::fetch_chunk(request),
-        Message::Chunk(chunk) => shared::chunk(chunk),
-        Message::Evidence(evidence) => shared::evidence(evidence),
-        Message::Probe(probe) => shared::probe(probe),
+        Message::FetchChunk(request) => shared::display_chunk_request(request),
+        Message::Chunk(chunk) => shared::display_chunk(chunk),
+        Message::Evidence(evidence) => shared::display_evidence(evidence),
+        Message::Probe(probe) => shared::display_probe(probe),
         Message::Complaint(view) => MessageKind::ViewChange
             .display("Complaint about view {v}", values![v = *view])
-            .in_term(*view)
+            .with_term(*view)
             .with_summary("{from} tells {to} that the primary of view {v} is slow"),
-        Message::Epoch(message) => shared::epoch(message),
-        Message::Later { epoch, message } => display(message).with(values![epoch]),
+        Message::Epoch(message) => shared::display_epoch_message(message),
+        Message::Later { epoch, message } => display(message).with_fields(values![epoch]),
     }
 }
 
@@ -81,10 +80,12 @@ fn phase_message(
     name: &str,
     pbft::VoteTarget { view, sequence, hash }: pbft::VoteTarget,
 ) -> MessageDisplay {
-    kind.display(name, values![v = view, n = sequence, d = hash]).in_term(view).about(vote_tag(sequence, hash))
+    kind.display(name, values![v = view, n = sequence, d = hash])
+        .with_term(view)
+        .with_vote_tag(vote_tag(sequence, hash))
 }
 
-fn sequences(sequences: impl Iterator<Item = Sequence>) -> String {
+fn format_sequences(sequences: impl Iterator<Item = Sequence>) -> String {
     let labels: Vec<String> = sequences.map(|sequence| sequence.text()).collect();
     if labels.is_empty() { "none".into() } else { labels.join(", ") }
 }

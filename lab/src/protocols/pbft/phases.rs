@@ -3,42 +3,53 @@
 use quorumscope_core::protocols::pbft::{Message, VoteTarget};
 use quorumscope_core::types::NodeId;
 
-use crate::presentation::chart::{MessageRole, RoundKey, Route};
-use crate::protocols::replica::messages::requests;
+use crate::presentation::chart::{MessageRole, RoundKey, RoundKind};
+use crate::protocols::replica::messages::request_keys;
 
-const NORMAL: Route = Route {
+const NORMAL_CASE: RoundKind = RoundKind {
     title: "View {term}, sequence number {number}",
     label: "s{number}",
     abbreviations: &[],
     phases: &["pre-prepare", "prepare", "commit"],
-    chained: false,
-    counted: &[(1, "prepared"), (2, "committed")],
+    is_chained: false,
+    counted_phases: &[(PREPARE_PHASE, "prepared"), (COMMIT_PHASE, "committed")],
 };
 
-const VIEW_CHANGE: Route = Route {
+// Indexes into `NORMAL_CASE.phases`.
+const PRE_PREPARE_PHASE: usize = 0;
+const PREPARE_PHASE: usize = 1;
+const COMMIT_PHASE: usize = 2;
+
+const VIEW_CHANGE: RoundKind = RoundKind {
     title: "Change to view {term}",
     label: "view {term}",
     abbreviations: &[],
     phases: &["view-change", "new-view"],
-    chained: false,
-    counted: &[(0, "quorum")],
+    is_chained: false,
+    counted_phases: &[(VIEW_CHANGE_PHASE, "quorum")],
 };
 
+// Indexes into `VIEW_CHANGE.phases`.
+const VIEW_CHANGE_PHASE: usize = 0;
+const NEW_VIEW_PHASE: usize = 1;
+
 pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> {
-    of(message)
+    role_in_round(message)
 }
 
-pub(crate) fn of(message: &Message) -> Option<MessageRole> {
+pub(crate) fn role_in_round(message: &Message) -> Option<MessageRole> {
     Some(match message {
-        Message::Requests(relayed) => MessageRole::Forward(requests(&relayed.bundles)),
-        Message::PrePrepare(proposal) => {
-            MessageRole::Of(round_key(proposal.target()), 0, requests(proposal.value.batch().bundles()))
-        }
-        Message::Prepare(vote) => round_key(vote.subject).phase(1),
-        Message::Commit(vote) => round_key(vote.subject).phase(2),
-        Message::ViewChange(change) => VIEW_CHANGE.round(change.view, 0).phase(0),
-        Message::NewView(new_view) => VIEW_CHANGE.round(new_view.view, 0).phase(1),
-        Message::Later { epoch, message } => of(message)?.within(*epoch, 0),
+        Message::Requests(relayed) => MessageRole::Forward(request_keys(&relayed.bundles)),
+        Message::PrePrepare(proposal) => MessageRole::InPhase(
+            round_key(proposal.target()),
+            PRE_PREPARE_PHASE,
+            request_keys(proposal.value.batch().bundles()),
+        ),
+        Message::Prepare(vote) => round_key(vote.subject).in_phase(PREPARE_PHASE),
+        Message::Commit(vote) => round_key(vote.subject).in_phase(COMMIT_PHASE),
+        Message::ViewChange(change) => VIEW_CHANGE.round_of_term(change.view).in_phase(VIEW_CHANGE_PHASE),
+        Message::NewView(new_view) => VIEW_CHANGE.round_of_term(new_view.view).in_phase(NEW_VIEW_PHASE),
+        Message::Later { epoch, message } => role_in_round(message)?.in_epoch(*epoch),
         Message::Checkpoint(_)
         | Message::StatusReport(_)
         | Message::Committed(_)
@@ -54,6 +65,6 @@ pub(crate) fn of(message: &Message) -> Option<MessageRole> {
     })
 }
 
-fn round_key(subject: VoteTarget) -> RoundKey {
-    NORMAL.round(subject.view, subject.sequence.0)
+fn round_key(target: VoteTarget) -> RoundKey {
+    NORMAL_CASE.round(target.view, target.sequence.0)
 }

@@ -8,18 +8,18 @@ use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
 use quorumscope_core::replica::Batch;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
 
-use crate::presentation::view_model::{Delivery, MessageLabel, NodeSet, ShownValue, is_running};
+use crate::presentation::view_model::{MessageContext, MessageLabel, NodeSet, ShownValue, is_running};
 use crate::text::text;
 use crate::view::{NodeView, View};
 
-pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
-    if let AnyMessage::Pbft(message) = message { label(message, delivery.view) } else { None }
+pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
+    if let AnyMessage::Pbft(message) = message { pbft_message_label(message, context.view) } else { None }
 }
 
-pub(crate) fn label(message: &Message, view: &View) -> Option<MessageLabel> {
+pub(crate) fn pbft_message_label(message: &Message, view: &View) -> Option<MessageLabel> {
     match message {
         Message::PrePrepare(proposal) => {
-            Some(with_batch("Pre-prepare", proposal.value.batch(), proposal.value.origin()))
+            Some(batch_message_label("Pre-prepare", proposal.value.batch(), proposal.value.origin()))
         }
         Message::Prepare(_) => Some(MessageLabel::named("Prepare")),
         Message::Commit(_) => Some(MessageLabel::named("Commit")),
@@ -27,12 +27,14 @@ pub(crate) fn label(message: &Message, view: &View) -> Option<MessageLabel> {
         Message::ViewChange(change) => {
             // The certificates in a view change are what keeps a prepared request at its sequence number (§4.4).
             let newest = change.prepared.last().map(|prepared| prepared.subject);
-            let values =
-                newest.and_then(|target| first_value(view, target.sequence, target.hash)).into_iter().collect();
+            let values = newest
+                .and_then(|target| first_request_of_batch(view, target.sequence, target.hash))
+                .into_iter()
+                .collect();
             let more = change.prepared.len().saturating_sub(1);
             Some(MessageLabel { values, more, ..MessageLabel::named(text!("View-change {v}", v = change.view)) })
         }
-        Message::Later { message, .. } => label(message, view),
+        Message::Later { message, .. } => pbft_message_label(message, view),
         Message::Checkpoint(_)
         | Message::NewView(_)
         | Message::StatusReport(_)
@@ -50,44 +52,48 @@ pub(crate) fn label(message: &Message, view: &View) -> Option<MessageLabel> {
 }
 
 /// The label of a message that carries a batch, which was first proposed in view `origin`.
-pub(crate) fn with_batch(name: &str, batch: &Batch, origin: Term) -> MessageLabel {
-    MessageLabel::named(name).carrying(batch.entries(LogIndex::ZERO, origin).iter(), None)
+pub(crate) fn batch_message_label(name: &str, batch: &Batch, origin: Term) -> MessageLabel {
+    MessageLabel::named(name).with_entries(batch.entries(LogIndex::ZERO, origin).iter(), None)
 }
 
 /// The entries that `batches` would append to a node's log. Each batch comes with the view of its first proposal.
-pub(crate) fn appended<'a>(node: &NodeView, batches: impl Iterator<Item = (&'a Batch, Term)>) -> Vec<Entry> {
-    let mut values: Vec<Entry> = Vec::new();
+pub(crate) fn entries_appended_by<'a>(node: &NodeView, batches: impl Iterator<Item = (&'a Batch, Term)>) -> Vec<Entry> {
+    let mut entries: Vec<Entry> = Vec::new();
     for (batch, origin) in batches {
-        let last = values.last().map_or(node.last_index(), |entry| entry.index);
-        values.extend(batch.entries(last, origin).iter().map(Entry::from));
+        let last_index = entries.last().map_or(node.last_index(), |entry| entry.index);
+        entries.extend(batch.entries(last_index, origin).iter().map(Entry::from));
     }
-    values
+    entries
 }
 
 /// The requests of the pre-prepares that a replica has accepted and not yet executed.
-pub(super) fn accepted(node: &NodeView) -> Vec<Entry> {
-    let Some(hard) = hard(node) else { return Vec::new() };
+pub(super) fn accepted_entries(node: &NodeView) -> Vec<Entry> {
+    let Some(hard) = pbft_hard_state(node) else { return Vec::new() };
     let unexecuted = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
-    let values = unexecuted.filter_map(|(_, slot)| slot.value(slot.accepted?.0.hash));
-    appended(node, values.map(|value| (value.batch(), value.origin())))
+    let values = unexecuted.filter_map(|(_, slot)| {
+        let (target, _) = slot.accepted?;
+        slot.value(target.hash)
+    });
+    entries_appended_by(node, values.map(|value| (value.batch(), value.origin())))
 }
 
 /// For each batch at the newest sequence number, the replicas whose prepares honest replicas have received. A Byzantine
 /// replica can be in both of two sets. During a view change, the replicas that request it come last.
 pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
-    let honest = || view.nodes.values().filter(|node| !node.is_byzantine).filter_map(replica);
-    let slots = || honest().flat_map(|replica| &replica.slots).filter(|slot| slot.hash.is_some());
+    let honest_replicas = || view.nodes.values().filter(|node| !node.is_byzantine).filter_map(running_replica_status);
+    let slots = || honest_replicas().flat_map(|replica| &replica.slots).filter(|slot| slot.hash.is_some());
     let mut sets = Vec::new();
-    if let Some(newest) = slots().map(|slot| slot.sequence).max() {
-        let newest_slots = || slots().filter(|slot| slot.sequence == newest);
+    if let Some(newest_sequence) = slots().map(|slot| slot.sequence).max() {
+        let newest_slots = || slots().filter(|slot| slot.sequence == newest_sequence);
         for hash in small_sort::distinct(newest_slots().filter_map(|slot| slot.hash)) {
-            let Some(ShownValue { label, .. }) = first_value(view, newest, hash) else { continue };
+            let Some(ShownValue { label, .. }) = first_request_of_batch(view, newest_sequence, hash) else { continue };
             let votes = newest_slots().filter(|slot| slot.hash == Some(hash)).flat_map(|slot| &slot.prepares);
             let nodes: Vec<NodeId> = small_sort::distinct(votes.copied());
             sets.push(NodeSet { nodes, predicate: text!("voted for {label}", label), term: None });
         }
     }
-    if let Some(replica) = honest().max_by_key(|replica| (replica.view, replica.view_changes.len())) {
+
+    if let Some(replica) = honest_replicas().max_by_key(|replica| (replica.view, replica.view_changes.len())) {
         let nodes = replica.view_changes.clone();
         let predicate = text!("want view {view}", view = replica.view);
         sets.push(NodeSet { nodes, predicate, term: Some(replica.view) });
@@ -97,17 +103,17 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
 }
 
 /// The first request of a batch, from any replica that stores it.
-fn first_value(view: &View, sequence: Sequence, hash: Hash256) -> Option<ShownValue> {
-    let slots = view.nodes.values().filter_map(hard).flat_map(|hard| &hard.slots);
+fn first_request_of_batch(view: &View, sequence: Sequence, hash: Hash256) -> Option<ShownValue> {
+    let slots = view.nodes.values().filter_map(pbft_hard_state).flat_map(|hard| &hard.slots);
     let value = slots.filter(|(slot_sequence, _)| *slot_sequence == sequence).find_map(|(_, slot)| slot.value(hash))?;
-    value.batch().entries(LogIndex::ZERO, value.origin()).iter().next().map(ShownValue::of)
+    value.batch().entries(LogIndex::ZERO, value.origin()).iter().next().map(ShownValue::from_entry)
 }
 
-fn hard(node: &NodeView) -> Option<&HardState> {
+fn pbft_hard_state(node: &NodeView) -> Option<&HardState> {
     if let AnyHard::Pbft(hard) = node.hard.as_ref()? { Some(hard) } else { None }
 }
 
-fn replica(node: &NodeView) -> Option<&ReplicaStatus> {
+fn running_replica_status(node: &NodeView) -> Option<&ReplicaStatus> {
     match node.status.detail.as_deref() {
         Some(Detail::Pbft(replica)) if is_running(node) => Some(replica),
         _ => None,

@@ -12,28 +12,28 @@ use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "PBFT",
-    by_phase: true,
+    opens_with_phase_chart: true,
     role_label: |role| match role {
         Role::Leader => "primary",
         Role::Follower => "backup",
         other => shared::role_label(other),
     },
-    old_leader: "old primary",
-    durable: (
-        DURABLE,
+    old_leader_label: "old primary",
+    persistence: (
+        PERSISTENT_STATE,
         &[Rule::PbftPersistBeforePrepare, Rule::PbftPersistBeforeCommit, Rule::PbftPersistBeforeViewChange],
     ),
-    commit: describe::COMMITTED,
+    commit_rationale: describe::COMMITTED,
     commit_rules: &[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared],
     board: Some(("Votes", board::grids)),
     vote_tags,
     message_label: picture::message_label,
-    accepted: picture::accepted,
+    accepted_entries: picture::accepted_entries,
     node_sets: picture::node_sets,
     ..shared::BASE
 };
 
-const DURABLE: Rationale = Rationale(
+const PERSISTENT_STATE: Rationale = Rationale(
     "View, accepted pre-prepares and proofs survive a crash: a replica never contradicts what it has signed.",
     "PBFT §4.2",
 );

@@ -10,7 +10,7 @@ use crate::protocols::{Configure, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, CLUSTER, Setup};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
-    byzantine: true,
+    is_bft: true,
     features: &[],
     roles: &[
         ("primary", Role::Leader),
@@ -19,8 +19,8 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         ("follower", Role::Follower),
         ("learner", Role::Learner),
     ],
-    kinds: &["pre-prepare", "prepare", "commit", "checkpoint", "view-change", "new-view", "catch-up"],
-    votes: &["pre-prepare", "prepare", "commit"],
+    message_kinds: &["pre-prepare", "prepare", "commit", "checkpoint", "view-change", "new-view", "catch-up"],
+    vote_kinds: &["pre-prepare", "prepare", "commit"],
     counters: &["view changes", "views begun", "batches ordered again in a new view", "batches caught up by proof"],
 };
 

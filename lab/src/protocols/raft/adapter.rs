@@ -64,7 +64,7 @@ impl SimProtocol for ProtocolNode {
 }
 
 /// Updates the coverage counters for an event.
-pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+pub(crate) fn count_event(event: &Event, coverage: &mut Coverage) {
     let counter = match event {
         Event::SnapshotTransferResumed { .. } => &mut coverage.transfers_resumed,
         Event::SnapshotPartsDropped { by: Some(_), .. } => &mut coverage.transfers_superseded,

@@ -10,14 +10,15 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
 
 fn explain(node: NodeId, event: &Event) -> Explanation {
-    let mut out = Description::new(node, true);
+    let mut out = Description::with_text(node);
     describe(event, &mut out);
     out.to_explanation()
 }
 
 const NODE: NodeId = NodeId(4);
 
-fn vote(rejection: Option<VoteRejection>, candidate_last: (u64, u64), own_last: (u64, u64)) -> Event {
+/// The last entries are given as index and term.
+fn vote_decision(rejection: Option<VoteRejection>, candidate_last: (u64, u64), own_last: (u64, u64)) -> Event {
     let last = |(index, term)| (LogIndex(index), Term(term));
     Event::VoteDecided {
         pre_vote: false,
@@ -33,7 +34,8 @@ fn membership_with_observer(observer: NodeId) -> Membership {
     Membership { observers: vec![observer], ..Membership::of(vec![NodeId(1), NodeId(2)]) }
 }
 
-fn one_of_each() -> Vec<Event> {
+/// One event for each wording that `describe` can choose.
+fn sample_events() -> Vec<Event> {
     let mut events = vec![
         Event::Recovered { term: Term(1), voted_for: None, last_index: LogIndex(0) },
         Event::TermAdopted { from: Term(1), to: Term(2), seen_from: None },
@@ -60,7 +62,7 @@ fn one_of_each() -> Vec<Event> {
         Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: None, calm: TimeDelta(1_200_000) },
         Event::LeadershipPreferred { to: NodeId(1), zone: 0, own: Some(1), calm: TimeDelta(1_200_000) },
         Event::AcknowledgedEarly { index: LogIndex(3), term: Term(2), commit: LogIndex(1) },
-        vote(None, (7, 1), (7, 1)),
+        vote_decision(None, (7, 1), (7, 1)),
         Event::DiskHangs { waited: TimeDelta(300_000) },
         Event::CheckQuorumFailed { heard: vec![NODE], within: TimeDelta(300_000) },
         Event::ReadsForwarded { leader: NodeId(1), reads: 2 },
@@ -83,6 +85,8 @@ fn one_of_each() -> Vec<Event> {
         Event::LearnerCaughtUp { learner: NodeId(1), index: LogIndex(3) },
         Event::ProposalRejectedInTransfer { to: NodeId(1) },
     ];
+
+    // Add every reason of the events that carry one.
     for consistency in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
         events.push(Event::ReadServed { index: LogIndex(4), consistency });
     }
@@ -124,7 +128,7 @@ fn one_of_each() -> Vec<Event> {
         VoteRejection::JustRestarted,
         VoteRejection::DiskHangs,
     ] {
-        events.push(vote(Some(rejection), (5, 1), (7, 1)));
+        events.push(vote_decision(Some(rejection), (5, 1), (7, 1)));
     }
     for reason in [
         IgnoreReason::StaleTerm,
@@ -147,6 +151,8 @@ fn one_of_each() -> Vec<Event> {
             needed: 3,
         });
     }
+
+    // Add the events of snapshots, edges and configurations.
     let index = LogIndex(9);
     let base = LogIndex(4);
     for reason in [
@@ -188,7 +194,7 @@ fn one_of_each() -> Vec<Event> {
 /// Every sentence starts with a node, ends with a full stop, and has no unfilled placeholder.
 #[test]
 fn every_event_has_complete_sentence() {
-    for event in one_of_each() {
+    for event in sample_events() {
         let sentence = explain(NODE, &event).sentence;
         assert!(sentence.starts_with('n') && sentence.ends_with('.'), "{sentence}");
         assert!(!sentence.contains(['{', '}']), "{sentence}");
@@ -198,7 +204,7 @@ fn every_event_has_complete_sentence() {
 
 #[test]
 fn cited_rules_exist() {
-    for event in one_of_each() {
+    for event in sample_events() {
         for rule in explain(NODE, &event).rules {
             assert!(Rule::named(rule).is_some(), "{rule}");
         }
@@ -207,66 +213,70 @@ fn cited_rules_exist() {
 
 #[test]
 fn granted_vote_compares_last_entries() {
-    let reason = explain(NODE, &vote(None, (7, 1), (7, 1)));
+    let explanation = explain(NODE, &vote_decision(None, (7, 1), (7, 1)));
     assert_eq!(
-        reason.sentence,
+        explanation.sentence,
         "n4 voted for n1 in term 2: n1's log ends with entry 7 of term 1, as n4's does, so n1 is not behind."
     );
-    let empty = explain(NODE, &vote(None, (0, 0), (0, 0))).sentence;
-    assert_eq!(empty, "n4 voted for n1 in term 2: both logs are empty, so n1 is not behind.");
-    assert_eq!(reason.paper, "Raft §5.2, §5.4.1");
-    assert_eq!(reason.rules, ["raft.one-vote-per-term", "raft.up-to-date-check"]);
+    let empty_logs_sentence = explain(NODE, &vote_decision(None, (0, 0), (0, 0))).sentence;
+    assert_eq!(empty_logs_sentence, "n4 voted for n1 in term 2: both logs are empty, so n1 is not behind.");
+    assert_eq!(explanation.paper, "Raft §5.2, §5.4.1");
+    assert_eq!(explanation.rules, ["raft.one-vote-per-term", "raft.up-to-date-check"]);
 }
 
 #[test]
 fn vote_for_stale_log_is_flagged() {
-    let reason = explain(NODE, &vote(None, (9, 1), (2, 2)));
+    let explanation = explain(NODE, &vote_decision(None, (9, 1), (2, 2)));
     assert!(
-        reason.sentence.contains(
+        explanation.sentence.contains(
             "although n1 is behind, as its log ends with entry 9 of term 1 and n4's ends with entry 2 of term 2"
         ),
         "{}",
-        reason.sentence
+        explanation.sentence
     );
 }
 
 #[test]
 fn pre_vote_uses_conditional_wording() {
-    let Event::VoteDecided { term, candidate, candidate_last, own_last, .. } = vote(None, (7, 1), (7, 1)) else {
-        unreachable!("vote makes a vote")
+    let Event::VoteDecided { term, candidate, candidate_last, own_last, .. } = vote_decision(None, (7, 1), (7, 1))
+    else {
+        unreachable!("vote_decision builds this variant")
     };
     for rejection in [None, Some(VoteRejection::LeaderAlive(NodeId(3)))] {
         let event = Event::VoteDecided { pre_vote: true, term, candidate, candidate_last, own_last, rejection };
-        let reason = explain(NODE, &event);
-        assert!(reason.sentence.starts_with("n4 would "), "{}", reason.sentence);
-        assert_eq!(reason.paper, "thesis §9.6");
+        let explanation = explain(NODE, &event);
+        assert!(explanation.sentence.starts_with("n4 would "), "{}", explanation.sentence);
+        assert_eq!(explanation.paper, "thesis §9.6");
     }
 }
 
 #[test]
 fn held_commit_cites_figure_8() {
-    let reason =
+    let explanation =
         explain(NODE, &Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) });
     assert_eq!(
-        reason.sentence,
+        explanation.sentence,
         "n4 does not commit up to index 2 although a quorum holds it: the entry is from term 2, but n4 leads term 4."
     );
-    assert_eq!((reason.paper, reason.rules), ("Raft §5.4.2, Figure 8", vec!["raft.commit-own-term-only"]));
+    assert_eq!((explanation.paper, explanation.rules), ("Raft §5.4.2, Figure 8", vec!["raft.commit-own-term-only"]));
 }
 
 #[test]
 fn configuration_principle_depends_on_own_role() {
-    let reason = |observer| {
+    let explain_with_observer = |observer| {
         explain(
             NODE,
             &Event::MembershipActivated { index: LogIndex(9), members: membership_with_observer(observer).into() },
         )
     };
-    let own = reason(NODE);
+    let as_observer = explain_with_observer(NODE);
     assert_eq!(
-        own.sentence,
+        as_observer.sentence,
         "n4 uses the configuration at index 9, in which it is an observer: voters n1, n2; observers n4."
     );
-    assert_eq!((own.principle, own.rules), (rationale::OBSERVER.0, vec![Rule::VotersConfirm.name()]));
-    assert_eq!(reason(NodeId(3)).principle, rationale::JOINT.0);
+    assert_eq!(
+        (as_observer.principle, as_observer.rules),
+        (rationale::OBSERVER.principle(), vec![Rule::VotersConfirm.name()])
+    );
+    assert_eq!(explain_with_observer(NodeId(3)).principle, rationale::JOINT.principle());
 }

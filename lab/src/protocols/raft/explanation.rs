@@ -10,10 +10,10 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term};
 
 use super::rationale;
-use crate::presentation::describe::{Description, with};
+use crate::presentation::describe::{Description, bind};
 use crate::presentation::explanation::Records;
 use crate::presentation::explanation::committed::CommitSupport;
-use crate::text::{of_term, text};
+use crate::text::{format_entry_of_term, text};
 use crate::view::View;
 
 /// The members that hold an entry.
@@ -21,9 +21,9 @@ use crate::view::View;
 struct Copies {
     durable: Vec<NodeId>,
     unsynced: Vec<NodeId>,
-    lacking: Vec<NodeId>,
+    missing: Vec<NodeId>,
     /// Learners, observers and edges: their copies do not count.
-    voteless: Vec<NodeId>,
+    non_voters: Vec<NodeId>,
     is_quorum: bool,
     is_joint: bool,
 }
@@ -40,38 +40,46 @@ fn count_copies(view: &View, index: LogIndex, term: Term, out: &mut Description)
         match (members.is_voter(member), holder) {
             (true, Some(node)) if node.durable >= index => copies.durable.push(member),
             (true, Some(_)) => copies.unsynced.push(member),
-            (true, None) => copies.lacking.push(member),
-            (false, Some(_)) => copies.voteless.push(member),
+            (true, None) => copies.missing.push(member),
+            (false, Some(_)) => copies.non_voters.push(member),
             (false, None) => {}
         }
     }
     copies.is_quorum = Majority::of(&members, false).is_quorum(|voter| copies.durable.contains(&voter));
-    let tally = |half: &[NodeId]| {
-        let have = half.iter().filter(|voter| copies.durable.contains(voter)).count();
-        (have, half.len(), majority(u32::try_from(half.len()).unwrap_or(u32::MAX)))
-    };
-    let (have, of, needed) = tally(&members.voters);
-    let (old_have, old_of, old_needed) = tally(&members.outgoing);
-    with!(out, nodes = copies.durable, have, of, needed, old_have, old_of, old_needed);
+
+    let durable_count = |voters: &[NodeId]| voters.iter().filter(|voter| copies.durable.contains(voter)).count();
+    let majority_of = |voters: &[NodeId]| majority(u32::try_from(voters.len()).unwrap_or(u32::MAX));
+    let new_voters = &members.voters;
+    let old_voters = &members.outgoing;
+    bind!(out, nodes = copies.durable);
+    bind!(out, have = durable_count(new_voters), of = new_voters.len(), needed = majority_of(new_voters));
+    bind!(out, old_have = durable_count(old_voters), old_of = old_voters.len(), old_needed = majority_of(old_voters));
+
     let on_disk =
         out.fill(if copies.is_joint { "{have} of {of} and {old_have} of {old_of}" } else { "{have} of {of}" });
     let needed = out.fill(if copies.is_joint { "{needed} and {old_needed}" } else { "{needed}" });
-    out.shows("on disk", &on_disk).shows("needed", &needed);
+    out.show_value("on disk", &on_disk).show_value("needed", &needed);
     copies
 }
 
-pub(super) fn support(_: Records<'_, '_>, view: &View, index: LogIndex, term: Term) -> CommitSupport {
-    let mut out = Description::new(NodeId::default(), true);
+pub(super) fn commit_support(_: Records<'_, '_>, view: &View, index: LogIndex, term: Term) -> CommitSupport {
+    let mut out = Description::with_text(NodeId::default());
     let copies = count_copies(view, index, term, &mut out);
     let template = if copies.is_joint {
         "on {have} of {of} new and {old_have} of {old_of} old disks"
     } else {
         "on {have} of {of} disks"
     };
-    CommitSupport { by: copies.durable, words: out.fill(template) }
+    CommitSupport { nodes: copies.durable, text: out.fill(template) }
 }
 
-pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, term: Term, out: &mut Description) {
+pub(super) fn explain_committed(
+    records: Records<'_, '_>,
+    view: &View,
+    index: LogIndex,
+    term: Term,
+    out: &mut Description,
+) {
     let (counted_index, counted_term) = later_committing_entry(records, view, index, term).unwrap_or((index, term));
     let copies = count_copies(view, counted_index, counted_term, out);
     let template = match (counted_index == index, copies.is_joint) {
@@ -92,7 +100,7 @@ pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, 
              ({nodes}), and a majority stored it during term {term}."
         }
     };
-    with!(out, with = of_term(counted_index, counted_term), term = counted_term).set_sentence(template);
+    bind!(out, with = format_entry_of_term(counted_index, counted_term), term = counted_term).set_sentence(template);
 }
 
 /// An entry of an older term is committed with a later entry of the leader's own term. Returns that later entry.
@@ -113,7 +121,7 @@ fn last_committed_with<'a>(
     index: LogIndex,
 ) -> Option<(LogIndex, Option<Term>)> {
     let mut batch: Option<(Option<RecordId>, LogIndex, Term)> = None;
-    let mut commit_end = None;
+    let mut commit_from_event = None;
     for record in newest_first {
         match &record.body {
             // Entries that are committed together share one cause. The scan meets the last of them first.
@@ -130,18 +138,19 @@ fn last_committed_with<'a>(
             Body::Event(AnyEvent::Raft(Event::CommitAdvanced { from, to, reason: CommitReason::QuorumHolds }))
                 if *from < index && index <= *to =>
             {
-                commit_end = Some((*to, None));
+                commit_from_event = Some((*to, None));
             }
             _ => {}
         }
     }
-    commit_end
+    commit_from_event
 }
 
-pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut Description) {
+pub(super) fn explain_uncommitted(view: &View, index: LogIndex, term: Term, out: &mut Description) {
     let copies = count_copies(view, index, term, out);
     let leader = view.leader().and_then(|leader| Some((leader, view.nodes.get(&leader)?.status.term)));
-    with!(out, held = copies.durable.len()).clause("who", if copies.durable.is_empty() { "" } else { " ({nodes})" });
+    bind!(out, held = copies.durable.len())
+        .bind_clause("who", if copies.durable.is_empty() { "" } else { " ({nodes})" });
     match leader.filter(|(_, leader_term)| *leader_term > term) {
         _ if !copies.is_quorum && copies.is_joint => out.set_sentence(
             "Entry {entry} is not committed: joint consensus needs {needed} new and {old_needed} old voters, but \
@@ -150,22 +159,23 @@ pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut De
         _ if !copies.is_quorum => out.set_sentence(
             "Entry {entry} is not committed: {have} of the {needed} required voters hold it on disk{who}.",
         ),
-        Some((leader, term)) => with!(out, leader, term)
+        Some((leader, term)) => bind!(out, leader, term)
             .set_sentence(
                 "Entry {entry} is not committed although {held} hold it on disk ({nodes}): it is from an older term, \
                  and {leader} leads term {term}.",
             )
-            .because(rationale::OLDER_TERM)
-            .by(&[Rule::CommitOwnTermOnly]),
-        None => with!(out, term).set_sentence(
+            .set_rationale(rationale::OLDER_TERM)
+            .add_rules(&[Rule::CommitOwnTermOnly]),
+        None => bind!(out, term).set_sentence(
             "Entry {entry} is not committed although {held} hold it on disk now ({nodes}): a copy counts only on a \
              node that is still in term {term}, and no node's commit index covers it.",
         ),
     };
+
     let notes = [
         (!copies.is_quorum, copies.unsynced, "In memory only: {nodes}."),
-        (!copies.is_quorum, copies.lacking, "Missing on: {nodes}."),
-        (true, copies.voteless, "Copies on non-voters, which do not count: {nodes}."),
+        (!copies.is_quorum, copies.missing, "Missing on: {nodes}."),
+        (true, copies.non_voters, "Copies on non-voters, which do not count: {nodes}."),
     ];
     for (is_relevant, nodes, template) in &notes {
         if *is_relevant && !nodes.is_empty() {
@@ -173,7 +183,7 @@ pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut De
         }
     }
     if copies.is_joint {
-        out.by(&[Rule::JointConsensus]);
+        out.add_rules(&[Rule::JointConsensus]);
     }
 }
 

@@ -9,7 +9,7 @@ use crate::protocols::Configure as _;
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SnapshotTrigger, SustainedSettings, Variation};
 
-const COVERS: RequiredCoverage = [
+const REQUIRED_COVERAGE: RequiredCoverage = [
     &["elections", "leaders elected"],
     &["snapshots taken", "snapshot parts sent", "snapshots installed", "index reads", "lease reads", "transfers"],
     &[
@@ -53,8 +53,10 @@ impl Explore for Settings {
     fn tune(&mut self, profile: Profile) {
         match profile {
             Profile::None | Profile::Sustained | Profile::SustainedByzantine => {}
-            Profile::Light => self.config = small_snapshots(30),
-            Profile::Heavy | Profile::Byzantine | Profile::Swarm => self.config = small_limits(small_snapshots(12)),
+            Profile::Light => self.config = small_snapshot_config(30),
+            Profile::Heavy | Profile::Byzantine | Profile::Swarm => {
+                self.config = with_small_limits(small_snapshot_config(12))
+            }
         }
     }
 
@@ -63,13 +65,14 @@ impl Explore for Settings {
     }
 
     fn vary(&mut self, plan: &FaultPlan, variation: &Variation, voters: &[NodeId]) {
-        let default_config = Self::of(self.profile).config;
+        let default_config = Self::from_profile(self.profile).config;
         let config = &mut self.config;
         if plan.zones && variation.zones {
             // Prefer two zones, each with a third of the nodes.
             let zone_size = voters.len().div_ceil(3);
             config.leader_zones = voters.chunks(zone_size).take(2).map(<[NodeId]>::to_vec).collect();
         }
+
         if !plan.varied {
             return;
         }
@@ -89,6 +92,7 @@ impl Explore for Settings {
                 config.max_uncommitted_bytes = default_config.max_uncommitted_bytes;
             }
         }
+
         let snapshots = config.snapshots;
         config.snapshots = match variation.snapshots {
             SnapshotTrigger::Entries => snapshots,
@@ -128,22 +132,22 @@ impl Explore for Settings {
     }
 
     fn covers(&self) -> RequiredCoverage {
-        COVERS
+        REQUIRED_COVERAGE
     }
 
     fn targeted_plan(&self, rule: Rule) -> FaultPlan {
-        super::targeted_search::plan(rule)
+        super::targeted_search::plan_for_rule(rule)
     }
 }
 
 /// Frequent snapshots, a short retained log and small chunks, so that a lagging node needs several messages.
-pub(super) fn small_snapshots(threshold: u32) -> Config<Switches> {
+pub(super) fn small_snapshot_config(threshold: u32) -> Config<Switches> {
     let snapshots = SnapshotConfig { threshold, retained_entries: 3, chunk_bytes: 48, ..SnapshotConfig::default() };
     Config { snapshots, ..defaults().config }
 }
 
 /// Byte limits so low that runs reach each of them. A command has about 20 bytes.
-fn small_limits(settings: Config<Switches>) -> Config<Switches> {
+fn with_small_limits(settings: Config<Switches>) -> Config<Switches> {
     Config {
         max_bytes_per_append: 30,
         max_bytes_in_flight: 40,

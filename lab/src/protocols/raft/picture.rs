@@ -4,25 +4,25 @@ use quorumscope_core::protocols::raft::{AppendEntries, AppendOutcome, HardState,
 use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, Progress};
 use quorumscope_core::types::{LogIndex, NodeId};
 
-use crate::presentation::view_model::{Delivery, MessageLabel, NodeSet, holders};
+use crate::presentation::view_model::{MessageContext, MessageLabel, NodeSet, newest_command_holders};
 use crate::text::text;
 use crate::view::{Content, MessageView, NodeView, View};
 
-pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
+pub(super) fn message_label(message: &AnyMessage, context: MessageContext<'_>) -> Option<MessageLabel> {
     let AnyMessage::Raft(message) = message else { return None };
-    let append = |append: &AppendEntries| {
-        MessageLabel::named("AppendEntries").carrying(append.entries.iter(), delivery.sender_log().as_ref())
+    let append_label = |append: &AppendEntries| {
+        MessageLabel::named("AppendEntries").with_entries(append.entries.iter(), context.sender_log().as_ref())
     };
     Some(match message {
         Message::PreVote(_) => MessageLabel::named("PreVote"),
         Message::PreVoteReply(_) => MessageLabel::named("pre-vote"),
         Message::RequestVote(_) => MessageLabel::named("RequestVote"),
         Message::RequestVoteReply(_) => MessageLabel::named("vote"),
-        Message::AppendEntries(request) => append(request),
-        Message::FeedEdge(feed) => append(&feed.append),
-        Message::Relayed(relayed) => append(&relayed.append),
+        Message::AppendEntries(request) => append_label(request),
+        Message::FeedEdge(feed) => append_label(&feed.append),
+        Message::Relayed(relayed) => append_label(&relayed.append),
         Message::AppendEntriesReply(reply) => match reply.outcome {
-            AppendOutcome::Matched(index) => acknowledgement(index, delivery),
+            AppendOutcome::Matched(index) => acknowledgement_label(index, context),
             AppendOutcome::Conflict { .. } => MessageLabel::named("log mismatch"),
             AppendOutcome::StaleTerm => MessageLabel::named("stale term"),
             AppendOutcome::OtherSubscription => MessageLabel::named("rejected"),
@@ -38,16 +38,20 @@ pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Opt
 }
 
 /// A response that will not raise the leader's `matchIndex` is routine.
-fn acknowledgement(index: LogIndex, Delivery { view, message, receiver }: Delivery<'_>) -> MessageLabel {
+fn acknowledgement_label(
+    index: LogIndex,
+    MessageContext { view, message, receiver }: MessageContext<'_>,
+) -> MessageLabel {
     let is_sender = |progress: &&Progress| Endpoint::Node(progress.node) == message.from;
     let progress = receiver.and_then(|leader| leader.status.progress.iter().find(is_sender));
     let is_same_reply = |other: &MessageView| {
         let Content::Peer(AnyMessage::Raft(Message::AppendEntriesReply(reply))) = &other.content else { return false };
         other.from == message.from && reply.outcome == AppendOutcome::Matched(index)
     };
-    let first = view.messages.values().find(|other| is_same_reply(other));
+    let first_same_reply = view.messages.values().find(|other| is_same_reply(other));
+
     let raises_match_index = progress.is_some_and(|progress| progress.matched < index);
-    let is_duplicate = first.is_some_and(|first| first != message);
+    let is_duplicate = first_same_reply.is_some_and(|first| first != message);
     if !raises_match_index || is_duplicate {
         return MessageLabel::default();
     }
@@ -57,15 +61,18 @@ fn acknowledgement(index: LogIndex, Delivery { view, message, receiver }: Delive
 /// The holders of the newest command, and the voters of each candidate in a later term. Leader Completeness rests on
 /// their overlap (§5.4.1).
 pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
-    let mut sets = holders(view);
-    let Some(term) = view.nodes.values().filter_map(hard).map(|hard| hard.current_term).max() else { return sets };
+    let mut sets = newest_command_holders(view);
+    let Some(term) = view.nodes.values().filter_map(raft_hard_state).map(|hard| hard.current_term).max() else {
+        return sets;
+    };
     let has_command = |node: &NodeView| node.log.last().is_some_and(|entry| entry.term == term && entry.client.0 > 0);
     if view.nodes.values().any(has_command) {
         return sets;
     }
+
     for candidate in view.nodes.keys() {
         let has_voted = |node: &NodeView| {
-            hard(node).is_some_and(|state| state.current_term == term && state.voted_for == Some(*candidate))
+            raft_hard_state(node).is_some_and(|state| state.current_term == term && state.voted_for == Some(*candidate))
         };
         let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| has_voted(node)).map(|(id, _)| *id).collect();
         if !nodes.is_empty() {
@@ -75,6 +82,6 @@ pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
     sets
 }
 
-fn hard(node: &NodeView) -> Option<&HardState> {
+fn raft_hard_state(node: &NodeView) -> Option<&HardState> {
     if let AnyHard::Raft(hard) = node.hard.as_ref()? { Some(hard) } else { None }
 }

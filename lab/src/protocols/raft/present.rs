@@ -9,24 +9,24 @@ use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "Raft",
-    hard_state: "its term and vote",
-    durable: (rationale::PERSISTENT, &[Rule::PersistVoteBeforeReply, Rule::PersistAppendBeforeReply]),
-    new_disk: &[Rule::LostStoreDoesNotVote],
+    hard_state_phrase: "its term and vote",
+    persistence: (rationale::PERSISTENT, &[Rule::PersistVoteBeforeReply, Rule::PersistAppendBeforeReply]),
+    new_disk_rules: &[Rule::LostStoreDoesNotVote],
     sections: Sections {
         network: "Raft §5.1, §5.5",
         clients: "Raft §8",
         retries: "Raft §8; thesis §6.3",
-        snapshots: rationale::SNAPSHOT.1,
+        snapshots: rationale::SNAPSHOT.section(),
     },
-    commit: rationale::COMMIT,
+    commit_rationale: rationale::COMMIT,
     commit_rules: &[Rule::MajorityQuorum, Rule::CommitOwnTermOnly],
-    conflict: Rationale(rationale::CONFLICT.0, rationale::COMMIT.1),
-    decided: "Entry {entry} is committed: a majority has it on disk, and every later leader will have it.",
+    conflict_rationale: Rationale(rationale::CONFLICT.principle(), rationale::COMMIT.section()),
+    commit_sentence: "Entry {entry} is committed: a majority has it on disk, and every later leader will have it.",
     rejects_log,
-    support: explanation::support,
-    explain_committed: explanation::committed,
-    explain_uncommitted: explanation::uncommitted,
-    rounds: |records, lookup, view, leader| rounds::rounds(records, lookup, view, leader),
+    commit_support: explanation::commit_support,
+    explain_committed: explanation::explain_committed,
+    explain_uncommitted: explanation::explain_uncommitted,
+    leader_rounds: |records, lookup, view, leader| rounds::heartbeat_rounds(records, lookup, view, leader),
     message_label: picture::message_label,
     node_sets: picture::node_sets,
     ..Presentation::BASE
@@ -34,6 +34,6 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
 
 /// Whether the voter's log is more up-to-date (§5.4.1): the higher last term wins, then the longer log.
 fn rejects_log(voter: &NodeView, candidate: &NodeView) -> bool {
-    let newest = |node: &NodeView| (node.term_at(node.last_index()), node.last_index());
-    newest(voter) > newest(candidate)
+    let last_term_and_index = |node: &NodeView| (node.term_at(node.last_index()), node.last_index());
+    last_term_and_index(voter) > last_term_and_index(candidate)
 }

@@ -3,7 +3,7 @@
 use crate::presentation::describe::Rationale;
 use crate::presentation::record;
 
-pub(super) const STORE_LOST: Rationale = Rationale(record::STORE_LOST, PERSISTENT.1);
+pub(super) const STORE_LOST: Rationale = Rationale(record::STORE_LOST, PERSISTENT.section());
 pub(super) const SNAPSHOT: Rationale = Rationale(record::SNAPSHOT, "Raft §7; thesis §5.1");
 pub(super) const PERSISTENT: Rationale = Rationale(
     "[[Term]], vote and [[log]] survive a crash; role, [[commit index]] and timers are reset.",

@@ -10,11 +10,11 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::rationale;
-use crate::presentation::describe::{Description, Succession, with};
+use crate::presentation::describe::{Description, Succession, bind};
 use crate::presentation::members::MemberStatus;
-use crate::text::{Count, Value, list, of_term, pair, text};
+use crate::text::{Count, TemplateValue, format_entry_of_term, format_index_and_term, format_nodes, text};
 
-impl Value for Limit {
+impl TemplateValue for Limit {
     fn text(&self) -> String {
         match *self {
             Self::Entries(count) => Count::Entries(count.into()).text(),
@@ -23,138 +23,155 @@ impl Value for Limit {
     }
 }
 
-pub(super) fn timer(reason: TimerReason, out: &mut Description) -> &mut Description {
+pub(super) fn describe_timer_reset(reason: TimerReason, out: &mut Description) -> &mut Description {
     out.set_sentence("{node} set its election timer to {timeout} because {reason}.");
     match reason {
-        TimerReason::Started => out.reason("it has just started"),
-        TimerReason::LeaderContact => out.reason("it heard from the leader").succession(Succession::LeaderContact),
-        TimerReason::GrantedVote => out.reason("it granted a vote"),
-        TimerReason::ElectionBegan => out.reason("it started an election"),
-        TimerReason::SteppedDown => out.reason("it stopped leading or campaigning"),
-        TimerReason::DiskHangs => out.reason("it cannot campaign while its disk is stalled"),
+        TimerReason::Started => out.set_reason("it has just started"),
+        TimerReason::LeaderContact => {
+            out.set_reason("it heard from the leader").set_succession(Succession::LeaderContact)
+        }
+        TimerReason::GrantedVote => out.set_reason("it granted a vote"),
+        TimerReason::ElectionBegan => out.set_reason("it started an election"),
+        TimerReason::SteppedDown => out.set_reason("it stopped leading or campaigning"),
+        TimerReason::DiskHangs => out.set_reason("it cannot campaign while its disk is stalled"),
     }
 }
 
-pub(super) fn follower(reason: FollowerReason, leader: Option<NodeId>, out: &mut Description) -> &mut Description {
-    out.detail("{node} became a follower in term {term}");
+pub(super) fn describe_becoming_follower(
+    reason: FollowerReason,
+    leader: Option<NodeId>,
+    out: &mut Description,
+) -> &mut Description {
+    out.set_detail_line("{node} became a follower in term {term}");
     match reason {
         FollowerReason::HigherTerm => out
             .set_sentence("{node} became a follower in term {term}: it saw a higher term.")
-            .because(rationale::HIGHER_TERM),
-        FollowerReason::LeaderOfThisTerm if leader.is_some() => with!(out, leader)
+            .set_rationale(rationale::HIGHER_TERM),
+        FollowerReason::LeaderOfThisTerm if leader.is_some() => bind!(out, leader)
             .set_sentence("{node} follows {leader}, which leads term {term}.")
-            .detail("{node} follows {leader} in term {term}")
-            .because(rationale::ONE_LEADER),
+            .set_detail_line("{node} follows {leader} in term {term}")
+            .set_rationale(rationale::ONE_LEADER),
         FollowerReason::LeaderOfThisTerm => out
             .set_sentence("{node} became a follower in term {term}: another node leads this term.")
-            .because(rationale::ONE_LEADER),
+            .set_rationale(rationale::ONE_LEADER),
         FollowerReason::LeaderSilent => out
             .set_sentence("{node} no longer hears from a leader; as a non-voter, it waits for the next one.")
-            .detail("{node} no longer hears from a leader")
-            .cites("thesis §4.2"),
+            .set_detail_line("{node} no longer hears from a leader")
+            .set_section("thesis §4.2"),
         FollowerReason::Removed => out
             .set_sentence("{node} stopped leading term {term}: its removal from the voters is committed.")
-            .headline("{node} stepped down: it is no longer a voter")
-            .because(rationale::REMOVED)
-            .succession(Succession::SteppedDown("{before} was removed from the cluster")),
+            .set_headline("{node} stepped down: it is no longer a voter")
+            .set_rationale(rationale::REMOVED)
+            .set_succession(Succession::SteppedDown("{before} was removed from the cluster")),
         FollowerReason::PreVoteLost => out
             .set_sentence("{node} became a follower again in term {term}: too many nodes denied its pre-vote.")
-            .because(rationale::PRE_VOTE),
+            .set_rationale(rationale::PRE_VOTE),
         FollowerReason::DiskHangs => out
             .set_sentence("{node} is a follower without a leader in term {term}: its disk is stalled.")
-            .because(rationale::DISK)
-            .by(&[Rule::LeaderDiskWorks]),
+            .set_rationale(rationale::DISK)
+            .add_rules(&[Rule::LeaderDiskWorks]),
         FollowerReason::QuorumLost => out
             .set_sentence("{node} stopped leading term {term}: it lost contact with a quorum.")
-            .headline("{node} stopped leading term {term}: it lost contact with a majority")
-            .because(rationale::CHECK_QUORUM)
-            .by(&[Rule::CheckQuorum])
-            .succession(Succession::SteppedDown("{before} lost contact with a majority and stepped down")),
+            .set_headline("{node} stopped leading term {term}: it lost contact with a majority")
+            .set_rationale(rationale::CHECK_QUORUM)
+            .add_rules(&[Rule::CheckQuorum])
+            .set_succession(Succession::SteppedDown("{before} lost contact with a majority and stepped down")),
     }
 }
 
 /// Fills `{theirs}`, `{own}` and `{comparison}` from the last entries of a candidate and a voter (§5.4.1).
-pub(super) fn compare_logs(theirs: (LogIndex, Term), own: (LogIndex, Term), out: &mut Description) {
+pub(super) fn compare_logs(candidate_last: (LogIndex, Term), voter_last: (LogIndex, Term), out: &mut Description) {
     let describe_log = |(index, term)| match index {
         LogIndex::ZERO => "is empty".into(),
-        _ => text!("ends with entry {entry}", entry = of_term(index, term)),
+        _ => text!("ends with entry {entry}", entry = format_entry_of_term(index, term)),
     };
     let describe_last_entry =
-        |(index, term)| if index == LogIndex::ZERO { "(empty)".into() } else { pair(index, term) };
-    let (candidate_index, candidate_term) = theirs;
-    let (voter_index, voter_term) = own;
+        |(index, term)| if index == LogIndex::ZERO { "(empty)".into() } else { format_index_and_term(index, term) };
+
+    let (candidate_index, candidate_term) = candidate_last;
+    let (voter_index, voter_term) = voter_last;
     let is_candidate_ahead = (candidate_term, candidate_index) > (voter_term, voter_index);
     let comparison = match (candidate_index, voter_index) {
         (LogIndex::ZERO, LogIndex::ZERO) => "both logs are empty, so {candidate} is not behind",
-        _ if theirs == own => "{candidate}'s log {theirs}, as {node}'s does, so {candidate} is not behind",
+        _ if candidate_last == voter_last => {
+            "{candidate}'s log {theirs}, as {node}'s does, so {candidate} is not behind"
+        }
         _ if is_candidate_ahead => "{candidate}'s log {theirs} and {node}'s {own}, so {candidate} is not behind",
         _ => "it did so although {candidate} is behind, as its log {theirs} and {node}'s {own}",
     };
-    with!(out, theirs = describe_log(theirs), own = describe_log(own))
-        .clause("comparison", comparison)
-        .shows("candidate's last entry", &describe_last_entry(theirs))
-        .shows("own last entry", &describe_last_entry(own));
+    bind!(out, theirs = describe_log(candidate_last), own = describe_log(voter_last))
+        .bind_clause("comparison", comparison)
+        .show_value("candidate's last entry", &describe_last_entry(candidate_last))
+        .show_value("own last entry", &describe_last_entry(voter_last));
 }
 
-pub(super) fn vote(rejection: VoteRejection, is_pre_vote: bool, out: &mut Description) -> &mut Description {
+pub(super) fn describe_vote_rejection(
+    rejection: VoteRejection,
+    is_pre_vote: bool,
+    out: &mut Description,
+) -> &mut Description {
     match rejection {
-        VoteRejection::StaleTerm => out.reason("the request is from an older term").because(rationale::STALE_TERM),
+        VoteRejection::StaleTerm => {
+            out.set_reason("the request is from an older term").set_rationale(rationale::STALE_TERM)
+        }
         VoteRejection::AlreadyVotedFor(other) => {
             let reason = if other == out.node {
                 "it has voted for itself in this term"
             } else {
                 "it has voted for {other} in this term"
             };
-            with!(out, other).reason(reason).because(rationale::ONE_VOTE).by(&[Rule::OneVotePerTerm])
+            bind!(out, other).set_reason(reason).set_rationale(rationale::ONE_VOTE).add_rules(&[Rule::OneVotePerTerm])
         }
         VoteRejection::LogBehind => out
-            .reason("{candidate} is behind, as its log {theirs} and {node}'s {own}")
-            .because(rationale::UP_TO_DATE)
-            .by(&[Rule::UpToDateCheck]),
+            .set_reason("{candidate} is behind, as its log {theirs} and {node}'s {own}")
+            .set_rationale(rationale::UP_TO_DATE)
+            .add_rules(&[Rule::UpToDateCheck]),
         VoteRejection::LeaderAlive(other) => {
             let reason =
                 if other == out.node { "it is the leader itself" } else { "it is in contact with {other}, the leader" };
-            with!(out, other).reason(reason);
+            bind!(out, other).set_reason(reason);
             if is_pre_vote {
-                out.because(rationale::LEADER_ALIVE)
+                out.set_rationale(rationale::LEADER_ALIVE)
             } else {
-                out.because(rationale::VOTE_LEASE).by(&[Rule::VoteLease])
+                out.set_rationale(rationale::VOTE_LEASE).add_rules(&[Rule::VoteLease])
             }
         }
         VoteRejection::JustRestarted => out
-            .reason("it has just restarted, and may have heard from a leader shortly before")
-            .because(rationale::VOTE_LEASE)
-            .cites("thesis §6.4.1")
-            .by(&[Rule::VoteLease]),
+            .set_reason("it has just restarted, and may have heard from a leader shortly before")
+            .set_rationale(rationale::VOTE_LEASE)
+            .set_section("thesis §6.4.1")
+            .add_rules(&[Rule::VoteLease]),
         VoteRejection::DiskHangs => out
-            .reason("its disk is stalled, so it cannot persist a vote")
-            .because(rationale::DISK)
-            .by(&[Rule::LeaderDiskWorks]),
+            .set_reason("its disk is stalled, so it cannot persist a vote")
+            .set_rationale(rationale::DISK)
+            .add_rules(&[Rule::LeaderDiskWorks]),
         VoteRejection::StoreLost => out
-            .reason("it lost its store, so it does not know its earlier votes")
-            .because(rationale::STORE_LOST)
-            .by(&[Rule::LostStoreDoesNotVote]),
+            .set_reason("it lost its store, so it does not know its earlier votes")
+            .set_rationale(rationale::STORE_LOST)
+            .add_rules(&[Rule::LostStoreDoesNotVote]),
     }
 }
 
-pub(super) fn ignored(reason: IgnoreReason, out: &mut Description) -> &mut Description {
+pub(super) fn describe_ignore_reason(reason: IgnoreReason, out: &mut Description) -> &mut Description {
     match reason {
-        IgnoreReason::StaleTerm => out.reason("it is from an older term").cites("Raft §5.1"),
-        IgnoreReason::WrongRole => out.reason("it does not apply to {node}'s current role"),
-        IgnoreReason::Outdated => out.reason("it is an outdated reply"),
-        IgnoreReason::NotAMember => out.reason("{from} is not a member"),
-        IgnoreReason::Malformed => out.reason("it is malformed"),
-        IgnoreReason::TooLarge => out.reason("its snapshot exceeds {node}'s limit").cites("Raft §7, Figure 13"),
+        IgnoreReason::StaleTerm => out.set_reason("it is from an older term").set_section("Raft §5.1"),
+        IgnoreReason::WrongRole => out.set_reason("it does not apply to {node}'s current role"),
+        IgnoreReason::Outdated => out.set_reason("it is an outdated reply"),
+        IgnoreReason::NotAMember => out.set_reason("{from} is not a member"),
+        IgnoreReason::Malformed => out.set_reason("it is malformed"),
+        IgnoreReason::TooLarge => {
+            out.set_reason("its snapshot exceeds {node}'s limit").set_section("Raft §7, Figure 13")
+        }
         IgnoreReason::PartialStore => {
-            out.reason("{node} holds only part of the state and cannot become a full replica")
+            out.set_reason("{node} holds only part of the state and cannot become a full replica")
         }
     }
 }
 
 /// Fills `{part}` with the node's own membership status in a configuration.
-pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mut Description {
+pub(super) fn describe_own_membership<'a>(members: &Membership, out: &'a mut Description) -> &'a mut Description {
     let joint_rules: &[Rule] = &[Rule::JointConsensus, Rule::ConfigurationFollowsLog, Rule::AutoLeave];
-    let (part, basis, rules): (_, _, &[Rule]) = match MemberStatus::of(out.node, members) {
+    let (status_clause, rationale, rules): (_, _, &[Rule]) = match MemberStatus::in_configuration(out.node, members) {
         MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving => ("", rationale::JOINT, joint_rules),
         MemberStatus::Learner => (", in which it is a learner", rationale::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
         MemberStatus::Observer => (", in which it is an observer", rationale::OBSERVER, &[Rule::VotersConfirm]),
@@ -163,49 +180,49 @@ pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mu
             (", in which it is not a member", rationale::JOINT, joint_rules)
         }
     };
-    out.clause("part", part).because(basis).by(rules)
+    out.bind_clause("part", status_clause).set_rationale(rationale).add_rules(rules)
 }
 
-pub(super) fn change(rejection: ChangeRejection, out: &mut Description) -> &mut Description {
+pub(super) fn describe_change_rejection(rejection: ChangeRejection, out: &mut Description) -> &mut Description {
     match rejection {
-        ChangeRejection::NotLeader { leader } => with!(out, leader = list(leader.as_slice()))
-            .reason("it is not the leader (known leader: {leader})")
-            .because(rationale::NOT_LEADER)
-            .cites("Raft §6; thesis §4.1, §4.3"),
-        ChangeRejection::Pending { index } => with!(out, index)
-            .reason("the change at index {index} is still in progress")
-            .because(rationale::ONE_CHANGE)
-            .by(&[Rule::OneChangeAtATime]),
+        ChangeRejection::NotLeader { leader } => bind!(out, leader = format_nodes(leader.as_slice()))
+            .set_reason("it is not the leader (known leader: {leader})")
+            .set_rationale(rationale::NOT_LEADER)
+            .set_section("Raft §6; thesis §4.1, §4.3"),
+        ChangeRejection::Pending { index } => bind!(out, index)
+            .set_reason("the change at index {index} is still in progress")
+            .set_rationale(rationale::ONE_CHANGE)
+            .add_rules(&[Rule::OneChangeAtATime]),
         ChangeRejection::NothingCommittedInTerm => out
-            .reason("it has not committed an entry in its own term yet")
-            .because(rationale::ONE_CHANGE)
-            .by(&[Rule::ChangeAfterOwnCommit]),
-        ChangeRejection::NotCaughtUp(other) => with!(out, other)
-            .reason("{other} has not caught up")
-            .because(rationale::CAUGHT_UP)
-            .by(&[Rule::PromoteCaughtUp]),
-        ChangeRejection::Invalid(reason) => with!(out, reason = reason.to_string()),
+            .set_reason("it has not committed an entry in its own term yet")
+            .set_rationale(rationale::ONE_CHANGE)
+            .add_rules(&[Rule::ChangeAfterOwnCommit]),
+        ChangeRejection::NotCaughtUp(other) => bind!(out, other)
+            .set_reason("{other} has not caught up")
+            .set_rationale(rationale::CAUGHT_UP)
+            .add_rules(&[Rule::PromoteCaughtUp]),
+        ChangeRejection::Invalid(reason) => bind!(out, reason = reason.to_string()),
     }
 }
 
-pub(super) fn snapshot(reason: SnapshotReason, out: &mut Description) -> &mut Description {
+pub(super) fn describe_snapshot_reason(reason: SnapshotReason, out: &mut Description) -> &mut Description {
     match reason {
         SnapshotReason::Entries(count) => {
-            with!(out, count = Count::Entries(count)).reason("{count} applied since the last one")
+            bind!(out, count = Count::Entries(count)).set_reason("{count} applied since the last one")
         }
         SnapshotReason::Bytes(bytes) => {
-            with!(out, bytes).reason("its log has grown by {bytes} bytes since the last one")
+            bind!(out, bytes).set_reason("its log has grown by {bytes} bytes since the last one")
         }
-        SnapshotReason::Interval(age) => with!(out, age).reason("the last one is {age} old"),
-        SnapshotReason::Manual => out.reason("an operator requested it"),
+        SnapshotReason::Interval(age) => bind!(out, age).set_reason("the last one is {age} old"),
+        SnapshotReason::Manual => out.set_reason("an operator requested it"),
     }
 }
 
-pub(super) fn transfer(rejection: TransferRejection, out: &mut Description) -> &mut Description {
+pub(super) fn describe_transfer_rejection(rejection: TransferRejection, out: &mut Description) -> &mut Description {
     match rejection {
-        TransferRejection::NotLeader => out.reason("it is not the leader"),
-        TransferRejection::LeadsAlready => out.reason("it is already the leader"),
-        TransferRejection::NotAVoter => out.reason("{to} is not a voter"),
-        TransferRejection::UnderWay(other) => with!(out, other).reason("a transfer to {other} is in progress"),
+        TransferRejection::NotLeader => out.set_reason("it is not the leader"),
+        TransferRejection::LeadsAlready => out.set_reason("it is already the leader"),
+        TransferRejection::NotAVoter => out.set_reason("{to} is not a voter"),
+        TransferRejection::UnderWay(other) => bind!(out, other).set_reason("a transfer to {other} is in progress"),
     }
 }

@@ -14,7 +14,7 @@ use crate::presentation::explanation::LeaderRounds;
 use crate::view::View;
 
 /// A leader's rounds, from the records before the cursor; `None` if the node is not a leader.
-pub(super) fn rounds<'a>(
+pub(super) fn heartbeat_rounds<'a>(
     newest_first: impl Iterator<Item = &'a Record>,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
     view: &View,
@@ -106,25 +106,25 @@ mod tests {
         let leader = view.leader().expect("somebody leads");
         let lookup = |id| timeline.find(id).and_then(|index| timeline.record(index));
         let newest_first = (0..timeline.len()).rev().filter_map(|index| timeline.record(index));
-        let leader_rounds = rounds(newest_first, lookup, &view, leader).expect("it leads");
+        let leader_rounds = heartbeat_rounds(newest_first, lookup, &view, leader).expect("it leads");
         (leader_rounds, view)
     }
 
     #[test]
     fn connected_leader_has_recent_confirmed_round() {
         let (rounds, view) = rounds_at(900);
-        let (round, sent) = rounds.proven.expect("a quorum answers");
+        let (round, sent_at) = rounds.proven.expect("a quorum answers");
         assert_eq!(rounds.acked.len(), 4);
-        assert!(round + 1 >= rounds.latest && view.at - sent < quorumscope_core::types::TimeDelta::from_millis(120));
+        assert!(round + 1 >= rounds.latest && view.at - sent_at < quorumscope_core::types::TimeDelta::from_millis(120));
     }
 
     #[test]
     fn isolated_leader_rounds_stay_unconfirmed() {
-        let (before, _) = rounds_at(1_000);
-        let (cut_off, _) = rounds_at(1_200);
-        let (proven_before, _) = before.proven.expect("a round was confirmed");
-        let (proven_after, _) = cut_off.proven.expect("a round was confirmed");
+        let (connected, _) = rounds_at(1_000);
+        let (isolated, _) = rounds_at(1_200);
+        let (proven_before, _) = connected.proven.expect("a round was confirmed");
+        let (proven_after, _) = isolated.proven.expect("a round was confirmed");
         assert!(proven_after <= proven_before + 1, "only the round in flight is still acknowledged");
-        assert!(cut_off.latest > proven_after + 1);
+        assert!(isolated.latest > proven_after + 1);
     }
 }

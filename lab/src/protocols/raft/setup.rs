@@ -10,7 +10,7 @@ use crate::protocols::{Configure, Feature, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, Setup, SetupError};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
-    byzantine: false,
+    is_bft: false,
     features: &[
         Feature::Learners,
         Feature::Observers,
@@ -35,7 +35,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         ("observer", Role::Observer),
         ("edge", Role::Edge),
     ],
-    kinds: &[
+    message_kinds: &[
         "pre-vote",
         "pre-vote-reply",
         "request-vote",
@@ -51,7 +51,7 @@ pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
         "timeout-now",
         "relay",
     ],
-    votes: &["entries", "append-entries-reply"],
+    vote_kinds: &["entries", "append-entries-reply"],
     counters: &[
         "pre-votes",
         "elections",
@@ -100,13 +100,13 @@ pub struct Settings {
 impl Settings {
     /// The defaults of a profile.
     #[must_use]
-    pub fn of(profile: Profile) -> Self {
+    pub fn from_profile(profile: Profile) -> Self {
         Self { profile, config: Config::of(profile, Vec::new(), Switches::all_on()) }
     }
 }
 
 pub(crate) fn defaults() -> Settings {
-    Settings::of(Profile::default())
+    Settings::from_profile(Profile::default())
 }
 
 impl Configure for Settings {
@@ -133,7 +133,7 @@ impl Configure for Settings {
             ("max_snapshot_bytes", SettingField::Count(&mut config.snapshots.max_bytes)),
             ("snapshot_interval", SettingField::Duration(&mut config.snapshots.interval)),
             ("check_quorum", SettingField::Flag(&mut config.check_quorum)),
-            ("drift_bound", SettingField::Chance(&mut config.drift_bound_ppm)),
+            ("drift_bound", SettingField::Fraction(&mut config.drift_bound_ppm)),
             ("leader_zones", SettingField::Zones(&mut config.leader_zones)),
         ]
     }
@@ -172,8 +172,8 @@ impl Configure for Settings {
     }
 
     fn set_profile(&mut self, profile: Profile) {
-        let old_defaults = Self::of(self.profile).config;
-        let new_defaults = Self::of(profile).config;
+        let old_defaults = Self::from_profile(self.profile).config;
+        let new_defaults = Self::from_profile(profile).config;
         macro_rules! replace_defaults {
             ($($field:ident),*) => {
                 $(if self.config.$field == old_defaults.$field {

@@ -6,14 +6,14 @@ use quorumscope_core::protocols::raft::{Config, SnapshotConfig};
 use quorumscope_core::rules::{Rule, Switches};
 use quorumscope_core::types::TimeDelta;
 
-use super::explore::small_snapshots;
+use super::explore::small_snapshot_config;
 use super::setup::defaults;
 use crate::explore::targeted_search::{SLOW_DISK, busy, heavy};
 use crate::protocols::Settings;
 use crate::scenario::profile::{FaultPlan, Profile};
 
 /// The plan for one rule. Handles the election rules and delegates the rest to `replication_plan`.
-pub(super) fn plan(rule: Rule) -> FaultPlan {
+pub(super) fn plan_for_rule(rule: Rule) -> FaultPlan {
     match rule {
         // Figure 8 needs entries of old terms to be replicated one at a time, and repeated leader crashes.
         Rule::CommitOwnTermOnly => FaultPlan {
@@ -148,11 +148,11 @@ fn membership_plan(rule: Rule) -> FaultPlan {
         Rule::PromoteCaughtUp | Rule::AutoLeave => FaultPlan { changes: 12, at_leader_percent: 90, ..heavy() },
         Rule::AdoptHigherTerm => FaultPlan { partitions: 6, at_leader_percent: 80, ..heavy() },
         Rule::SnapshotCarriesSessions => {
-            FaultPlan { settings: raft_settings(small_snapshots(12)), crashes: 8, ..busy() }
+            FaultPlan { settings: raft_settings(small_snapshot_config(12)), crashes: 8, ..busy() }
         }
         // A receiver must crash after its reply and before its sync.
         Rule::SnapshotDurableBeforeReply => FaultPlan {
-            settings: raft_settings(small_snapshots(12)),
+            settings: raft_settings(small_snapshot_config(12)),
             disk: SLOW_DISK,
             slow_disk: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
             crashes: 40,

@@ -1,6 +1,6 @@
 //! A Raft node's state under the names of Figure 2, for the debugger.
 
-use crate::text::{Value, text};
+use crate::text::{TemplateValue, text};
 use crate::view::NodeView;
 
 pub(crate) const PAPER: &str = include_str!("paper.toml");
@@ -8,30 +8,30 @@ pub(crate) const PAPER: &str = include_str!("paper.toml");
 /// The number of entries at the end of a log whose terms are listed.
 const LISTED_ENTRIES: usize = 12;
 
-pub(crate) fn list(node: &NodeView) -> Vec<(String, String)> {
+pub(crate) fn list_variables(node: &NodeView) -> Vec<(String, String)> {
     let status = &node.status;
     let mut variables = Vec::new();
-    let mut add = |name: &str, value: &dyn Value| variables.push((name.into(), value.text()));
-    add("role", &status.role.name());
-    add("currentTerm", &status.term);
-    add("votedFor", &status.voted_for);
-    add("leader", &status.leader);
-    add("terms in log[]", &terms(node));
-    add("last index", &node.last_index());
-    add("last index on disk", &node.durable);
-    add("commitIndex", &status.commit);
-    add("lastApplied", &status.applied);
+    let mut add_variable = |name: &str, value: &dyn TemplateValue| variables.push((name.into(), value.text()));
+    add_variable("role", &status.role.name());
+    add_variable("currentTerm", &status.term);
+    add_variable("votedFor", &status.voted_for);
+    add_variable("leader", &status.leader);
+    add_variable("terms in log[]", &format_log_terms(node));
+    add_variable("last index", &node.last_index());
+    add_variable("last index on disk", &node.durable);
+    add_variable("commitIndex", &status.commit);
+    add_variable("lastApplied", &status.applied);
     for (voter, is_granted) in &status.votes {
-        add(&text!("vote of {voter}", voter), &if *is_granted { "granted" } else { "denied" });
+        add_variable(&text!("vote of {voter}", voter), &if *is_granted { "granted" } else { "denied" });
     }
     for progress in &status.progress {
-        add(&text!("nextIndex[{node}]", node = progress.node), &progress.next);
-        add(&text!("matchIndex[{node}]", node = progress.node), &progress.matched);
+        add_variable(&text!("nextIndex[{node}]", node = progress.node), &progress.next);
+        add_variable(&text!("matchIndex[{node}]", node = progress.node), &progress.matched);
     }
     variables
 }
 
-fn terms(node: &NodeView) -> String {
+fn format_log_terms(node: &NodeView) -> String {
     let omitted = node.log.len().saturating_sub(LISTED_ENTRIES);
     let mut terms = Vec::new();
     if omitted > 0 || node.base.index.0 > 0 {

@@ -14,12 +14,12 @@ use crate::presentation::explanation::explain;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, NodeView};
 
-fn record(sequence: u64, node: u32, body: Body) -> Record {
+fn new_record(sequence: u64, node: NodeId, body: Body) -> Record {
     Record {
         id: RecordId { origin: NodeId(0), sequence },
         cause: None,
         at: Time(sequence),
-        node: Some(NodeId(node)),
+        node: Some(node),
         mono: MonoTime(0),
         body,
         evaluations: Vec::new(),
@@ -28,9 +28,9 @@ fn record(sequence: u64, node: u32, body: Body) -> Record {
 
 #[test]
 fn dropped_message_names_endpoints_and_reason() {
-    let sent = record(
+    let sent = new_record(
         1,
-        1,
+        NodeId(1),
         Body::ResponseSent {
             client: ClientId(2),
             number: RequestNumber(3),
@@ -39,17 +39,31 @@ fn dropped_message_names_endpoints_and_reason() {
     );
     let records = [
         sent,
-        record(2, 1, Body::Dropped { message: RecordId { origin: NodeId(0), sequence: 1 }, reason: DropReason::Cut }),
+        new_record(
+            2,
+            NodeId(1),
+            Body::Dropped { message: RecordId { origin: NodeId(0), sequence: 1 }, reason: DropReason::Cut },
+        ),
     ];
     let lookup = |id| records.iter().find(|record| record.id == id);
     let explanation = explain(&records[1], ProtocolName::Raft, lookup);
     assert_eq!(explanation.sentence, "“unknown” from n1 to c2 was lost: the link from n1 to c2 is cut.");
 }
 
-/// Builds a view of five nodes, each given as its entries' terms and the number of durable entries.
-fn view(logs: [(&[u64], u64); 5]) -> View {
+/// A node's log, given by the terms of its entries.
+struct TestLog {
+    terms: &'static [u64],
+    durable: u64,
+}
+
+fn synced_log(terms: &'static [u64]) -> TestLog {
+    TestLog { terms, durable: terms.len() as u64 }
+}
+
+/// Builds a view of five running nodes.
+fn view_with_logs(logs: [TestLog; 5]) -> View {
     let mut view = View::default();
-    for (id, (terms, durable)) in (1..).zip(logs) {
+    for (id, TestLog { terms, durable }) in (1..).zip(logs) {
         let entry = |(index, term): (u64, &u64)| {
             Arc::new(Entry {
                 index: LogIndex(index),
@@ -74,15 +88,21 @@ fn view(logs: [(&[u64], u64); 5]) -> View {
     view
 }
 
-fn sentence(view: &View, node: u32, index: u64) -> String {
-    explain_commit(core::iter::empty(), view, NodeId(node), LogIndex(index)).expect("the node is there").sentence
+fn commit_sentence(view: &View, node: NodeId, index: LogIndex) -> String {
+    explain_commit(core::iter::empty(), view, node, index).expect("the node is there").sentence
 }
 
 #[test]
 fn uncommitted_entry_lists_missing_copies() {
-    let view = view([(&[1, 1], 2), (&[1, 1], 2), (&[1, 1], 1), (&[1], 1), (&[1, 2], 2)]);
+    let view = view_with_logs([
+        synced_log(&[1, 1]),
+        synced_log(&[1, 1]),
+        TestLog { terms: &[1, 1], durable: 1 },
+        synced_log(&[1]),
+        synced_log(&[1, 2]),
+    ]);
     assert_eq!(
-        sentence(&view, 1, 2),
+        commit_sentence(&view, NodeId(1), LogIndex(2)),
         "Entry 2 of term 1 is not committed: 2 of the 3 required voters hold it on disk (n1, n2). In memory only: n3. \
          Missing on: n4, n5."
     );
@@ -100,7 +120,13 @@ fn set_membership(view: &mut View, members: &Membership) {
 
 #[test]
 fn non_voter_copies_are_listed_separately() {
-    let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1, 1], 2), (&[1, 1], 2)]);
+    let mut view = view_with_logs([
+        synced_log(&[1, 1]),
+        synced_log(&[1]),
+        synced_log(&[1]),
+        synced_log(&[1, 1]),
+        synced_log(&[1, 1]),
+    ]);
     let voters = vec![NodeId(1), NodeId(2), NodeId(3)];
     set_membership(
         &mut view,
@@ -117,17 +143,29 @@ fn non_voter_copies_are_listed_separately() {
 
 #[test]
 fn non_members_are_not_listed_as_missing() {
-    let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1], 1), (&[1, 1], 2)]);
+    let mut view = view_with_logs([
+        synced_log(&[1, 1]),
+        synced_log(&[1]),
+        synced_log(&[1]),
+        synced_log(&[1]),
+        synced_log(&[1, 1]),
+    ]);
     set_membership(&mut view, &Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]));
     assert_eq!(
-        sentence(&view, 1, 2),
+        commit_sentence(&view, NodeId(1), LogIndex(2)),
         "Entry 2 of term 1 is not committed: 1 of the 2 required voters hold it on disk (n1). Missing on: n2, n3."
     );
 }
 
 #[test]
 fn joint_configuration_counts_each_half() {
-    let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1, 1], 2), (&[1, 1], 2)]);
+    let mut view = view_with_logs([
+        synced_log(&[1, 1]),
+        synced_log(&[1]),
+        synced_log(&[1]),
+        synced_log(&[1, 1]),
+        synced_log(&[1, 1]),
+    ]);
     let voters = vec![NodeId(1), NodeId(4), NodeId(5)];
     let outgoing = vec![NodeId(1), NodeId(2), NodeId(3)];
     set_membership(&mut view, &Membership { voters, outgoing, ..Membership::default() });
@@ -143,7 +181,13 @@ fn joint_configuration_counts_each_half() {
 
 #[test]
 fn older_term_entry_on_majority_is_uncommitted() {
-    let mut view = view([(&[1, 2], 2), (&[1, 2], 2), (&[1, 2], 2), (&[1], 1), (&[1, 3], 2)]);
+    let mut view = view_with_logs([
+        synced_log(&[1, 2]),
+        synced_log(&[1, 2]),
+        synced_log(&[1, 2]),
+        synced_log(&[1]),
+        synced_log(&[1, 3]),
+    ]);
     let leader = view.nodes.get_mut(&NodeId(1)).expect("n1");
     leader.status.role = Role::Leader;
     leader.status.term = Term(4);
@@ -158,12 +202,15 @@ fn older_term_entry_on_majority_is_uncommitted() {
 
 #[test]
 fn explanation_separates_commit_from_local_knowledge() {
-    let mut view = view([(&[1], 1), (&[1], 1), (&[1], 1), (&[2], 1), (&[], 0)]);
+    let mut view =
+        view_with_logs([synced_log(&[1]), synced_log(&[1]), synced_log(&[1]), synced_log(&[2]), synced_log(&[])]);
     view.decided.insert(LogIndex(1), Term(1));
-    assert!(sentence(&view, 1, 1).contains("has not learned it"));
+    assert!(commit_sentence(&view, NodeId(1), LogIndex(1)).contains("has not learned it"));
+
     view.nodes.get_mut(&NodeId(1)).expect("n1").status.commit = LogIndex(1);
-    assert!(sentence(&view, 1, 1).ends_with("a majority stored it during term 1."));
-    assert!(sentence(&view, 4, 1).contains("can no longer be committed"));
-    assert_eq!(sentence(&view, 5, 1), "n5 holds no entry at index 1: its log ends at 0.");
+    assert!(commit_sentence(&view, NodeId(1), LogIndex(1)).ends_with("a majority stored it during term 1."));
+
+    assert!(commit_sentence(&view, NodeId(4), LogIndex(1)).contains("can no longer be committed"));
+    assert_eq!(commit_sentence(&view, NodeId(5), LogIndex(1)), "n5 holds no entry at index 1: its log ends at 0.");
     assert_eq!(explain_commit(core::iter::empty(), &view, NodeId(9), LogIndex(1)), None);
 }

@@ -10,24 +10,31 @@ use crate::presentation::members::MemberStatus;
 use crate::presentation::view_model::{
     Board, Grid, VoteColumn, VoteGroup, VoteProgress, is_running, member_status_label,
 };
-use crate::text::{Count, Value as _, text};
+use crate::text::{Count, TemplateValue as _, text};
 use crate::view::{NodeView, View};
 
 /// Builds a replica's heading and groups from its status.
-type Content<'a> = &'a dyn Fn(&NodeView, &Detail, &ByzantineQuorum) -> Option<(String, Vec<VoteGroup>)>;
+type BuildGridContent<'a> = &'a dyn Fn(&NodeView, &Detail, &ByzantineQuorum) -> Option<(String, Vec<VoteGroup>)>;
 
 /// Builds one grid per replica. The grid of a replica that is down is empty.
-pub(crate) fn grids(view: &View, content: Content<'_>) -> Board {
+pub(crate) fn replica_grids(view: &View, build_content: BuildGridContent<'_>) -> Board {
     let quorum = ByzantineQuorum::of(&view.voters, false);
-    let mut grids: Vec<Grid> = view.nodes.iter().map(|(id, node)| grid(view, *id, node, &quorum, content)).collect();
+    let mut grids: Vec<Grid> =
+        view.nodes.iter().map(|(id, node)| replica_grid(view, *id, node, &quorum, build_content)).collect();
     label_batches(&mut grids);
     Board::Grids(grids)
 }
 
-fn grid(view: &View, id: NodeId, node: &NodeView, quorum: &ByzantineQuorum, content: Content<'_>) -> Grid {
+fn replica_grid(
+    view: &View,
+    id: NodeId,
+    node: &NodeView,
+    quorum: &ByzantineQuorum,
+    build_content: BuildGridContent<'_>,
+) -> Grid {
     let is_up = is_running(node);
     let (activity, mut groups) = match node.status.detail.as_deref() {
-        Some(detail) if is_up => content(node, detail, quorum).unwrap_or_default(),
+        Some(detail) if is_up => build_content(node, detail, quorum).unwrap_or_default(),
         _ => (String::new(), Vec::new()),
     };
 
@@ -49,7 +56,7 @@ fn grid(view: &View, id: NodeId, node: &NodeView, quorum: &ByzantineQuorum, cont
         up: is_up,
         term: node.status.term,
         description,
-        votes: is_voter,
+        is_voter,
         rows: quorum.voters().to_vec(),
         groups,
         certificate: None,
@@ -64,7 +71,7 @@ fn label_batches(grids: &mut [Grid]) {
     for grid in &*grids {
         for group in &grid.groups {
             let Some(hash) = group.hash else { continue };
-            let position = Position::of(grid.term, group);
+            let position = Position::new(grid.term, group);
             match digests.iter_mut().find(|(other, _)| *other == position) {
                 Some((_, hashes)) if hashes.contains(&hash) => {}
                 Some((_, hashes)) => hashes.push(hash),
@@ -81,7 +88,7 @@ fn label_batches(grids: &mut [Grid]) {
     for grid in grids {
         let term = grid.term;
         for group in &mut grid.groups {
-            let position = Position::of(term, group);
+            let position = Position::new(term, group);
             let conflict = digests.iter().find(|(other, hashes)| *other == position && hashes.len() > 1);
             let rank = conflict.and_then(|(_, hashes)| hashes.iter().position(|hash| Some(*hash) == group.hash));
             group.batch = rank.and_then(|rank| ('A'..='Z').nth(rank));
@@ -99,32 +106,32 @@ struct Position {
 }
 
 impl Position {
-    fn of(term: Term, group: &VoteGroup) -> Self {
+    fn new(term: Term, group: &VoteGroup) -> Self {
         let first_column = group.columns.first().map(|column| column.letter);
         Self { instance: term.instance(), label: group.label.clone(), first_column }
     }
 }
 
 /// Formats the number of requests in a batch or block.
-pub(crate) fn requests(count: u64) -> String {
-    if count == 0 { "no requests".into() } else { Count::Requests(count).text() }
+pub(crate) fn format_request_count(request_count: u64) -> String {
+    if request_count == 0 { "no requests".into() } else { Count::Requests(request_count).text() }
 }
 
 /// Builds the group for one sequence number.
-pub(crate) fn slot(
+pub(crate) fn sequence_group(
     sequence: Sequence,
     hash: Option<Hash256>,
-    count: Option<u64>,
-    (reached, state): (VoteProgress, &str),
+    request_count: Option<u64>,
+    (progress, state): (VoteProgress, &str),
     columns: Vec<VoteColumn>,
 ) -> VoteGroup {
-    let requests = count.map_or_else(|| "requests not received yet".into(), requests);
+    let requests = request_count.map_or_else(|| "requests not received yet".into(), format_request_count);
     let description = text!("sequence number {sequence}: {requests}, {state}", sequence, requests, state);
-    VoteGroup { label: sequence.to_string(), description, value: String::new(), hash, batch: None, reached, columns }
+    VoteGroup { label: sequence.to_string(), description, value: String::new(), hash, batch: None, progress, columns }
 }
 
 /// Builds a single-column group that counts the votes for leaving a view or protocol.
-pub(crate) fn tally(label: String, description: String, column: VoteColumn) -> VoteGroup {
-    let reached = if column.full { VoteProgress::Half } else { VoteProgress::Open };
-    VoteGroup { label, description, value: String::new(), hash: None, batch: None, reached, columns: vec![column] }
+pub(crate) fn single_column_group(label: String, description: String, column: VoteColumn) -> VoteGroup {
+    let progress = if column.has_quorum { VoteProgress::Partial } else { VoteProgress::Open };
+    VoteGroup { label, description, value: String::new(), hash: None, batch: None, progress, columns: vec![column] }
 }

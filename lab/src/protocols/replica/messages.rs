@@ -11,52 +11,59 @@ use crate::presentation::chart::RequestKey;
 use crate::presentation::view_model::{MessageDisplay, MessageKind};
 use crate::text::{Count, text, values};
 
-pub(crate) fn epoch(message: &Message) -> MessageDisplay {
+pub(crate) fn display_epoch_message(message: &Message) -> MessageDisplay {
     match message {
         Message::EndVote(end) => MessageKind::Checkpoint
             .display(&text!("End of epoch {ended}", ended = end.epoch.saturating_sub(1)), values![epoch = end.epoch])
-            .with(values![n = end.checkpoint.sequence, d = end.checkpoint.snapshot]),
-        Message::Proofs(links) => match links.last() {
-            Some(link) => MessageKind::Proof
-                .display("Certificates up to epoch {epoch}", values![epoch = link.epoch, n = link.checkpoint.sequence])
-                .with(&[("voters", &link.members.voters), ("signed by", &Vec::from_iter(link.certificate.voters()))]),
+            .with_fields(values![n = end.checkpoint.sequence, d = end.checkpoint.snapshot]),
+        Message::Proofs(proofs) => match proofs.last() {
+            Some(proof) => MessageKind::Proof
+                .display(
+                    "Certificates up to epoch {epoch}",
+                    values![epoch = proof.epoch, n = proof.checkpoint.sequence],
+                )
+                .with_fields(&[
+                    ("voters", &proof.members.voters),
+                    ("signed by", &Vec::from_iter(proof.certificate.voters())),
+                ]),
             None => MessageKind::Proof.display("No epoch certificates", &[]),
         },
-        Message::Here { epoch } => MessageKind::Question.display("In epoch {epoch}", values![epoch]),
+        Message::Here { epoch } => MessageKind::Query.display("In epoch {epoch}", values![epoch]),
     }
 }
 
-pub(crate) fn evidence(evidence: &Evidence) -> MessageDisplay {
+pub(crate) fn display_evidence(evidence: &Evidence) -> MessageDisplay {
     let against = evidence.culprit();
     let offence = evidence.offence().ok().map(Offence::name);
     MessageKind::Proof.display("Evidence against {against}", values![against, offence, instance = evidence.instance()])
 }
 
-pub(crate) fn probe(probe: &Probe) -> MessageDisplay {
+pub(crate) fn display_probe(probe: &Probe) -> MessageDisplay {
     match probe {
-        Probe::Request { .. } | Probe::Marker(_) => MessageKind::Question.display("Probe", &[]),
-        Probe::Reply { .. } | Probe::Echo(_) => MessageKind::Question.display("Probe reply", &[]),
+        Probe::Request { .. } | Probe::Marker(_) => MessageKind::Query.display("Probe", &[]),
+        Probe::Reply { .. } | Probe::Echo(_) => MessageKind::Query.display("Probe reply", &[]),
     }
 }
 
-pub(crate) fn forwarded(requests: usize) -> MessageDisplay {
-    MessageKind::Forwarded.display(&text!("Forwarded requests: {count}", count = Count::Requests(requests as u64)), &[])
+pub(crate) fn display_forwarded_requests(request_count: usize) -> MessageDisplay {
+    MessageKind::Forwarded
+        .display(&text!("Forwarded requests: {count}", count = Count::Requests(request_count as u64)), &[])
 }
 
-pub(crate) fn checkpoint(checkpoint: &Checkpoint) -> MessageDisplay {
+pub(crate) fn display_checkpoint(checkpoint: &Checkpoint) -> MessageDisplay {
     MessageKind::Checkpoint.display("Checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
 }
 
-pub(crate) fn stable(checkpoint: &Checkpoint) -> MessageDisplay {
+pub(crate) fn display_stable_checkpoint(checkpoint: &Checkpoint) -> MessageDisplay {
     MessageKind::Proof.display("Proof of checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
 }
 
-pub(crate) fn fetch_chunk(fetch: &FetchChunk) -> MessageDisplay {
+pub(crate) fn display_chunk_request(fetch: &FetchChunk) -> MessageDisplay {
     let parts = fetch.part_count();
     MessageKind::SnapshotReply.display("Request for state", values![snapshot = fetch.snapshot, parts])
 }
 
-pub(crate) fn chunk(Chunk { snapshot, data, .. }: &Chunk) -> MessageDisplay {
+pub(crate) fn display_chunk(Chunk { snapshot, data, .. }: &Chunk) -> MessageDisplay {
     let title = if data.is_empty() { "State not available" } else { "Part of the state" };
     let mut display = MessageKind::Snapshot.display(title, values![snapshot, bytes = data.len()]);
     if !data.is_empty() {
@@ -67,6 +74,6 @@ pub(crate) fn chunk(Chunk { snapshot, data, .. }: &Chunk) -> MessageDisplay {
 }
 
 /// The IDs of the requests in these bundles.
-pub(crate) fn requests(bundles: &[Arc<Bundle>]) -> Vec<RequestKey> {
+pub(crate) fn request_keys(bundles: &[Arc<Bundle>]) -> Vec<RequestKey> {
     bundles.iter().flat_map(|bundle| bundle.proposals()).map(|proposal| (proposal.client, proposal.number)).collect()
 }

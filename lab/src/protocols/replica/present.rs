@@ -8,9 +8,9 @@ use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use crate::presentation::describe::{CommitProof, Description, Rationale, describe, with};
+use crate::presentation::describe::{CommitProof, Description, Rationale, bind, describe};
 use crate::presentation::explanation::Records;
-use crate::presentation::explanation::committed::{CommitSupport, known_to};
+use crate::presentation::explanation::committed::{CommitSupport, support_from_commit_indexes};
 use crate::presentation::present::{Presentation, Sections};
 use crate::text::text;
 use crate::view::View;
@@ -21,19 +21,19 @@ const CERTIFIED: Rationale = Rationale(
 );
 
 pub(crate) const BASE: Presentation = Presentation {
-    era: "view",
+    term_noun: "view",
     request_routing: "to the leader first, then to all replicas after a timeout",
     role_label,
     sections: Sections { network: "PBFT §2", clients: "PBFT §4.1", retries: "PBFT §4.1", snapshots: "PBFT §4.3" },
-    commit: CERTIFIED,
-    conflict: Rationale(
+    commit_rationale: CERTIFIED,
+    conflict_rationale: Rationale(
         "With at most f faulty replicas, no two honest ones commit different entries at the same index.",
         "",
     ),
-    decided: "Entry {index} is committed: an honest replica holds its certificates and has it in its log.",
+    commit_sentence: "Entry {index} is committed: an honest replica holds its certificates and has it in its log.",
     // These logs hold no configurations: epochs name the voters.
     members_at: |view, _| Membership { voters: view.voters.clone(), ..Membership::default() },
-    support,
+    commit_support,
     explain_committed,
     explain_uncommitted,
     ..Presentation::BASE
@@ -47,22 +47,23 @@ pub(crate) fn role_label(role: Role) -> &'static str {
     }
 }
 
-fn support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term) -> CommitSupport {
-    match find_commit_proof(records, None, index).and_then(|(record, _)| Description::facts(record)?.support) {
-        Some((template, by)) => CommitSupport { words: text!(template, have = by.len(), of = view.voters.len()), by },
-        None => known_to(view, index),
-    }
+fn commit_support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term) -> CommitSupport {
+    let signers = find_commit_proof(records, None, index).and_then(|(record, _)| Description::facts(record)?.signers);
+    let Some((template, nodes)) = signers else { return support_from_commit_indexes(view, index) };
+    CommitSupport { text: text!(template, have = nodes.len(), of = view.voters.len()), nodes }
 }
 
 fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term, out: &mut Description) {
-    let of = view.voters.len();
+    let voter_count = view.voters.len();
     let needed = ByzantineQuorum::of(&view.voters, false).needed();
-    with!(out, of, needed).shows("quorum", &text!("{needed} of {of}", needed, of));
+    let quorum_text = text!("{needed} of {of}", needed, of = voter_count);
+    bind!(out, of = voter_count, needed).show_value("quorum", &quorum_text);
+
     match find_commit_proof(records, Some(out.node), index) {
         Some((Record { body: Body::Event(event), .. }, template)) => {
-            let mut certificate = Description::new(out.node, true);
+            let mut certificate = Description::with_text(out.node);
             describe(event, &mut certificate);
-            out.reason(&certificate.fill(template)).set_sentence("{reason}")
+            out.set_reason(&certificate.fill(template)).set_sentence("{reason}")
         }
         _ => out.set_sentence(
             "Entry {entry} is committed: {node} holds certificates for it, signed by at least {needed} of {of} \
@@ -75,7 +76,7 @@ fn explain_uncommitted(_: &View, _: LogIndex, _: Term, out: &mut Description) {
     out.set_sentence(
         "Entry {entry} is committed for {node}, which holds the certificates; no honest replica has applied it yet.",
     )
-    .because(CERTIFIED);
+    .set_rationale(CERTIFIED);
 }
 
 /// Finds the event that proved the commit of `index` to `node`, and its template. If `node` is `None`, uses the last
@@ -85,29 +86,33 @@ fn find_commit_proof<'a>(
     mut node: Option<NodeId>,
     index: LogIndex,
 ) -> Option<(&'a Record, &'static str)> {
-    let mut batch = None;
-    let mut chain = None;
+    let mut batch_sequence = None;
+    let mut chain_proof = None;
     for record in newest_first {
         if node.is_some() && record.node != node {
             continue;
         }
-        match Description::facts(record).and_then(|facts| facts.proof) {
+        match Description::facts(record).and_then(|facts| facts.commit_proof) {
             Some(CommitProof::Executed { sequence, entries, last }) if index <= last && last.0 - index.0 < entries => {
                 node = record.node;
-                batch = Some(sequence);
+                batch_sequence = Some(sequence);
             }
-            Some(CommitProof::Batch(sequence, reason)) if batch == Some(sequence) => return Some((record, reason)),
-            Some(CommitProof::BatchesThrough(sequence, reason)) if batch.is_some_and(|batch| batch <= sequence) => {
-                return Some((record, reason));
+            Some(CommitProof::Batch(sequence, template)) if batch_sequence == Some(sequence) => {
+                return Some((record, template));
             }
-            // This commit ends before `index`, so the next one, already in `chain`, covered the entry.
+            Some(CommitProof::BatchesThrough(sequence, template))
+                if batch_sequence.is_some_and(|batch_sequence| batch_sequence <= sequence) =>
+            {
+                return Some((record, template));
+            }
+            // This commit ends before `index`, so the next one, already in `chain_proof`, covered the entry.
             Some(CommitProof::EntriesThrough(last, _)) if last < index => break,
-            Some(CommitProof::EntriesThrough(_, reason)) => {
+            Some(CommitProof::EntriesThrough(_, template)) => {
                 node = record.node;
-                chain = Some((record, reason));
+                chain_proof = Some((record, template));
             }
             _ => {}
         }
     }
-    chain
+    chain_proof
 }

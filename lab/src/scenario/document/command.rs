@@ -104,7 +104,7 @@ pub struct Pattern {
 pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
     let if_lacking = |feature, description| if protocol.supports(feature) { None } else { Some(description) };
     match command {
-        StepCommand::Byzantine { .. } if !protocol.signs() => Some("Byzantine nodes: it tolerates only crashes"),
+        StepCommand::Byzantine { .. } if !protocol.is_bft() => Some("Byzantine nodes: it tolerates only crashes"),
         StepCommand::Reconfigure { change: MemberChange { add, observe, demote, .. }, .. } => {
             let lacks_learners = if_lacking(
                 Feature::Learners,
@@ -123,7 +123,7 @@ pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Opti
             if_lacking(Feature::Transfers, "leadership transfer: the protocol chooses its own leader")
         }
         StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. }
-            if !protocol.reads(*consistency) =>
+            if !protocol.supports_reads(*consistency) =>
         {
             if_lacking(Feature::IndexReads, "reads that bypass the log")
                 .or(Some("reads of this kind: use how = \"index\""))

@@ -12,7 +12,7 @@ use crate::scenario::{Scenario, Selector, Step, StepCommand, vocabulary};
 
 pub(super) fn check_attacks(step: Value<'_>) -> Result<()> {
     let protocol = step.names.protocol;
-    if !protocol.signs() {
+    if !protocol.is_bft() {
         return Err(step.error(&format!("{} has no Byzantine nodes: it tolerates only crashes", protocol.name())));
     }
     let Some(attacks) = step.get("as") else { return Ok(()) };

@@ -93,7 +93,7 @@ pub(crate) fn settings_keys(protocol: ProtocolName) -> Vec<&'static str> {
     if settings.profile(protocol).is_some() {
         keys.push("profile");
     }
-    for (key, _) in settings.of_mut(protocol).fields() {
+    for (key, _) in settings.for_protocol_mut(protocol).fields() {
         keys.push(key);
     }
     keys
@@ -192,7 +192,7 @@ fn invalid_value<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupErro
 
 fn signer(value: Value<'_>) -> Result<Scheme> {
     let protocol = value.names.protocol;
-    if !protocol.signs() {
+    if !protocol.is_bft() {
         return Err(value
             .unprefixed_error(&format!("\"signer\" does not apply: {} nodes do not sign messages", protocol.name())));
     }
@@ -213,7 +213,7 @@ fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
     let mut disabled_rules = Vec::new();
     for value in table.entries()? {
         let rule = vocabulary::rule(value.name).map_err(|error| value.wrap_unprefixed(error))?;
-        if !protocol.has(rule) {
+        if !protocol.has_rule(rule) {
             return Err(value.unprefixed_error(&format!(
                 "{} has no rule \"{}\" to switch off",
                 protocol.name(),
@@ -287,7 +287,7 @@ fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
             SettingField::Flag(flag) => *flag = value.flag()?,
             SettingField::Duration(duration) => *duration = value.duration()?,
             SettingField::Range(low, high) => (*low, *high) = value.range()?,
-            SettingField::Chance(ppm) => *ppm = value.chance()?,
+            SettingField::Fraction(ppm) => *ppm = value.chance()?,
             SettingField::Zones(zones) => *zones = value.zones()?,
         }
     }
@@ -299,7 +299,7 @@ fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
 fn read_node_overrides(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     let is_logs = value.name == "logs";
     if is_logs && !scenario.protocol.supports(Feature::InitialState) {
-        let reason = if scenario.protocol.signs() { "signatures" } else { "more than terms" };
+        let reason = if scenario.protocol.is_bft() { "signatures" } else { "more than terms" };
         return Err(value
             .error(&format!("[logs] is only supported for raft: a {} log needs {reason}", scenario.protocol.name())));
     }
@@ -479,7 +479,7 @@ fn read_class(value: Value<'_>, client: &mut ClientSetup) -> Result<()> {
 
 fn client_attacks(value: Value<'_>) -> Result<Vec<ClientAttack>> {
     let protocol = value.names.protocol;
-    if !protocol.signs() {
+    if !protocol.is_bft() {
         return Err(value.error(&format!("{} has no Byzantine clients: it tolerates only crashes", protocol.name())));
     }
     let mut attacks = Vec::new();

@@ -156,7 +156,7 @@ fn fact(value: Value<'_>) -> Result<Fact> {
     let name = protocol.name();
     let message = match value.name {
         "vote" if !protocol.supports(Feature::Votes) => format!("{name} does not record leader votes"),
-        "convicted" if !protocol.signs() => format!("{name} has no convictions: it tolerates only crashes"),
+        "convicted" if !protocol.is_bft() => format!("{name} has no convictions: it tolerates only crashes"),
         "convicted" if value.items().is_empty() => "to expect no conviction, write convicted = \"nobody\"".into(),
         _ => return Fact::deserialize(Variant::entry(value)),
     };

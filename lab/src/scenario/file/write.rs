@@ -79,7 +79,7 @@ impl TomlWriter {
 
     /// Writes the settings that differ from `base`.
     fn settings(&mut self, protocol: ProtocolName, mut settings: Settings, mut base: Settings) {
-        let settings = settings.of_mut(protocol);
+        let settings = settings.for_protocol_mut(protocol);
         let base = base.of_mut(protocol);
         if let Some(profile) = settings.profile().filter(|profile| Some(*profile) != base.profile()) {
             self.put("profile", quote(profile.name()));
@@ -95,7 +95,7 @@ impl TomlWriter {
                 SettingField::Flag(flag) => flag.to_string(),
                 SettingField::Duration(duration) => span(*duration),
                 SettingField::Range(low, high) => range((*low, *high)),
-                SettingField::Chance(ppm) => format_ppm(*ppm),
+                SettingField::Fraction(ppm) => format_ppm(*ppm),
                 SettingField::Zones(lists) => zones(lists),
             };
             self.put(key, value);

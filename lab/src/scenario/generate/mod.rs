@@ -178,7 +178,7 @@ pub fn cuts_and_pauses(nodes: u32, seed: u64, plan: &FaultPlan, from: Time, faul
 /// Applies the plan's network, settings and clients.
 fn configure(scenario: &mut Scenario, plan: &FaultPlan, variation: &Variation) {
     let protocol = scenario.protocol;
-    if protocol.signs() {
+    if protocol.is_bft() {
         scenario.signer = plan.signer;
     }
     scenario.network = Network {
@@ -190,7 +190,7 @@ fn configure(scenario: &mut Scenario, plan: &FaultPlan, variation: &Variation) {
     scenario.disk = plan.disk;
     let mut settings = plan.settings.clone();
     settings.for_each(|settings| settings.vary(plan, variation, &scenario.voters));
-    scenario.settings = settings.only(protocol);
+    scenario.settings = settings.keep_only(protocol);
     scenario.clients = clients(plan);
     if plan.varied {
         variation.vary(scenario, plan.swaps);

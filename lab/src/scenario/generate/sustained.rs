@@ -93,7 +93,7 @@ pub(super) fn generate(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
     let shape = Shape::of(scenario.seed, plan);
     let mut rng = Rng::new(scenario.seed, RNG_STREAM);
     scenario.about = shape.about().into();
-    if scenario.protocol.signs() {
+    if scenario.protocol.is_bft() {
         scenario.signer = plan.signer;
     }
 
@@ -106,10 +106,10 @@ pub(super) fn generate(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
     let seed = scenario.seed;
     byzantine::add_client(&mut scenario, plan, seed);
 
-    let slow_disk = match (shape, scenario.protocol.signs()) {
+    let slow_disk = match (shape, scenario.protocol.is_bft()) {
         // A request must take longer than the check of latency allows, and less than the first timeout of 2 s.
         (Shape::SlowLeader, true) => {
-            let hops = scenario.settings.of(scenario.protocol).request_hops(voter_count(&scenario));
+            let hops = scenario.settings.for_protocol(scenario.protocol).request_hops(voter_count(&scenario));
             random_millis(&mut rng, 4_000 / hops, 4_400 / hops)
         }
         (Shape::SlowLeader, false) => random_millis(&mut rng, 30, 80),
@@ -135,7 +135,7 @@ fn set_hardware(scenario: &mut Scenario, shape: Shape, rng: &mut Rng) -> TimeDel
         Shape::CatchUp => {
             let quorum = Conditions::quorum(scenario.protocol, voter_count(scenario));
             scenario.network.latency = with_jitter(random_millis(rng, 5, 20));
-            let shares = if scenario.protocol.signs() { quorum } else { 1 };
+            let shares = if scenario.protocol.is_bft() { quorum } else { 1 };
             scenario.network.bandwidth = NonZeroU32::new(NARROW_BANDWIDTH * shares);
             TimeDelta::from_millis(100)
         }
@@ -165,7 +165,7 @@ fn set_timeouts(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, rng
     let hops = |count: u64| TimeDelta(count * hop);
     let mut client_timeout = TimeDelta::from_millis(500);
     match shape {
-        _ if !scenario.protocol.signs() => {
+        _ if !scenario.protocol.is_bft() => {
             let shortest = hops(8).max(TimeDelta::from_millis(150));
             settings.timeout = (shortest, TimeDelta(2 * shortest.0));
             settings.retry = TimeDelta(shortest.0 / 3);

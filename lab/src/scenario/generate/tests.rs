@@ -22,7 +22,7 @@ fn generated_scenario_is_deterministic_and_round_trips() {
 
 #[test]
 fn generated_bft_scenarios_round_trip() {
-    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.is_bft()) {
         for seed in 0..20 {
             let scenario = generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]);
             assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
@@ -35,7 +35,7 @@ fn generated_bft_scenarios_round_trip() {
 fn paced_plan_adopts_timeouts_and_keeps_overrides() {
     let plan = Profile::Heavy.plan().paced(raft::Profile::Wan);
     let overrides = Profile::Heavy.plan().settings.raft.config;
-    let wan = Settings::of(raft::Profile::Wan).config;
+    let wan = Settings::from_profile(raft::Profile::Wan).config;
     let settings = &plan.settings.raft.config;
     assert_eq!((settings.election_timeout, settings.heartbeat), (wan.election_timeout, wan.heartbeat));
     assert_eq!(settings.max_entries_per_append, wan.max_entries_per_append);

@@ -22,9 +22,9 @@ fn byzantine_liveness_bound(scenario: &Scenario, view_timer: TimeDelta) -> TimeD
 /// node, on the slowest clock. For a waiting step, only its earliest time is known here.
 pub(in crate::scenario) fn fault_free_period(scenario: &Scenario) -> FaultFreePeriod {
     let begins = last_fault_end(scenario);
-    let settings = scenario.settings.of(scenario.protocol);
+    let settings = scenario.settings.for_protocol(scenario.protocol);
     let timeout = longest_timeout(scenario);
-    let (default_bound, transfer) = if scenario.protocol.signs() {
+    let (default_bound, transfer) = if scenario.protocol.is_bft() {
         (byzantine_liveness_bound(scenario, timeout), None)
     } else {
         (TimeDelta(timeout.0.saturating_mul(ELECTION_TIMEOUTS)), Some(timeout))
@@ -41,9 +41,9 @@ fn last_fault_end(scenario: &Scenario) -> Time {
 
 /// The longest timeout of any node, in true time, if it runs on the slowest clock.
 fn longest_timeout(scenario: &Scenario) -> TimeDelta {
-    let mut longest = scenario.settings.of(scenario.protocol).longest_timeout();
+    let mut longest = scenario.settings.for_protocol(scenario.protocol).longest_timeout();
     for settings in scenario.own.iter().flat_map(NodeSetup::all_settings) {
-        longest = longest.max(settings.of(scenario.protocol).longest_timeout());
+        longest = longest.max(settings.for_protocol(scenario.protocol).longest_timeout());
     }
     TimeDelta(longest.0.saturating_mul(u64::from(TRUE_RATE_PPM)) / u64::from(slowest_rate_ppm(scenario)))
 }

@@ -83,7 +83,7 @@ impl DrivenNode {
     /// A node that has kept its disk must not be reported as having lost entries.
     pub(super) fn check_loss(&self, world: &mut World, loss: LogLoss) {
         // Under Raft and Paxos the detection needs links that keep their order, and simulated links do not.
-        if !world.setup.protocol.signs() {
+        if !world.setup.protocol.is_bft() {
             return;
         }
         let Some(peer) = world.position(loss.node) else { return };

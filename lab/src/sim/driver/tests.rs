@@ -8,7 +8,7 @@ use crate::sim::Inner;
 use crate::view::View;
 
 fn scenario(protocol: ProtocolName, rest: &str) -> Scenario {
-    let nodes = if protocol.signs() { 4 } else { 3 };
+    let nodes = if protocol.is_bft() { 4 } else { 3 };
     Scenario::from_toml(&format!("protocol = '{}'\nnodes = {nodes}\nuntil = '30s'\n{rest}", protocol.name())).unwrap()
 }
 
@@ -42,7 +42,7 @@ fn commands_complete_on_any_node_despite_loss() {
         assert_eq!(verdicts(&run), [Verdict::Ok; 20], "{protocol:?}");
         let simulation = run.simulation();
         assert!(run.scenario().nodes.iter().all(|node| simulation.operations().any(|operation| operation.to == *node)));
-        assert_eq!(simulation.coverage().forwarded_commands > 0, !protocol.signs());
+        assert_eq!(simulation.coverage().forwarded_commands > 0, !protocol.is_bft());
     }
 }
 
@@ -115,7 +115,7 @@ fn full_leader_transfers_leadership_and_compacts() {
 #[test]
 fn full_byzantine_replica_fills_up_to_checkpoints() {
     let rest = "node = { n2 = { low_space = ['1s', '30s'] } }\nprotocol-config = { checkpoint_interval = 8 }";
-    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.is_bft()) {
         let mut run = start(protocol, rest);
         advance(&mut run, 6);
         assert!(run.simulation().node(NodeId(2)).unwrap().snapshot.0 > 0, "{protocol:?}");

@@ -94,7 +94,7 @@ impl<P: SimProtocol> World<P> {
         }
         self.admit(command);
         let request =
-            self.record_condition(Some(index), ConditionKind::of_change(change), text::membership_change(node, change));
+            self.record_condition(Some(index), ConditionKind::of_change(change), text::format_membership_change(node, change));
         self.watch_change(index, change);
         match epoch {
             Some(epoch) => self.change_voters(index, request, epoch, change.clone()),

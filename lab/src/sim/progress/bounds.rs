@@ -94,7 +94,7 @@ impl CatchUpBound {
 impl Conditions<'_> {
     /// The number of voters in a quorum.
     pub(crate) fn quorum(protocol: ProtocolName, voters: u32) -> u32 {
-        if protocol.signs() { byzantine_quorum(voters) } else { majority(voters) }
+        if protocol.is_bft() { byzantine_quorum(voters) } else { majority(voters) }
     }
 
     /// The bounds, or `None` if no correct cluster promises progress: the load needs more than half of the bandwidth,
@@ -137,13 +137,13 @@ impl Conditions<'_> {
         let hop = self.slowest_hop();
         let longest = self.timeouts().longest;
         let retry = self.clients.iter().map(|client| client.timeout.0 + client.pause.0).max().unwrap_or(0);
-        let attempt_time = if self.protocol.signs() {
+        let attempt_time = if self.protocol.is_bft() {
             byzantine_bound(self.voters, TimeDelta(longest), TimeDelta(retry), hop).0
         } else {
             ELECTION_TIMEOUTS * longest + voters * (retry + 5 * hop.0)
         };
         let attempts = if self.byzantine > 0 { 2 } else { 1 };
-        self.settings.of(self.protocol).liveness_bound(TimeDelta(attempts * attempt_time))
+        self.settings.for_protocol(self.protocol).liveness_bound(TimeDelta(attempts * attempt_time))
     }
 
     /// Each doubling of the timeout costs a view. So may each voter, once as a bad leader and once more because its
@@ -153,7 +153,7 @@ impl Conditions<'_> {
         let Timeouts { shortest, longest, .. } = self.timeouts();
         let doublings = u64::from((longest / shortest.max(1)).max(1).ilog2()) + 1;
         let is_uniform = self.is_complete && self.is_honest() && self.slowest_hop().0 <= 2 * self.quorum_hop().0;
-        let rotates = self.settings.of(self.protocol).rotates_leaders();
+        let rotates = self.settings.for_protocol(self.protocol).rotates_leaders();
         if rotates && !is_uniform {
             return None;
         }
@@ -166,12 +166,12 @@ impl Conditions<'_> {
     pub(crate) fn latency(&self) -> Option<TimeDelta> {
         let hops = self.request_hops();
         let mut latency = 2 * hops * self.slowest_hop().0;
-        if !self.settings.of(self.protocol).rotates_leaders() {
+        if !self.settings.for_protocol(self.protocol).rotates_leaders() {
             // The hops from and to the client wait for no sync.
             let tolerated_syncs = (hops - 2) * self.timeouts().shortest / TIMEOUT_PER_TOLERATED_SYNC;
             latency = latency.min(tolerated_syncs.max(TOLERATED_SLOWNESS * hops * self.quorum_hop().0));
         }
-        if self.protocol.signs() && self.is_honest() { Some(TimeDelta(latency)) } else { None }
+        if self.protocol.is_bft() && self.is_honest() { Some(TimeDelta(latency)) } else { None }
     }
 
     /// A hop between the slowest replicas.
@@ -193,7 +193,7 @@ impl Conditions<'_> {
 
     fn timeouts_suffice(&self) -> bool {
         let Timeouts { shortest, longest, heartbeat } = self.timeouts();
-        if self.protocol.signs() {
+        if self.protocol.is_bft() {
             return longest >= HOPS_PER_TIMEOUT * self.quorum_hop().0;
         }
         let election = HOPS_PER_ELECTION * self.slowest_hop().0;
@@ -214,12 +214,12 @@ impl Conditions<'_> {
 
     fn request_bytes(&self, client: &ClientSetup) -> u64 {
         let quorum = u64::from(Self::quorum(self.protocol, self.voters));
-        let overhead = if self.protocol.signs() { SIGNED_REQUEST_BYTES * quorum } else { REQUEST_BYTES };
+        let overhead = if self.protocol.is_bft() { SIGNED_REQUEST_BYTES * quorum } else { REQUEST_BYTES };
         overhead + client.workload.map_or(0, |workload| u64::from(workload.value_bytes.max(workload.large_value_bytes)))
     }
 
     fn request_hops(&self) -> u64 {
-        self.settings.of(self.protocol).request_hops(self.voters)
+        self.settings.for_protocol(self.protocol).request_hops(self.voters)
     }
 
     fn is_honest(&self) -> bool {
@@ -240,7 +240,7 @@ impl Conditions<'_> {
 
     fn chunk_bytes(&self) -> u64 {
         let mut settings = self.settings.clone();
-        let fields = settings.of_mut(self.protocol).fields();
+        let fields = settings.for_protocol_mut(self.protocol).fields();
         let chunk = fields.into_iter().find_map(|field| match field {
             ("snapshot_chunk_bytes", SettingField::Count(bytes)) => Some(u64::from(*bytes)),
             _ => None,

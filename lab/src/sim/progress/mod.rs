@@ -194,7 +194,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     pub(super) fn rotates_leaders(&self) -> bool {
-        self.setup.settings.of(self.setup.protocol).rotates_leaders()
+        self.setup.settings.for_protocol(self.setup.protocol).rotates_leaders()
     }
 
     fn sample(&self, replicas: &[usize]) -> Sample {

@@ -21,8 +21,8 @@ const BYZANTINE_NODES: u32 = 4;
 /// Returns the number of seeds tried until the first violation with `rule` disabled, and the violated property.
 fn first_violation(rule: Rule, range: u64, seeds: u64) -> Option<(u64, String)> {
     let plan = targeted_search::plan(rule);
-    let protocol = ProtocolName::of_rule(rule);
-    let nodes = if protocol.signs() { BYZANTINE_NODES } else { NODES };
+    let protocol = ProtocolName::best_for_rule(rule);
+    let nodes = if protocol.is_bft() { BYZANTINE_NODES } else { NODES };
     for tried in 0..seeds {
         let seed = range * SEEDS + tried;
         let scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[rule]);
@@ -45,7 +45,7 @@ fn main() {
     println!("| rule | kind | found first | median | each range |");
     println!("| --- | --- | --- | --- | --- |");
     let is_wanted = |rule: &Rule| rule_names.is_empty() || rule_names.iter().any(|name| name == rule.name());
-    for rule in ProtocolName::switchable().filter(is_wanted) {
+    for rule in ProtocolName::switchable_rules().filter(is_wanted) {
         let kind = match rule.kind() {
             RuleKind::Safety => "safety",
             RuleKind::Liveness => "liveness",

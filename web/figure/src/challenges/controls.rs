@@ -69,7 +69,7 @@ impl Challenge {
     pub fn label_in(&self, next: &Move, view: &View) -> String {
         let Some((_, message)) = next.message.and_then(|name| name.find(view)) else { return self.label(next) };
         let verb = self.label(&Move::new(next.kind, Vec::new()));
-        format!("{verb} {} {}→{}", view_model::message(&message.content).name, message.from, message.to)
+        format!("{verb} {} {}→{}", view_model::message_display(&message.content).name, message.from, message.to)
     }
 
     /// Returns every move that is possible after `moves` have led to `view`. The cost is exponential in the number of

@@ -106,8 +106,8 @@ fn draw_grids(
     let grid_height = GRID_HEAD + voter_count as f64 * ROW + 18.0;
 
     // Non-voters do not take part in voting, so list them last.
-    let voters = grids.iter().filter(|grid| grid.votes);
-    let non_voters = grids.iter().filter(|grid| !grid.votes);
+    let voters = grids.iter().filter(|grid| grid.is_voter);
+    let non_voters = grids.iter().filter(|grid| !grid.is_voter);
     let mut shapes = Vec::new();
     for (index, grid) in voters.chain(non_voters).enumerate() {
         let left = MARGIN + (index % grids_per_row) as f64 * grid_width;
@@ -134,7 +134,7 @@ fn legend_items(grids: &[Grid]) -> Vec<(Option<Shape>, &'static str)> {
     if has_batch_letters {
         items.push((None, wording::BATCHES));
     }
-    items.push((Some(legend_sample(VoteMark::Counts)), wording::COUNTS));
+    items.push((Some(legend_sample(VoteMark::CarriedOver)), wording::COUNTS));
     items.push((None, wording::SHORT_OF));
     items
 }
@@ -147,7 +147,7 @@ pub(super) fn legend_sample(vote: VoteMark) -> Shape {
 /// Whether `grid` and another honest replica have committed different batches for `group`.
 pub(super) fn is_conflict(view: &View, grids: &[Grid], grid: &Grid, group: &VoteGroup) -> bool {
     let is_honest = |grid: &Grid| view.nodes.get(&grid.node).is_some_and(|node| !node.is_byzantine);
-    let is_decided = |group: &VoteGroup| group.reached == VoteProgress::Done && group.batch.is_some();
+    let is_decided = |group: &VoteGroup| group.progress == VoteProgress::Done && group.batch.is_some();
     let mut others = grids.iter().filter(|other| is_honest(other)).flat_map(|other| &other.groups);
     is_decided(group)
         && is_honest(grid)
@@ -167,7 +167,7 @@ fn draw_grid(
     let first_shown = grid.groups.len().saturating_sub(max_groups);
     let groups = &grid.groups[first_shown..];
     if groups.is_empty() {
-        let text = if grid.up && grid.votes { wording::NOTHING } else { "" };
+        let text = if grid.up && grid.is_voter { wording::NOTHING } else { "" };
         shapes.extend(lines(Point::new(0.0, GRID_HEAD), text, small(MUTED), width, 3));
         return shapes;
     }
@@ -224,10 +224,10 @@ fn draw_group(group: &VoteGroup, grid: &Grid, is_conflict: bool, compared: Optio
 
 /// Draws a group's title and value, and the letter of its batch if it has one.
 fn group_header(group: &VoteGroup, is_conflict: bool) -> Shape {
-    let (colour, suffix) = match group.reached {
+    let (colour, suffix) = match group.progress {
         _ if is_conflict => (BAD, " ≠"),
         VoteProgress::Open => (SOFT, ""),
-        VoteProgress::Half => (FOREGROUND, ""),
+        VoteProgress::Partial => (FOREGROUND, ""),
         VoteProgress::Done => (GOOD, " ✓"),
     };
     let width = 3.0 * CELL;
@@ -262,7 +262,7 @@ fn draw_column(column: &VoteColumn, voters: &[NodeId], counted: &[NodeId], left:
     let mut shapes = vec![label(Point::new(middle, GRID_HEAD - 10.0), column.letter, font(SOFT, SMALL))];
     for (row, vote) in column.marks.iter().enumerate() {
         let corner = Point::new(middle - 8.0, GRID_HEAD + row as f64 * ROW);
-        shapes.extend(mark(*vote, column.full, corner, MARK_SIZE, colour));
+        shapes.extend(mark(*vote, column.has_quorum, corner, MARK_SIZE, colour));
         if voters.get(row).is_some_and(|voter| counted.contains(voter)) {
             shapes.push(frame(corner, MARK_SIZE));
         }
@@ -272,15 +272,15 @@ fn draw_column(column: &VoteColumn, voters: &[NodeId], counted: &[NodeId], left:
     if column.needed > 1 {
         let count = wording::of(column);
         let position = Point::new(middle, GRID_HEAD + column.marks.len() as f64 * ROW + 6.0);
-        let full_size_font = font(if column.full { GOOD } else { MUTED }, SMALL);
+        let full_size_font = font(if column.has_quorum { GOOD } else { MUTED }, SMALL);
         let size = SMALL.min(SMALL * (CELL - 1.0) / full_size_font.width(&count));
         let count_label = label(position, count, Font { size, ..full_size_font });
-        shapes.push(count_label.class("count").class_if(column.full, "full"));
+        shapes.push(count_label.class("count").class_if(column.has_quorum, "full"));
     }
 
     let mut senders = Vec::new();
     for (voter, vote) in voters.iter().zip(&column.marks) {
-        if matches!(vote, VoteMark::Received | VoteMark::Counts) {
+        if matches!(vote, VoteMark::Received | VoteMark::CarriedOver) {
             senders.push(*voter);
         }
     }
@@ -316,10 +316,10 @@ pub(super) fn mark(
 ) -> Vec<Shape> {
     let square = |paint| Shape::rect(corner, (width, height), 2.5, paint);
     match vote {
-        VoteMark::Never => Vec::new(),
+        VoteMark::NotExpected => Vec::new(),
         VoteMark::Awaited => vec![square(stroke(if has_quorum { LINE } else { FAINT }, 1.2))],
         VoteMark::Received => vec![square(fill(colour).stroke(colour, 1.2)).class("heard")],
-        VoteMark::Counts => {
+        VoteMark::CarriedOver => {
             let triangle = format!("M{corner}L{}L{}Z", corner.moved(width, 0.0), corner.moved(0.0, height));
             vec![square(stroke(colour, 1.2)), Shape::path(triangle, fill(colour))]
         }
@@ -336,9 +336,9 @@ fn draw_table(table: &Table, width: f64, max_columns: usize) -> (Vec<Shape>, f64
 
     let mut shapes = Vec::new();
     for (column, heading) in table.columns.iter().skip(hidden_columns).enumerate() {
-        let (colour, suffix) = match heading.reached {
+        let (colour, suffix) = match heading.progress {
             VoteProgress::Open => (MUTED, ""),
-            VoteProgress::Half => (FOREGROUND, ""),
+            VoteProgress::Partial => (FOREGROUND, ""),
             VoteProgress::Done => (GOOD, " ✓"),
         };
         let position = Point::new(column_left(column) + CELL_WIDTH / 2.0, 11.0);
@@ -362,17 +362,17 @@ fn draw_table(table: &Table, width: f64, max_columns: usize) -> (Vec<Shape>, f64
 
     let legend_top = HEADER_HEIGHT + table.rows.len() as f64 * ROW_HEIGHT + 10.0;
     let legend_width = width - 2.0 * MARGIN;
-    let line_count = wrap(table.key, small(MUTED), legend_width).len();
-    let legend_lines = lines(Point::new(MARGIN, legend_top), table.key, small(MUTED), legend_width, line_count);
+    let line_count = wrap(table.legend, small(MUTED), legend_width).len();
+    let legend_lines = lines(Point::new(MARGIN, legend_top), table.legend, small(MUTED), legend_width, line_count);
     shapes.push(Shape::group(legend_lines).class("key"));
     (shapes, legend_top + line_count as f64 * (SMALL + 2.0))
 }
 
 fn draw_cell(cell: &Cell, left_middle: Point, width: f64) -> Shape {
     let colour = cell.term.map_or(LINE, lanes::colour);
-    let paint = match cell.reached {
+    let paint = match cell.progress {
         VoteProgress::Open => stroke(colour, 1.3).dashed(3.0, 3.5),
-        VoteProgress::Half => stroke(colour, 1.5),
+        VoteProgress::Partial => stroke(colour, 1.5),
         VoteProgress::Done => tint(colour, 0.25).stroke(colour, 1.5),
     };
     let font = font(FOREGROUND, SMALL).mono();

@@ -74,13 +74,13 @@ pub(super) fn all(view: &View, layout: &Layout, routes: &Routes, details: Detail
             continue;
         }
         let Some(lane) = routes.between(layout, message.from, message.to) else { continue };
-        let display = view_model::message(&message.content);
+        let display = view_model::message_display(&message.content);
         let label = view_model::message_label(view, message, &display);
         if details.heartbeats || !label.name.is_empty() {
             flights.push(InFlight { key: *key, message, lane, display, label });
         }
     }
-    let tags = VoteTags::at(view);
+    let tags = VoteTags::from_view(view);
     // The names of a broadcast's copies would overlap, so only the outermost copy has one.
     let mut cards = Vec::new();
     for flight in &flights {
@@ -152,7 +152,7 @@ fn draw(
         let small = font(SOFT, font_size).halo();
         Shape::text(Point::new(0.0, y), small.fit(text, font_size * MAX_TEXT_WIDTH * 1.5), small).class("message-name")
     };
-    let style = CellStyle { era: details.terms.then(|| view.era()), letters: font_size };
+    let style = CellStyle { era: details.terms.then(|| view.term_noun()), letters: font_size };
     if display.snapshot.is_some() {
         let (block, size) = snapshot(view, message, display, style);
         let mut shapes = vec![block];

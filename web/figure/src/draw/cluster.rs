@@ -207,7 +207,7 @@ impl ClusterPicture {
             let number = Shape::text(Point::new(0.0, 4.2), &text, font(BACKGROUND, 12.5).bold().mono());
             Shape::placed(position.moved(offset.x, offset.y), scale.max(0.7), vec![plate, number]).test("copy")
         };
-        let copies = support.by.iter().filter_map(|node| self.layout.node(*node)).map(badge);
+        let copies = support.nodes.iter().filter_map(|node| self.layout.node(*node)).map(badge);
         Shape::group(copies.collect()).class("copies").moving(Motion::Opacity(opacity))
     }
 

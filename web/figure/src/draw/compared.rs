@@ -34,7 +34,7 @@ impl ClusterPicture {
             if let Some(ComparedEntries { first, last, .. }) = entries {
                 let text = match state.term_at(*first) {
                     _ if first < last => format!("log[{first}–{last}]"),
-                    Some(term) => format!("log[{first}]: {}", wording::term(view.era(), term)),
+                    Some(term) => format!("log[{first}]: {}", wording::term(view.term_noun(), term)),
                     None if *first < state.base.index => format!("log[{first}]: {}", wording::SNAPSHOT),
                     None => format!("log[{first}]: none"),
                 };

@@ -4,7 +4,7 @@
 //! does not fit, its last lines are omitted; the node's outline and accessible name carry the same information.
 
 use quorumscope_core::record::Endpoint;
-use quorumscope_lab::presentation::state::state_of;
+use quorumscope_lab::presentation::state::replay_node_state;
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::view::View;
 
@@ -219,7 +219,7 @@ fn all_lines(view: &View, shape: &NodeShape, space: Space, details: Details) -> 
         add(note.clone(), font(if is_down { MUTED } else { FOREGROUND }, font_size), "role note");
     }
     if details.values
-        && let Some((_, rows)) = state_of(view, shape.id, |_| None)
+        && let Some((_, rows)) = replay_node_state(view, shape.id, |_| None)
     {
         for (name, value) in rows.iter().take(MAX_VALUES) {
             let font = font(FOREGROUND, font_size * value_scale).bold();

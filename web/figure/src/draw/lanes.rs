@@ -110,7 +110,7 @@ fn round_labels(rounds: &[Round], frame: &LanesLayout) -> Vec<Shape> {
 /// Adds the names of messages to `shapes`, wherever they cover none of those. A broadcast has one name, and a heartbeat
 /// has none.
 fn add_message_names(flights: &[Flight], frame: &LanesLayout, shapes: &mut Vec<Shape>) {
-    let tags = VoteTags::of(flights.iter().map(|flight| &flight.display));
+    let tags = VoteTags::from_messages(flights.iter().map(|flight| &flight.display));
     let mut taken: Vec<Bounds> = shapes.chunks(1).filter_map(extent).collect();
     let mut last_named = None;
     for flight in flights.iter().filter(|flight| !flight.display.letter.is_empty()) {
@@ -144,7 +144,7 @@ fn add_message_names(flights: &[Flight], frame: &LanesLayout, shapes: &mut Vec<S
 fn short_name(display: &MessageDisplay) -> &str {
     if display.kind == MessageKind::ClientRequest {
         "request"
-    } else if display.kind == MessageKind::ClientAnswer {
+    } else if display.kind == MessageKind::ClientResponse {
         "response"
     } else if display.kind == MessageKind::PROMISE && display.glyph == Some(Glyph::Minus) {
         "rejection"

@@ -50,7 +50,7 @@ pub(super) struct LogTailRows {
 
 impl LogTailRows {
     pub fn new(view: &View, details: Details) -> Self {
-        let era = details.terms.then(|| view.era());
+        let era = details.terms.then(|| view.term_noun());
         let mut tails = Vec::new();
         let mut columns = Vec::new();
         // Long labels leave space for fewer columns.
@@ -83,7 +83,7 @@ impl LogTailRows {
         }
         let mut rows = Vec::new();
         for ((id, slots), node) in tails.into_iter().zip(view.nodes.values()) {
-            rows.push(LogTail { node: id, slots, snapshot: view.snapshots.of_node(node).cloned() });
+            rows.push(LogTail { node: id, slots, snapshot: view.snapshots.contents_at_node(node).cloned() });
         }
         Self { rows, columns, era, fork, highlighted, lagging }
     }

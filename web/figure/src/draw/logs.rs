@@ -179,7 +179,7 @@ fn status_lines(view: &View, row: &Row, node: &NodeView, font: Font, max_width: 
             if font.width(&role) > max_width { view_model::bare_role(view, row.node, node).into() } else { role }
         }
     };
-    vec![role, wording::term(view.era(), node.status.term)]
+    vec![role, wording::term(view.term_noun(), node.status.term)]
 }
 
 /// Draws the legend for the styles in use, preceded by a notice if entries are committed without any node knowing yet.

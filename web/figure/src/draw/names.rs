@@ -79,7 +79,7 @@ fn node_name(
     let role: String = if !has_two_lines {
         String::new()
     } else if is_wide {
-        let role = view_model::marked(&view_model::short_role(view, id, node), node.is_byzantine, false);
+        let role = view_model::with_byzantine_remarks(&view_model::short_role(view, id, node), node.is_byzantine, false);
         if node.is_byzantine && role_font.width(&role) > max_width { "lies".into() } else { role }
     } else {
         conviction_mark.into()
@@ -93,7 +93,7 @@ fn node_name(
     ];
 
     let status = view_model::status_label(view.role_display(node), view.member_status(id));
-    let status = view_model::marked(&status, node.is_byzantine, is_convicted);
+    let status = view_model::with_byzantine_remarks(&status, node.is_byzantine, is_convicted);
     let paint = if is_selected { fill(SURFACE) } else { Paint::default() };
     let button = background(frame, position, paint).button(Selection::Node(id), format!("{id}, {status}"), is_selected);
     Shape::group(vec![button, Shape::group(texts).aria_hidden()])

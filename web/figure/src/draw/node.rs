@@ -304,14 +304,14 @@ pub fn browser_tab() -> Vec<Shape> {
 /// Draws a threat level as ascending bars around the origin, of which `step` are filled.
 #[must_use]
 pub fn meter(step: u8) -> Vec<Shape> {
-    let colour = if step > view_model::STEPS / 2 { BAD } else { FOREGROUND };
+    let colour = if step > view_model::THREAT_STEPS / 2 { BAD } else { FOREGROUND };
     let bar = |index: u8| {
         let x = f64::from(index) * 5.0 - 9.0;
         let height = 4.0 + 3.0 * f64::from(index);
         let paint = if index < step { fill(colour).stroke(colour, 1.0) } else { fill(BACKGROUND).stroke(FAINT, 1.0) };
         Shape::rect(Point::new(x, 7.0 - height), (3.6, height), 0.0, paint).class_if(index < step, "full")
     };
-    (0..view_model::STEPS).map(bar).collect()
+    (0..view_model::THREAT_STEPS).map(bar).collect()
 }
 
 /// Draws the § badge, centred on the origin, that marks a node proven to be Byzantine.

@@ -74,7 +74,7 @@ fn legend(view: &View, cluster: &ClusterPicture, size: Size) -> Vec<Shape> {
     let max_terms = if cluster.details.terms { (size.width / 200.0) as usize } else { 0 };
     for term in table::legend_terms(view, max_terms) {
         let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(TERMS[hue_in(view, term) as usize]));
-        items.push((swatch, view_model::term(view.protocol_name(), view.epoch_of(term), term)));
+        items.push((swatch, view_model::term_label(view.protocol_name(), view.epoch_of(term), term)));
     }
     for kind in cluster.message_symbols() {
         items.push((message::sample(kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind).into()));

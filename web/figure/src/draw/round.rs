@@ -57,7 +57,7 @@ pub fn state_layer(view: &View, chart: &Chart, steps: &RoundLayout, selection: O
 /// Draws the columns, the lanes, and a faint arrow for every message.
 #[must_use]
 pub fn static_layer(chart: &Chart, steps: &RoundLayout, selection: Option<Selection>) -> Vec<Shape> {
-    let subjects = VoteTags::of(chart.flights().map(|flight| &flight.display));
+    let subjects = VoteTags::from_messages(chart.flights().map(|flight| &flight.display));
     let mut background = Vec::new();
     let mut arrows = Vec::new();
     if chart.columns.is_empty() {
@@ -89,7 +89,7 @@ pub fn static_layer(chart: &Chart, steps: &RoundLayout, selection: Option<Select
 /// Emphasizes the messages whose votes a rule has counted.
 #[must_use]
 pub fn counted_votes(chart: &Chart, steps: &RoundLayout, compared: &Compared) -> Vec<Shape> {
-    let subjects = VoteTags::of(chart.flights().map(|flight| &flight.display));
+    let subjects = VoteTags::from_messages(chart.flights().map(|flight| &flight.display));
     let mut shapes = Vec::new();
     for (index, column) in steps.columns(chart) {
         let is_phase = column.phase.replace('-', " ") == compared.phase.replace('-', " ");
@@ -297,7 +297,7 @@ fn message_count(steps: &RoundLayout, index: usize, sent: usize, lost: usize) ->
 /// Draws the title, each message's progress at `time`, and the message count below each phase.
 #[must_use]
 pub fn filled(chart: &Chart, steps: &RoundLayout, time: Micros, pace: Pace) -> Vec<Shape> {
-    let subjects = VoteTags::of(chart.flights().map(|flight| &flight.display));
+    let subjects = VoteTags::from_messages(chart.flights().map(|flight| &flight.display));
     let mut shapes = Vec::new();
     let mut travelling = Strokes::default();
     let mut has_rival = false;

@@ -61,7 +61,7 @@ fn part(shapes: &[Shape], id: &str) -> String {
 
 fn round_at(timeline: &mut Timeline, ms: u64, (width, height): (f64, f64)) -> Vec<Shape> {
     let at = Time(ms * 1_000);
-    let chart = Charts::default().follow(timeline, at).unwrap_or_default();
+    let chart = Charts::default().chart_if_changed(timeline, at).unwrap_or_default();
     let view = timeline.view_at(timeline.position_at(at));
     round::draw(view, &chart, Size { width, height }, 0.0, Micros::from(at), Pace::Smooth)
 }
@@ -141,7 +141,7 @@ fn duelling_proposers_show_promises_and_rejections() {
     for (ms, legend) in [(115, "promise"), (134, "+ promise, − rejection"), (139, "rejection")] {
         let view = figure.view(Time(ms * 1_000));
         let mut kinds =
-            view.messages.values().map(|it| quorumscope_lab::presentation::view_model::message(&it.content).kind);
+            view.messages.values().map(|it| quorumscope_lab::presentation::view_model::message_display(&it.content).kind);
         assert!(kinds.any(|kind| super::wording::kind(view, kind) == legend), "{legend} at {ms} ms");
     }
 }

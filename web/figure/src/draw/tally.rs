@@ -143,13 +143,13 @@ fn reply_counts(view: &View, votes: &VoteLocation, layout: &RoundLayout, left: f
 
 /// Draws the legend for half-filled cells, if any tally has one.
 fn half_cell_legend(grids: &[Grid], votes: &VoteLocation, width: f64) -> Option<Vec<Shape>> {
-    let groups = grids.iter().filter(|grid| grid.up && grid.votes).filter_map(|grid| round_group(grid, votes));
+    let groups = grids.iter().filter(|grid| grid.up && grid.is_voter).filter_map(|grid| round_group(grid, votes));
     let mut columns = groups.flat_map(|group| group.columns.iter().rev().take(votes.phases.len()));
     let text = first_fit([wording::COUNTS.into(), wording::COUNTS_SHORT.into()], small(MUTED), width - 14.0);
-    if text.is_empty() || !columns.any(|column| column.marks.contains(&VoteMark::Counts)) {
+    if text.is_empty() || !columns.any(|column| column.marks.contains(&VoteMark::CarriedOver)) {
         return None;
     }
-    let mut shapes = board::mark(VoteMark::Counts, false, Point::new(0.0, -5.0), (10.0, 10.0), SOFT);
+    let mut shapes = board::mark(VoteMark::CarriedOver, false, Point::new(0.0, -5.0), (10.0, 10.0), SOFT);
     shapes.push(label(Point::new(14.0, 0.0), text, small(MUTED)));
     Some(shapes)
 }
@@ -182,7 +182,7 @@ fn draw_votes(view: &View, chart: &Chart, grid: &Grid, width: f64, line_height: 
         return status(wording::DOWN);
     }
     let votes = match &chart.votes {
-        Some(votes) if grid.votes => votes,
+        Some(votes) if grid.is_voter => votes,
         Some(_) | None => return status(&grid.description),
     };
     let group = round_group(grid, votes);
@@ -200,7 +200,7 @@ fn draw_votes(view: &View, chart: &Chart, grid: &Grid, width: f64, line_height: 
         let colour = lanes::colour(votes.term);
         for voter in 0..grid.rows.len() {
             let mark = column.and_then(|column| column.marks.get(voter).copied()).unwrap_or(VoteMark::Awaited);
-            let mark = if mark == VoteMark::Never { VoteMark::Awaited } else { mark };
+            let mark = if mark == VoteMark::NotExpected { VoteMark::Awaited } else { mark };
             let corner = Point::new(voter as f64 * pitch, y - line_height / 2.0 + 1.5);
             shapes.extend(board::mark(mark, false, corner, (pitch - 2.5, line_height - 3.0), colour));
         }
@@ -210,7 +210,7 @@ fn draw_votes(view: &View, chart: &Chart, grid: &Grid, width: f64, line_height: 
             None => (*phase).into(),
         };
         let batch = group.and_then(|group| group.batch).map(|letter| format!(" {letter}")).unwrap_or_default();
-        let font = if column.is_some_and(|column| column.full) { small(colour).bold() } else { small(MUTED) };
+        let font = if column.is_some_and(|column| column.has_quorum) { small(colour).bold() } else { small(MUTED) };
         let left = pitch * grid.rows.len() as f64 + 4.0;
         let is_too_wide = font.width(&text) + font.width(&batch) > width - left;
         let font = if is_too_wide { small(font.colour) } else { font };
@@ -232,9 +232,9 @@ fn draw_values(row: &Row, width: f64, line_height: f64) -> Vec<Shape> {
         Some(cell) if row.up => cell,
         Some(_) | None => return vec![label(Point::default(), wording::DOWN, small(MUTED))],
     };
-    let (font, text) = match latest.reached {
+    let (font, text) = match latest.progress {
         VoteProgress::Done => (small(GOOD), wording::chosen(&latest.text)),
-        VoteProgress::Half | VoteProgress::Open => {
+        VoteProgress::Partial | VoteProgress::Open => {
             (small(if latest.text.is_empty() { MUTED } else { FOREGROUND }), wording::accepted(&latest.text))
         }
     };

@@ -57,7 +57,7 @@ struct CardBox {
 
 /// Draws the rows, centred in `size`.
 pub(super) fn draw(view: &View, grids: &[Grid], size: Size, compared: Option<&Compared>) -> Vec<Shape> {
-    let rows: Vec<&Grid> = grids.iter().filter(|grid| grid.votes).collect();
+    let rows: Vec<&Grid> = grids.iter().filter(|grid| grid.is_voter).collect();
     let row_count = rows.len().max(1) as f64;
     let min_table_height = HEADER_HEIGHT + row_count * MIN_ROW_HEIGHT;
     // The space below the rows is always reserved, so that they do not move when a view begins.
@@ -103,7 +103,7 @@ fn draw_footer(view: &View, grids: &[Grid], top: f64, width: f64) -> Shape {
     }
     let items = vec![
         (Some(board::legend_sample(VoteMark::Received)), wording::RECEIVED),
-        (Some(board::legend_sample(VoteMark::Counts)), wording::COUNTS),
+        (Some(board::legend_sample(VoteMark::CarriedOver)), wording::COUNTS),
         (None, wording::SHORT_OF),
     ];
     legend(items, (MARGIN, top + 6.0), width, 2)
@@ -115,7 +115,7 @@ fn shown_group<'a>(view: &View, grids: &[Grid], grid: &'a Grid) -> Option<&'a Vo
     let find = |wanted: &dyn Fn(&VoteGroup) -> bool| grid.groups.iter().find(|group| wanted(group));
     find(&|group| group.columns.len() == 1)
         .or_else(|| find(&|group| board::is_conflict(view, grids, grid, group)))
-        .or_else(|| find(&|group| group.reached != VoteProgress::Done))
+        .or_else(|| find(&|group| group.progress != VoteProgress::Done))
         .or(grid.groups.last())
 }
 
@@ -178,9 +178,9 @@ fn status_text(view: &View, grid: &Grid, is_byzantine: bool, max_width: f64) -> 
     if is_byzantine {
         return wording::BYZANTINE.into();
     }
-    let term = wording::term(view.era(), grid.term);
+    let term = wording::term(view.term_noun(), grid.term);
     let candidates = match view.nodes.get(&grid.node) {
-        Some(node) if view.leads(node) => {
+        Some(node) if view.is_leader(node) => {
             let role = view_model::short_role(view, grid.node, node);
             vec![format!("{term}, {role}"), role, term]
         }
@@ -191,14 +191,14 @@ fn status_text(view: &View, grid: &Grid, is_byzantine: bool, max_width: f64) -> 
 
 /// The committed group that a row shows as its result, given the `batch` whose votes the row shows.
 fn committed_group<'a>(grid: &'a Grid, batch: Option<&'a VoteGroup>) -> Option<&'a VoteGroup> {
-    if batch.is_some_and(|batch| batch.reached == VoteProgress::Done) {
+    if batch.is_some_and(|batch| batch.progress == VoteProgress::Done) {
         return batch;
     }
     if grid.certificate.is_some() {
         return None;
     }
     // While a batch collects its first votes, the result of the previous one stays visible.
-    grid.groups.iter().rfind(|group| group.reached == VoteProgress::Done)
+    grid.groups.iter().rfind(|group| group.progress == VoteProgress::Done)
 }
 
 fn commit_card(card_box: CardBox, grids: &[Grid], group: &VoteGroup, is_conflict: bool) -> Shape {
@@ -242,14 +242,14 @@ fn draw_votes(grid: &Grid, group: &VoteGroup, layout: &RowLayout, compared: Opti
         let mark_size = (layout.cell_pitch - 2.5, line_height - 3.0);
         for (column, mark) in phase.marks.iter().enumerate() {
             let corner = Point::new(layout.votes_left + column as f64 * layout.cell_pitch, y - line_height / 2.0 + 1.5);
-            let mark = if *mark == VoteMark::Never { VoteMark::Awaited } else { *mark };
+            let mark = if *mark == VoteMark::NotExpected { VoteMark::Awaited } else { *mark };
             shapes.extend(board::mark(mark, false, corner, mark_size, lanes::colour(grid.term)));
             if grid.rows.get(column).is_some_and(|voter| counted.contains(voter)) {
                 shapes.push(board::frame(corner, mark_size));
             }
         }
 
-        let font = small(if phase.full { FOREGROUND } else { MUTED });
+        let font = small(if phase.has_quorum { FOREGROUND } else { MUTED });
         let count = wording::of(phase);
         let candidates = [format!("{} {count}", phase.short_name), format!("{} {count}", phase.letter)];
         let text = first_fit(candidates, font, layout.result_left - label_left - 2.0);

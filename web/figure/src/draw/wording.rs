@@ -57,7 +57,7 @@ pub(super) const LOCKED: &str = "locked";
 /// The legend text for a message kind. Paxos rejections and promises share a symbol and differ only in their sign.
 #[must_use]
 pub fn kind(view: &View, kind: MessageKind) -> &'static str {
-    let displays = || view.messages.values().map(|message| view_model::message(&message.content));
+    let displays = || view.messages.values().map(|message| view_model::message_display(&message.content));
     let is_in_flight = |sign| displays().any(|display| display.kind == kind && display.glyph == Some(sign));
     match kind.label() {
         "promise" if !is_in_flight(Glyph::Plus) => "rejection",
@@ -126,7 +126,7 @@ pub(super) fn sent(sent: usize, lost: usize) -> [String; 2] {
 
 /// Describes a node's votes in one phase: `reached` once it has a quorum, otherwise the vote count.
 pub(super) fn tally(phase: &str, reached: &str, column: &VoteColumn) -> String {
-    if column.full { format!("✓ {reached}") } else { format!("{phase} {}", of(column)) }
+    if column.has_quorum { format!("✓ {reached}") } else { format!("{phase} {}", of(column)) }
 }
 
 /// Describes how many matching replies a client has received.
@@ -146,7 +146,7 @@ pub(super) fn instance(label: &str) -> String {
 pub(super) fn of(column: &VoteColumn) -> String {
     let vote_count = column.received();
     let needed = column.needed as usize;
-    if !column.full {
+    if !column.has_quorum {
         format!("{}/{needed}", vote_count.min(needed))
     } else if vote_count < needed {
         // The node is past this phase without these votes: they belong to an earlier view, or a rule is off.
@@ -159,7 +159,7 @@ pub(super) fn of(column: &VoteColumn) -> String {
 /// The accessible description of one column of a vote grid.
 pub(super) fn aria_label(column: &VoteColumn, nodes: &[NodeId]) -> String {
     let nodes = if nodes.is_empty() { "nobody".into() } else { names(nodes) };
-    let end = if column.full { ", quorum reached" } else { "" };
+    let end = if column.has_quorum { ", quorum reached" } else { "" };
     format!("{}: received from {nodes}; {} needed{end}", column.name, column.needed)
 }
 

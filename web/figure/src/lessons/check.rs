@@ -151,7 +151,7 @@ fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     // The simulator numbers its records in order.
     let lookup = |id| records.get(records.binary_search_by_key(&id, |record| record.id).ok()?);
     let is_printed =
-        |record: &&Record| matches!(record.body, Body::Event(_)) || narrate::line(record, protocol, lookup).is_some();
+        |record: &&Record| matches!(record.body, Body::Event(_)) || narrate::event_line(record, protocol, lookup).is_some();
     records
         .iter()
         .filter(is_printed)

@@ -59,10 +59,10 @@ fn lessons_keep_the_papers_timing() {
         Rule::HotStuffSkipFaultyLeader,
     ];
     let events = |lesson: &Lesson| Vec::from_iter(lesson.check().map(|page| page.lines));
-    for lesson in all().filter(|lesson| lesson.slides[0].scenario.protocol.signs()) {
+    for lesson in all().filter(|lesson| lesson.slides[0].scenario.protocol.is_bft()) {
         let mut paper = Lesson::read(&lesson.file.text).expect("a valid lesson");
         for Slide { scenario, .. } in &mut paper.slides {
-            scenario.rules_off.extend(extensions.iter().filter(|rule| scenario.protocol.has(**rule)));
+            scenario.rules_off.extend(extensions.iter().filter(|rule| scenario.protocol.has_rule(**rule)));
         }
         assert_eq!(events(&lesson), events(&paper), "{:?}", lesson.id());
     }

@@ -241,7 +241,7 @@ mod tests {
             to: Endpoint::Node(NodeId(4)),
             departed: Time(120_000),
             end,
-            display: view_model::message(&content),
+            display: view_model::message_display(&content),
         }
     }
 

@@ -97,7 +97,7 @@ impl NodeShape {
     /// Describes the node's role and any additional status: `follower, lies`.
     #[must_use]
     pub fn status_label(&self) -> String {
-        let status = view_model::marked(
+        let status = view_model::with_byzantine_remarks(
             &view_model::status_label(self.role_display, self.part),
             self.is_byzantine,
             self.verdict.is_some(),
@@ -157,13 +157,13 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             is_byzantine: node.is_byzantine,
             is_tab: view.tabs.contains(*id),
             has_name: view.tabs.name(Endpoint::Node(*id)).is_some(),
-            verdict: view_model::verdict(view, *id).map(|verdict| verdict.text),
+            verdict: view_model::conviction_display(view, *id).map(|verdict| verdict.text),
             differs: conflict.as_ref().and_then(|conflict| conflict_label(conflict, *id)),
-            threat: view_model::threat(view, node),
+            threat: view_model::threat_display(view, node),
             term,
             hue: hue_in(view, term),
-            term_label: known_term.map(|term| view_model::term(view.protocol_name(), node.epoch(), term)),
-            short_term_label: known_term.map(|term| view_model::term(view.protocol_name(), 0, term)),
+            term_label: known_term.map(|term| view_model::term_label(view.protocol_name(), node.epoch(), term)),
+            short_term_label: known_term.map(|term| view_model::term_label(view.protocol_name(), 0, term)),
             notes: view.notes(node),
             votes: vote_dots(view, *id, node),
             is_writing: is_alive(node) && !node.writing.is_empty(),
@@ -174,7 +174,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
 
 /// Describes the entry that `node` has at the index of `conflict`, if it has one.
 fn conflict_label(conflict: &Conflict, node: NodeId) -> Option<String> {
-    let entry = conflict.at(node)?;
+    let entry = conflict.side_of(node)?;
     Some(format!("≠ entry {}: {}", conflict.index.0, entry.label))
 }
 
@@ -224,7 +224,7 @@ fn hybrid_term(hard: &hybrid::HardState) -> Term {
 /// violation.
 #[must_use]
 pub fn find_conflict(view: &View) -> Option<Conflict> {
-    if view.violations.is_empty() { None } else { view_model::conflict(view) }
+    if view.violations.is_empty() { None } else { view_model::first_conflict(view) }
 }
 
 /// The violation that the picture and its hint name: the first disagreement between nodes, or else the first violation
@@ -259,7 +259,7 @@ fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
 fn votes_in_flight(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeId> {
     let reply_kind = if role == Role::PreCandidate { MessageKind::PreVoteReply } else { MessageKind::VoteReply };
     let grants = |message| {
-        let display = view_model::peer(message);
+        let display = view_model::peer_message_display(message);
         display.kind == reply_kind && display.glyph == Some(Glyph::Plus)
     };
     let mut voters = BTreeSet::new();

@@ -59,7 +59,7 @@ pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
         let is_up = node.liveness == Liveness::Up;
         (
             is_up,
-            (is_up && view.leads(node)).then_some(node.status.term),
+            (is_up && view.is_leader(node)).then_some(node.status.term),
             node.term_at(node.last_index()),
             node.last_index(),
         )
@@ -67,7 +67,7 @@ pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
     let members = nodes().max_by_key(rank).map(|node| view.members_at(node)).unwrap_or_default();
     let can_vote = |id: &&NodeId| {
         side.contains(id)
-            && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.abstains(node))
+            && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.is_abstaining(node))
     };
     let available = |voters: &[NodeId]| voters.iter().filter(can_vote).count() as u32;
     let needed = |voters: &[NodeId], weakened: bool| {

@@ -144,7 +144,7 @@ fn build_row(
         transfer = node.status.detail.as_deref().and_then(|detail| detail.transfer());
     }
     let snapshot = node.snapshot.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
-    let leads = node.liveness == Liveness::Up && view.leads(node) && view.role_display(node).ring == RingStyle::Crowned;
+    let leads = node.liveness == Liveness::Up && view.is_leader(node) && view.role_display(node).ring == RingStyle::Crowned;
     Row {
         node: id,
         up: is_running(node),
@@ -153,7 +153,7 @@ fn build_row(
         commit: node.status.commit,
         compacted: (compacted_count as u64, node.base.index),
         snapshot,
-        contents: view.snapshots.of_node(node).cloned(),
+        contents: view.snapshots.contents_at_node(node).cloned(),
         retained: log_columns.iter().filter(|column| column.last() <= snapshot).count() as u64,
         arriving: transfer.and_then(|transfer| arriving(transfer, node, log_columns)),
         cells,

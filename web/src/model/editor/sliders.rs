@@ -89,7 +89,7 @@ impl Setting {
     fn timer(self, settings: &mut Settings, protocol: ProtocolName) -> Option<(u64, Option<u64>)> {
         let timers = settings.timers(protocol)?;
         let (low, high) = timers.timeout;
-        let upper_bound = if protocol.signs() { None } else { Some(high.0) };
+        let upper_bound = if protocol.is_bft() { None } else { Some(high.0) };
         match self {
             Self::Timeout => Some((low.0, upper_bound)),
             Self::Spread => Some((upper_bound?.saturating_sub(low.0), None)),
@@ -104,7 +104,7 @@ impl Setting {
         match self {
             Self::Timeout => {
                 // A back-off keeps its cap, and a random range keeps its width.
-                high.0 = if protocol.signs() { high.0.max(value) } else { value + high.0.saturating_sub(low.0) };
+                high.0 = if protocol.is_bft() { high.0.max(value) } else { value + high.0.saturating_sub(low.0) };
                 low.0 = value;
             }
             Self::Spread => high.0 = low.0 + value,

@@ -162,7 +162,7 @@ fn every_slider_stop_gives_valid_scenario() {
     for protocol in ProtocolName::ALL {
         let scenario = Scenario::new(protocol, 4, 1);
         let protocol_sliders = sliders(&scenario);
-        assert_eq!(protocol_sliders.len(), if protocol.signs() { 3 } else { 5 }, "{protocol:?}");
+        assert_eq!(protocol_sliders.len(), if protocol.is_bft() { 3 } else { 5 }, "{protocol:?}");
         for (index, slider) in protocol_sliders.iter().enumerate() {
             for stop in &slider.stops {
                 let changed = Scenario::from_toml(&slider.setting.applied(&scenario, *stop).to_toml());

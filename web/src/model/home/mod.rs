@@ -296,7 +296,7 @@ fn has_activity(view: &View) -> bool {
             (Endpoint::Node(_), Endpoint::Node(to)) => is_up(to),
             (Endpoint::Client(_), _) | (_, Endpoint::Client(_)) => has_leader,
         };
-        has_effect && !view_model::message_label(view, message, &view_model::message(content)).name.is_empty()
+        has_effect && !view_model::message_label(view, message, &view_model::message_display(content)).name.is_empty()
     };
     let shows_response = narration::latest_write(view).is_some_and(|(_, write)| write.completion.is_some());
     shows_response

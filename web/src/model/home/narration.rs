@@ -38,7 +38,7 @@ impl Announcements {
 
     /// Announces the leaders that have stepped down and the entries that were replaced between two views.
     pub fn observe(&mut self, before: &View, after: &View) {
-        if after.presentation().rotates {
+        if after.presentation().rotates_leaders {
             return;
         }
         let nodes = || before.nodes.iter().filter_map(|(id, old)| Some((*id, old, after.nodes.get(id)?)));
@@ -77,7 +77,7 @@ fn replaced_entry(id: NodeId, old: &NodeView, new: &NodeView, view: &View) -> Op
         // A snapshot can replace an entry too.
         let term = new.entry(index).map(|entry| entry.term).or_else(|| view.decided.get(&index).copied());
         if term.is_some_and(|term| term != entry.term) {
-            return Some(words::replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
+            return Some(words::replaced(id, &view_model::entry_display(entry.borrowed()).label, entry.term));
         }
     }
     None
@@ -126,7 +126,7 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     let deposed = view.nodes.iter().find(|(id, node)| **id != leader && is_leader(node));
     if let Some((old, _)) = deposed
         && let Some(new) = view.nodes.get(&leader)
-        && !view.presentation().rotates
+        && !view.presentation().rotates_leaders
     {
         return words::two_leaders(view, *old, leader, new.status.term);
     }

@@ -179,7 +179,7 @@ impl Detector {
                     self.transfers.insert(node, Transfer { snapshot_index, start: chunk.sent_at });
                 }
             }
-            _ => match Milestone::of(record)? {
+            _ => match Milestone::from_record(record)? {
                 Milestone::LeaderSuspected => _ = self.suspicions.entry(node).or_insert(record.at),
                 Milestone::ChunkSent(snapshot_index) => {
                     let chunk = Chunk { message: record.id, snapshot_index, sent_at: record.at };
@@ -201,7 +201,7 @@ impl Detector {
         let leader = status.leader.filter(|leader| *leader != node)?;
         if self.term >= Some(status.term) {
             // A Byzantine replica may follow its leader while it requests another one.
-            if !protocol.signs() {
+            if !protocol.is_bft() {
                 self.suspicions.remove(&node);
             }
             return None;
@@ -209,11 +209,11 @@ impl Detector {
         self.term = Some(status.term);
         let suspicions = core::mem::take(&mut self.suspicions);
         // With rotating leaders, a new view is routine unless this node has timed out.
-        let winner = if protocol.presentation().rotates { None } else { Some(leader) };
+        let winner = if protocol.presentation().rotates_leaders { None } else { Some(leader) };
         let participants = winner.into_iter().chain([node]);
         let times = participants.filter_map(|node| suspicions.get(&node));
         // One replica's request for a view change can stay unanswered for any length of time.
-        let trigger = if protocol.signs() { *times.max()? } else { *times.min()? };
+        let trigger = if protocol.is_bft() { *times.max()? } else { *times.min()? };
         let start = *suspicions.values().filter(|at| **at + LEADER_CHANGE_WINDOW >= trigger).min()?;
         Some((EpisodeKind::LeaderChange(winner), start))
     }

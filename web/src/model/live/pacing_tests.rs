@@ -128,7 +128,7 @@ impl LiveFixture {
             let replay = self.episodes.last_mut().expect("it was just pushed");
             replay.screen_ms += FRAME_MS;
             for message in cursor.view.messages.values() {
-                let kind = view_model::message(&message.content).kind;
+                let kind = view_model::message_display(&message.content).kind;
                 let is_mid_flight = (0.3..0.7).contains(&progress(message, cursor.time, Pace::Smooth));
                 if is_mid_flight && !replay.messages.contains(&kind) {
                     replay.messages.push(kind);
@@ -209,7 +209,7 @@ fn leader_change_and_snapshot_are_readable() {
         let winner = if protocol == "hotstuff" { None } else { Some(live.leader()) };
         assert_eq!(change.episode.kind, EpisodeKind::LeaderChange(winner));
         let is_vote = |kind: &MessageKind| {
-            matches!(kind, MessageKind::VoteRequest | MessageKind::ViewChange | MessageKind::Own(_))
+            matches!(kind, MessageKind::VoteRequest | MessageKind::ViewChange | MessageKind::ProtocolSpecific(_))
         };
         assert!(change.messages.iter().any(is_vote), "{protocol}: {change:?}");
 

@@ -97,14 +97,14 @@ fn sends_message_of(record: &Record, episode: &EpisodeKind, unrelated_delivery: 
         let is_of_client = matches!(record.body, Body::RequestSent { .. } | Body::ResponseSent { .. });
         return is_of_client && matches!(episode, EpisodeKind::Request(Some(_)));
     };
-    let kind = view_model::peer(message).kind;
+    let kind = view_model::peer_message_display(message).kind;
     if kind == MessageKind::AppendReply && record.cause == unrelated_delivery {
         // The reply to a heartbeat.
         return false;
     }
     match episode {
         EpisodeKind::Snapshot(_) => matches!(kind, MessageKind::Snapshot | MessageKind::SnapshotReply),
-        EpisodeKind::LeaderChange(_) => !matches!(kind, MessageKind::Question | MessageKind::Forwarded),
-        EpisodeKind::Request(_) => !matches!(kind, MessageKind::Question | MessageKind::Heartbeat),
+        EpisodeKind::LeaderChange(_) => !matches!(kind, MessageKind::Query | MessageKind::Forwarded),
+        EpisodeKind::Request(_) => !matches!(kind, MessageKind::Query | MessageKind::Heartbeat),
     }
 }

@@ -125,7 +125,7 @@ fn settings(scenario: &Scenario) -> Vec<String> {
 
 fn fault_tolerance(scenario: &Scenario) -> String {
     let voters = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
-    let is_bft = scenario.protocol.signs();
+    let is_bft = scenario.protocol.is_bft();
     let faults = if is_bft { quorum::max_faulty(voters) } else { voters.saturating_sub(quorum::majority(voters)) };
     words::tolerance(voters, faults, is_bft)
 }

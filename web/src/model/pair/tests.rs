@@ -365,7 +365,7 @@ fn built_in_scenarios_translate_or_give_reason() {
         for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != original.protocol) {
             match translate::translate(&original, protocol) {
                 Ok(translated) => {
-                    assert!(!has_byzantine_step || protocol.signs(), "{}: a liar is never dropped", built_in.id);
+                    assert!(!has_byzantine_step || protocol.is_bft(), "{}: a liar is never dropped", built_in.id);
                     assert_eq!(Scenario::from_toml(&translated.to_toml()).as_ref(), Ok(&translated), "{}", built_in.id);
                 }
                 Err(reason) => {

@@ -50,7 +50,7 @@ impl Traffic {
             AnyMessage::Paxos(message) => return Some(Self::of_paxos(&message.body)),
             AnyMessage::Raft(_) | AnyMessage::Pbft(_) | AnyMessage::HotStuff(_) | AnyMessage::Hybrid(_) => {}
         }
-        Some(match view_model::peer(message).kind {
+        Some(match view_model::peer_message_display(message).kind {
             MessageKind::AppendReply => return None,
             MessageKind::Append | MessageKind::Proposal => Self::Proposal,
             MessageKind::Prepare | MessageKind::Vote => Self::Vote,

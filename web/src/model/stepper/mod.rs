@@ -233,7 +233,7 @@ impl Player {
             Selection::Record(id) => timeline.find(id)?,
             Selection::Node(_) | Selection::Link(..) | Selection::Entry(..) | Selection::Client(_) => return None,
         };
-        find::containing(timeline, record).filter(|position| *position < self.visible_records())
+        find::step_containing(timeline, record).filter(|position| *position < self.visible_records())
     }
 
     fn refresh_step(&mut self) {
@@ -247,7 +247,7 @@ impl Player {
             self.stepper.clear_status();
         }
         let position = self.selection.and_then(|selection| self.position_of(selection));
-        let step = position.and_then(|position| Step::at(&mut self.run_mut().cursor.timeline, position));
+        let step = position.and_then(|position| Step::starting_at(&mut self.run_mut().cursor.timeline, position));
         let identity = |step: &Step| (step.id, step.rules.len());
         let is_new_step = step.as_ref().map(identity) != self.stepper.step.as_deref().map(identity);
         if is_new_step || self.stepper.row.is_none() {

@@ -39,7 +39,7 @@ impl Laboratory {
     pub fn step_switch(&self) -> Option<(Rule, bool)> {
         let switch = self.player.stepper.selected()?.rule.switch?;
         let run = self.player.run();
-        if !run.has_switches() || !run.scenario.parsed()?.protocol.has(switch) {
+        if !run.has_switches() || !run.scenario.parsed()?.protocol.has_rule(switch) {
             return None;
         }
         let is_on = !run.scenario.off().contains(&switch);
@@ -92,7 +92,7 @@ impl Player {
             if record.at == anchor.at
                 && record.node == Some(anchor.node)
                 && evaluations().next().is_some()
-                && StepInput::of(timeline, record).sender == anchor.sender
+                && StepInput::from_first_record(timeline, record).sender == anchor.sender
             {
                 same_step = Some(position);
             }

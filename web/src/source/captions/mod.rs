@@ -77,7 +77,7 @@ pub fn explain(scenario: &Scenario, violation: &Counterexample, blamed: &[Rule])
     let rule = rule::caption(&mut history, scenario, blamed, violation.at);
 
     // If leaders rotate, the one that matters is the one under which the rule would have acted.
-    let rotates = scenario.protocol.presentation().rotates;
+    let rotates = scenario.protocol.presentation().rotates_leaders;
     let leader_deadline = match &rule {
         Some(rule) if rotates => rule.at,
         Some(_) | None => violation.at,

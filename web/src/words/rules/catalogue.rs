@@ -36,7 +36,7 @@ const MAIN: [Rule; 24] = [
 
 /// The main rules of `protocol`, which the list shows first. The hybrid also has PBFT's rules, but lists only its own.
 pub fn main(protocol: ProtocolName) -> impl Iterator<Item = Rule> {
-    MAIN.into_iter().filter(move |rule| ProtocolName::of_rule(*rule) == protocol)
+    MAIN.into_iter().filter(move |rule| ProtocolName::best_for_rule(*rule) == protocol)
 }
 
 /// The rules by topic. Within a protocol, the best known come first.

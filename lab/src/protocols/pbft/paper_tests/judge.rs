@@ -55,8 +55,8 @@ macro_rules! operands {
 }
 
 macro_rules! has_event {
-    ($facts:expr, $event:pat) => {
-        $facts.step.events().any(|event| matches!(event, AnyEvent::Pbft($event)))
+    ($pbft_step:expr, $event:pat) => {
+        $pbft_step.step.events().any(|event| matches!(event, AnyEvent::Pbft($event)))
     };
 }
 
@@ -70,7 +70,7 @@ struct Action {
 }
 
 /// A step in PBFT's types.
-struct Facts<'a> {
+struct PbftStep<'a> {
     step: &'a Step<'a>,
     input: Option<&'a Message>,
     before: &'a ReplicaStatus,
@@ -81,71 +81,76 @@ struct Facts<'a> {
 pub(super) fn judge(step: &Step<'_>) -> Result<(), String> {
     // A replica that is down or has halted has no state to compare with.
     let has_halted = step.effects.iter().any(|record| matches!(record.body, Body::Halted { .. }));
-    let Some(before) = status(step.before) else { return Ok(()) };
-    let Some(after) = status(step.after) else { return Ok(()) };
+    let Some(before) = pbft_status(step.before) else { return Ok(()) };
+    let Some(after) = pbft_status(step.after) else { return Ok(()) };
     if has_halted {
         return Ok(());
     }
     let input = step.message.map(|(_, message)| pbft_message(message));
-    let mut facts = Facts { step, input, before, after, actions: Vec::new() };
-    facts.list_messages();
-    facts.list_writes();
-    facts.list_state_changes();
+    let mut pbft_step = PbftStep { step, input, before, after, actions: Vec::new() };
+    pbft_step.collect_message_actions();
+    pbft_step.collect_write_actions();
+    pbft_step.collect_state_change_actions();
 
     for evaluation in &step.first.evaluations {
         let is_allowed = evaluation.outcome != RuleOutcome::Failed;
-        if is_allowed != facts.should_allow(evaluation) || !facts.has_true_operands(evaluation) {
+        if is_allowed != pbft_step.should_allow(evaluation) || !pbft_step.has_correct_operands(evaluation) {
             return Err(format!("`{evaluation}` disagrees with the step"));
         }
     }
-    for action in &facts.actions {
-        if !action.may_be_repeated && !facts.allows(action.rule, &action.operands) {
+    for action in &pbft_step.actions {
+        if !action.may_be_repeated && !pbft_step.is_allowed_with(action.rule, &action.operands) {
             return Err(format!("no rule allows {action:?}"));
         }
     }
-    facts.check_input()
+    pbft_step.check_input()
 }
 
-impl Facts<'_> {
-    fn add(&mut self, rule: &'static str, operands: Vec<Operand>) {
+impl PbftStep<'_> {
+    fn require_rule(&mut self, rule: &'static str, operands: Vec<Operand>) {
         self.actions.push(Action { rule, operands, may_be_repeated: false });
     }
 
-    fn list_messages(&mut self) {
+    fn collect_message_actions(&mut self) {
         let is_response = matches!(self.input, Some(Message::StatusReport(_)));
-        let is_poll = self.step.sent().any(|(_, message, _)| matches!(pbft_message(message), Message::StatusReport(_)));
-        for (_, message, _) in self.step.sent() {
-            let mut add =
+        let is_poll =
+            self.step.sent_messages().any(|(_, message, _)| matches!(pbft_message(message), Message::StatusReport(_)));
+        for (_, message, _) in self.step.sent_messages() {
+            let mut require_rule =
                 |rule, operands, may_be_repeated| self.actions.push(Action { rule, operands, may_be_repeated });
             match pbft_message(message) {
                 Message::Requests(relayed) => {
                     for bundle in &relayed.bundles {
-                        add("request.relay", operands![bundle.proposals()[0].number.0, self.after.primary], is_poll);
+                        require_rule(
+                            "request.relay",
+                            operands![bundle.proposals()[0].number.0, self.after.primary],
+                            is_poll,
+                        );
                     }
                 }
                 Message::PrePrepare(pre_prepare) => {
-                    add("order.assign", target_operands(pre_prepare.target()), is_response)
+                    require_rule("order.assign", target_operands(pre_prepare.target()), is_response)
                 }
-                Message::Prepare(vote) => add("accept.prepare", target_operands(vote.subject), is_response),
-                Message::Commit(vote) => add("prepared.commit", target_operands(vote.subject), is_response),
+                Message::Prepare(vote) => require_rule("accept.prepare", target_operands(vote.subject), is_response),
+                Message::Commit(vote) => require_rule("prepared.commit", target_operands(vote.subject), is_response),
                 Message::Checkpoint(vote) => {
                     let (checkpoint, _) = &**vote;
-                    add("snapshot.send", operands![checkpoint.sequence, checkpoint.snapshot], is_response)
+                    require_rule("snapshot.send", operands![checkpoint.sequence, checkpoint.snapshot], is_response)
                 }
                 Message::ViewChange(change) => {
                     let is_retransmission = change.view == self.before.view;
-                    add(
+                    require_rule(
                         "leave.prepared",
                         operands![change.view, change.low(), change.prepared.len()],
                         is_retransmission,
                     );
-                    add("leave.view", operands![], is_retransmission);
+                    require_rule("leave.view", operands![], is_retransmission);
                 }
                 Message::NewView(new_view) => {
-                    add("announce.quorum", operands![new_view.view], is_response);
-                    add("announce.send", operands![new_view.view, new_view.pre_prepares.len()], is_response);
+                    require_rule("announce.quorum", operands![new_view.view], is_response);
+                    require_rule("announce.send", operands![new_view.view, new_view.pre_prepares.len()], is_response);
                 }
-                Message::StatusReport(report) => add("catch-up.poll", operands![report.executed], false),
+                Message::StatusReport(report) => require_rule("catch-up.poll", operands![report.executed], false),
                 Message::Committed(_)
                 | Message::Stable(_)
                 | Message::FetchValues(_)
@@ -159,81 +164,83 @@ impl Facts<'_> {
                 | Message::Epoch(_) => {}
             }
         }
-        if !self.replied_numbers().is_empty() && !self.step.failed("request.new") {
-            self.add("reply.send", operands![self.after.view]);
+        if !self.replied_numbers().is_empty() && !self.step.has_failed("request.new") {
+            self.require_rule("reply.send", operands![self.after.view]);
         }
     }
 
-    fn list_writes(&mut self) {
+    fn collect_write_actions(&mut self) {
         for write in self.step.writes().filter_map(|write| hard_state(write.hard.as_ref())) {
             if write.stable.is_some() {
                 let low = write.low_watermark();
-                self.add("garbage.discard", operands![low, low.0 + WINDOW]);
+                self.require_rule("garbage.discard", operands![low, low.0 + WINDOW]);
                 if write.new_view.is_some() {
-                    self.add("enter.checkpoint", operands![low, self.before.stable]);
+                    self.require_rule("enter.checkpoint", operands![low, self.before.stable]);
                 } else if !matches!(self.input, Some(Message::Stable(_))) {
-                    self.add("stable.quorum", operands![low]);
+                    self.require_rule("stable.quorum", operands![low]);
                 }
             }
             if let Some(new_view) = &write.new_view {
-                self.add("enter.view", operands![new_view.view, self.after.primary]);
-                self.add("plan.range", operands![min_s(new_view)]);
+                self.require_rule("enter.view", operands![new_view.view, self.after.primary]);
+                self.require_rule("plan.range", operands![new_view_low_watermark(new_view)]);
             }
             for (sequence, slot) in &write.slots {
                 if let Some((subject, _)) = slot.accepted
-                    && self.pre_prepare(sequence.0) == Some(subject)
+                    && self.stored_pre_prepare(sequence.0) == Some(subject)
                 {
-                    self.add("accept.log", target_operands(subject));
+                    self.require_rule("accept.log", target_operands(subject));
                 }
                 if let Some(prepared) = &slot.prepared {
-                    self.add("prepared.pre-prepare", target_operands(prepared.subject));
-                    self.add("prepared.quorum", operands![*sequence]);
+                    self.require_rule("prepared.pre-prepare", target_operands(prepared.subject));
+                    self.require_rule("prepared.quorum", operands![*sequence]);
                 }
                 if let Some(proof) = &slot.committed {
-                    self.add("execute.run", operands![*sequence, proof.subject.hash]);
+                    self.require_rule("execute.run", operands![*sequence, proof.subject.hash]);
                 }
             }
         }
     }
 
-    fn list_state_changes(&mut self) {
+    fn collect_state_change_actions(&mut self) {
         for slot in &self.after.slots {
             let is_new = slot.committed && !is_committed(self.before, slot.sequence.0);
-            if is_new && !self.allows("catch-up.commit", &[slot.sequence.into()]) {
-                self.add("committed.quorum", operands![slot.sequence]);
+            if is_new && !self.is_allowed_with("catch-up.commit", &[slot.sequence.into()]) {
+                self.require_rule("committed.quorum", operands![slot.sequence]);
             }
         }
         for event in self.step.events() {
             if let AnyEvent::Pbft(Event::RequestTimerSet { timeout, attempts }) = event {
-                self.add("timer.start", operands![timeout.0 / 1_000, *attempts]);
+                self.require_rule("timer.start", operands![timeout.0 / 1_000, *attempts]);
             }
             if let AnyEvent::Pbft(Event::TimedOut { view, .. }) = event {
-                self.add("timeout.expired", operands![*view]);
+                self.require_rule("timeout.expired", operands![*view]);
             }
             if let AnyEvent::Pbft(Event::ViewChangeBegan { from, to, reason }) = *event {
                 match reason {
-                    ViewChangeReason::OthersLeft { others } => self.add("join.others", operands![to, others]),
+                    ViewChangeReason::OthersLeft { others } => self.require_rule("join.others", operands![to, others]),
                     ViewChangeReason::Complaints { complaints } => {
-                        self.add("complaint.quorum", operands![from, complaints])
+                        self.require_rule("complaint.quorum", operands![from, complaints])
                     }
                     ViewChangeReason::RequestWaited(_) | ViewChangeReason::NewViewMissing(_) => {
-                        self.add("timeout.expired", operands![from]);
+                        self.require_rule("timeout.expired", operands![from]);
                     }
                 }
             }
         }
     }
 
-    /// Checks that a message is dropped exactly if a rule says so, and that otherwise the rules show its fate.
+    /// Checks that a message is dropped exactly if a rule says so, and that otherwise a rule reports how it was
+    /// handled.
     fn check_input(&self) -> Result<(), String> {
-        let is_dropped = self.is_unfounded()
+        let is_dropped = self.has_unfounded_evidence()
             || has_event!(self, Event::Ignored { .. } | Event::Forged { .. })
             || has_event!(self, Event::PrePrepareRejected { .. } | Event::NewViewRejected { .. });
-        let has_failed = DROPPING_RULES.iter().any(|rule| self.step.failed(rule));
-        if is_dropped != has_failed && !self.step.failed("buffer.space") {
+        let has_failed = DROPPING_RULES.iter().any(|rule| self.step.has_failed(rule));
+        if is_dropped != has_failed && !self.step.has_failed("buffer.space") {
             return Err(format!("dropped: {is_dropped}, but a dropping rule failed: {has_failed}"));
         }
-        let last_rules: &[&str] = match self.input {
+
+        let final_rules: &[&str] = match self.input {
             Some(Message::PrePrepare(_)) => {
                 &["accept.log", "buffer.early", "buffer.space", "buffer.new-view", "buffer.turn"]
             }
@@ -244,13 +251,14 @@ impl Facts<'_> {
             Some(Message::NewView(_)) => &["enter.view"],
             Some(_) | None => return Ok(()),
         };
-        let is_handled = last_rules.iter().any(|rule| self.reports(rule)) && self.step.allowed("message.signature");
+        let is_handled =
+            final_rules.iter().any(|rule| self.is_reported(rule)) && self.step.is_allowed("message.signature");
         if !is_dropped && !is_handled {
             return Err("no rule says what became of the message".into());
         }
         // A pre-prepare can release a buffered one, which is then dropped.
         let is_ordering = matches!(self.input, Some(Message::PrePrepare(_) | Message::NewView(_)));
-        if is_dropped && is_handled && !is_ordering && !self.step.failed("accept.timestamp") {
+        if is_dropped && is_handled && !is_ordering && !self.step.has_failed("accept.timestamp") {
             return Err("a dropped message was used".into());
         }
         Ok(())
@@ -261,13 +269,13 @@ impl Facts<'_> {
         let Self { step, before, after, .. } = *self;
         let operands = &evaluation.operands;
         // Most rules begin with a view or a sequence number.
-        let number = |position| numeric_operand(evaluation, position);
+        let operand_at = |position| numeric_operand(evaluation, position);
         let is_off = |switch| step.scenario.rules_off.contains(&switch);
         let was_changing = hard_state(step.before.hard.as_ref()).is_some_and(|hard| hard.changing);
         let is_malformed = || has_event!(self, Event::Ignored { reason: IgnoreReason::Malformed, .. });
         let has_bad_proof = || has_event!(self, Event::NewViewRejected { reason: NewViewRejection::ViewChanges, .. });
         let is_accepted =
-            |sequence| self.pre_prepare(sequence).is_some_and(|accepted| Some(accepted) == self.input_target());
+            |sequence| self.stored_pre_prepare(sequence).is_some_and(|accepted| Some(accepted) == self.input_target());
         let is_counted = |event: &AnyEvent| {
             let AnyEvent::Pbft(Event::ViewChangeCounted { from, view, .. }) = event else { return false };
             operands![*from, *view] == *operands
@@ -279,71 +287,76 @@ impl Facts<'_> {
             "message.signature" => !has_event!(self, Event::Forged { .. }),
             "filter.limits" | "filter.needed" => !has_event!(self, Event::Ignored { .. }),
             "filter.proof" | "view-change.valid" => !is_malformed(),
-            "evidence.offence" => !self.is_unfounded(),
+            "evidence.offence" => !self.has_unfounded_evidence(),
 
-            "request.new" => !self.replied_numbers().contains(&number(0)),
+            "request.new" => !self.replied_numbers().contains(&operand_at(0)),
             "request.reply-pending" => after.waiting > before.waiting,
             "request.primary" | "relayed.primary" => after.primary == Some(step.node),
             "relayed.queue" => {
-                let queued = step.all("relayed.queue").filter(|queue| queue.outcome == RuleOutcome::Passed).count();
+                let queued =
+                    step.evaluations_of("relayed.queue").filter(|queue| queue.outcome == RuleOutcome::Passed).count();
                 let is_queue_consistent =
-                    before.waiting + queued as u64 == after.waiting || self.reports("request.new");
+                    before.waiting + queued as u64 == after.waiting || self.is_reported("request.new");
                 is_queue_consistent == (evaluation.outcome == RuleOutcome::Passed)
             }
-            "backlog.watermark" => number(0) <= after.stable.0 + WINDOW,
-            "backlog.pipeline" => self.allows("order.assign", &[after.view.into(), number(0).into()]),
+            "backlog.watermark" => operand_at(0) <= after.stable.0 + WINDOW,
+            "backlog.pipeline" => self.is_allowed_with("order.assign", &[after.view.into(), operand_at(0).into()]),
 
-            "pre-prepare.view" | "prepare.view" | "commit.view" => number(0) == before.view.0,
+            "pre-prepare.view" | "prepare.view" | "commit.view" => operand_at(0) == before.view.0,
             "pre-prepare.watermarks" | "prepare.watermarks" | "commit.watermarks" | "checkpoint.window" => {
-                is_in_window(before, number(0))
+                is_in_window(before, operand_at(0))
             }
-            "pre-prepare.batch" | "accept.timestamp" => is_accepted(number(0)),
+            "pre-prepare.batch" | "accept.timestamp" => is_accepted(operand_at(0)),
             "pre-prepare.digest" => {
                 !has_event!(self, Event::PrePrepareRejected { reason: PrePrepareRejection::OtherDigest { .. }, .. })
             }
-            "pre-prepare.new" => !is_accepted(number(0)),
-            "buffer.early" => number(0) <= before.view.0 && number(1) <= before.stable.0 + WINDOW,
-            "buffer.space" | "buffer.turn" => is_accepted(number(0)),
+            "pre-prepare.new" => !is_accepted(operand_at(0)),
+            "buffer.early" => operand_at(0) <= before.view.0 && operand_at(1) <= before.stable.0 + WINDOW,
+            "buffer.space" | "buffer.turn" => is_accepted(operand_at(0)),
             "buffer.new-view" => !was_changing,
-            "accept.committed" => !is_committed(before, number(0)) || operands[1] == operands[2],
-            "accept.log" => self.pre_prepare(number(1)).map(target_operands).as_ref() == Some(operands),
-            "prepare.needed" => !slot(before, number(0)).is_some_and(|slot| slot.prepared),
-            "commit.needed" => !is_committed(before, number(0)),
+            "accept.committed" => !is_committed(before, operand_at(0)) || operands[1] == operands[2],
+            "accept.log" => self.stored_pre_prepare(operand_at(1)).map(target_operands).as_ref() == Some(operands),
+            "prepare.needed" => !find_slot(before, operand_at(0)).is_some_and(|slot| slot.prepared),
+            "commit.needed" => !is_committed(before, operand_at(0)),
             "prepare.log" => self.is_vote_logged(evaluation, |slot| &slot.prepares),
             "commit.log" => self.is_vote_logged(evaluation, |slot| &slot.commits),
-            "match.digest" => is_off(Rule::PbftVotesMatchDigest) || is_accepted(number(1)),
-            "prepared.pre-prepare" => self.pre_prepare(number(1)).map(target_operands).as_ref() == Some(operands),
+            "match.digest" => is_off(Rule::PbftVotesMatchDigest) || is_accepted(operand_at(1)),
+            "prepared.pre-prepare" => {
+                self.stored_pre_prepare(operand_at(1)).map(target_operands).as_ref() == Some(operands)
+            }
             // A replica that accepts a second digest forgets its certificate, although that stays on disk.
-            "committed.prepared" if is_off(Rule::PbftOneDigestPerSlot) => self.reports("committed.quorum"),
-            "committed.prepared" => self.stored_slot(number(0)).is_some_and(|slot| {
+            "committed.prepared" if is_off(Rule::PbftOneDigestPerSlot) => self.is_reported("committed.quorum"),
+            "committed.prepared" => self.stored_slot(operand_at(0)).is_some_and(|slot| {
                 let has_pre_prepare = slot.accepted.is_some_and(|(subject, _)| subject.view == after.view);
                 slot.prepared.is_some() || (has_pre_prepare && is_off(Rule::PbftCommitAfterPrepared))
             }),
-            "committed.order" => after.executed.0 >= number(0) && operands[1] == Operand::Absent,
-            "catch-up.commit" => is_committed(after, number(0)),
-            "execute.run" => before.executed.0 < number(0) && number(0) <= after.executed.0,
+            "committed.order" => after.executed.0 >= operand_at(0) && operands[1] == Operand::Absent,
+            "catch-up.commit" => is_committed(after, operand_at(0)),
+            "execute.run" => before.executed.0 < operand_at(0) && operand_at(0) <= after.executed.0,
 
-            "checkpoint.newer" => number(0) > before.stable.0,
-            "checkpoint.due" => number(0).is_multiple_of(CHECKPOINT_INTERVAL),
+            "checkpoint.newer" => operand_at(0) > before.stable.0,
+            "checkpoint.due" => operand_at(0).is_multiple_of(CHECKPOINT_INTERVAL),
 
             "timeout.expired" => step.before.status.timer.is_some_and(|timer| timer.deadline <= step.first.mono),
-            "progress.awaited" => self.reports("timer.start") || after.waiting == 0 || after.executed < after.stable,
+            "progress.awaited" => {
+                self.is_reported("timer.start") || after.waiting == 0 || after.executed < after.stable
+            }
             "view-change.view" | "new-view.view" => {
-                number(0) > before.view.0 || (number(0) == before.view.0 && was_changing)
+                operand_at(0) > before.view.0 || (operand_at(0) == before.view.0 && was_changing)
             }
             "view-change.log" => step.events().any(is_counted),
             "wait.quorum" => {
                 let tolerated_shortfall = if is_off(Rule::PbftQuorum) { 1 } else { 0 };
-                self.reports("timer.start") && number(1) + tolerated_shortfall >= number(2)
+                self.is_reported("timer.start") && operand_at(1) + tolerated_shortfall >= operand_at(2)
             }
-            "join.others" if is_off(Rule::PbftJoinViewChange) => !has_acted && number(1) >= number(2),
-            "new-view.quorum" => !has_bad_proof() || step.failed("new-view.valid"),
+            "join.others" if is_off(Rule::PbftJoinViewChange) => !has_acted && operand_at(1) >= operand_at(2),
+            "new-view.quorum" => !has_bad_proof() || step.has_failed("new-view.valid"),
             "new-view.valid" => !has_bad_proof(),
             "new-view.follows" => self.actions.iter().any(|action| action.rule == "enter.view"),
-            "plan.range" | "plan.prepared" | "plan.null" => self.is_planned(evaluation),
-            "redo.watermarks" => is_in_window(after, number(0)),
-            "redo.once" => number(0) > before.executed.0,
-            "redo.request" => self.pre_prepare(number(0)).is_some(),
+            "plan.range" | "plan.prepared" | "plan.null" => self.is_new_view_step_correct(evaluation),
+            "redo.watermarks" => is_in_window(after, operand_at(0)),
+            "redo.once" => operand_at(0) > before.executed.0,
+            "redo.request" => self.stored_pre_prepare(operand_at(0)).is_some(),
 
             // Each remaining rule stands for a message, a write or a change of state.
             _ => has_acted,
@@ -351,29 +364,30 @@ impl Facts<'_> {
     }
 
     /// Whether the operands are those of the input and of the replica's state.
-    fn has_true_operands(&self, evaluation: &Evaluation) -> bool {
-        let voters = self.step.scenario.nodes.len() as u32;
-        let quorum = byzantine_quorum(voters);
-        let has_count = |position: usize, needed: u32| {
+    fn has_correct_operands(&self, evaluation: &Evaluation) -> bool {
+        let voter_count = self.step.scenario.nodes.len() as u32;
+        let quorum = byzantine_quorum(voter_count);
+        let has_tally_at = |position: usize, needed: u32| {
             let count = numeric_operand(evaluation, position);
             let is_enough = count >= u64::from(needed);
             numeric_operand(evaluation, position + 1) == u64::from(needed)
                 && evaluation.operands[position + 2..].len() as u64 >= count
                 && (evaluation.outcome == is_enough.into() || evaluation.outcome == RuleOutcome::Waived)
         };
-        let low = self.before.stable.0;
+
+        let low_watermark = self.before.stable.0;
         let view = self.input_target().map(|subject| subject.view);
         let sequence = self.input_target().map(|subject| subject.sequence);
         let digest = self.input_target().map(|subject| subject.hash);
         let expected = match &*evaluation.rule {
-            "prepared.quorum" => return has_count(1, quorum - 1) && self.are_signers_listed(evaluation),
-            "committed.quorum" | "wait.quorum" | "announce.quorum" => return has_count(1, quorum),
-            "stable.quorum" => return has_count(2, quorum),
-            "new-view.quorum" => return has_count(0, quorum),
-            "join.others" => return has_count(1, one_honest(voters)),
+            "prepared.quorum" => return has_tally_at(1, quorum - 1) && self.are_signers_listed(evaluation),
+            "committed.quorum" | "wait.quorum" | "announce.quorum" => return has_tally_at(1, quorum),
+            "stable.quorum" => return has_tally_at(2, quorum),
+            "new-view.quorum" => return has_tally_at(0, quorum),
+            "join.others" => return has_tally_at(1, one_honest(voter_count)),
             "pre-prepare.view" | "prepare.view" | "commit.view" => operands![view, self.before.view],
             "pre-prepare.watermarks" | "prepare.watermarks" | "commit.watermarks" => {
-                operands![sequence, low, low + WINDOW]
+                operands![sequence, low_watermark, low_watermark + WINDOW]
             }
             "pre-prepare.digest" => operands![view, sequence, digest],
             "prepare.log" | "commit.log" | "match.digest" => operands![self.sender(), sequence, digest],
@@ -402,8 +416,8 @@ impl Facts<'_> {
     fn is_vote_logged(&self, evaluation: &Evaluation, voters: fn(&SlotStatus) -> &Vec<NodeId>) -> bool {
         let vote = self.input_target().expect("the input is a vote");
         let sender = self.sender().expect("the input is a vote");
-        let has_vote = |status| slot(status, vote.sequence.0).is_some_and(|slot| voters(slot).contains(&sender));
-        let digest = slot(self.after, vote.sequence.0).and_then(|slot| slot.hash);
+        let has_vote = |status| find_slot(status, vote.sequence.0).is_some_and(|slot| voters(slot).contains(&sender));
+        let digest = find_slot(self.after, vote.sequence.0).and_then(|slot| slot.hash);
         let is_primarys_prepare = evaluation.rule == "prepare.log" && Some(sender) == self.after.primary;
         let is_other_digest = digest.is_some_and(|digest| digest != vote.hash);
         if vote.view != self.after.view || is_other_digest || is_primarys_prepare {
@@ -413,14 +427,15 @@ impl Facts<'_> {
     }
 
     /// Whether a step of computing O follows from V, and is part of the O that the replica has stored.
-    fn is_planned(&self, evaluation: &Evaluation) -> bool {
+    fn is_new_view_step_correct(&self, evaluation: &Evaluation) -> bool {
         let stored = hard_state(self.step.after.hard.as_ref()).and_then(|hard| hard.new_view.as_ref());
         let new_view = if let Some(Message::NewView(received)) = self.input { Some(received) } else { stored };
         let Some(new_view) = new_view else { return false };
         let prepared = new_view.view_changes.iter().flat_map(|change| &change.prepared).map(|proof| proof.subject);
         if evaluation.rule == "plan.range" {
-            let max_s = prepared.map(|subject| subject.sequence).fold(min_s(new_view), Sequence::max);
-            return evaluation.operands == operands![min_s(new_view), max_s];
+            let highest_prepared =
+                prepared.map(|subject| subject.sequence).fold(new_view_low_watermark(new_view), Sequence::max);
+            return evaluation.operands == operands![new_view_low_watermark(new_view), highest_prepared];
         }
 
         let sequence = Sequence(numeric_operand(evaluation, 0));
@@ -428,7 +443,8 @@ impl Facts<'_> {
             prepared.filter(|subject| subject.sequence == sequence).map(|subject| subject.view).max();
         let assigned = new_view.pre_prepares.iter().find(|assigned| assigned.sequence == sequence);
         let digest = assigned.map(|assigned| assigned.hash);
-        let is_invalid = self.step.all("new-view.follows").any(|follows| follows.outcome != RuleOutcome::Passed);
+        let is_invalid =
+            self.step.evaluations_of("new-view.follows").any(|follows| follows.outcome != RuleOutcome::Passed);
         if evaluation.rule == "plan.prepared" {
             return evaluation.operands[2] == highest_view.into()
                 && (is_invalid || evaluation.operands[1] == digest.into());
@@ -441,14 +457,14 @@ impl Facts<'_> {
         highest_view.is_none() && (is_invalid || digest == null_digest)
     }
 
-    fn allows(&self, rule: &str, operands: &[Operand]) -> bool {
+    fn is_allowed_with(&self, rule: &str, operands: &[Operand]) -> bool {
         self.step
-            .all(rule)
+            .evaluations_of(rule)
             .any(|evaluation| evaluation.outcome != RuleOutcome::Failed && evaluation.operands.starts_with(operands))
     }
 
-    fn reports(&self, rule: &str) -> bool {
-        self.step.all(rule).next().is_some()
+    fn is_reported(&self, rule: &str) -> bool {
+        self.step.evaluations_of(rule).next().is_some()
     }
 
     /// The numbers of the requests that got a reply. A step can both execute a batch and admit another request.
@@ -462,7 +478,7 @@ impl Facts<'_> {
         numbers
     }
 
-    fn is_unfounded(&self) -> bool {
+    fn has_unfounded_evidence(&self) -> bool {
         self.step.events().any(|event| matches!(event, AnyEvent::Evidence(evidence::Event::Unfounded { .. })))
     }
 
@@ -489,7 +505,7 @@ impl Facts<'_> {
     }
 
     /// The stored pre-prepare, if its request is stored too.
-    fn pre_prepare(&self, sequence: u64) -> Option<VoteTarget> {
+    fn stored_pre_prepare(&self, sequence: u64) -> Option<VoteTarget> {
         let slot = self.stored_slot(sequence)?;
         let (subject, _) = slot.accepted?;
         slot.value(subject.hash)?;
@@ -502,7 +518,7 @@ fn pbft_message(message: &AnyMessage) -> &Message {
     message
 }
 
-fn status(node: &NodeView) -> Option<&ReplicaStatus> {
+fn pbft_status(node: &NodeView) -> Option<&ReplicaStatus> {
     let Detail::Pbft(status) = node.status.detail.as_deref()? else { return None };
     Some(status)
 }
@@ -512,19 +528,19 @@ fn hard_state(hard: Option<&AnyHard>) -> Option<&HardState> {
     Some(hard)
 }
 
-fn slot(status: &ReplicaStatus, sequence: u64) -> Option<&SlotStatus> {
+fn find_slot(status: &ReplicaStatus, sequence: u64) -> Option<&SlotStatus> {
     status.slots.iter().find(|slot| slot.sequence.0 == sequence)
 }
 
 fn is_committed(status: &ReplicaStatus, sequence: u64) -> bool {
-    sequence <= status.stable.0 || slot(status, sequence).is_some_and(|slot| slot.committed)
+    sequence <= status.stable.0 || find_slot(status, sequence).is_some_and(|slot| slot.committed)
 }
 
 fn is_in_window(status: &ReplicaStatus, sequence: u64) -> bool {
     status.stable.0 < sequence && sequence <= status.stable.0 + WINDOW
 }
 
-fn min_s(new_view: &NewView) -> Sequence {
+fn new_view_low_watermark(new_view: &NewView) -> Sequence {
     new_view.view_changes.iter().map(|change| change.low()).max().unwrap_or_default()
 }
 

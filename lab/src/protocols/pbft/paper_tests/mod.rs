@@ -46,20 +46,21 @@ const SWITCHES: [&str; 10] = [
 ];
 
 /// A short run in which the first or second primary is Byzantine, and lost messages cause view changes.
-fn generate(seed: u64) -> Scenario {
+fn generate_scenario(seed: u64) -> Scenario {
     let mut rng = Rng::new(seed, 0);
     let mut pick = |choices: &[&'static str]| choices[rng.below(choices.len() as u64) as usize];
     let attacks = ATTACKS[seed as usize % ATTACKS.len()];
     let attacker = pick(&["n1", "n2"]);
     let nodes = pick(&["4", "4", "4", "5"]);
     let switch = pick(&SWITCHES);
-    let is_on = pick(&["true", "false"]);
-    let complains = pick(&["false", "false", "false", "true"]);
+    let is_rule_on = pick(&["true", "false"]);
+    let complain_on_timeout = pick(&["false", "false", "false", "true"]);
     let pipeline = pick(&["1", "4", "4"]);
     let loss = pick(&["0.0", "0.05", "0.2"]);
     let lost_kind = pick(&["pre-prepare", "prepare", "commit", "checkpoint"]);
     let lost_at = pick(&["20ms", "60ms", "120ms"]);
     let crashed = pick(&["n3", "n4"]);
+
     let text = format!(
         r#"
         protocol = "pbft"
@@ -69,7 +70,7 @@ fn generate(seed: u64) -> Scenario {
         signer = "cheap"
         open_sessions = true
         network = {{ latency = ["1ms", "15ms"], drop = {loss}, duplicate = 0.03 }}
-        rules = {{ "pbft.{switch}" = {is_on} }}
+        rules = {{ "pbft.{switch}" = {is_rule_on} }}
         client = [
             {{ operations = 4, think = ["1ms", "20ms"], timeout = "50ms" }},
             {{ operations = 4, think = ["1ms", "20ms"], timeout = "50ms" }},
@@ -88,7 +89,7 @@ fn generate(seed: u64) -> Scenario {
         checkpoint_interval = 2
         window = {WINDOW}
         pipeline = {pipeline}
-        complain_on_timeout = {complains}
+        complain_on_timeout = {complain_on_timeout}
         "#
     );
     Scenario::from_toml(&text).expect("a valid scenario")
@@ -110,12 +111,12 @@ step = [
 ]
 "#;
 
-/// The harness also plants the opposite of each verdict once, and requires the judge to reject it.
+/// The harness also substitutes the opposite of each verdict once, and requires the judge to reject it.
 #[test]
 fn evaluations_agree_with_messages_and_writes() {
     let mut harness = Harness::new(include_str!("../paper.toml"));
     for seed in sweep::seeds(0..200) {
-        harness.run(&generate(seed), judge::judge);
+        harness.run(&generate_scenario(seed), judge::judge);
     }
     let colluding = Scenario::from_toml(COLLUDING_PRIMARIES).expect("a valid scenario");
     for seed in sweep::seeds(0..40) {
@@ -137,23 +138,25 @@ fn inputs_beyond_limits_report_their_rule() {
     settings.limits.request_bytes = 10;
     let config = Config::new(settings, Switches::all_on(), Arc::new(TestKeys)).expect("valid settings");
     let now = Now { mono: MonoTime(0), wall: WallTime(0) };
+
     let report = Message::StatusReport(Box::new(StatusReport { executed: Sequence::MAX, ..StatusReport::default() }));
     let cases = [
         (Input::Receive { from: NodeId(9), message: report.clone() }, "filter.sender failed n9"),
         (Input::Receive { from: NodeId(1), message: report }, "filter.limits failed n1"),
         (Input::Requests(vec![bundle(1, &[7], 11)]), "request.pool failed 7"),
     ];
+
     for (input, expected) in cases {
         let mut effects = Effects::listening();
         effects.set_explaining(true);
         Pbft::recover(&config, NodeId(2), &disk, 0, now).step(now, input, &mut effects);
-        let mut last = String::new();
+        let mut last_evaluation = String::new();
         for effect in effects.drain() {
             assert!(!matches!(effect, Effect::Send { .. } | Effect::Write(_)), "{expected}: {effect:?}");
             if let Effect::Evaluated(evaluation) = effect {
-                last = evaluation.to_string();
+                last_evaluation = evaluation.to_string();
             }
         }
-        assert_eq!(last, expected);
+        assert_eq!(last_evaluation, expected);
     }
 }

@@ -11,12 +11,12 @@ use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term};
 use crate::protocols::paper_tests::Step;
 use crate::view::{Liveness, NodeView, View};
 
-pub(super) struct Facts<'a> {
+pub(super) struct RaftStep<'a> {
     pub(super) step: &'a Step<'a>,
     pub(super) message: Option<&'a Message>,
     /// The author of `message`: the leader, if a feeder has relayed it.
     pub(super) sender: Option<NodeId>,
-    pub(super) sent: Vec<Sent<'a>>,
+    pub(super) sent: Vec<SentMessage<'a>>,
     pub(super) events: Vec<&'a Event>,
     /// A node that halts records neither its status nor its write.
     pub(super) has_halted: bool,
@@ -24,19 +24,19 @@ pub(super) struct Facts<'a> {
     pub(super) continues_transfer: bool,
 }
 
-pub(super) struct Sent<'a> {
+pub(super) struct SentMessage<'a> {
     /// The final receiver, even if a feeder relays the message.
     pub(super) to: NodeId,
     pub(super) message: &'a Message,
     /// Whether the message waits for a write.
-    pub(super) waits: bool,
+    pub(super) waits_for_write: bool,
 }
 
-impl Sent<'_> {
+impl SentMessage<'_> {
     /// The number of entries that the message carries, or asks a feeder to send.
     pub(super) fn entry_count(&self) -> u64 {
-        if let Message::Relay(order) = self.message {
-            return order.last.index.0 - order.append.prev_log_index.0;
+        if let Message::Relay(relay) = self.message {
+            return relay.last.index.0 - relay.append.prev_log_index.0;
         }
         append_in(self.message).map_or(0, |append| append.entries.len() as u64)
     }
@@ -44,61 +44,69 @@ impl Sent<'_> {
 
 /// The incomplete snapshot that each node is receiving, which no view shows.
 #[derive(Default)]
-pub(super) struct Transfers {
+pub(super) struct SnapshotTransfers {
     /// The leader's term and the snapshot's index, by receiver.
     open: BTreeMap<NodeId, (Term, LogIndex)>,
     /// The latest step, which the harness may judge again.
-    latest: RecordId,
-    latest_continues: bool,
+    latest_step: RecordId,
+    latest_step_continues: bool,
 }
 
-impl Transfers {
+impl SnapshotTransfers {
     /// Takes note of a step. Returns whether it delivers a chunk of its node's open transfer.
-    fn observe(&mut self, facts: &Facts<'_>) -> bool {
-        let step = facts.step;
-        if self.latest == step.first.id {
-            return self.latest_continues;
+    fn observe(&mut self, raft_step: &RaftStep<'_>) -> bool {
+        let step = raft_step.step;
+        if self.latest_step == step.first.id {
+            return self.latest_step_continues;
         }
-        let chunk = find!(facts.message, Message::InstallSnapshot(install) => (install.term, install.meta.index));
-        self.latest = step.first.id;
-        self.latest_continues = chunk.is_some() && self.open.get(&step.node) == chunk.as_ref();
+        let chunk =
+            find_match!(raft_step.message, Message::InstallSnapshot(install) => (install.term, install.meta.index));
+        self.latest_step = step.first.id;
+        self.latest_step_continues = chunk.is_some() && self.open.get(&step.node) == chunk.as_ref();
 
-        let has_ended = has!(facts.events, Event::SnapshotAccepted { .. } | Event::SnapshotPartsDropped { .. });
+        let has_ended =
+            any_matches!(raft_step.events, Event::SnapshotAccepted { .. } | Event::SnapshotPartsDropped { .. });
         if has_ended || step.after.liveness == Liveness::Crashed {
             self.open.remove(&step.node);
         }
-        let reply = find!(facts.sent, Sent { message: Message::InstallSnapshotReply(reply), .. } => &reply.outcome);
-        if has!(reply, InstallOutcome::Received { .. })
+        let reply = find_match!(
+            raft_step.sent,
+            SentMessage { message: Message::InstallSnapshotReply(reply), .. } => &reply.outcome
+        );
+        if any_matches!(reply, InstallOutcome::Received { .. })
             && let Some(chunk) = chunk
         {
             self.open.insert(step.node, chunk);
         }
-        self.latest_continues
+        self.latest_step_continues
     }
 }
 
-impl<'a> Facts<'a> {
-    pub(super) fn of(step: &'a Step<'a>, transfers: &mut Transfers) -> Self {
-        let message = step.message.map(|(_, message)| raft(message));
+impl<'a> RaftStep<'a> {
+    pub(super) fn new(step: &'a Step<'a>, transfers: &mut SnapshotTransfers) -> Self {
+        let message = step.message.map(|(_, message)| raft_message(message));
         let mut sender = step.message.map(|(from, _)| from);
         if let Some(Message::Relayed(relayed)) = message {
             sender = Some(relayed.leader);
         }
+
         let mut sent = Vec::new();
-        for (to, message, after) in step.sent() {
-            let message = raft(message);
-            let to = if let Message::Relay(order) = message { order.to } else { to };
-            sent.push(Sent { to, message, waits: after.is_some() });
+        for (to, message, after) in step.sent_messages() {
+            let message = raft_message(message);
+            let to = if let Message::Relay(relay) = message { relay.to } else { to };
+            sent.push(SentMessage { to, message, waits_for_write: after.is_some() });
         }
+
         let mut events = Vec::new();
         for event in step.events() {
             if let AnyEvent::Raft(event) = event {
                 events.push(event);
             }
         }
+
         let has_halted = step.after.liveness == Liveness::Halted;
-        let facts = Self { step, message, sender, sent, events, has_halted, continues_transfer: false };
-        Self { continues_transfer: transfers.observe(&facts), ..facts }
+        let raft_step = Self { step, message, sender, sent, events, has_halted, continues_transfer: false };
+        Self { continues_transfer: transfers.observe(&raft_step), ..raft_step }
     }
 
     /// The latest configuration in the node's log.
@@ -109,7 +117,7 @@ impl<'a> Facts<'a> {
     }
 }
 
-fn raft(message: &AnyMessage) -> &Message {
+fn raft_message(message: &AnyMessage) -> &Message {
     let AnyMessage::Raft(message) = message else { panic!("not a Raft message: {message:?}") };
     message
 }
@@ -119,7 +127,7 @@ pub(super) fn append_in(message: &Message) -> Option<&AppendEntries> {
     match message {
         Message::AppendEntries(append) => Some(append),
         Message::FeedEdge(feed) => Some(&feed.append),
-        Message::Relay(order) => Some(&order.append),
+        Message::Relay(relay) => Some(&relay.append),
         Message::Relayed(relayed) => Some(&relayed.append),
         Message::PreVote(_)
         | Message::PreVoteReply(_)
@@ -139,22 +147,22 @@ pub(super) fn term_at(node: &NodeView, index: LogIndex) -> Option<Term> {
     if index == node.base.index { Some(node.base.term) } else { node.term_at(index) }
 }
 
-pub(super) fn progress(leader: &NodeView, follower: NodeId) -> Option<&Progress> {
+pub(super) fn follower_progress(leader: &NodeView, follower: NodeId) -> Option<&Progress> {
     leader.status.progress.iter().find(|progress| progress.node == follower)
 }
 
 /// The first of `$items` that matches `$pattern`, mapped to `$value`.
-macro_rules! find {
+macro_rules! find_match {
     ($items:expr, $pattern:pat => $value:expr) => {
         $items.iter().find_map(|item| if let $pattern = item { Some($value) } else { None })
     };
 }
 
 /// Whether one of `$items` matches `$pattern`.
-macro_rules! has {
+macro_rules! any_matches {
     ($items:expr, $pattern:pat $(if $guard:expr)?) => {
         $items.iter().any(|item| matches!(item, $pattern $(if $guard)?))
     };
 }
 
-pub(super) use {find, has};
+pub(super) use {any_matches, find_match};

@@ -17,7 +17,7 @@ use quorumscope_core::snapshot::{Exporter, Snapshot, SnapshotMeta, Spool, SpoolF
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Now, Term, Time, TimeDelta, WallTime};
 
-use self::facts::{Facts, Transfers};
+use self::facts::{RaftStep, SnapshotTransfers};
 use crate::protocols::ProtocolName;
 use crate::protocols::paper_tests::Harness;
 use crate::scenario::Scenario;
@@ -56,23 +56,25 @@ const CLUSTER_SIZES: [u32; 17] = [5, 3, 5, 4, 3, 5, 3, 2, 5, 3, 4, 5, 3, 5, 3, 5
 #[test]
 fn verdicts_agree_with_generated_runs() {
     let mut harness = Harness::new(include_str!("../paper.toml"));
-    for scenario in sweep::seeds(0..200).map(generated).chain(rare_cases()) {
-        let mut transfers = Transfers::default();
+    for scenario in sweep::seeds(0..200).map(generated_scenario).chain(rare_case_scenarios()) {
+        let mut transfers = SnapshotTransfers::default();
         harness.run(&scenario, |step| {
-            let facts = Facts::of(step, &mut transfers);
-            verdicts::check(&facts)?;
-            behaviour::check(&facts)
+            let raft_step = RaftStep::new(step, &mut transfers);
+            verdicts::check(&raft_step)?;
+            behaviour::check(&raft_step)
         });
     }
-    check_unsimulated_exits(&mut harness);
+    check_unsimulated_inputs(&mut harness);
     if sweep::is_whole() {
         assert_eq!(harness.unreached(), [""; 0]);
     }
 }
 
 /// The first part of a run with heavy faults and frequent elections.
-fn generated(seed: u64) -> Scenario {
+fn generated_scenario(seed: u64) -> Scenario {
     let mut plan = FaultPlan { skews: 30, partitions: 6, changes: 5, transfers: 4, ..Profile::Heavy.plan() };
+
+    // Coprime moduli combine the settings independently of each other.
     let config = &mut plan.settings.raft.config;
     config.pre_vote = seed % 5 < 2;
     config.check_quorum = seed % 7 < 4;
@@ -83,6 +85,7 @@ fn generated(seed: u64) -> Scenario {
     if seed % 4 == 1 {
         plan.latency.1 = TimeDelta::from_millis(80);
     }
+
     let mut rules_off = Vec::new();
     if seed.is_multiple_of(3) {
         rules_off.push(SWITCHES[seed as usize / 3 % SWITCHES.len()]);
@@ -93,6 +96,7 @@ fn generated(seed: u64) -> Scenario {
         plan.observers = 0;
         plan.lost_disks = 0;
     }
+
     let nodes = CLUSTER_SIZES[seed as usize % CLUSTER_SIZES.len()];
     let mut scenario = generate(ProtocolName::Raft, nodes, seed, &plan, SHORTEST_RUN, &rules_off);
     scenario.end_at(Time(8_000_000));
@@ -101,7 +105,7 @@ fn generated(seed: u64) -> Scenario {
 
 /// A conflict with a committed entry, a snapshot that the log already covers, and a hung disk without a successor or
 /// without a commit.
-fn rare_cases() -> [Scenario; 4] {
+fn rare_case_scenarios() -> [Scenario; 4] {
     let conflict = include_str!("../../../../../scenarios/witness/commit-verified-prefix.toml");
     let snapshot = include_str!("../../../../../scenarios/witness/snapshot-keeps-newer-log.toml");
     let hung_disk = r#"
@@ -120,7 +124,7 @@ fn rare_cases() -> [Scenario; 4] {
 }
 
 /// Gives a node the inputs that generated runs lack.
-fn check_unsimulated_exits(harness: &mut Harness) {
+fn check_unsimulated_inputs(harness: &mut Harness) {
     let voters = vec![NodeId(1), NodeId(2)];
     let membership = Membership::of(voters.clone());
     let meta = SnapshotMeta {
@@ -141,8 +145,8 @@ fn check_unsimulated_exits(harness: &mut Harness) {
     let config = Config::new(voters, AllOn);
     let mut image = DiskImage::formatted(1, NodeId(1), membership);
     let voter = Raft::recover(&config, NodeId(1), &image, 1, Now::default()).unwrap();
-    let mut on_disk = voter.clone();
-    on_disk.set_spool(Arc::new(StateOnDisk));
+    let mut node_with_disk_state = voter.clone();
+    node_with_disk_state.set_spool(Arc::new(StateOnDisk));
     let projection = SnapshotMeta { subscription: Some(Digest(1)), ..meta.clone() };
     image.snapshot = Some(Arc::new(Snapshot { meta: projection, data: Default::default() }));
     let edge = Raft::recover(&config, NodeId(1), &image, 1, Now::default()).unwrap();
@@ -151,19 +155,19 @@ fn check_unsimulated_exits(harness: &mut Harness) {
         (&voter, install(0, 1), "message.well-formed failed"),
         (&voter, install(1, u64::MAX), "message.size failed"),
         (&voter, vote, "message.member failed"),
-        (&on_disk, install(1, 0), "snapshot.export failed"),
+        (&node_with_disk_state, install(1, 0), "snapshot.export failed"),
         (&edge, install(2, 0), "message.partial-store failed"),
     ] {
         let mut raft = node.clone();
-        let mut out = Effects::new();
-        out.set_explaining(true);
-        raft.step(Now::default(), Input::Receive { from: NodeId(3), message }, &mut out);
+        let mut effects = Effects::new();
+        effects.set_explaining(true);
+        raft.step(Now::default(), Input::Receive { from: NodeId(3), message }, &mut effects);
 
-        let last = out.as_slice().iter().rfind(|effect| matches!(effect, Effect::Evaluated(_)));
-        let Some(Effect::Evaluated(evaluation)) = last else { panic!("no report in place of `{expected}`") };
+        let last_evaluation = effects.as_slice().iter().rfind(|effect| matches!(effect, Effect::Evaluated(_)));
+        let Some(Effect::Evaluated(evaluation)) = last_evaluation else { panic!("no report in place of `{expected}`") };
         assert_eq!(evaluation.to_string(), expected);
         assert_eq!(raft.snapshot(), node.snapshot());
-        harness.count(evaluation, &[]);
+        harness.record_outcome(evaluation, &[]);
     }
 }
 

@@ -112,7 +112,7 @@ impl Ending {
         let victims = small_sort::distinct((faulty.len()..tolerated).filter_map(|_| pick(rng, &others).copied()));
         let mut targets: Vec<Selector> = victims.iter().copied().map(Selector::Node).collect();
         let Some(first) = targets.first_mut() else { return };
-        let has_stable_leader = !scenario.settings.of(scenario.protocol).rotates_leaders();
+        let has_stable_leader = !scenario.settings.for_protocol(scenario.protocol).rotates_leaders();
         // A replacement must know the faulty nodes in advance.
         if has_stable_leader && !self.replaces_voter && !one_in(rng, 4) {
             *first = Selector::Foremost;
@@ -131,13 +131,13 @@ impl Ending {
 /// Gives each of `nodes` a slow or hung disk, cuts some of its links in one or both directions, or does both.
 fn degrade(scenario: &mut Scenario, at: Time, nodes: Vec<Selector>, rng: &mut Rng) {
     let protocol = scenario.protocol;
-    let timeout = scenario.settings.of(protocol).longest_timeout();
+    let timeout = scenario.settings.for_protocol(protocol).longest_timeout();
     scenario.until = scenario.until.max(at + TimeDelta(timeout.0 * PARTIAL_FAULT_TIMEOUTS));
 
     // Raft and Paxos keep a leader that syncs within a timeout, and then have no bound on a request.
     let node_settings = scenario.own.iter().flat_map(NodeSetup::all_settings);
-    let longest = node_settings.map(|settings| settings.of(protocol).longest_timeout()).fold(timeout, TimeDelta::max);
-    let percent = if protocol.signs() { one_of(rng, [20, 50, 150]) } else { one_of(rng, [150, 400]) };
+    let longest = node_settings.map(|settings| settings.for_protocol(protocol).longest_timeout()).fold(timeout, TimeDelta::max);
+    let percent = if protocol.is_bft() { one_of(rng, [20, 50, 150]) } else { one_of(rng, [150, 400]) };
     let slow_latency = TimeDelta(longest.0 * percent / 100);
 
     let mut disk_latencies: Vec<_> =

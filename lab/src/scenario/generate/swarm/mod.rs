@@ -46,7 +46,7 @@ pub(super) fn generate(scenario: Scenario, full_plan: &FaultPlan) -> Scenario {
     let faults_end = fault_free_at(&scenario);
     let outage = if one_in(rng, 4) { Some(any_voter(&scenario, rng)) } else { None };
     // Together, an outage and attackers would only stall the cluster.
-    let has_attackers = scenario.protocol.signs() && outage.is_none() && one_in(rng, 2);
+    let has_attackers = scenario.protocol.is_bft() && outage.is_none() && one_in(rng, 2);
     let ending = Ending::draw(outage, has_attackers, rng);
     let mut plan = full_plan.clone();
     draw_faults(&mut plan, rng);
@@ -148,14 +148,14 @@ fn draw_load(plan: &mut FaultPlan, faults_end: Time, rng: &mut Rng) {
 /// Draws up to two kinds of messages to lose. Those outside the normal case are more likely: the cluster keeps
 /// committing without them, so their loss has time to build up damage.
 fn draw_lost_kinds(protocol: ProtocolName, rng: &mut Rng) -> Vec<&'static str> {
-    let mut kinds = protocol.kinds();
+    let mut kinds = protocol.message_kinds();
     let mut lost_kinds = Vec::new();
     if one_in(rng, 4)
         && let Some(kind) = pick(rng, &kinds)
     {
         lost_kinds.push(*kind);
     }
-    kinds.retain(|kind| !NORMAL_CASE.contains(kind) && !protocol.spec().votes.contains(kind));
+    kinds.retain(|kind| !NORMAL_CASE.contains(kind) && !protocol.spec().vote_kinds.contains(kind));
     if !one_in(rng, 3)
         && let Some(kind) = pick(rng, &kinds)
     {

@@ -58,7 +58,7 @@ impl PowerLoss {
         // Without votes, the old leader cannot repeat its work, and its successor depends on the disks alone.
         if !one_in(&mut rng, 4) {
             let lasting = TimeDelta(faults_end.0 / 4);
-            commands.extend(scenario.protocol.spec().votes.iter().map(|kind| drop_messages(Some(kind), lasting)));
+            commands.extend(scenario.protocol.spec().vote_kinds.iter().map(|kind| drop_messages(Some(kind), lasting)));
         }
         for command in commands {
             scenario.steps.push(Step { wait: Some(Wait::default()), ..Step::new(at, command) });

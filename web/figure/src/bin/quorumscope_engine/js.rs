@@ -8,7 +8,7 @@ use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{ClientId, NodeId, Time};
 use quorumscope_figure::scene::{motion::Pace, ring};
 use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
-use quorumscope_lab::presentation::state::state_of;
+use quorumscope_lab::presentation::state::replay_node_state;
 use quorumscope_lab::presentation::view_model::RingStyle;
 use quorumscope_lab::scenario::ScenarioErrorKind;
 use quorumscope_lab::view::OperationView;
@@ -126,7 +126,7 @@ impl Figure {
         let values = Array::new();
         let requests = Array::new();
         for (id, _) in view.nodes.iter().filter(|(_, node)| !node.is_byzantine) {
-            let Some((_, rows)) = state_of(view, *id, |_| None) else { continue };
+            let Some((_, rows)) = replay_node_state(view, *id, |_| None) else { continue };
             for (key, value) in rows {
                 values.push(&object(&[("node", id.to_string().into()), ("key", key.into()), ("value", value.into())]));
             }

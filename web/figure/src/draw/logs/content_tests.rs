@@ -48,12 +48,12 @@ fn snapshots_and_tails_match_run() {
             if let Body::Departed { message, .. } = record.body
                 && let Some(message) = view.messages.get(&(message, 0))
             {
-                let display = view_model::message(&message.content);
+                let display = view_model::message_display(&message.content);
                 assert_eq!(carried_snapshot(&view, message, &display).1.is_some(), display.snapshot.is_some());
                 chunks += usize::from(display.snapshot.is_some());
             }
             let Body::WriteBegan(write) = &record.body else { continue };
-            writes.extend(write.append.iter().map(|entry| (entry.index, view_model::entry(entry).label)));
+            writes.extend(write.append.iter().map(|entry| (entry.index, view_model::entry_display(entry).label)));
             let Some(snapshot) = &write.snapshot else { continue };
             digests.push(snapshot.meta.digest);
             for (id, slots) in view_model::log_tails(&view, 3) {
@@ -62,7 +62,7 @@ fn snapshots_and_tails_match_run() {
                 let Some(meta) = &node.snapshot else { continue };
                 let covered = writes.iter().filter(|(index, label)| *index <= meta.index && label.starts_with("x="));
                 let latest = covered.max().map(|(_, label)| label.clone());
-                let shown = view.snapshots.of_node(node).map(|contents| contents.values.clone());
+                let shown = view.snapshots.contents_at_node(node).map(|contents| contents.values.clone());
                 assert_eq!(shown, Some(Vec::from_iter(latest)), "{protocol:?}: {id} at {:?}", meta.index);
             }
         }
@@ -100,7 +100,7 @@ fn edge_snapshot_shows_only_subscribed_keys() {
     let mut timeline = played(include_str!("../../../../../scenarios/edge.toml"), 6_000);
     for (ms, value) in [(1_900, "cart/1=apple"), (6_000, "user=bob")] {
         let view = timeline.view_at(timeline.position_at(Time(ms * 1_000)));
-        assert_eq!(view.snapshots.of_node(&view.nodes[&NodeId(4)]).expect(value).values, [value]);
+        assert_eq!(view.snapshots.contents_at_node(&view.nodes[&NodeId(4)]).expect(value).values, [value]);
     }
 }
 

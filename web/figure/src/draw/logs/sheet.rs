@@ -204,7 +204,7 @@ impl Sheet {
         let top = ((body_height - (pitch + strip) * rows) / 2.0).max(0.0);
         Self {
             table,
-            era: view.era(),
+            era: view.term_noun(),
             is_large,
             top,
             head,

@@ -58,7 +58,7 @@ pub(super) fn draw(
         shapes.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 8.0, 1)), stroke(SOFT, 1.8)));
     }
 
-    let display = view_model::entry(entry.borrowed());
+    let display = view_model::entry_display(entry.borrowed());
     let target = Selection::Entry(row.node, index);
     let [background, texts] = sheet.style().parts(value, stage(cell), (corner, size));
     let differs = sheet.table.divergence.conflict == Some(index) && cell.committed;

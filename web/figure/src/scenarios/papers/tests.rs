@@ -28,7 +28,7 @@ fn terms(run: &Run) -> Vec<String> {
 
 fn commands_of_n1(run: &Run) -> Vec<String> {
     let view = run.simulation().view();
-    view.nodes[&NodeId(1)].log.iter().map(|entry| view_model::entry(entry.borrowed()).label).collect()
+    view.nodes[&NodeId(1)].log.iter().map(|entry| view_model::entry_display(entry.borrowed()).label).collect()
 }
 
 #[test]
