@@ -108,7 +108,7 @@ impl Document {
     /// Returns a copy with `rule` enabled or disabled, or `None` if nothing changes or the protocol lacks the rule.
     pub fn with_rule(&self, rule: Rule, enable: bool) -> Option<Self> {
         let is_on = !self.disabled_rules().contains(&rule);
-        if !self.parsed()?.protocol.has(rule) || is_on == enable {
+        if !self.parsed()?.protocol.has_rule(rule) || is_on == enable {
             return None;
         }
         self.with_edit(&|scenario| {

@@ -148,7 +148,7 @@ impl Script {
     /// Estimates when the cluster has finished reacting to all steps and to an action at time `action_time`.
     pub(crate) fn settle_time(&self, action_time: Time) -> Time {
         let last_action = self.scenario.steps.last().map_or(action_time, |step| step.at.max(action_time));
-        let timeout_micros = if self.scenario.protocol.signs() { BFT_SETTLE_MICROS } else { SETTLE_MICROS };
+        let timeout_micros = if self.scenario.protocol.is_bft() { BFT_SETTLE_MICROS } else { SETTLE_MICROS };
         let settled = Time(last_action.0 + timeout_micros + SETTLE_HOPS * latency(&self.scenario).whole_micros());
         self.captions.last().map_or(settled, |(at, _)| settled.max(*at)).min(self.scenario.until)
     }
@@ -210,7 +210,7 @@ fn parse_with_overrides(text: &str, options: &Overrides) -> Result<(Scenario, bo
         let (_, value) = find_key("protocol")?;
         scenario::protocol(value.get_ref().as_str()?).ok()
     };
-    let is_byzantine = chosen_protocol.or_else(written_protocol).is_some_and(|protocol| protocol.signs());
+    let is_byzantine = chosen_protocol.or_else(written_protocol).is_some_and(|protocol| protocol.is_bft());
     let overridable_keys = [
         ("protocol", chosen_protocol.map(|protocol| format!("'{}'", protocol.name())), "'raft'"),
         ("nodes", options.nodes.map(|nodes| nodes.to_string()), if is_byzantine { "4" } else { "5" }),

@@ -104,7 +104,7 @@ fn to_command(request: Request, spelling: &Spelling, protocol: ProtocolName) -> 
         Request::Get(key_slot) | Request::StaleGet(key_slot) => Operation::Get { key: key(key_slot) },
         Request::GetWithRevision(key_slot) => Operation::Read { key: key(key_slot) },
     };
-    if matches!(request, Request::StaleGet(_)) && !protocol.signs() {
+    if matches!(request, Request::StaleGet(_)) && !protocol.is_bft() {
         return Command::Read { to: Some(NodeId(4)), consistency: ReadConsistency::Stale, query: operation.encode() };
     }
     Command::Propose { to: Some(NodeId(1)), operation: operation.encode() }
@@ -112,7 +112,7 @@ fn to_command(request: Request, spelling: &Spelling, protocol: ProtocolName) -> 
 
 /// Sends one request at a time, and isolates n4 after the first. Returns the outcomes, and the ranks in the summary.
 fn run_requests(protocol: ProtocolName, requests: &[Request], spelling: &Spelling) -> (Vec<Outcome>, Vec<usize>) {
-    let election = if protocol.signs() { "" } else { "step = [{ at = '1ms', timeout = 'n1' }]" };
+    let election = if protocol.is_bft() { "" } else { "step = [{ at = '1ms', timeout = 'n1' }]" };
     let toml = format!("protocol = '{}'\nnodes = 4\nuntil = '60s'\n{election}", protocol.name());
     let mut run = Run::new(&Scenario::from_toml(&toml).unwrap()).unwrap();
     run.set_recording(true);

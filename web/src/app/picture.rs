@@ -165,7 +165,7 @@ impl App {
         let selection = inspecting_player.and_then(|player| player.selection);
         let compared = inspecting_player.and_then(Player::compared);
         let on_action = on_action.clone();
-        if views != Views::Log && view_model::board_kind(&view).is_some() {
+        if views != Views::Log && view_model::board_name(&view).is_some() {
             let is_only_view = views == Views::Board;
             let fits_two_rows = is_only_view && self.viewport().fits_two_views();
             // Two rows of grids do not fit in half the stage, so scale down a single row instead.

@@ -119,7 +119,7 @@ pub fn render_controls(ControlsProps { view, committed, on_action }: &ControlsPr
             <div class="status">
                 <div class="segments" role="group" aria-label={words::PROTOCOL}>{ for protocol_buttons }</div>
                 <p data-testid="score">{ words::score_line(*committed, view.violations.len()) }</p>
-                <p class="aloud" role="status">{ if view.presentation().rotates { String::new() } else { words::leader_status(view) } }</p>
+                <p class="aloud" role="status">{ if view.presentation().rotates_leaders { String::new() } else { words::leader_status(view) } }</p>
             </div>
         </>
     }

@@ -136,7 +136,7 @@ fn main_rules_show_small_counterexamples() {
 
         // At the last caption, the picture shows two different values at one index.
         page.dispatch(Action::Search(SearchAction::Caption(pin.counterexample.captions.len() - 1)));
-        let conflict = view_model::conflict(&page.model.run().cursor.view).expect(name);
+        let conflict = view_model::first_conflict(&page.model.run().cursor.view).expect(name);
         assert!(conflict.sides.len() > 1, "{name}: {conflict:?}");
         assert!(conflict.sides[0].label != conflict.sides[1].label, "{name}: {conflict:?}");
         let texts = String::from_iter(pin.counterexample.captions.iter().map(|caption| caption.text.as_str()));

@@ -431,7 +431,7 @@ impl ChallengeScreen {
             && let Some(winner) = election.node
             && !view.is_bft()
         {
-            return Some(words::outcome_after_election(winner, view.era(), &text));
+            return Some(words::outcome_after_election(winner, view.term_noun(), &text));
         }
         Some(text)
     }

@@ -180,7 +180,7 @@ impl Model {
                 Action::Tool(Tool::Partition(small_sort::set([id]))),
             ));
         }
-        if capabilities.is_replayable && capabilities.crash && !view_model::attacks(view).is_empty() {
+        if capabilities.is_replayable && capabilities.crash && !view_model::available_attacks(view).is_empty() {
             let label = if node.is_byzantine { act::CHANGE_ATTACK } else { act::MAKE_BYZANTINE };
             items.push(action_item("menu-attacks", label, Action::Menu(MenuPage::Attacks)));
         }

@@ -22,7 +22,7 @@ pub fn attack_form(id: NodeId, state: Option<&AttackState>, view: &View, on_acti
         byzantine_voters.iter().flat_map(|voters| voters.nodes.iter().copied()).filter(|other| *other != id).collect();
     let start_attack = |nodes: Vec<NodeId>, name: &'static str| {
         let on_action = on_action.clone();
-        let victims = view_model::victims(view, name, &nodes);
+        let victims = view_model::possible_victims(view, name, &nodes);
         Callback::from(move |_: MouseEvent| {
             let checked_values = js::field::checked_values(&format!("[data-victims={name}]"));
             let against =
@@ -38,7 +38,7 @@ pub fn attack_form(id: NodeId, state: Option<&AttackState>, view: &View, on_acti
         let coalition: Vec<NodeId> = other_byzantine_nodes.iter().copied().chain([id]).collect();
         let is_active = state.is_some_and(|state| state.attacks.iter().any(|attack| attack == name));
         let description_id = format!("trick-{name}");
-        let victims = view_model::victims(view, name, &[id]);
+        let victims = view_model::possible_victims(view, name, &[id]);
         html! {
             // The key includes the node, so that the targets checked for one node do not carry over to another.
             <li key={format!("{id}-{name}")}>
@@ -60,7 +60,7 @@ pub fn attack_form(id: NodeId, state: Option<&AttackState>, view: &View, on_acti
     html! {
         <div class="attack-form" data-testid="attack-form">
             if let Some(byzantine_voters) = &byzantine_voters { <p class={classes!("quiet", byzantine_voters.too_many.then_some("bad"))} data-testid="liars">{ &byzantine_voters.text }</p> }
-            <ul>{ for view_model::attacks(view).into_iter().map(attack_row) }</ul>
+            <ul>{ for view_model::available_attacks(view).into_iter().map(attack_row) }</ul>
             <p class="quiet">{ act::ATTACK_HINT }</p>
         </div>
     }

@@ -47,7 +47,7 @@ pub fn node_table(NodesProps { view, selected, on_action }: &NodesProps) -> Html
         <details class="nodes" data-testid="all-nodes">
             <summary>{ words::NODES }</summary>
             <table aria-label={words::NODES} data-testid="node-table">
-                { memoized((columns, view.era()), column_headings) }
+                { memoized((columns, view.term_noun()), column_headings) }
                 { for view.nodes.iter().map(node_row) }
             </table>
             if columns.contains(&Column::Next) { <p class="quiet">{ words::progress_owner_note(leader) }</p> }

@@ -141,8 +141,8 @@ fn node_details(id: NodeId, props: &Props) -> Html {
     let members = props.view.members_at(node);
     let cluster_members = props.view.members();
     let rounds = props.insight.rounds.as_ref();
-    let verdict = view_model::verdict(&props.view, id);
-    let conflict = ring::find_conflict(&props.view).filter(|conflict| conflict.at(id).is_some());
+    let verdict = view_model::conviction_display(&props.view, id);
+    let conflict = ring::find_conflict(&props.view).filter(|conflict| conflict.side_of(id).is_some());
 
     html! {
         <>
@@ -151,17 +151,17 @@ fn node_details(id: NodeId, props: &Props) -> Html {
                 <p class="note" data-testid="silent">{ words::inspector::stale_node_warning(id, at) }</p>
             }
             <dl class="node-state" data-testid="node-state">{ for Column::of_node(&props.view).iter().map(|column| html! {
-                <div>{ definition_row(&words::debugger::column_heading(*column, props.view.era()), debugger::variable_value(*column, &props.view, id, None)) }</div>
+                <div>{ definition_row(&words::debugger::column_heading(*column, props.view.term_noun()), debugger::variable_value(*column, &props.view, id, None)) }</div>
             }) }</dl>
             if !status.progress.is_empty() { { progress_table(id, node, props) } }
             { explanations(props) }{ latest_steps(props) }
             <dl class="values">
                 if let Some(attack_state) = &props.insight.attack { { definition_row(inspect::ATTACKS, attack_rows(attack_state, props)) } }
                 if let Some(verdict) = verdict { { definition_row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::format_time(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
-                if let Some(threat) = view_model::threat(&props.view, node) { { definition_row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
+                if let Some(threat) = view_model::threat_display(&props.view, node) { { definition_row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
                 if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { definition_row(inspect::EPOCH, words::inspector::epoch_status(node.epoch(), props.view.epoch, is_up)) } }
                 { definition_row(inspect::MEMBERSHIP, view_model::member_status_label(props.view.member_status_in(id, &cluster_members))) }
-                { definition_row(inspect::MEMBERS, view_model::members(&members)) }
+                { definition_row(inspect::MEMBERS, view_model::membership_label(&members)) }
                 if let Some(rounds) = rounds { { definition_row(inspect::HEARTBEAT, words::inspector::heartbeat_status(rounds, props.view.at)) } }
                 if let Some(conflict) = conflict { { definition_row(inspect::CONFLICT, html! { <span class="bad" data-testid="differs">{ conflict.text }</span> }) } }
                 { definition_row(inspect::LOG, words::inspector::log_summary(node.log.len() as u64, node.base.index, status.commit, is_up)) }
@@ -184,7 +184,7 @@ fn node_details(id: NodeId, props: &Props) -> Html {
 
 /// Describes a Byzantine node's current attacks and when they began.
 fn attack_rows(attack_state: &AttackState, props: &Props) -> Html {
-    let catalogue = view_model::attacks(&props.view);
+    let catalogue = view_model::available_attacks(&props.view);
     let description = |command: &String| {
         let name = Attack::from_command(command).map(Attack::name);
         match catalogue.iter().find(|(attack, _)| Some(*attack) == name) {
@@ -196,7 +196,7 @@ fn attack_rows(attack_state: &AttackState, props: &Props) -> Html {
         <span data-testid="lies">
             <b>{ words::inspector::attack_period(attack_state.since, attack_state.at) }</b>
             { for attack_state.attacks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ description(name) }</span> }) }
-            <span class="quiet">{ words::inspector::attack_targets(&view_model::targeted(&props.view, &attack_state.attacks, &attack_state.against)) }</span>
+            <span class="quiet">{ words::inspector::attack_targets(&view_model::targeted_endpoints(&props.view, &attack_state.attacks, &attack_state.against)) }</span>
         </span>
     }
 }
@@ -285,7 +285,7 @@ fn message_details(id: RecordId, copy: u32, props: &Props) -> Html {
         };
         return html! { <><h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ explanations(props) }<p class="quiet" data-testid="not-on-its-way">{ text }</p></> };
     };
-    let display = view_model::message(&message.content);
+    let display = view_model::message_display(&message.content);
     html! {
         <>
             <h2>{ words::inspector::MESSAGE }{ close_button(props) }</h2>{ explanations(props) }
@@ -319,9 +319,9 @@ fn entry_details(node: NodeId, index: LogIndex, props: &Props) -> Html {
     html! {
         <>
             <h2>{ words::inspector::entry_title(index, node) }{ close_button(props) }</h2>{ explanations(props) }
-            <p class="title">{ view_model::entry(entry.borrowed()).text }</p>
+            <p class="title">{ view_model::entry_display(entry.borrowed()).text }</p>
             <dl class="values">
-                { definition_row(&words::inspector::era_label(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
+                { definition_row(&words::inspector::era_label(props.view.term_noun()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
                 { definition_row(inspect::STORED_ON, nodes_with_entry(&|_| true)) }
                 { definition_row(inspect::DURABLE_ON, nodes_with_entry(&|peer_view| peer_view.durable >= index)) }
                 { definition_row(inspect::COMMITTED_ON, nodes_with_entry(&|peer_view| peer_view.status.commit >= index)) }

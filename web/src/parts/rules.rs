@@ -34,7 +34,7 @@ pub struct Switches {
 
 impl Switches {
     fn protocol_has_rule(&self, rule: Rule) -> bool {
-        self.scenario.parsed().is_some_and(|scenario| scenario.protocol.has(rule))
+        self.scenario.parsed().is_some_and(|scenario| scenario.protocol.has_rule(rule))
     }
 
     fn search_button(&self, text: &'static str, test_id: &'static str, action: SearchAction) -> Html {

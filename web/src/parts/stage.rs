@@ -254,7 +254,7 @@ fn background_layer(props: &StaticLayerProps) -> Html {
 
 fn node_layer(StaticLayerProps { cluster, view, selection, tool, on_action, .. }: &StaticLayerProps) -> Html {
     let shapes = |chosen| {
-        cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::era_tooltip_ids(view.era())) })
+        cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::era_tooltip_ids(view.term_noun())) })
     };
     match tool {
         Tool::Partition(chosen) => partition_canvas(shapes(chosen.iter().copied().collect()), on_action),
@@ -267,7 +267,7 @@ fn traffic_layers(props: &Props, cluster: &ClusterPicture, overlay: &[Shape]) ->
     let Props { view, recent, time, linger, pace, selection, .. } = props;
     let frame =
         TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, fade_duration: *linger, selection: *selection };
-    let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.by, strength));
+    let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.nodes, strength));
     let highlights = match &props.compared {
         Some(compared) => cluster.compared_nodes(compared),
         None => Vec::from_iter(quorum),
@@ -308,10 +308,10 @@ fn commit_notice(props: &Props, cluster: &ClusterPicture) -> Option<Shape> {
         .values()
         .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
     let caption = match entry {
-        Some(entry) if details.entries => words::commit_notice(&view_model::entry(entry.borrowed()).label),
-        Some(_) | None => view.decided_caption(index),
+        Some(entry) if details.entries => words::commit_notice(&view_model::entry_display(entry.borrowed()).label),
+        Some(_) | None => view.commit_caption(index),
     };
-    cluster.commit_notice([&caption, &recent.support.words], &recent.support.by, strength)
+    cluster.commit_notice([&caption, &recent.support.text], &recent.support.nodes, strength)
 }
 
 #[derive(PartialEq)]
@@ -348,7 +348,7 @@ fn render_legend(
     if *is_ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         symbols.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }
-    if *is_ring && view.nodes.values().any(|node| view_model::threat(view, node).is_some()) {
+    if *is_ring && view.nodes.values().any(|node| view_model::threat_display(view, node).is_some()) {
         symbols.push((Shape::placed(Point::default(), 1.5, node::meter(2)), words::THREAT));
     }
     if *is_ring && !view.tabs.roster.tabs.is_empty() {

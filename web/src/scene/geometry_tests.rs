@@ -294,7 +294,7 @@ fn round_and_lane_labels_are_never_obscured() {
         for at in key_moments(&script, timeline.marks().iter().map(|mark| mark.at)) {
             let time = Micros::from(at);
             let span = window(Micros::from(at), Micros(120_000.0), Micros::ZERO);
-            chart = charts.follow(&timeline, at).unwrap_or(chart);
+            chart = charts.chart_if_changed(&timeline, at).unwrap_or(chart);
             let time_lanes = timeline.lanes(Time(span.0.whole_micros()), Time(span.1.whole_micros()));
             let new_flaws = lanes_flaws(timeline.view_at(timeline.position_at(at)), &chart, (&time_lanes, span), time);
             flaws.extend(new_flaws.iter().map(|flaw| format!("{name} at {}us, {flaw}", at.0)));

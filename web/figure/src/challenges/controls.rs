@@ -72,7 +72,7 @@ impl Challenge {
             return self.label(next_move);
         };
         let verb = self.label(&Move::new(next_move.kind, Vec::new()));
-        format!("{verb} {} {}→{}", view_model::message(&message.content).name, message.from, message.to)
+        format!("{verb} {} {}→{}", view_model::message_display(&message.content).name, message.from, message.to)
     }
 
     /// Returns every move that is possible after `moves` have led to `view`. The cost is exponential in the number of

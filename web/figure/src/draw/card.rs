@@ -74,14 +74,14 @@ pub(super) fn draw_messages(view: &View, layout: &Layout, routes: &Routes, detai
             continue;
         }
         let Some(lane) = routes.between(layout, message.from, message.to) else { continue };
-        let display = view_model::message(&message.content);
+        let display = view_model::message_display(&message.content);
         let label = view_model::message_label(view, message, &display);
         if details.heartbeats || !label.name.is_empty() {
             messages.push(InFlight { key: *key, message, lane, display, label });
         }
     }
 
-    let tags = VoteTags::at(view);
+    let tags = VoteTags::from_view(view);
     // The names of a broadcast's copies would overlap, so only the outermost copy has one.
     let mut cards = Vec::new();
     for in_flight in &messages {
@@ -163,7 +163,7 @@ fn draw_card(
         Shape::text(Point::new(0.0, y), caption_font.fit(text, font_size * MAX_TEXT_WIDTH * 1.5), caption_font)
             .class("message-name")
     };
-    let style = CellStyle { term_word: details.terms.then(|| view.era()), font_size };
+    let style = CellStyle { term_word: details.terms.then(|| view.term_noun()), font_size };
     if display.snapshot.is_some() {
         let (block, size) = draw_snapshot(view, message, display, style);
         let mut shapes = vec![block];

@@ -112,7 +112,7 @@ fn draw_round_labels(rounds: &[Round], layout: &LanesLayout) -> Vec<Shape> {
 /// Adds the names of messages to `shapes`, wherever they cover none of those. A broadcast has one name, and a heartbeat
 /// has none.
 fn add_message_names(flights: &[Flight], layout: &LanesLayout, shapes: &mut Vec<Shape>) {
-    let tags = VoteTags::of(flights.iter().map(|flight| &flight.display));
+    let tags = VoteTags::from_messages(flights.iter().map(|flight| &flight.display));
     let mut occupied: Vec<Bounds> = shapes.chunks(1).filter_map(bounding_box).collect();
     let mut last_named = None;
     for flight in flights.iter().filter(|flight| !flight.display.letter.is_empty()) {
@@ -152,7 +152,7 @@ fn add_message_names(flights: &[Flight], layout: &LanesLayout, shapes: &mut Vec<
 fn short_name(display: &MessageDisplay) -> &str {
     if display.kind == MessageKind::ClientRequest {
         "request"
-    } else if display.kind == MessageKind::ClientAnswer {
+    } else if display.kind == MessageKind::ClientResponse {
         "response"
     } else if display.kind == MessageKind::PROMISE && display.glyph == Some(Glyph::Minus) {
         "rejection"

@@ -50,7 +50,7 @@ pub(super) struct LogTailRows {
 
 impl LogTailRows {
     pub fn new(view: &View, details: Details) -> Self {
-        let term_word = details.terms.then(|| view.era());
+        let term_word = details.terms.then(|| view.term_noun());
         let mut tails = Vec::new();
         let mut column_widths = Vec::new();
         // Long labels leave space for fewer columns.
@@ -86,7 +86,7 @@ impl LogTailRows {
 
         let mut rows = Vec::new();
         for ((id, slots), node) in tails.into_iter().zip(view.nodes.values()) {
-            rows.push(LogTail { node: id, slots, snapshot: view.snapshots.of_node(node).cloned() });
+            rows.push(LogTail { node: id, slots, snapshot: view.snapshots.contents_at_node(node).cloned() });
         }
         Self { rows, column_widths, term_word, conflict, highlighted, lagging }
     }

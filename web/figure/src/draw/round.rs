@@ -58,7 +58,7 @@ pub fn state_layer(view: &View, chart: &Chart, layout: &RoundLayout, selection: 
 /// Draws the columns, the lanes, and a faint arrow for every message.
 #[must_use]
 pub fn static_layer(chart: &Chart, layout: &RoundLayout, selection: Option<Selection>) -> Vec<Shape> {
-    let vote_tags = VoteTags::of(chart.flights().map(|flight| &flight.display));
+    let vote_tags = VoteTags::from_messages(chart.flights().map(|flight| &flight.display));
     let mut background = Vec::new();
     let mut arrows = Vec::new();
     if chart.columns.is_empty() {
@@ -93,7 +93,7 @@ pub fn static_layer(chart: &Chart, layout: &RoundLayout, selection: Option<Selec
 /// Emphasizes the messages whose votes a rule has counted.
 #[must_use]
 pub fn counted_votes(chart: &Chart, layout: &RoundLayout, compared: &Compared) -> Vec<Shape> {
-    let vote_tags = VoteTags::of(chart.flights().map(|flight| &flight.display));
+    let vote_tags = VoteTags::from_messages(chart.flights().map(|flight| &flight.display));
     let mut shapes = Vec::new();
     for (index, column) in layout.columns(chart) {
         let is_phase = column.phase.replace('-', " ") == compared.phase.replace('-', " ");
@@ -302,7 +302,7 @@ fn message_count(layout: &RoundLayout, index: usize, sent: usize, lost: usize) -
 /// Draws the title, each message's progress at `time`, and the message count below each phase.
 #[must_use]
 pub fn progress_layer(chart: &Chart, layout: &RoundLayout, time: Micros, pace: Pace) -> Vec<Shape> {
-    let vote_tags = VoteTags::of(chart.flights().map(|flight| &flight.display));
+    let vote_tags = VoteTags::from_messages(chart.flights().map(|flight| &flight.display));
     let mut shapes = Vec::new();
     let mut travelling = Strokes::default();
     let mut has_conflict = false;

@@ -74,7 +74,7 @@ fn joined_texts(shapes: &[Shape], id: &str) -> String {
 
 fn round_at(timeline: &mut Timeline, ms: u64, (width, height): (f64, f64)) -> Vec<Shape> {
     let at = Time(ms * 1_000);
-    let chart = Charts::default().follow(timeline, at).unwrap_or_default();
+    let chart = Charts::default().chart_if_changed(timeline, at).unwrap_or_default();
     let view = timeline.view_at(timeline.position_at(at));
     round::draw(view, &chart, Size { width, height }, 0.0, Micros::from(at), Pace::Smooth)
 }
@@ -161,7 +161,7 @@ fn duelling_proposers_show_promises_and_rejections() {
         let mut kinds = view
             .messages
             .values()
-            .map(|message| quorumscope_lab::presentation::view_model::message(&message.content).kind);
+            .map(|message| quorumscope_lab::presentation::view_model::message_display(&message.content).kind);
         assert!(kinds.any(|kind| super::wording::kind(view, kind) == legend), "{legend} at {ms} ms");
     }
 }

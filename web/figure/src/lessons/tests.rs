@@ -61,10 +61,10 @@ fn lessons_keep_the_papers_timing() {
         Rule::HotStuffSkipFaultyLeader,
     ];
     let event_lines = |lesson: &Lesson| Vec::from_iter(lesson.check().map(|page| page.lines));
-    for lesson in all().filter(|lesson| lesson.slides[0].scenario.protocol.signs()) {
+    for lesson in all().filter(|lesson| lesson.slides[0].scenario.protocol.is_bft()) {
         let mut without_extensions = Lesson::read(&lesson.file.text).expect("a valid lesson");
         for Slide { scenario, .. } in &mut without_extensions.slides {
-            scenario.rules_off.extend(extensions.iter().filter(|rule| scenario.protocol.has(**rule)));
+            scenario.rules_off.extend(extensions.iter().filter(|rule| scenario.protocol.has_rule(**rule)));
         }
         assert_eq!(event_lines(&lesson), event_lines(&without_extensions), "{:?}", lesson.id());
     }

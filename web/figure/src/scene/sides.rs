@@ -57,7 +57,7 @@ pub fn check_quorum(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck
     let nodes = || side.iter().filter_map(|id| view.nodes.get(id));
     let rank = |node: &&NodeView| {
         let is_up = node.liveness == Liveness::Up;
-        let led_term = if is_up && view.leads(node) { Some(node.status.term) } else { None };
+        let led_term = if is_up && view.is_leader(node) { Some(node.status.term) } else { None };
         let last_log_term = node.term_at(node.last_index());
         (is_up, led_term, last_log_term, node.last_index())
     };
@@ -65,7 +65,7 @@ pub fn check_quorum(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck
 
     let can_vote = |id: &&NodeId| {
         side.contains(id)
-            && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.abstains(node))
+            && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.is_abstaining(node))
     };
     let available_votes = |voters: &[NodeId]| voters.iter().filter(can_vote).count() as u32;
     let needed_votes = |voters: &[NodeId], weakened: bool| {

@@ -147,7 +147,7 @@ fn build_row(
     }
     let snapshot = node.snapshot.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
     let is_leader =
-        node.liveness == Liveness::Up && view.leads(node) && view.role_display(node).ring == RingStyle::Crowned;
+        node.liveness == Liveness::Up && view.is_leader(node) && view.role_display(node).ring == RingStyle::Crowned;
     Row {
         node: id,
         is_running: is_running(node),
@@ -157,7 +157,7 @@ fn build_row(
         compacted_columns: compacted_count as u64,
         base_index: node.base.index,
         snapshot,
-        contents: view.snapshots.of_node(node).cloned(),
+        contents: view.snapshots.contents_at_node(node).cloned(),
         retained_columns: log_columns.iter().filter(|column| column.last() <= snapshot).count() as u64,
         incoming_snapshot: transfer.and_then(|transfer| incoming_snapshot(transfer, node, log_columns)),
         cells,

@@ -39,7 +39,7 @@ impl Announcements {
 
     /// Announces the leaders that have stepped down and the entries that were replaced between two views.
     pub fn observe(&mut self, old_view: &View, new_view: &View) {
-        if new_view.presentation().rotates {
+        if new_view.presentation().rotates_leaders {
             return;
         }
         let node_changes =
@@ -80,7 +80,7 @@ fn replaced_entry(id: NodeId, old_node: &NodeView, new_node: &NodeView, view: &V
         // A snapshot can replace an entry too.
         let term = new_node.entry(index).map(|entry| entry.term).or_else(|| view.decided.get(&index).copied());
         if term.is_some_and(|term| term != entry.term) {
-            return Some(words::entry_replaced(id, &view_model::entry(entry.borrowed()).label, entry.term));
+            return Some(words::entry_replaced(id, &view_model::entry_display(entry.borrowed()).label, entry.term));
         }
     }
     None
@@ -132,7 +132,7 @@ pub fn describe(view: &View, announcements: &Announcements) -> String {
     let deposed = view.nodes.iter().find(|(id, node)| **id != leader && is_leader(node));
     if let Some((old_leader, _)) = deposed
         && let Some(new_leader) = view.nodes.get(&leader)
-        && !view.presentation().rotates
+        && !view.presentation().rotates_leaders
     {
         return words::two_leaders(view, *old_leader, leader, new_leader.status.term);
     }

@@ -102,7 +102,7 @@ fn sends_episode_message(record: &Record, episode: &EpisodeKind, unrelated_deliv
         let is_client_message = matches!(record.body, Body::RequestSent { .. } | Body::ResponseSent { .. });
         return is_client_message && matches!(episode, EpisodeKind::Request(Some(_)));
     };
-    let kind = view_model::peer(message).kind;
+    let kind = view_model::peer_message_display(message).kind;
     if kind == MessageKind::AppendReply && record.cause == unrelated_delivery {
         // The reply to a heartbeat.
         return false;
@@ -110,7 +110,7 @@ fn sends_episode_message(record: &Record, episode: &EpisodeKind, unrelated_deliv
 
     match episode {
         EpisodeKind::Snapshot(_) => matches!(kind, MessageKind::Snapshot | MessageKind::SnapshotReply),
-        EpisodeKind::LeaderChange(_) => !matches!(kind, MessageKind::Question | MessageKind::Forwarded),
-        EpisodeKind::Request(_) => !matches!(kind, MessageKind::Question | MessageKind::Heartbeat),
+        EpisodeKind::LeaderChange(_) => !matches!(kind, MessageKind::Query | MessageKind::Forwarded),
+        EpisodeKind::Request(_) => !matches!(kind, MessageKind::Query | MessageKind::Heartbeat),
     }
 }

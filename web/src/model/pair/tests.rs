@@ -398,7 +398,7 @@ fn built_in_scenarios_translate_or_give_reason() {
             match translate::translate(&original, protocol) {
                 Ok(translated) => {
                     assert!(
-                        !has_byzantine_step || protocol.signs(),
+                        !has_byzantine_step || protocol.is_bft(),
                         "{}: a Byzantine node is never dropped",
                         built_in.id
                     );

@@ -48,13 +48,13 @@ fn snapshots_and_tails_match_run() {
             if let Body::Departed { message, .. } = record.body
                 && let Some(message) = view.messages.get(&(message, 0))
             {
-                let display = view_model::message(&message.content);
+                let display = view_model::message_display(&message.content);
                 assert_eq!(carried_snapshot(&view, message, &display).1.is_some(), display.snapshot.is_some());
                 chunk_count += usize::from(display.snapshot.is_some());
             }
 
             let Body::WriteBegan(write) = &record.body else { continue };
-            writes.extend(write.append.iter().map(|entry| (entry.index, view_model::entry(entry).label)));
+            writes.extend(write.append.iter().map(|entry| (entry.index, view_model::entry_display(entry).label)));
             let Some(snapshot) = &write.snapshot else { continue };
             digests.push(snapshot.meta.digest);
             for (id, slots) in view_model::log_tails(&view, 3) {
@@ -64,7 +64,7 @@ fn snapshots_and_tails_match_run() {
                 let covered_writes =
                     writes.iter().filter(|(index, label)| *index <= meta.index && label.starts_with("x="));
                 let latest_write = covered_writes.max().map(|(_, label)| label.clone());
-                let shown_values = view.snapshots.of_node(node).map(|contents| contents.values.clone());
+                let shown_values = view.snapshots.contents_at_node(node).map(|contents| contents.values.clone());
                 assert_eq!(shown_values, Some(Vec::from_iter(latest_write)), "{protocol:?}: {id} at {:?}", meta.index);
             }
         }
@@ -103,7 +103,7 @@ fn edge_snapshot_shows_only_subscribed_keys() {
     let mut timeline = run_timeline(include_str!("../../../../../scenarios/edge.toml"), 6_000);
     for (ms, value) in [(1_900, "cart/1=apple"), (6_000, "user=bob")] {
         let view = timeline.view_at(timeline.position_at(Time(ms * 1_000)));
-        assert_eq!(view.snapshots.of_node(&view.nodes[&NodeId(4)]).expect(value).values, [value]);
+        assert_eq!(view.snapshots.contents_at_node(&view.nodes[&NodeId(4)]).expect(value).values, [value]);
     }
 }
 

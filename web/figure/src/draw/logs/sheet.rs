@@ -207,7 +207,7 @@ impl Sheet {
         let top = ((body_height - (row_pitch + strip_height) * row_count) / 2.0).max(0.0);
         Self {
             table,
-            term_word: view.era(),
+            term_word: view.term_noun(),
             is_large,
             top,
             header_height,
