@@ -161,7 +161,7 @@ fn explore(search: &mut Search, arguments: &Arguments, started: Instant) -> Stop
         }
         let stats = search.stats();
         bar.set_position(stats.states);
-        bar.set_message(format!("depth {}, {} queued, {} MB", stats.depth, stats.waiting, stats.bytes >> 20));
+        bar.set_message(format!("depth {}, {} queued, {} MB", stats.depth, stats.queued, stats.bytes >> 20));
         if arguments.max_states.is_some_and(|max_states| stats.states >= max_states) {
             break StopReason::States;
         }

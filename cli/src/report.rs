@@ -150,7 +150,7 @@ pub fn page(text: &str) -> Result<String, String> {
 
 /// Returns a link that opens the scenario in the page at time `cursor`.
 pub fn link(page: &str, scenario: &Scenario, cursor: Time, digest: Option<Digest>) -> String {
-    let link = ShareLink { cursor, digest, ..ShareLink::to(scenario.clone()) };
+    let link = ShareLink { cursor, digest, ..ShareLink::new(scenario.clone()) };
     let page = page.trim_end_matches('#');
     format!("{page}{}", share::encode(&link))
 }

@@ -79,7 +79,7 @@ fn read(path: &Path, mut on_record: impl FnMut(Record)) -> Result<Summary, Failu
         if length == 0 {
             return reader.finish().map_err(reject);
         }
-        if let Some(record) = reader.line(&line).map_err(reject)? {
+        if let Some(record) = reader.read_line(&line).map_err(reject)? {
             on_record(record);
         }
     }

@@ -93,16 +93,16 @@ impl Keys {
     }
 
     fn ed25519_signer(&self, identity: Identity) -> Ed25519Signer {
-        Ed25519Signer::new(identity, self.secret(identity))
+        Ed25519Signer::new(identity, self.derive_secret(identity))
     }
 
     fn siphash_key(&self, identity: Identity) -> Secret {
-        let secret = self.secret(identity);
-        let (half, _) = secret.split_first_chunk().expect("the array has at least 16 bytes");
-        Secret(*half)
+        let secret = self.derive_secret(identity);
+        let (first_half, _) = secret.split_first_chunk().expect("the array has at least 16 bytes");
+        Secret(*first_half)
     }
 
-    fn secret(&self, identity: Identity) -> [u8; 32] {
+    fn derive_secret(&self, identity: Identity) -> [u8; 32] {
         let mut hasher = Hasher256::new();
         hasher.update(b"quorumscope laboratory key").number(self.seed).number(self.scheme as u64);
         hasher.update(&identity.bytes()).finish().0
@@ -161,12 +161,12 @@ pub struct CheapVerifier {
 }
 
 impl Verifier for CheapVerifier {
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
-        for claim in claims {
-            let secret = self.secrets.get(&claim.by);
-            let is_valid = secret.is_some_and(|secret| secret.sign(claim.by, &claim.statement) == claim.signature);
+    fn verify(&self, checks: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        for check in checks {
+            let secret = self.secrets.get(&check.by);
+            let is_valid = secret.is_some_and(|secret| secret.sign(check.by, &check.statement) == check.signature);
             if !is_valid {
-                return Err(InvalidSignature { by: claim.by });
+                return Err(InvalidSignature { by: check.by });
             }
         }
         Ok(())
@@ -179,6 +179,8 @@ mod tests {
 
     use super::*;
 
+    const SEED: u64 = 7;
+    const STATEMENT_NUMBER: u64 = 5;
     const SCHEMES: [Scheme; 2] = [Scheme::Real, Scheme::Cheap];
     const DOMAIN: Domain = Domain { cluster: 1, configuration: 1, instance: 1, family: Family::Hybrid };
     const NODE: Identity = Identity::Node(NodeId(1));
@@ -188,7 +190,7 @@ mod tests {
         Statement::new(&DOMAIN, 1).number(number)
     }
 
-    fn claim(keys: Keys, by: Identity, number: u64) -> SignatureCheck {
+    fn signature_check(keys: Keys, by: Identity, number: u64) -> SignatureCheck {
         SignatureCheck::new(&*keys.signer(by), statement(number))
     }
 
@@ -199,26 +201,36 @@ mod tests {
     #[test]
     fn signature_verifies_only_with_same_seed() {
         for scheme in SCHEMES {
-            let claims = [NODE, CLIENT, NODE].map(|by| claim(Keys::new(7, scheme), by, 5));
-            assert_eq!(claims[0], claims[2]);
-            assert_eq!(verifier(Keys::new(7, scheme)).verify(&claims), Ok(()));
-            let other = verifier(Keys::new(8, scheme));
-            assert_eq!(other.verify(&claims), Err(InvalidSignature { by: NODE }));
+            let checks = [NODE, CLIENT, NODE].map(|by| signature_check(Keys::new(SEED, scheme), by, STATEMENT_NUMBER));
+            assert_eq!(checks[0], checks[2]);
+            assert_eq!(verifier(Keys::new(SEED, scheme)).verify(&checks), Ok(()));
+            let other_verifier = verifier(Keys::new(SEED + 1, scheme));
+            assert_eq!(other_verifier.verify(&checks), Err(InvalidSignature { by: NODE }));
         }
     }
 
     #[test]
     fn signature_rejects_wrong_signer_statement_or_bits() {
         for scheme in SCHEMES {
-            let keys = Keys::new(7, scheme);
+            let keys = Keys::new(SEED, scheme);
             let verifier = verifier(keys);
-            let honest = claim(keys, NODE, 5);
+            let honest = signature_check(keys, NODE, STATEMENT_NUMBER);
             for by in [CLIENT, Identity::Node(NodeId(2)), Identity::Node(NodeId(3)), Identity::Client(ClientId(2))] {
-                let stolen = SignatureCheck { by, ..honest.clone() };
-                assert_eq!(verifier.verify(&[honest.clone(), stolen]), Err(InvalidSignature { by }), "{scheme:?}");
+                let wrong_signer = SignatureCheck { by, ..honest.clone() };
+                assert_eq!(
+                    verifier.verify(&[honest.clone(), wrong_signer]),
+                    Err(InvalidSignature { by }),
+                    "{scheme:?}"
+                );
             }
-            let moved = SignatureCheck { statement: statement(6), ..honest.clone() };
-            assert_eq!(verifier.verify(&[honest.clone(), moved]), Err(InvalidSignature { by: NODE }), "{scheme:?}");
+
+            let wrong_statement = SignatureCheck { statement: statement(STATEMENT_NUMBER + 1), ..honest.clone() };
+            assert_eq!(
+                verifier.verify(&[honest.clone(), wrong_statement]),
+                Err(InvalidSignature { by: NODE }),
+                "{scheme:?}"
+            );
+
             for bit in 0..512 {
                 let mut flipped = honest.clone();
                 flipped.signature.0[bit / 8] ^= 1 << (bit % 8);
@@ -229,9 +241,15 @@ mod tests {
 
     #[test]
     fn verifier_rejects_signatures_of_other_scheme() {
-        let [real, cheap] = SCHEMES.map(|scheme| Keys::new(7, scheme));
-        assert_eq!(verifier(real).verify(&[claim(cheap, NODE, 5)]), Err(InvalidSignature { by: NODE }));
-        assert_eq!(verifier(cheap).verify(&[claim(real, NODE, 5)]), Err(InvalidSignature { by: NODE }));
+        let [real, cheap] = SCHEMES.map(|scheme| Keys::new(SEED, scheme));
+        assert_eq!(
+            verifier(real).verify(&[signature_check(cheap, NODE, STATEMENT_NUMBER)]),
+            Err(InvalidSignature { by: NODE })
+        );
+        assert_eq!(
+            verifier(cheap).verify(&[signature_check(real, NODE, STATEMENT_NUMBER)]),
+            Err(InvalidSignature { by: NODE })
+        );
     }
 
     #[test]
@@ -253,11 +271,11 @@ mod tests {
     /// `wasm/tests/node/keys.rs` checks the same golden file in wasm.
     #[test]
     fn signatures_match_golden_file() {
-        let signed = SCHEMES.map(|scheme| {
-            let signature = claim(Keys::new(7, scheme), NODE, 5).signature;
+        let actual = SCHEMES.map(|scheme| {
+            let signature = signature_check(Keys::new(SEED, scheme), NODE, STATEMENT_NUMBER).signature;
             format!("{scheme:?} {}", serde_json::to_value(signature).expect("text").as_str().expect("text"))
         });
         let golden: Vec<_> = include_str!("../../tests/golden/signatures.txt").lines().skip(1).collect();
-        assert_eq!(signed[..], golden[..]);
+        assert_eq!(actual[..], golden[..]);
     }
 }

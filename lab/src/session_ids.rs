@@ -13,16 +13,16 @@ use quorumscope_core::types::ClientId;
 pub(crate) const STRIDE: u64 = 1_000;
 
 /// The IDs of sessions wrap around here, below those of tabs, the operator and the nodes.
-const END: u64 = 1_000 * STRIDE;
+const SESSION_ID_LIMIT: u64 = 1_000 * STRIDE;
 
 /// Returns the client ID of the session after that of `client`.
-pub(crate) fn next(client: ClientId) -> ClientId {
-    ClientId((client.0 + STRIDE) % END)
+pub(crate) fn next_session_id(client: ClientId) -> ClientId {
+    ClientId((client.0 + STRIDE) % SESSION_ID_LIMIT)
 }
 
 /// Returns the simulated client that uses this ID. Any other client owns its ID.
 pub(crate) fn owner(client: ClientId) -> ClientId {
-    if client.0 < END { ClientId(client.0 % STRIDE) } else { client }
+    if client.0 < SESSION_ID_LIMIT { ClientId(client.0 % STRIDE) } else { client }
 }
 
 /// Verifies the requests of each session with the key of its owner.
@@ -30,13 +30,14 @@ pub(crate) fn owner(client: ClientId) -> ClientId {
 pub(crate) struct OwnerVerifier(pub(crate) Arc<dyn Verifier>);
 
 impl Verifier for OwnerVerifier {
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
-        for claim in claims {
-            let by = match claim.by {
+    fn verify(&self, checks: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        for check in checks {
+            let signer = match check.by {
                 Identity::Client(client) => Identity::Client(owner(client)),
-                Identity::Node(_) => claim.by,
+                Identity::Node(_) => check.by,
             };
-            self.0.verify(&[SignatureCheck { by, ..claim.clone() }]).map_err(|_| InvalidSignature { by: claim.by })?;
+            let owner_check = SignatureCheck { by: signer, ..check.clone() };
+            self.0.verify(&[owner_check]).map_err(|_| InvalidSignature { by: check.by })?;
         }
         Ok(())
     }

@@ -191,7 +191,7 @@ impl Simulation {
     #[wasm_bindgen(unchecked_return_type = "Expectation[]")]
     pub fn expectations(&self) -> JsValue {
         let now = self.run.simulation().now();
-        let step_failure = self.run.error().map(|error| ExpectationResult::of_error(error, now));
+        let step_failure = self.run.error().map(|error| ExpectationResult::from_step_error(error, now));
         let results = self.run.expectations().iter().chain(&step_failure);
         convert::object(&results.map(ExpectationShape::from).collect::<Vec<_>>())
     }
@@ -248,7 +248,7 @@ impl Simulation {
         share::encode(&share::ShareLink {
             cursor: simulation.now(),
             digest: self.run.finished().then(|| simulation.digest()),
-            ..share::ShareLink::to(self.run.scenario().clone())
+            ..share::ShareLink::new(self.run.scenario().clone())
         })
     }
 }

@@ -237,7 +237,7 @@ fn read_share_link(fragment: &str) -> Result<(LinkContent, bool), String> {
     let content = LinkContent {
         debugger: debugger.into(),
         breakpoint: None,
-        other_engine: link.is_of_another_engine(),
+        other_engine: link.is_from_other_engine(),
         cursor: Some(CursorPosition { time: Micros::from(link.cursor), position: link.position }),
         views: Views::named(views.trim_end_matches(LECTURE_LAYOUT)),
         pair,

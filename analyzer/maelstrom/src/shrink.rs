@@ -42,8 +42,8 @@ impl<F: FnMut(&Scenario) -> Trial> Search<F> {
             self.try_candidate(Scenario { outage: Vec::new(), ..self.best.clone() })?;
         }
 
-        let mut bisection = Bisection::of(self.best.steps.len());
-        while let Some(part) = bisection.next(self.best.steps.len()) {
+        let mut bisection = Bisection::new(self.best.steps.len());
+        while let Some(part) = bisection.next_part(self.best.steps.len()) {
             // Group steps by kind, because a failure often needs no losses at all, or only a few requests.
             let mut indexes: Vec<usize> = (0..self.best.steps.len()).collect();
             indexes.sort_by_key(|index| sort_rank(&self.best.steps[*index]));
@@ -56,7 +56,7 @@ impl<F: FnMut(&Scenario) -> Trial> Search<F> {
             if self.try_candidate(candidate)? {
                 self.truncate_after_failure()?;
             } else {
-                bisection.keep();
+                bisection.keep_part();
             }
         }
         Some(self.best.steps.len() < initial_len)

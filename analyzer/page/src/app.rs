@@ -141,6 +141,6 @@ fn laboratory_link(analysis: &Analysis, at: Timestamp) -> Result<(String, String
     let toml = quorumscope_analysis::import::what_if(analysis, at).map_err(|error| error.to_string())?;
     let scenario = Scenario::from_toml(&toml).map_err(|error| error.to_string())?;
     let description = scenario.about.clone();
-    let fragment = share::encode(&ShareLink::to(scenario));
+    let fragment = share::encode(&ShareLink::new(scenario));
     Ok((format!("index.html{fragment}"), description))
 }

@@ -155,7 +155,7 @@ pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
         Some(profile) if profile.is_sustained() && settings != raft::Profile::Lan => {
             return Err(format!("--faults {} chooses its own links and timeouts; remove --profile", profile.name()));
         }
-        Some(profile) => profile.plan().paced(settings),
+        Some(profile) => profile.plan().scaled_to(settings),
         None if settings == raft::Profile::Lan => targeted_search::plan_for(&rules_off),
         None => return Err("--profile: a targeted search uses its own settings; also pass --faults".into()),
     };

@@ -67,7 +67,7 @@ impl TraceWriter {
     }
 
     fn push(&mut self, record: &Record) -> Result<(), Failure> {
-        let line = self.encoder.line(record);
+        let line = self.encoder.encode_line(record);
         self.lines.write_all(line.as_bytes()).map_err(|error| buffering_failure(&self.path, self.is_special, &error))
     }
 

@@ -335,7 +335,7 @@ fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, p
         expectation.sentence = sentence;
     }
     if let Some(error) = run.error() {
-        expectations.push((&ExpectationResult::of_error(error, simulation.now())).into());
+        expectations.push((&ExpectationResult::from_step_error(error, simulation.now())).into());
     }
     let scenario = run.scenario();
     let cursor = violations.first().map_or(Time(0), |violation| violation.at);

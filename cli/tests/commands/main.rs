@@ -420,7 +420,7 @@ fn explore_failure_replays_from_link_and_command() {
     let outcome = quorumscope_lab::explore::explore(&link.scenario).expect("valid scenario");
     assert!(outcome.violates(property));
     assert_eq!(Some(outcome.digest), link.digest);
-    assert_eq!(Some(link.cursor), outcome.first().map(|finding| finding.at));
+    assert_eq!(Some(link.cursor), outcome.first_violation().map(|finding| finding.at));
 
     let command = failure["command"].as_str().expect("a command");
     let arguments: Vec<&str> = command.split(' ').skip(1).collect();

@@ -81,7 +81,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         application.is_signed = is_signed;
         let checker = SharedChecker::new(Checker::new(application));
         link_driver();
-        let run = Run::by(|setup| Simulation::with_factory(setup, Some(checker.factory())), &scenario)
+        let run = Run::with_simulation(|setup| Simulation::with_factory(setup, Some(checker.factory())), &scenario)
             .map_err(|error| error.to_string())?;
         Ok(Self { run, checker, rollout, commands })
     }

@@ -63,7 +63,7 @@ fn checker_detects_framing_without_signature_checks() {
             simulation.set_verifier(Arc::new(AcceptAll));
             Ok(simulation)
         };
-        let mut run = Run::by(deceived, &scenario).expect("valid scenario");
+        let mut run = Run::with_simulation(deceived, &scenario).expect("valid scenario");
         run.run_to_end();
         let violations = run.simulation().violations();
         let Some(violation) = violations.iter().find(|violation| violation.property == NO_HONEST_CONVICTED) else {

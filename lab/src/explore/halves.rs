@@ -5,31 +5,31 @@ use core::ops::Range;
 /// Walks over a list in halves, then in quarters, and so on down to single items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bisection {
-    start: usize,
-    length: usize,
+    part_start: usize,
+    part_length: usize,
 }
 
 impl Bisection {
     /// Starts with the whole list as the first part.
     #[must_use]
-    pub fn of(items: usize) -> Self {
-        Self { start: 0, length: items }
+    pub fn new(item_count: usize) -> Self {
+        Self { part_start: 0, part_length: item_count }
     }
 
     /// Returns the next part, given the current length of the list. The caller either removes that part or calls
-    /// [`keep`](Self::keep).
-    pub fn next(&mut self, items: usize) -> Option<Range<usize>> {
-        while self.length > 0 && self.start >= items {
-            *self = Self { start: 0, length: self.length / 2 };
+    /// [`keep_part`](Self::keep_part).
+    pub fn next_part(&mut self, item_count: usize) -> Option<Range<usize>> {
+        while self.part_length > 0 && self.part_start >= item_count {
+            *self = Self { part_start: 0, part_length: self.part_length / 2 };
         }
-        if self.length == 0 {
+        if self.part_length == 0 {
             return None;
         }
-        Some(self.start..items.min(self.start + self.length))
+        Some(self.part_start..item_count.min(self.part_start + self.part_length))
     }
 
     /// Skips the current part, which cannot be removed.
-    pub fn keep(&mut self) {
-        self.start += self.length;
+    pub fn keep_part(&mut self) {
+        self.part_start += self.part_length;
     }
 }

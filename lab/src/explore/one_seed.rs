@@ -57,8 +57,9 @@ impl Outcome {
 
     /// The first violation, if any.
     #[must_use]
-    pub fn first(&self) -> Option<Finding> {
-        self.violations.first().map(|violation| Finding { property: violation.property.clone(), at: violation.at })
+    pub fn first_violation(&self) -> Option<Finding> {
+        let violation = self.violations.first()?;
+        Some(Finding { property: violation.property.clone(), at: violation.at })
     }
 
     /// Whether this property was violated.
@@ -75,7 +76,7 @@ impl Outcome {
 pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     let mut run = Run::new(scenario)?;
     let progress = run_monitored(&mut run);
-    Ok(outcome(&run, progress))
+    Ok(collect_outcome(&run, progress))
 }
 
 /// Like [`explore`], and also returns whether the run has checked `property`.
@@ -85,15 +86,15 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
 pub fn explore_property(scenario: &Scenario, property: &str) -> Result<(Outcome, bool), ScenarioError> {
     let mut run = Run::new(scenario)?;
     let progress = run_monitored(&mut run);
-    let has_run = if property::RECOVERY.contains(&property) {
+    let check_has_run = if property::RECOVERY.contains(&property) {
         progress.unchecked.is_none() && progress.exercised.contains(&property)
     } else if [property::LIVENESS, property::CLIENT_REQUEST].contains(&property) {
         progress.unchecked.is_none()
     } else {
         run.simulation().why_unchecked(property).is_none()
     };
-    let outcome = outcome(&run, progress);
-    let is_checked = has_run || outcome.violates(property);
+    let outcome = collect_outcome(&run, progress);
+    let is_checked = check_has_run || outcome.violates(property);
     Ok((outcome, is_checked))
 }
 
@@ -107,10 +108,11 @@ fn run_monitored(run: &mut Run) -> ProgressResult {
     monitor.finish(run)
 }
 
-fn outcome(run: &Run, progress: ProgressResult) -> Outcome {
+fn collect_outcome(run: &Run, progress: ProgressResult) -> Outcome {
     let ProgressResult { violations: mut final_violations, unchecked, remaining_faults, .. } = progress;
     let simulation = run.simulation();
     let now = simulation.now();
+
     let mut undecided = false;
     match linearizable::check(simulation.history(), LINEARIZABILITY_BUDGET) {
         Verdict::Linearizable => {}
@@ -124,6 +126,7 @@ fn outcome(run: &Run, progress: ProgressResult) -> Outcome {
         }
         Verdict::Undecided => undecided = true,
     }
+
     let mut violations = simulation.violations().to_vec();
     // A step that fails after a violation is not reported as a separate finding.
     if let Some(error) = run.error()
@@ -137,6 +140,8 @@ fn outcome(run: &Run, progress: ProgressResult) -> Outcome {
         });
     }
     violations.extend(final_violations);
+
+    let (_, max_disk_latency) = run.scenario().disk;
     Outcome {
         violations,
         undecided,
@@ -147,7 +152,7 @@ fn outcome(run: &Run, progress: ProgressResult) -> Outcome {
         digest: simulation.digest(),
         coverage: simulation.coverage().clone(),
         remaining_faults,
-        has_lasting_faults: simulation.active_faults().is_any(run.scenario().disk.1),
+        has_lasting_faults: simulation.active_faults().is_any(max_disk_latency),
     }
 }
 
@@ -197,7 +202,7 @@ mod tests {
     use crate::sweep;
     use quorumscope_core::protocols::raft::Rule;
 
-    fn outcome(profile: Profile, seed: u64, rules_off: &[Rule]) -> Outcome {
+    fn explore_raft(profile: Profile, seed: u64, rules_off: &[Rule]) -> Outcome {
         explore_generated(ProtocolName::Raft, 5, profile, seed, rules_off)
     }
 
@@ -216,16 +221,20 @@ mod tests {
         for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
             let nodes = if protocol.signs() { 4 } else { 5 };
             for profile in [Profile::Light, Profile::None, Profile::Heavy].into_iter().step_by(sweep::stride()) {
-                let run = format!("{} {}", protocol.name(), profile.name());
+                let run_name = format!("{} {}", protocol.name(), profile.name());
                 let mut coverage = Coverage::default();
                 for seed in sweep::seeds(0..20) {
                     let outcome = explore_generated(protocol, nodes, profile, seed, &[]);
-                    assert!(!outcome.failed() && !outcome.undecided, "{run} seed {seed}: {:?}", outcome.violations);
+                    assert!(
+                        !outcome.failed() && !outcome.undecided,
+                        "{run_name} seed {seed}: {:?}",
+                        outcome.violations
+                    );
                     coverage.add(&outcome.coverage);
                 }
-                for name in profile.must_cover(protocol) {
+                for name in profile.required_counters(protocol) {
                     let count = coverage.iter().find(|(counter, _)| *counter == name).map(|(_, count)| count);
-                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_whole()), "{run}: {name}");
+                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_whole()), "{run_name}: {name}");
                 }
             }
         }
@@ -234,11 +243,11 @@ mod tests {
     #[test]
     fn heavy_cas_runs_are_linearizable_and_round_trip() {
         for protocol in ProtocolName::ALL {
-            let runs = (0..).map(|seed| generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
-            let has_swaps = |run: &Scenario| {
-                run.clients.iter().any(|client| client.workload.is_some_and(|workload| workload.swaps))
+            let scenarios = (0..).map(|seed| generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]));
+            let has_swaps = |scenario: &Scenario| {
+                scenario.clients.iter().any(|client| client.workload.is_some_and(|workload| workload.swaps))
             };
-            for scenario in runs.filter(has_swaps).take(sweep::seeds(0..10).count()) {
+            for scenario in scenarios.filter(has_swaps).take(sweep::seeds(0..10).count()) {
                 assert_eq!(
                     Scenario::from_toml(&scenario.to_toml()).expect("it is a scenario").clients,
                     scenario.clients
@@ -275,12 +284,12 @@ mod tests {
 
     #[test]
     fn same_seed_gives_same_digest() {
-        assert_eq!(outcome(Profile::Heavy, 3, &[]).digest, outcome(Profile::Heavy, 3, &[]).digest);
+        assert_eq!(explore_raft(Profile::Heavy, 3, &[]).digest, explore_raft(Profile::Heavy, 3, &[]).digest);
     }
 
     #[test]
     fn heavy_faults_expose_disabled_majority_quorum() {
-        let failing_seed = (0..20).find(|seed| outcome(Profile::Heavy, *seed, &[Rule::MajorityQuorum]).failed());
+        let failing_seed = (0..20).find(|seed| explore_raft(Profile::Heavy, *seed, &[Rule::MajorityQuorum]).failed());
         assert!(failing_seed.is_some());
     }
 }

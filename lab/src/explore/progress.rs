@@ -9,15 +9,15 @@ use quorumscope_core::types::{Time, TimeDelta};
 use crate::check::liveness::{FaultFreePeriod, Unchecked};
 use crate::check::property::{CLIENT_REQUEST, COMMITS_UNDER_LOAD};
 use crate::check::recovery::{Guarantees, RecoveryChecks};
-use crate::scenario::{Run, StepCommand, after_idle_time};
+use crate::scenario::{Run, StepCommand, postpone_to_first_request};
 use crate::sim::ActiveFaults;
 use crate::view::Violation;
 
 /// The number of samples within one liveness bound.
-const SAMPLES: u64 = 16;
+const SAMPLES_PER_BOUND: u64 = 16;
 
 /// The shortest time between samples. It bounds their number if the timeouts are tiny.
-const MIN_INTERVAL: TimeDelta = TimeDelta::from_millis(10);
+const MIN_SAMPLE_INTERVAL: TimeDelta = TimeDelta::from_millis(10);
 
 /// The page's search shows no failure of `check::recovery`, so its download omits those checks.
 const HAS_RECOVERY_CHECKS: bool = cfg!(not(target_family = "wasm"));
@@ -40,8 +40,8 @@ pub struct ProgressResult {
 pub struct ProgressMonitor {
     period: FaultFreePeriod,
     /// The period of the liveness check, until that check has run.
-    liveness: Option<FaultFreePeriod>,
-    next_sample: Option<Time>,
+    pending_liveness: Option<FaultFreePeriod>,
+    next_sample_at: Option<Time>,
     recovery: Option<RecoveryChecks>,
     result: ProgressResult,
 }
@@ -53,15 +53,17 @@ impl ProgressMonitor {
         let scenario = run.scenario();
         let period = run.fault_free_period();
         let result = ProgressResult::default();
-        let mut monitor = Self { period, liveness: None, next_sample: None, recovery: None, result };
+        let mut monitor = Self { period, pending_liveness: None, next_sample_at: None, recovery: None, result };
+
+        let (_, max_latency) = scenario.network.latency;
         if period.deadline() >= scenario.until {
             monitor.result.unchecked = Some(Unchecked::TooShort);
-        } else if !scenario.settings.sweep(scenario.protocol).guarantees_liveness(scenario.network.latency.1) {
+        } else if !scenario.settings.sweep(scenario.protocol).guarantees_liveness(max_latency) {
             monitor.result.unchecked = Some(Unchecked::Timing);
         } else {
-            monitor.liveness = Some(after_idle_time(scenario, period));
+            monitor.pending_liveness = Some(postpone_to_first_request(scenario, period));
             if HAS_RECOVERY_CHECKS {
-                monitor.next_sample = Some(period.begins);
+                monitor.next_sample_at = Some(period.begins);
             }
         }
         monitor
@@ -70,9 +72,9 @@ impl ProgressMonitor {
     /// The time of the next check; `None` if all are done. The run must not pass it before [`Self::advance`].
     #[must_use]
     pub fn next_at(&self) -> Option<Time> {
-        let Some(period) = self.liveness else { return self.next_sample };
+        let Some(period) = self.pending_liveness else { return self.next_sample_at };
         let deadline = period.deadline();
-        Some(self.next_sample.map_or(deadline, |sample| sample.min(deadline)))
+        Some(self.next_sample_at.map_or(deadline, |sample| sample.min(deadline)))
     }
 
     /// Advances `run` to the next check, and performs it.
@@ -80,16 +82,16 @@ impl ProgressMonitor {
         let Some(at) = self.next_at() else { return };
         run.run_until(at);
         if run.finished() {
-            self.next_sample = None;
-            if self.liveness.take().is_some() {
+            self.next_sample_at = None;
+            if self.pending_liveness.take().is_some() {
                 self.result.unchecked = Some(Unchecked::TooShort);
             }
         } else if run.fault_free_period() != self.period {
             // A step that waited for a condition has injected another fault.
             *self = Self::new(run);
-        } else if HAS_RECOVERY_CHECKS && self.next_sample == Some(at) {
+        } else if HAS_RECOVERY_CHECKS && self.next_sample_at == Some(at) {
             self.check_recovery(run);
-        } else if let Some(period) = self.liveness.take() {
+        } else if let Some(period) = self.pending_liveness.take() {
             self.check_liveness(run, period);
         }
     }
@@ -112,32 +114,37 @@ impl ProgressMonitor {
             let transfer_deadline = period.deadline() + transfer;
             while run.leader().is_none() && run.simulation().now() < transfer_deadline && run.step() {}
         }
-        if run.error().is_none()
-            && let Some(violation) = period.check(run.leader(), run.simulation().history(), run.simulation().waiting())
-        {
-            if HAS_RECOVERY_CHECKS && violation.property != CLIENT_REQUEST && self.postpone_liveness(run, period) {
-                return;
-            }
-            let lacks_leader = period.transfer.is_some() && run.leader().is_none();
-            if violation.property == CLIENT_REQUEST {
-                self.result.unchecked.get_or_insert(Unchecked::NoRequest);
-            } else if !lacks_leader && run.scenario().clients.iter().all(|client| client.attempts > 0) {
-                self.result.unchecked.get_or_insert(Unchecked::NoRetry);
-            }
-            self.result.violations.push(violation);
+        if run.error().is_some() {
+            return;
         }
+
+        let Some(violation) = period.check(run.leader(), run.simulation().history(), run.simulation().waiting()) else {
+            return;
+        };
+        if HAS_RECOVERY_CHECKS && violation.property != CLIENT_REQUEST && self.postpone_liveness(run, period) {
+            return;
+        }
+
+        let lacks_leader = period.transfer.is_some() && run.leader().is_none();
+        let all_clients_give_up = run.scenario().clients.iter().all(|client| client.attempts > 0);
+        if violation.property == CLIENT_REQUEST {
+            self.result.unchecked.get_or_insert(Unchecked::NoRequest);
+        } else if !lacks_leader && all_clients_give_up {
+            self.result.unchecked.get_or_insert(Unchecked::NoRetry);
+        }
+        self.result.violations.push(violation);
     }
 
     /// Postpones a failed liveness check by one sample, if the cluster is committing a backlog. Returns whether it did.
     fn postpone_liveness(&mut self, run: &Run, period: FaultFreePeriod) -> bool {
         let Some(checks) = &self.recovery else { return false };
-        let latest = period.begins + self.period.within + checks.queueing_time();
-        if latest <= period.deadline() {
+        let latest_deadline = period.begins + self.period.within + checks.queueing_time();
+        if latest_deadline <= period.deadline() {
             return false;
         }
-        let deadline = self.next_sample.map_or(latest, |sample| sample.min(latest));
+        let deadline = self.next_sample_at.map_or(latest_deadline, |sample| sample.min(latest_deadline));
         if deadline < run.until() {
-            self.liveness = Some(FaultFreePeriod { within: deadline - period.begins, ..period });
+            self.pending_liveness = Some(FaultFreePeriod { within: deadline - period.begins, ..period });
         } else {
             self.result.unchecked = Some(Unchecked::TooShort);
         }
@@ -146,8 +153,10 @@ impl ProgressMonitor {
 
     fn check_recovery(&mut self, run: &mut Run) {
         let now = run.simulation().now();
-        let next = now + TimeDelta(self.period.within.0 / SAMPLES).max(MIN_INTERVAL);
-        self.next_sample = if next < run.until() { Some(next) } else { None };
+        let interval = TimeDelta(self.period.within.0 / SAMPLES_PER_BOUND).max(MIN_SAMPLE_INTERVAL);
+        let next_sample_at = now + interval;
+        self.next_sample_at = if next_sample_at < run.until() { Some(next_sample_at) } else { None };
+
         let sample = match run.sample_recovery() {
             Ok(sample) => sample,
             Err(reason) => {
@@ -156,7 +165,8 @@ impl ProgressMonitor {
                 return;
             }
         };
-        let checks = self.recovery.get_or_insert_with(|| RecoveryChecks::new(guarantees(run), &sample));
+
+        let checks = self.recovery.get_or_insert_with(|| RecoveryChecks::new(recovery_guarantees(run), &sample));
         for property in checks.exercised_by(&sample) {
             if !self.result.exercised.contains(&property) {
                 self.result.exercised.push(property);
@@ -170,9 +180,10 @@ impl ProgressMonitor {
     }
 }
 
-fn guarantees(run: &Run) -> Guarantees {
+fn recovery_guarantees(run: &Run) -> Guarantees {
     let scenario = run.scenario();
     let within = run.fault_free_period().within;
+
     // A client may try every other node before it reaches the leader.
     let attempt_time = scenario
         .clients
@@ -185,15 +196,17 @@ fn guarantees(run: &Run) -> Guarantees {
     if run.simulation().coverage().overloaded > 0 {
         attempts += run.simulation().waiting() / 2;
     }
-    let search_time = attempt_time.0.saturating_mul(attempts as u64);
+    let leader_search_us = attempt_time.0.saturating_mul(attempts as u64);
+
     // Each node may fail once as leader, and once more because its timer lags. A step may also force a timeout.
-    let nodes = scenario.nodes.len() as u64;
+    let node_count = scenario.nodes.len() as u64;
     let timeouts = scenario.steps.iter().filter(|step| matches!(step.command, Some(StepCommand::Timeout(_))));
     let forced_timeouts = timeouts.filter(|step| step.at >= run.fault_free_period().begins).count() as u64;
+
     Guarantees {
-        terms: 2 * (nodes + 1 + forced_timeouts),
+        terms: 2 * (node_count + 1 + forced_timeouts),
         within,
-        response: TimeDelta(within.0.saturating_add(search_time)),
+        response: TimeDelta(within.0.saturating_add(leader_search_us)),
         is_byzantine: scenario.protocol.signs(),
         block_requests: scenario.settings.hotstuff.max_batch_requests.into(),
         block_time: scenario.settings.hotstuff.max_view_timeout,

@@ -5,13 +5,13 @@ use crate::check::liveness::Unchecked;
 use crate::check::property::{CHANGES_FINISH, KEYS_EXPIRE, REQUESTS_COMPLETE, TERMS_SETTLE};
 use crate::scenario::{ProtocolName, Run, Scenario};
 
-const WRITE: &str = "{ at = '2s', propose = { set = { key = 'x', value = '1' } } }";
+const WRITE_STEP: &str = "{ at = '2s', propose = { set = { key = 'x', value = '1' } } }";
 
-fn raft(steps: &str) -> Scenario {
+fn raft_scenario(steps: &str) -> Scenario {
     Scenario::from_toml(&format!("protocol = 'raft'\nnodes = 3\nuntil = '9s'\nstep = [{steps}]")).expect("a scenario")
 }
 
-fn outcome(scenario: &Scenario) -> Outcome {
+fn explore_valid(scenario: &Scenario) -> Outcome {
     explore(scenario).expect("valid scenario")
 }
 
@@ -32,7 +32,7 @@ fn unchecked_progress_gives_its_reason() {
         ("at = '8s', crash = 'n1'", Some(Unchecked::TooShort)),
         ("delay = '6s', crash = 'n1'", Some(Unchecked::TooShort)),
     ] {
-        assert_eq!(outcome(&raft(&format!("{WRITE}, {{ {fault} }}"))).unchecked, reason, "{fault}");
+        assert_eq!(explore_valid(&raft_scenario(&format!("{WRITE_STEP}, {{ {fault} }}"))).unchecked, reason, "{fault}");
     }
 }
 
@@ -47,22 +47,22 @@ fn load_before_last_fault_does_not_count_as_checked() {
             step = [{{ at = '1s', disk = {{ node = 'all', latency = '{latency}' }} }}]"
         );
         let scenario = Scenario::from_toml(&text).expect("a scenario");
-        assert_eq!(outcome(&scenario).unchecked, Some(Unchecked::Timing), "{latency}");
+        assert_eq!(explore_valid(&scenario).unchecked, Some(Unchecked::Timing), "{latency}");
     }
 }
 
 #[test]
 fn idle_time_postpones_liveness_deadline() {
-    let result = outcome(&raft(&WRITE.replace("2s", "5s")));
-    assert_eq!((result.violations, result.unchecked), (Vec::new(), None));
+    let outcome = explore_valid(&raft_scenario(&WRITE_STEP.replace("2s", "5s")));
+    assert_eq!((outcome.violations, outcome.unchecked), (Vec::new(), None));
 }
 
 #[test]
 fn sampling_keeps_digest() {
-    let scenario = raft(WRITE);
+    let scenario = raft_scenario(WRITE_STEP);
     let mut run = Run::new(&scenario).expect("valid scenario");
     run.run_to_end();
-    assert_eq!(outcome(&scenario).digest, run.simulation().digest());
+    assert_eq!(explore_valid(&scenario).digest, run.simulation().digest());
 }
 
 /// Without timeout certificates, the others never join n3, which has timed out alone. The quorum needs it.
@@ -86,29 +86,30 @@ fn halted_cluster_violates_each_obligation() {
             { at = '11s', members = { to = 'n2', remove = 'n4' } },
         ]";
     let mut scenario = Scenario::from_toml(text).expect("a scenario");
-    let halted = outcome(&scenario);
+    let halted = explore_valid(&scenario);
     for property in [REQUESTS_COMPLETE, KEYS_EXPIRE, CHANGES_FINISH] {
         assert!(halted.violates(property), "{property}: {:?}", halted.violations);
     }
     scenario.rules_off.clear();
-    assert_eq!(outcome(&scenario).violations, []);
+    assert_eq!(explore_valid(&scenario).violations, []);
 }
 
 #[test]
 fn cut_link_needs_pre_vote_and_check_quorum() {
     for (pre_vote, check_quorum) in [(false, true), (true, false)] {
-        let mut scenario = raft(&format!("{{ at = '1s', cut = {{ between = 'n1', and = 'n2' }} }}, {WRITE}"));
+        let mut scenario =
+            raft_scenario(&format!("{{ at = '1s', cut = {{ between = 'n1', and = 'n2' }} }}, {WRITE_STEP}"));
         scenario.settings.raft.config.pre_vote = pre_vote;
         scenario.settings.raft.config.check_quorum = check_quorum;
-        assert_eq!(outcome(&scenario).unchecked, Some(Unchecked::PartialPartition));
+        assert_eq!(explore_valid(&scenario).unchecked, Some(Unchecked::PartialPartition));
     }
 }
 
 /// Asserts that the run meets its expectations, and that its progress is checked and holds.
 fn assert_progress(text: &str) {
     let scenario = Scenario::from_toml(text).expect("a scenario");
-    let result = outcome(&scenario);
-    assert_eq!((result.violations, result.unchecked), (Vec::new(), None), "{text}");
+    let outcome = explore_valid(&scenario);
+    assert_eq!((outcome.violations, outcome.unchecked), (Vec::new(), None), "{text}");
     assert_expectations(&scenario);
 }
 
@@ -130,7 +131,7 @@ fn quorum_replaces_hung_leader_with_cut_link() {
                 step = [
                     {{ at = '1s', bind = {{ old = 'foremost', far = 'any-follower' }}, cut = {{ {cut} }} }},
                     {{ at = '1s', disk = {{ node = 'old', latency = '3600s' }} }},
-                    {WRITE},
+                    {WRITE_STEP},
                 ]",
                 protocol.name()
             ));
@@ -141,7 +142,7 @@ fn quorum_replaces_hung_leader_with_cut_link() {
 /// No other leader could be elected, because the slow node's vote would arrive after the election timeout.
 #[test]
 fn slow_leader_serves_if_quorum_needs_it() {
-    for (protocol, sync) in [("raft", "450ms"), ("raft", "4s"), ("paxos", "450ms"), ("paxos", "4s")] {
+    for (protocol, sync_latency) in [("raft", "450ms"), ("raft", "4s"), ("paxos", "450ms"), ("paxos", "4s")] {
         let text = format!(
             "protocol = '{protocol}'
             nodes = 3
@@ -149,8 +150,8 @@ fn slow_leader_serves_if_quorum_needs_it() {
             step = [
                 {{ at = '0s', timeout = 'n1' }},
                 {{ at = '1s', crash = 'n3' }},
-                {{ at = '1s', disk = {{ node = 'n1', latency = '{sync}' }} }},
-                {WRITE},
+                {{ at = '1s', disk = {{ node = 'n1', latency = '{sync_latency}' }} }},
+                {WRITE_STEP},
             ]
             expect = [{{ at = '60s', all_answered = true, leader = 'n1' }}]"
         );
@@ -165,15 +166,16 @@ fn preferred_leader_backs_off_and_returns() {
         ("{ at = '1s', cut = { between = 'n1', and = ['n3', 'n4', 'n5'] } }", "heal = true"),
         ("{ at = '1s', crash = ['n4', 'n5'] }, { at = '1s', cut = { between = 'n1', and = 'n3' } }", "heal = true"),
     ] {
-        let start = format!(
+        let scenario_start = format!(
             "protocol = 'raft'
             nodes = 5
             until = '40s'
             protocol-config = {{ leader_zones = [['n1'], ['n2']] }}
-            step = [{{ at = '0s', timeout = 'n1' }}, {faults}, {WRITE}"
+            step = [{{ at = '0s', timeout = 'n1' }}, {faults}, {WRITE_STEP}"
         );
-        assert_progress(&format!("{start}]\nexpect = [{{ at = '30s', term = {{ at_most = 12 }} }}]"));
-        let healed = format!("{start}, {{ at = '20s', {remedy} }}]\nexpect = [{{ at = '40s', leader = 'n1' }}]");
+        assert_progress(&format!("{scenario_start}]\nexpect = [{{ at = '30s', term = {{ at_most = 12 }} }}]"));
+        let healed =
+            format!("{scenario_start}, {{ at = '20s', {remedy} }}]\nexpect = [{{ at = '40s', leader = 'n1' }}]");
         assert_expectations(&Scenario::from_toml(&healed).expect("a scenario"));
     }
 }
@@ -190,7 +192,7 @@ fn quorum_with_longer_timeouts_replaces_hung_leader() {
             {{ at = '0s', timeout = 'n1' }},
             {{ at = '1s', disk = {{ node = 'n1', latency = '3600s' }} }},
             {{ at = '1s', cut = {{ between = 'n1', and = 'n3' }} }},
-            {WRITE},
+            {WRITE_STEP},
         ]"
     ));
 }
@@ -207,7 +209,7 @@ fn hung_leader_that_hears_nobody_yields() {
                 {{ at = '0s', timeout = 'n1' }},
                 {{ at = '1s', disk = {{ node = 'n1', latency = '3600s' }} }},
                 {{ at = '1s', cut = {{ from = ['n2', 'n3'], to = 'n1' }} }},
-                {WRITE},
+                {WRITE_STEP},
             ]"
         ));
     }
@@ -223,20 +225,24 @@ fn terms_settle_with_several_slow_preferred_nodes() {
         step = [
             {{ at = '0s', timeout = 'n7' }},
             {{ at = '1s', disk = {{ node = ['n1', 'n2', 'n3'], latency = '400ms' }} }},
-            {WRITE},
+            {WRITE_STEP},
         ]"
     ));
 }
 
 #[test]
 fn recovery_property_without_obligation_is_unchecked() {
-    let is_checked = |scenario: &Scenario, property| explore_property(scenario, property).expect("valid scenario").1;
-    let plain = raft(WRITE);
-    assert!(is_checked(&plain, TERMS_SETTLE) && is_checked(&plain, REQUESTS_COMPLETE));
-    assert!(!is_checked(&plain, KEYS_EXPIRE) && !is_checked(&plain, CHANGES_FINISH));
-    assert!(is_checked(&raft("{ at = '1s', propose = { command = 'set x = 1 for 2000 ms' } }"), KEYS_EXPIRE));
+    let is_checked = |scenario: &Scenario, property| {
+        let (_, is_checked) = explore_property(scenario, property).expect("valid scenario");
+        is_checked
+    };
 
-    let text = format!("protocol = 'hotstuff'\nnodes = 4\nsigner = 'cheap'\nuntil = '99s'\nstep = [{WRITE}]");
-    let rotating = Scenario::from_toml(&text).expect("a scenario");
-    assert!(is_checked(&rotating, REQUESTS_COMPLETE) && !is_checked(&rotating, TERMS_SETTLE));
+    let single_write = raft_scenario(WRITE_STEP);
+    assert!(is_checked(&single_write, TERMS_SETTLE) && is_checked(&single_write, REQUESTS_COMPLETE));
+    assert!(!is_checked(&single_write, KEYS_EXPIRE) && !is_checked(&single_write, CHANGES_FINISH));
+    assert!(is_checked(&raft_scenario("{ at = '1s', propose = { command = 'set x = 1 for 2000 ms' } }"), KEYS_EXPIRE));
+
+    let text = format!("protocol = 'hotstuff'\nnodes = 4\nsigner = 'cheap'\nuntil = '99s'\nstep = [{WRITE_STEP}]");
+    let rotating_leaders = Scenario::from_toml(&text).expect("a scenario");
+    assert!(is_checked(&rotating_leaders, REQUESTS_COMPLETE) && !is_checked(&rotating_leaders, TERMS_SETTLE));
 }

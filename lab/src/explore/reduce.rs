@@ -14,7 +14,7 @@ pub(super) const SIMPLIFICATIONS: [fn(&mut Scenario); 12] = [
     |scenario| scenario.machine.change_history = false,
     |scenario| scenario.machine.apply_latency = None,
     |scenario| scenario.machine.max_backlog_bytes = None,
-    |scenario| scenario.own.clear(),
+    |scenario| scenario.node_overrides.clear(),
     keep_settings_at_restarts,
     |scenario| edit_workloads(scenario, |workload| workload.session_operations = 0),
     |scenario| edit_workloads(scenario, |workload| workload.large_value_bytes = 0),
@@ -32,7 +32,7 @@ fn edit_workloads(scenario: &mut Scenario, edit: fn(&mut Workload)) {
 }
 
 fn keep_settings_at_restarts(scenario: &mut Scenario) {
-    for node in &mut scenario.own {
+    for node in &mut scenario.node_overrides {
         node.restarts.clear();
     }
 }
@@ -65,11 +65,12 @@ pub(super) fn keep_nodes(scenario: &mut Scenario, count: usize) -> u64 {
     let nodes = scenario.nodes.clone();
     let is_kept = |node: &NodeId| nodes.contains(node);
     scenario.voters.retain(is_kept);
-    scenario.own.retain(|overrides| is_kept(&overrides.node));
+    scenario.node_overrides.retain(|overrides| is_kept(&overrides.node));
     for zone in &mut scenario.zones {
         zone.retain(is_kept);
     }
     scenario.zones.retain(|zone| !zone.is_empty());
+
     for step in &mut scenario.steps {
         if let Some(StepCommand::Partition(Groups::Listed(groups))) = &mut step.command {
             for group in groups.iter_mut() {
@@ -78,27 +79,31 @@ pub(super) fn keep_nodes(scenario: &mut Scenario, count: usize) -> u64 {
             groups.retain(|group| !group.is_empty());
         }
     }
+
+    // A lenient run reports the steps that need a removed node.
     let Ok(mut run) = Run::new(scenario) else { return 0 };
     run.set_recording(false);
     run.set_lenient(true);
     run.run_to_end();
     let skipped = run.take_skipped();
-    let mut number = 0;
+    let mut step_number = 0;
     scenario.steps.retain(|_| {
-        number += 1;
-        skipped.iter().all(|(_, error)| error.number != number)
+        step_number += 1;
+        skipped.iter().all(|(_, error)| error.number != step_number)
     });
     run.simulation().events()
 }
 
 /// The number of generated operations of the client at `index`; 0 if its workload is endless and cannot be shortened.
-pub(super) fn operations(scenario: &Scenario, index: usize) -> u32 {
-    let workload = scenario.clients.get(index).and_then(|client| client.workload);
-    workload.filter(|workload| !workload.endless).map_or(0, |workload| workload.operations)
+pub(super) fn operation_count(scenario: &Scenario, index: usize) -> u32 {
+    match scenario.clients.get(index).and_then(|client| client.workload) {
+        Some(workload) if !workload.endless => workload.operations,
+        Some(_) | None => 0,
+    }
 }
 
 /// Sets the number of generated operations of the client at `index`. A count of 0 removes its workload.
-pub(super) fn set_operations(scenario: &mut Scenario, index: usize, count: u32) {
+pub(super) fn set_operation_count(scenario: &mut Scenario, index: usize, count: u32) {
     let Some(client) = scenario.clients.get_mut(index) else { return };
     if count == 0 {
         client.workload = None;
@@ -111,35 +116,39 @@ pub(super) fn set_operations(scenario: &mut Scenario, index: usize, count: u32) 
 mod tests {
     use super::*;
 
-    fn scenario(text: &str) -> Scenario {
+    fn parse_scenario(text: &str) -> Scenario {
         Scenario::from_toml(text).expect("a scenario")
     }
 
     #[test]
     fn removed_period_keeps_its_faults() {
-        let mut run = scenario(
+        let mut scenario = parse_scenario(
             "protocol = 'raft'\nnodes = 3\nuntil = '4s'\n\
              step = [{ at = '500ms', crash = 'n1' }, { at = '2s', crash = 'n2' }, { at = '3500ms', restart = 'n1' }]",
         );
-        remove_period(&mut run, Time(1_000_000), TimeDelta(2_000_000));
-        let times: Vec<u64> = run.steps.iter().map(|step| step.at.0 / 1_000).collect();
-        assert_eq!((times, run.until), (vec![500, 1_000, 1_500], Time(2_000_000)));
+        remove_period(&mut scenario, Time(1_000_000), TimeDelta(2_000_000));
+        let times_ms: Vec<u64> = scenario.steps.iter().map(|step| step.at.0 / 1_000).collect();
+        assert_eq!(times_ms, [500, 1_000, 1_500]);
+        assert_eq!(scenario.until, Time(2_000_000));
     }
 
     #[test]
     fn removed_nodes_leave_partitions_and_steps() {
         let text =
             |nodes: u32, steps: &str| format!("protocol = 'raft'\nnodes = {nodes}\nuntil = '3ms'\nstep = [{steps}]");
-        let mut run =
-            scenario(&text(5, "{ at = '1ms', crash = 'n5' }, { at = '2ms', partition = [['n1', 'n4'], ['rest']] }"));
-        keep_nodes(&mut run, 3);
-        assert_eq!(run, scenario(&text(3, "{ at = '2ms', partition = [['n1'], ['rest']] }")));
+        let mut scenario = parse_scenario(&text(
+            5,
+            "{ at = '1ms', crash = 'n5' }, { at = '2ms', partition = [['n1', 'n4'], ['rest']] }",
+        ));
+        keep_nodes(&mut scenario, 3);
+        assert_eq!(scenario, parse_scenario(&text(3, "{ at = '2ms', partition = [['n1'], ['rest']] }")));
     }
 
     #[test]
     fn byzantine_nodes_stay_within_tolerance() {
         let honest = "protocol = 'pbft'\nnodes = 7\n";
         let byzantine = format!("{honest}step = [{{ at = '1s', byzantine = {{ node = 'n1', as = ['silent'] }} }}]");
-        assert_eq!((min_nodes(&scenario(honest)), min_nodes(&scenario(&byzantine))), (4, 7));
+        assert_eq!(min_nodes(&parse_scenario(honest)), 4);
+        assert_eq!(min_nodes(&parse_scenario(&byzantine)), 7);
     }
 }

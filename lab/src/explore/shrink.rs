@@ -23,14 +23,14 @@ use crate::sim::ActiveFaults;
 /// The maximum number of candidate runs per shrink.
 const MAX_RUNS: u32 = 1_000;
 /// The number of seeds with which the last rounds try each edit.
-const SEEDS: u32 = 6;
+const SEEDS_PER_EDIT: u32 = 6;
 /// A round divides the run into this many periods, and removes whole periods.
-const PERIODS: u64 = 8;
+const PERIODS_PER_RUN: u64 = 8;
 /// The shortest period worth removing: about one round trip.
 const MIN_PERIOD: TimeDelta = TimeDelta::from_millis(20);
 /// How much later a candidate may violate the property: a few round trips. Without this allowance, only a candidate
 /// whose last messages happen to be as fast as those of the best run would be accepted.
-const GRACE: TimeDelta = TimeDelta::from_millis(100);
+const GRACE_PERIOD: TimeDelta = TimeDelta::from_millis(100);
 
 /// The result of shrinking a scenario.
 #[derive(Clone, Debug)]
@@ -60,9 +60,9 @@ pub struct Shrinker {
     needs_checked_progress: bool,
     /// Whether the property is a safety property, so that nodes, times and the seed may change.
     is_safety: bool,
-    next: Attempt,
+    next_attempt: Attempt,
     /// Whether the current round has shortened the scenario.
-    improved: bool,
+    has_improved: bool,
     /// The number of seeds with which each edit is tried.
     seeds: u32,
     runs: u32,
@@ -83,7 +83,7 @@ enum Attempt {
     Steps(Bisection),
     /// Drop this client.
     Client(usize),
-    /// Give this client at most this many operations fewer.
+    /// Remove up to this many operations from this client.
     Operations(usize, u32),
     /// Apply this entry of [`reduce::SIMPLIFICATIONS`].
     Simplify(usize),
@@ -105,8 +105,8 @@ impl Shrinker {
             remaining_faults: original.as_ref().and_then(|outcome| outcome.remaining_faults),
             needs_checked_progress: original.is_some_and(|outcome| outcome.unchecked.is_none()),
             is_safety: !is_liveness && property != UNPLAYABLE,
-            next: Attempt::Tail,
-            improved: false,
+            next_attempt: Attempt::Tail,
+            has_improved: false,
             seeds: 1,
             runs: 0,
             events: 0,
@@ -133,40 +133,35 @@ impl Shrinker {
 
     /// Tries at most one edit, which takes up to seven runs. Returns false once nothing is left to try.
     pub fn step(&mut self) -> bool {
-        let steps = self.best.steps.len();
-        let clients = self.best.clients.len();
-        self.next = match self.next {
+        let step_count = self.best.steps.len();
+        let client_count = self.best.clients.len();
+        self.next_attempt = match self.next_attempt {
             Attempt::Done => Attempt::Done,
             _ if self.runs >= MAX_RUNS => {
-                self.cut_tail();
+                self.end_at_violation();
                 Attempt::Done
             }
             Attempt::Tail => self.begin_round(),
             Attempt::Periods(bisection, period) => self.remove_periods(bisection, period),
             Attempt::Nodes(count) if count >= self.best.nodes.len() => {
-                let period = TimeDelta(self.best.until.0 / PERIODS).max(MIN_PERIOD);
-                Attempt::Periods(Bisection::of(self.periods(period)), period)
+                let period = TimeDelta(self.best.until.0 / PERIODS_PER_RUN).max(MIN_PERIOD);
+                Attempt::Periods(Bisection::new(self.period_count(period)), period)
             }
             Attempt::Nodes(count) => {
                 let mut candidate = self.best.clone();
                 self.events += reduce::keep_nodes(&mut candidate, count);
                 // A smaller cluster has entirely different timing, so one seed is rarely enough.
-                self.try_candidate(candidate, SEEDS);
+                self.try_candidate(candidate, SEEDS_PER_EDIT);
                 Attempt::Nodes(count + 1)
             }
-            Attempt::Steps(mut bisection) => match bisection.next(steps) {
-                Some(part) => {
-                    if !self.try_edit(&|candidate| _ = candidate.steps.drain(part.clone())) {
-                        bisection.keep();
-                    }
-                    Attempt::Steps(bisection)
-                }
-                None => Attempt::Client(0),
-            },
-            Attempt::Client(index) if index >= clients => Attempt::Simplify(0),
+            Attempt::Steps(bisection) => self.remove_steps(bisection),
+            Attempt::Client(index) if index >= client_count => Attempt::Simplify(0),
             Attempt::Client(index) => {
-                let dropped = clients > 1 && self.try_edit(&|candidate| _ = candidate.clients.remove(index));
-                if dropped { Attempt::Client(index) } else { Attempt::Operations(index, u32::MAX) }
+                let remove_client = |candidate: &mut Scenario| {
+                    candidate.clients.remove(index);
+                };
+                let is_removed = client_count > 1 && self.try_edit(&remove_client);
+                if is_removed { Attempt::Client(index) } else { Attempt::Operations(index, u32::MAX) }
             }
             Attempt::Operations(index, reduction) => self.remove_operations(index, reduction),
             Attempt::Simplify(index) => match reduce::SIMPLIFICATIONS.get(index) {
@@ -174,68 +169,80 @@ impl Shrinker {
                     self.try_edit(simplify);
                     Attempt::Simplify(index + 1)
                 }
-                None if self.improved => Attempt::Tail,
+                None if self.has_improved => Attempt::Tail,
                 None => Attempt::Pair(0, 1),
             },
-            Attempt::Pair(first, _) if first >= steps => self.end_round(),
-            Attempt::Pair(first, second) if second >= steps => Attempt::Pair(first + 1, first + 2),
+            Attempt::Pair(first, _) if first >= step_count => self.end_round(),
+            Attempt::Pair(first, second) if second >= step_count => Attempt::Pair(first + 1, first + 2),
             Attempt::Pair(first, second) => {
-                let dropped = self.try_edit(&|candidate| {
+                let is_removed = self.try_edit(&|candidate| {
                     candidate.steps.remove(second);
                     candidate.steps.remove(first);
                 });
-                Attempt::Pair(first, if dropped { second } else { second + 1 })
+                Attempt::Pair(first, if is_removed { second } else { second + 1 })
             }
         };
-        self.next != Attempt::Done
+        self.next_attempt != Attempt::Done
     }
 
     fn begin_round(&mut self) -> Attempt {
-        self.improved = false;
-        self.cut_tail();
+        self.has_improved = false;
+        self.end_at_violation();
         if !self.is_safety {
-            return Attempt::Steps(Bisection::of(self.best.steps.len()));
+            return Attempt::Steps(Bisection::new(self.best.steps.len()));
         }
         Attempt::Nodes(reduce::min_nodes(&self.best))
     }
 
     fn end_round(&mut self) -> Attempt {
-        if self.improved {
+        if self.has_improved {
             return Attempt::Tail;
         }
-        if self.is_safety && self.seeds < SEEDS {
-            self.seeds = SEEDS;
+        if self.is_safety && self.seeds < SEEDS_PER_EDIT {
+            self.seeds = SEEDS_PER_EDIT;
             return Attempt::Tail;
         }
         Attempt::Done
     }
 
     /// The number of whole periods in the best run.
-    fn periods(&self, period: TimeDelta) -> usize {
+    fn period_count(&self, period: TimeDelta) -> usize {
         (self.best.until.0 / period.0) as usize
     }
 
     fn remove_periods(&mut self, mut bisection: Bisection, period: TimeDelta) -> Attempt {
-        let Some(part) = bisection.next(self.periods(period)) else {
-            return Attempt::Steps(Bisection::of(self.best.steps.len()));
+        let Some(part) = bisection.next_part(self.period_count(period)) else {
+            return Attempt::Steps(Bisection::new(self.best.steps.len()));
         };
         let from = Time(part.start as u64 * period.0);
         let length = TimeDelta(part.len() as u64 * period.0);
         if !self.try_edit(&|candidate| reduce::remove_period(candidate, from, length)) {
-            bisection.keep();
+            bisection.keep_part();
         }
         Attempt::Periods(bisection, period)
     }
 
+    fn remove_steps(&mut self, mut bisection: Bisection) -> Attempt {
+        let Some(part) = bisection.next_part(self.best.steps.len()) else { return Attempt::Client(0) };
+        let remove_part = |candidate: &mut Scenario| {
+            candidate.steps.drain(part.clone());
+        };
+        if !self.try_edit(&remove_part) {
+            bisection.keep_part();
+        }
+        Attempt::Steps(bisection)
+    }
+
     /// One step of a binary search for the fewest operations of the client at `index`.
     fn remove_operations(&mut self, index: usize, reduction: u32) -> Attempt {
-        let operations = reduce::operations(&self.best, index);
+        let operations = reduce::operation_count(&self.best, index);
         let reduction = reduction.min(operations);
         if reduction == 0 {
             return Attempt::Client(index + 1);
         }
-        let removed = self.try_edit(&|candidate| reduce::set_operations(candidate, index, operations - reduction));
-        Attempt::Operations(index, if removed { reduction } else { reduction / 2 })
+        let is_removed =
+            self.try_edit(&|candidate| reduce::set_operation_count(candidate, index, operations - reduction));
+        Attempt::Operations(index, if is_removed { reduction } else { reduction / 2 })
     }
 
     /// Applies `edit` and keeps it if the scenario still violates the same property.
@@ -250,9 +257,10 @@ impl Shrinker {
         if self.is_safety {
             // An edit that removes time must keep half of its gain, so that shrinking ends.
             let removed_us = self.best.until.0.saturating_sub(candidate.until.0);
-            let grace = if removed_us == 0 { GRACE } else { GRACE.min(TimeDelta(removed_us / 2)) };
+            let grace = if removed_us == 0 { GRACE_PERIOD } else { GRACE_PERIOD.min(TimeDelta(removed_us / 2)) };
             candidate.until = candidate.until + grace;
         }
+
         // The result is used as a file, so run exactly what the file says. Parsing also rejects most invalid edits.
         let Ok(mut candidate) = Scenario::from_toml(&candidate.to_toml()) else { return false };
         for _ in 0..seeds {
@@ -262,6 +270,7 @@ impl Shrinker {
             if self.needs_checked_progress && outcome.unchecked.is_some() {
                 return false;
             }
+
             let has_new_faults = match (outcome.remaining_faults, self.remaining_faults) {
                 (Some(active), Some(allowed)) => !active.is_within(&allowed),
                 _ => false,
@@ -273,7 +282,7 @@ impl Shrinker {
                     candidate.end_at(Time(violation.at.0 + 1).min(candidate.until));
                 }
                 self.best = candidate;
-                self.improved = true;
+                self.has_improved = true;
                 return true;
             }
             candidate.seed = self.runs.into();
@@ -282,7 +291,7 @@ impl Shrinker {
     }
 
     /// Ends the run right after the violation. Liveness failures are skipped, because they have no single instant.
-    fn cut_tail(&mut self) {
+    fn end_at_violation(&mut self) {
         if is_liveness(&self.property) {
             return;
         }
@@ -312,7 +321,7 @@ mod tests {
         let plan = Profile::Heavy.plan();
         let failing = (0..50)
             .map(|seed| generate(ProtocolName::Raft, 5, seed, &plan, SHORTEST_RUN, &[Rule::MajorityQuorum]))
-            .find_map(|scenario| Some((explore(&scenario).ok()?.first()?, scenario)));
+            .find_map(|scenario| Some((explore(&scenario).ok()?.first_violation()?, scenario)));
         let (finding, scenario) = failing.expect("without majorities something breaks");
         let shrunk = shrink(&scenario, &finding.property).scenario;
         assert!(explore(&shrunk).expect("it can run").violates(&finding.property));
@@ -341,7 +350,7 @@ mod tests {
         assert!(violation.at > Time(3_000_000));
         let shrunk = shrink(&scenario, property::LEADER_COMPLETENESS).scenario;
         assert!(explore(&shrunk).expect("it can run").violates(property::LEADER_COMPLETENESS));
-        let requests: u32 = (0..shrunk.clients.len()).map(|index| reduce::operations(&shrunk, index)).sum();
+        let requests: u32 = (0..shrunk.clients.len()).map(|index| reduce::operation_count(&shrunk, index)).sum();
         assert_eq!((shrunk.nodes.len(), requests), (3, 0), "{}", shrunk.to_toml());
         assert!(shrunk.until < Time(500_000), "{}", shrunk.to_toml());
     }

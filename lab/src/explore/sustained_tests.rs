@@ -11,14 +11,14 @@ fn assert_passes(protocol: ProtocolName, profile: Profile, seeds: impl IntoItera
     for seed in seeds {
         let scenario = generate(protocol, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);
         let outcome = explore(&scenario).expect("it can run");
-        let run = format!(
+        let arguments = format!(
             "--protocol {} --nodes {nodes} --faults {} --seeds {seed}..{}",
             protocol.name(),
             profile.name(),
             seed + 1
         );
-        assert!(!outcome.failed() && !outcome.undecided, "explore {run}: {:?}", outcome.violations);
-        assert!(outcome.coverage.progress_checks > 20, "explore {run} was hardly checked");
+        assert!(!outcome.failed() && !outcome.undecided, "explore {arguments}: {:?}", outcome.violations);
+        assert!(outcome.coverage.progress_checks > 20, "explore {arguments} was hardly checked");
     }
 }
 

@@ -23,7 +23,7 @@ pub fn plan(rule: Rule) -> FaultPlan {
 
 /// Heavy faults, except those that mask bugs: a removed node cannot cause a violation, snapshots truncate logs, and an
 /// abandoned operation fits any linearization.
-pub(crate) fn heavy() -> FaultPlan {
+pub(crate) fn heavy_plan() -> FaultPlan {
     FaultPlan {
         operations: 200,
         think: FaultPlan::default().think,
@@ -31,13 +31,13 @@ pub(crate) fn heavy() -> FaultPlan {
         crashes: 5,
         lost_disks: 0,
         pauses: 0,
-        changes: 0,
+        membership_changes: 0,
         observers: 0,
         edges: 0,
         zones: false,
         hung_disks: 0,
-        hangs_on: false,
-        jumps: false,
+        permanent_disk_hang: false,
+        wall_clock_jumps: false,
         settings: Profile::None.settings(),
         attempts: [0; 4],
         classes: [DurabilityClass::Critical; 4],
@@ -46,9 +46,9 @@ pub(crate) fn heavy() -> FaultPlan {
     }
 }
 
-/// Like `heavy`, with many more operations.
-pub(crate) fn busy() -> FaultPlan {
-    FaultPlan { think: (TimeDelta::from_millis(5), TimeDelta::from_millis(60)), operations: 600, ..heavy() }
+/// Like `heavy_plan`, with many more operations.
+pub(crate) fn busy_plan() -> FaultPlan {
+    FaultPlan { think: (TimeDelta::from_millis(5), TimeDelta::from_millis(60)), operations: 600, ..heavy_plan() }
 }
 
 /// The Byzantine profile, restricted to these attacks.
@@ -57,12 +57,12 @@ pub(crate) fn with_attacks(attacks: &[Attack]) -> FaultPlan {
 }
 
 /// Many partitions and no Byzantine nodes, for rules that only honest replicas apply.
-pub(crate) fn cuts() -> FaultPlan {
+pub(crate) fn partition_plan() -> FaultPlan {
     FaultPlan { byzantine: ByzantineCount::None, partitions: 8, one_way_cuts: 0, ..Profile::Byzantine.plan() }
 }
 
 /// Byzantine nodes on a network with high message loss.
-pub(crate) fn lossy() -> FaultPlan {
+pub(crate) fn lossy_plan() -> FaultPlan {
     FaultPlan { drop_ppm: 150_000, partitions: 6, ..Profile::Byzantine.plan() }
 }
 
@@ -82,14 +82,14 @@ pub(crate) fn slow_disk_crashes(plan: FaultPlan) -> FaultPlan {
 #[must_use]
 pub fn plan_for(rules: &[Rule]) -> FaultPlan {
     let plans = rules.iter().map(|rule| FaultPlan { swaps: false, ..plan(*rule) });
-    plans.reduce(merge).unwrap_or_else(|| Profile::Heavy.plan())
+    plans.reduce(merge_plans).unwrap_or_else(|| Profile::Heavy.plan())
 }
 
 /// Takes the larger count of each fault, and the other settings from `first`.
-fn merge(first: FaultPlan, second: FaultPlan) -> FaultPlan {
+fn merge_plans(first: FaultPlan, second: FaultPlan) -> FaultPlan {
     FaultPlan {
         crashes: first.crashes.max(second.crashes),
-        changes: first.changes.max(second.changes),
+        membership_changes: first.membership_changes.max(second.membership_changes),
         observers: first.observers.max(second.observers),
         edges: first.edges.max(second.edges),
         zones: first.zones || second.zones,

@@ -5,6 +5,9 @@
 use quorumscope_core::protocols::raft::{Config, Rule, RuleKind, Switches};
 use quorumscope_core::types::NodeId;
 
+/// The largest cluster. States are compared under every permutation of the nodes, and five nodes have 120.
+pub(super) const MAX_NODES: usize = 5;
+
 /// The limits of an exhaustive search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Bounds {
@@ -50,7 +53,7 @@ impl Bounds {
     /// The disabled rules that cannot affect this search. It has no time, membership changes, snapshots, sessions,
     /// reads, leases or transfers, and does not check progress.
     pub fn irrelevant_rules(&self) -> impl Iterator<Item = Rule> + use<> {
-        let unmodelled = [
+        let unmodelled_rules = [
             Rule::ExactlyOnce,
             Rule::EachNumberByItself,
             Rule::NamedByItsOpening,
@@ -73,14 +76,14 @@ impl Bounds {
             Rule::EdgeResyncs,
             Rule::FeederSendsCommitted,
         ];
-        let is_irrelevant = move |rule: &Rule| rule.kind() == RuleKind::Liveness || unmodelled.contains(rule);
+        let is_irrelevant = move |rule: &Rule| rule.kind() == RuleKind::Liveness || unmodelled_rules.contains(rule);
         self.rules_off.clone().into_iter().filter(is_irrelevant)
     }
 }
 
 /// The error returned for a bound that is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{name} must be between {min} and {max}, got {found}")]
+#[error("{name} must be between {min} and {max}, got {actual}")]
 pub struct BoundsError {
     /// The name of the bound.
     pub name: &'static str,
@@ -89,7 +92,7 @@ pub struct BoundsError {
     /// The maximum allowed value.
     pub max: u8,
     /// The requested value.
-    pub found: u8,
+    pub actual: u8,
 }
 
 impl Bounds {
@@ -99,8 +102,7 @@ impl Bounds {
     /// Returns the first bound that is out of range.
     pub fn validate(&self) -> Result<(), BoundsError> {
         let ranges = [
-            // States are compared under every permutation of the nodes, and five nodes have 120.
-            ("nodes", 1, 5, self.nodes),
+            ("nodes", 1, MAX_NODES as u8, self.nodes),
             ("terms", 1, 7, self.terms),
             ("commands", 0, 15, self.commands),
             ("crashes", 0, 15, self.crashes),
@@ -109,16 +111,16 @@ impl Bounds {
             ("pending", 0, 15, self.pending),
             ("batch", 1, 15, self.batch),
         ];
-        for (name, min, max, found) in ranges {
-            if !(min..=max).contains(&found) {
-                return Err(BoundsError { name, min, max, found });
+        for (name, min, max, actual) in ranges {
+            if !(min..=max).contains(&actual) {
+                return Err(BoundsError { name, min, max, actual });
             }
         }
         Ok(())
     }
 
     /// The nodes' settings. Leases, check-quorum, pre-vote and hung disks need time, which the search does not model.
-    pub(super) fn config(&self) -> Config<Switches> {
+    pub(super) fn raft_config(&self) -> Config<Switches> {
         let voters = (1..=u32::from(self.nodes)).map(NodeId).collect();
         let mut rules = Switches::all_on().without(Rule::LeaderDiskWorks);
         for rule in &self.rules_off {
@@ -144,15 +146,15 @@ mod tests {
         assert_eq!(Bounds::default().validate(), Ok(()));
         let error = Bounds { terms: 9, ..Bounds::default() }.validate().expect_err("nine terms");
         assert_eq!(error.to_string(), "terms must be between 1 and 7, got 9");
-        let lost = Bounds { lost_stores: 1, ..Bounds::default() };
-        assert!(lost.validate().is_err(), "losing a store requires a crash");
+        let lost_store_without_crash = Bounds { lost_stores: 1, ..Bounds::default() };
+        assert!(lost_store_without_crash.validate().is_err(), "losing a store requires a crash");
     }
 
     #[test]
     fn bounds_give_valid_raft_config() {
         for nodes in 1..=5 {
             let bounds = Bounds { nodes, in_flight: 4, batch: 15, ..Bounds::default() };
-            assert_eq!(bounds.config().validate(), Ok(()));
+            assert_eq!(bounds.raft_config().validate(), Ok(()));
         }
     }
 }

@@ -23,27 +23,30 @@ struct Broadcast {
 }
 
 /// Describes one step between two states.
-pub(super) fn step(model: &Model, before: &[u32], transition: Move, after: &[u32]) -> String {
+pub(super) fn describe_step(model: &Model, before: &[u32], transition: Move, after: &[u32]) -> String {
     let mut text = describe_input(model, before, transition);
     let node = usize::from(transition.node);
-    append_changes(model.local(before[node]), model.local(after[node]), &mut text);
+    append_changes(model.local_state(before[node]), model.local_state(after[node]), &mut text);
 
     let mut broadcasts: Vec<Broadcast> = Vec::new();
-    for (to, message) in model.sent(before[node], transition.input) {
-        let is_in_flight = after[model.link(node, usize::from(to))].contains(&message);
-        match broadcasts.iter_mut().find(|other| other.message == message && other.is_in_flight == is_in_flight) {
+    for (to, message) in model.sent_messages(before[node], transition.input) {
+        let is_in_flight = after[model.link_slots(node, usize::from(to))].contains(&message);
+        match broadcasts
+            .iter_mut()
+            .find(|broadcast| broadcast.message == message && broadcast.is_in_flight == is_in_flight)
+        {
             Some(broadcast) => broadcast.receivers.push(to),
             None => broadcasts.push(Broadcast { message, is_in_flight, receivers: vec![to] }),
         }
     }
     for Broadcast { message, is_in_flight, receivers } in broadcasts {
         let names: Vec<String> = receivers.iter().map(|to| format!("n{}", to + 1)).collect();
-        let fate = if is_in_flight { "" } else { ", where it is lost" };
-        append_message(&mut text, model, "sends", message, &format!("to {}{fate}", names.join(" and ")));
+        let loss_note = if is_in_flight { "" } else { ", where it is lost" };
+        append_message(&mut text, model, "sends", message, &format!("to {}{loss_note}", names.join(" and ")));
     }
 
     for to in (0..usize::from(model.bounds.nodes)).filter(|to| *to != node) {
-        let link = model.link(node, to);
+        let link = model.link_slots(node, to);
         for message in before[link.clone()].iter().filter(|message| !after[link.clone()].contains(message)) {
             append_message(&mut text, model, "its", *message, &format!("in flight to n{} is lost", to + 1));
         }
@@ -52,44 +55,44 @@ pub(super) fn step(model: &Model, before: &[u32], transition: Move, after: &[u32
 }
 
 /// Describes the final step, which violates a property.
-pub(super) fn last(model: &Model, before: &[u32], transition: Move) -> String {
+pub(super) fn describe_last_step(model: &Model, before: &[u32], transition: Move) -> String {
     let mut text = describe_input(model, before, transition);
     let local = before[usize::from(transition.node)];
-    if let Some(new) = model.reached(local, transition.input) {
-        append_changes(model.local(local), new, &mut text);
+    if let Some(new) = model.state_after(local, transition.input) {
+        append_changes(model.local_state(local), new, &mut text);
     }
     text
 }
 
-fn append_message(text: &mut String, model: &Model, verb: &str, message: u32, rest: &str) {
+fn append_message(text: &mut String, model: &Model, verb: &str, message: u32, destination: &str) {
     if let Some(message) = model.message(message) {
         // Writing to a string cannot fail.
-        let _ = write!(text, "; {verb} {} {rest}", describe(message));
+        let _ = write!(text, "; {verb} {} {destination}", describe_message(message));
     }
 }
 
 fn describe_input(model: &Model, before: &[u32], transition: Move) -> String {
-    let text = describe_first_input(model, before, transition);
-    match transition.input.cut_after() {
+    let text = describe_input_without_crash(model, before, transition);
+    match transition.input.writes_before_crash() {
         None => text,
         Some(0) => format!("{text}, and it crashes before the write reaches its disk"),
-        Some(kept) => format!("{text}, and it crashes with {kept} of its writes on disk"),
+        Some(durable_writes) => format!("{text}, and it crashes with {durable_writes} of its writes on disk"),
     }
 }
 
-fn describe_first_input(model: &Model, before: &[u32], transition: Move) -> String {
+fn describe_input_without_crash(model: &Model, before: &[u32], transition: Move) -> String {
     let id = NodeId(u32::from(transition.node) + 1);
-    let pending = model.local(before[usize::from(transition.node)]).pending();
-    match model.input_of(transition.input) {
-        NodeInput::TimesOut => format!("{id}: its timer fires"),
+    let pending = model.local_state(before[usize::from(transition.node)]).pending_writes();
+    match model.unpack_input(transition.input) {
+        NodeInput::Timeout => format!("{id}: its timer fires"),
         NodeInput::Command(number) => format!("{id}: command {number} arrives"),
-        NodeInput::Syncs => format!("{id}: its disk finishes a write"),
-        NodeInput::Crashes { .. } if pending == 0 => format!("{id}: crashes and restarts"),
-        NodeInput::Crashes { kept } => {
-            format!("{id}: crashes with {kept} of {pending} pending writes on disk, and restarts")
+        NodeInput::Sync => format!("{id}: its disk finishes a write"),
+        NodeInput::Crash { .. } if pending == 0 => format!("{id}: crashes and restarts"),
+        NodeInput::Crash { durable_writes } => {
+            format!("{id}: crashes with {durable_writes} of {pending} pending writes on disk, and restarts")
         }
-        NodeInput::LosesStore => format!("{id}: crashes, loses its store, and restarts"),
-        NodeInput::Receives { from, message } => format!("{id}: receives {} from {from}", describe(&message)),
+        NodeInput::StoreLoss => format!("{id}: crashes, loses its store, and restarts"),
+        NodeInput::Delivery { from, message } => format!("{id}: receives {} from {from}", describe_message(&message)),
     }
 }
 
@@ -99,7 +102,7 @@ fn append_changes(old: &LocalState, new: &LocalState, text: &mut String) {
     let new_status = new.raft.status();
     let has_new_term = old_status.term != new_status.term;
     if has_new_term || old_status.role != new_status.role {
-        let _ = write!(text, "; {} in {}", role(new_status.role), new_status.term);
+        let _ = write!(text, "; {} in {}", role_name(new_status.role), new_status.term);
     }
     if let Some(vote) = new_status.voted_for
         && (has_new_term || old_status.voted_for != Some(vote))
@@ -107,17 +110,17 @@ fn append_changes(old: &LocalState, new: &LocalState, text: &mut String) {
         let _ = write!(text, "; votes for {vote}");
     }
     if old.log() != new.log() {
-        let _ = write!(text, "; log [{}]", entries(new.raft.log().iter()));
+        let _ = write!(text, "; log [{}]", describe_entries(new.raft.log().iter()));
     }
     if old.image.log != new.image.log {
-        let _ = write!(text, "; on disk [{}]", entries(new.image.log.iter().map(|entry| entry.borrowed())));
+        let _ = write!(text, "; on disk [{}]", describe_entries(new.image.log.iter().map(|entry| entry.borrowed())));
     }
     if old_status.commit < new_status.commit {
         let _ = write!(text, "; commit index {}", new_status.commit);
     }
 }
 
-fn role(role: Role) -> &'static str {
+fn role_name(role: Role) -> &'static str {
     match role {
         Role::Follower => "follower",
         Role::PreCandidate => "pre-candidate",
@@ -129,17 +132,17 @@ fn role(role: Role) -> &'static str {
     }
 }
 
-fn entries<'a>(list: impl Iterator<Item = EntryRef<'a>>) -> String {
-    let words: Vec<String> = list.map(|entry| brief(EntrySummary::of(entry))).collect();
+fn describe_entries<'a>(entries: impl Iterator<Item = EntryRef<'a>>) -> String {
+    let words: Vec<String> = entries.map(|entry| describe_entry(EntrySummary::from_entry(entry))).collect();
     words.join(" ")
 }
 
-fn brief(entry: EntrySummary) -> String {
+fn describe_entry(entry: EntrySummary) -> String {
     let EntrySummary { term, command } = entry;
     if command == 0 { format!("t{term}") } else { format!("t{term}#{command}") }
 }
 
-fn describe(message: &Message) -> String {
+fn describe_message(message: &Message) -> String {
     match message {
         Message::RequestVote(request) => {
             format!(
@@ -154,7 +157,7 @@ fn describe(message: &Message) -> String {
         Message::AppendEntries(append) => format!(
             "AppendEntries({}, [{}] after {} with {}, commit {})",
             append.term,
-            entries(append.entries.iter()),
+            describe_entries(append.entries.iter()),
             append.prev_log_index,
             append.prev_log_term,
             append.leader_commit

@@ -6,6 +6,9 @@
 
 use std::hash::{Hash, Hasher};
 
+/// The initial size of the table of a [`HashIndex`]. It must be a power of two.
+const INITIAL_SLOTS: usize = 1 << 10;
+
 /// A running hash of 128 bits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hash128 {
@@ -15,32 +18,33 @@ pub(super) struct Hash128 {
 
 impl Hash128 {
     pub(super) fn new() -> Self {
+        // The first hexadecimal digits of the fraction of π.
         Self { high: 0x243F_6A88_85A3_08D3, low: 0x1319_8A2E_0370_7344 }
     }
 
     #[inline]
-    pub(super) fn word(&mut self, word: u64) {
+    pub(super) fn mix_u64(&mut self, word: u64) {
         self.high = (self.high.rotate_left(23) ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
         self.low = (self.low.rotate_left(31) ^ word).wrapping_mul(0xD1B5_4A32_D192_ED03).wrapping_add(word);
     }
 
     /// Mixes in a 128-bit value.
     #[inline]
-    pub(super) fn wide(&mut self, hash: u128) {
-        self.word(hash as u64); // the lower half
-        self.word((hash >> 64) as u64);
+    pub(super) fn mix_u128(&mut self, hash: u128) {
+        self.mix_u64(hash as u64); // the lower half
+        self.mix_u64((hash >> 64) as u64);
     }
 
     pub(super) fn value(self) -> u128 {
-        let finish = |word: u64| {
+        let avalanche = |word: u64| {
             let word = (word ^ (word >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93);
             word ^ (word >> 29)
         };
-        u128::from(finish(self.high)) << 64 | u128::from(finish(self.low))
+        u128::from(avalanche(self.high)) << 64 | u128::from(avalanche(self.low))
     }
 
     /// The hash of one value.
-    pub(super) fn of(value: &impl Hash) -> u128 {
+    pub(super) fn hash_one(value: &impl Hash) -> u128 {
         let mut hash = Self::new();
         value.hash(&mut hash);
         hash.value()
@@ -56,9 +60,9 @@ impl Hasher for Hash128 {
         for chunk in bytes.chunks(8) {
             let mut word = [0; 8];
             word[..chunk.len()].copy_from_slice(chunk);
-            self.word(u64::from_le_bytes(word));
+            self.mix_u64(u64::from_le_bytes(word));
         }
-        self.word(bytes.len() as u64);
+        self.mix_u64(bytes.len() as u64);
     }
 }
 
@@ -73,7 +77,7 @@ pub(super) struct HashIndex {
 
 impl HashIndex {
     pub(super) fn new() -> Self {
-        Self { keys: Vec::new(), slots: vec![0; 1 << 10] }
+        Self { keys: Vec::new(), slots: vec![0; INITIAL_SLOTS] }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -85,7 +89,7 @@ impl HashIndex {
     }
 
     /// The slot that holds `key`, or the free one where it belongs.
-    fn slot(&self, key: u128) -> usize {
+    fn find_slot(&self, key: u128) -> usize {
         let mask = self.slots.len() - 1;
         let mut slot = key as usize & mask;
         loop {
@@ -98,12 +102,12 @@ impl HashIndex {
     }
 
     pub(super) fn find(&self, key: u128) -> Option<u32> {
-        self.slots[self.slot(key)].checked_sub(1)
+        self.slots[self.find_slot(key)].checked_sub(1)
     }
 
     /// The number of `key`, and whether it is new.
     pub(super) fn insert(&mut self, key: u128) -> (u32, bool) {
-        let slot = self.slot(key);
+        let slot = self.find_slot(key);
         if let Some(number) = self.slots[slot].checked_sub(1) {
             return (number, false);
         }
@@ -129,7 +133,7 @@ impl HashIndex {
     }
 
     /// The memory use, in bytes.
-    pub(super) fn bytes(&self) -> u64 {
+    pub(super) fn memory_bytes(&self) -> u64 {
         (self.keys.capacity() * size_of::<u128>() + self.slots.capacity() * size_of::<u32>()) as u64
     }
 }
@@ -141,30 +145,29 @@ mod tests {
     #[test]
     fn index_assigns_stable_sequential_numbers() {
         let mut index = HashIndex::new();
-        let keys: Vec<u128> = (0..50_000_u64).map(|value| Hash128::of(&value)).collect();
+        let keys: Vec<u128> = (0..50_000_u64).map(|value| Hash128::hash_one(&value)).collect();
         for (key, number) in keys.iter().zip(0..) {
             assert_eq!(index.find(*key), None);
             assert_eq!(index.insert(*key), (number, true));
         }
         for (key, number) in keys.iter().zip(0..) {
-            assert_eq!(
-                (index.insert(*key), index.find(*key), index.key(number)),
-                ((number, false), Some(number), *key)
-            );
+            assert_eq!(index.insert(*key), (number, false));
+            assert_eq!(index.find(*key), Some(number));
+            assert_eq!(index.key(number), *key);
         }
         assert_eq!(index.len(), 50_000);
     }
 
     #[test]
     fn hash_halves_do_not_collide_on_small_inputs() {
-        let halves = |half: fn(u128) -> u64| {
-            let mut all: Vec<u64> =
-                (0..300_u64).flat_map(|a| (0..300_u64).map(move |b| half(Hash128::of(&(a, b))))).collect();
-            all.sort_unstable();
-            all.dedup();
-            all.len()
+        let count_distinct = |half: fn(u128) -> u64| {
+            let mut halves: Vec<u64> =
+                (0..300_u64).flat_map(|a| (0..300_u64).map(move |b| half(Hash128::hash_one(&(a, b))))).collect();
+            halves.sort_unstable();
+            halves.dedup();
+            halves.len()
         };
-        assert_eq!(halves(|hash| hash as u64), 90_000);
-        assert_eq!(halves(|hash| (hash >> 64) as u64), 90_000);
+        assert_eq!(count_distinct(|hash| hash as u64), 90_000);
+        assert_eq!(count_distinct(|hash| (hash >> 64) as u64), 90_000);
     }
 }

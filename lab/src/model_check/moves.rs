@@ -3,7 +3,7 @@
 //! A move encodes a node and an input as a small number. Its outcome is then a table lookup, and millions of paths fit
 //! in memory. `cluster` applies moves, and `describe` describes them.
 
-use super::local::small;
+use super::local::saturating_u8;
 
 /// A transition between two states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,18 +17,18 @@ pub(super) struct Move {
 
 /// The kinds of [`PackedInput`].
 pub(super) mod kind {
-    pub(crate) const TIMES_OUT: u32 = 0;
-    pub(crate) const SYNCS: u32 = 1;
-    pub(crate) const LOSES_STORE: u32 = 2;
+    pub(crate) const TIMEOUT: u32 = 0;
+    pub(crate) const SYNC: u32 = 1;
+    pub(crate) const STORE_LOSS: u32 = 2;
     pub(crate) const COMMAND: u32 = 3;
-    pub(crate) const CRASHES: u32 = 4;
-    pub(crate) const RECEIVES: u32 = 5;
+    pub(crate) const CRASH: u32 = 4;
+    pub(crate) const DELIVERY: u32 = 5;
 }
 
 // The layout of a `PackedInput`: three bits each for the kind, the sender and the crash point, then the argument.
 const FIELD_MASK: u32 = 0b111;
 const SENDER_SHIFT: u32 = 3;
-const CUT_SHIFT: u32 = 6;
+const CRASH_POINT_SHIFT: u32 = 6;
 const ARGUMENT_SHIFT: u32 = 9;
 
 /// A node's input, packed into a number for the lookup of its outcome.
@@ -36,30 +36,32 @@ const ARGUMENT_SHIFT: u32 = 9;
 pub(super) struct PackedInput(pub(super) u32);
 
 impl PackedInput {
-    pub(super) const TIMES_OUT: Self = Self(kind::TIMES_OUT);
-    pub(super) const SYNCS: Self = Self(kind::SYNCS);
-    pub(super) const LOSES_STORE: Self = Self(kind::LOSES_STORE);
+    pub(super) const TIMEOUT: Self = Self(kind::TIMEOUT);
+    pub(super) const SYNC: Self = Self(kind::SYNC);
+    pub(super) const STORE_LOSS: Self = Self(kind::STORE_LOSS);
 
     pub(super) fn command(number: u8) -> Self {
         Self(kind::COMMAND | u32::from(number) << ARGUMENT_SHIFT)
     }
 
-    pub(super) fn crashes(kept: u8) -> Self {
-        Self(kind::CRASHES | u32::from(kept) << ARGUMENT_SHIFT)
+    pub(super) fn crash(durable_writes: u8) -> Self {
+        Self(kind::CRASH | u32::from(durable_writes) << ARGUMENT_SHIFT)
     }
 
-    pub(super) fn receives(from: u8, message: u32) -> Self {
-        Self(kind::RECEIVES | u32::from(from) << SENDER_SHIFT | message << ARGUMENT_SHIFT)
+    pub(super) fn delivery(from: u8, message: u32) -> Self {
+        Self(kind::DELIVERY | u32::from(from) << SENDER_SHIFT | message << ARGUMENT_SHIFT)
     }
 
-    /// This input, followed by a crash once `after` writes are durable. No step writes more than a few times.
-    pub(super) fn cut(self, after: u8) -> Self {
-        Self(self.0 | u32::from(after + 1) << CUT_SHIFT)
+    /// This input, followed by a crash once `durable_writes` writes are durable. No step writes more than a few times.
+    pub(super) fn with_crash_after(self, durable_writes: u8) -> Self {
+        Self(self.0 | u32::from(durable_writes + 1) << CRASH_POINT_SHIFT)
     }
 
     /// The number of writes that are durable before the crash, if the step ends in one.
-    pub(super) fn cut_after(self) -> Option<u8> {
-        small(u64::from((self.0 >> CUT_SHIFT) & FIELD_MASK)).checked_sub(1)
+    pub(super) fn writes_before_crash(self) -> Option<u8> {
+        // The field holds that number plus one, or 0 if there is no crash.
+        let field = (self.0 >> CRASH_POINT_SHIFT) & FIELD_MASK;
+        saturating_u8(u64::from(field)).checked_sub(1)
     }
 
     pub(super) fn kind(self) -> u32 {
@@ -82,30 +84,31 @@ impl PackedInput {
 pub(super) struct BoundUsage {
     pub(super) crashes: u8,
     pub(super) commands: u8,
-    pub(super) lost: u8,
+    pub(super) lost_stores: u8,
     pub(super) terms_with_leader: u8,
 }
 
 impl BoundUsage {
-    pub(super) fn of(word: u32) -> Self {
-        let [crashes, commands, lost, terms_with_leader] = word.to_le_bytes();
-        Self { crashes, commands, lost, terms_with_leader }
+    pub(super) fn unpack(word: u32) -> Self {
+        let [crashes, commands, lost_stores, terms_with_leader] = word.to_le_bytes();
+        Self { crashes, commands, lost_stores, terms_with_leader }
     }
 
-    pub(super) fn packed(self) -> u32 {
-        u32::from_le_bytes([self.crashes, self.commands, self.lost, self.terms_with_leader])
+    pub(super) fn pack(self) -> u32 {
+        u32::from_le_bytes([self.crashes, self.commands, self.lost_stores, self.terms_with_leader])
     }
 
-    pub(super) fn count(&mut self, input: PackedInput) {
-        let loses_store = input == PackedInput::LOSES_STORE;
+    /// Counts `input` against the bounds that it uses up.
+    pub(super) fn charge(&mut self, input: PackedInput) {
+        let loses_store = input == PackedInput::STORE_LOSS;
         if input.kind() == kind::COMMAND {
             self.commands += 1;
         }
-        if input.kind() == kind::CRASHES || loses_store || input.cut_after().is_some() {
+        if input.kind() == kind::CRASH || loses_store || input.writes_before_crash().is_some() {
             self.crashes += 1;
         }
         if loses_store {
-            self.lost += 1;
+            self.lost_stores += 1;
         }
     }
 }

@@ -32,7 +32,7 @@ pub struct SearchStats {
     /// The search depth: all states up to this many steps from the initial state have been explored.
     pub depth: u64,
     /// Unexplored states of the current level and the next.
-    pub waiting: u64,
+    pub queued: u64,
     /// The number of distinct single-node states.
     pub node_states: u64,
     /// The number of distinct single-node transitions.
@@ -52,6 +52,15 @@ pub struct Counterexample {
     pub steps: Vec<String>,
 }
 
+/// A move that violates a property.
+#[derive(Clone)]
+struct ViolatingMove {
+    /// The number of the state in which the move is taken.
+    state_number: u32,
+    step: Move,
+    finding: Finding,
+}
+
 /// An exhaustive search.
 pub struct Search {
     model: Model,
@@ -69,7 +78,7 @@ pub struct Search {
     successors: Successors,
     depth: u64,
     transitions: u64,
-    violation: Option<(u32, Move, Finding)>,
+    violation: Option<ViolatingMove>,
 }
 
 impl Search {
@@ -80,14 +89,14 @@ impl Search {
     pub fn new(bounds: Bounds) -> Result<Self, BoundsError> {
         bounds.validate()?;
         let mut model = Model::new(bounds);
-        let first = model.first();
+        let initial_state = model.initial_state();
         let mut visited = HashIndex::new();
-        visited.insert(model.key(&first));
+        visited.insert(model.canonical_key(&initial_state));
         Ok(Self {
             model,
             visited,
             parents: vec![0],
-            level: first,
+            level: initial_state,
             level_numbers: vec![0],
             cursor: 0,
             next_level: Vec::new(),
@@ -102,7 +111,7 @@ impl Search {
     /// Keeps idle messages in flight, which enlarges the state space.
     #[cfg(test)]
     pub(super) fn keep_idle_messages(&mut self) {
-        self.model.keeps_idle = true;
+        self.model.keeps_idle_messages = true;
     }
 
     /// Explores `states` more states, stopping early if the search ends.
@@ -111,16 +120,16 @@ impl Search {
             if self.violation.is_some() {
                 return SearchStatus::Violated;
             }
-            if self.cursor == self.level_numbers.len() && !self.descend() {
+            if self.cursor == self.level_numbers.len() && !self.begin_next_level() {
                 return SearchStatus::Exhausted;
             }
-            self.explore_one();
+            self.explore_next_state();
         }
         if self.violation.is_some() { SearchStatus::Violated } else { SearchStatus::Running }
     }
 
     /// Goes on to the next level. Returns whether it has any states.
-    fn descend(&mut self) -> bool {
+    fn begin_next_level(&mut self) -> bool {
         if self.next_level_numbers.is_empty() {
             return false;
         }
@@ -131,20 +140,20 @@ impl Search {
         true
     }
 
-    fn explore_one(&mut self) {
-        let width = self.model.width();
+    fn explore_next_state(&mut self) {
+        let width = self.model.state_width();
         let number = self.level_numbers[self.cursor];
         let state = &self.level[self.cursor * width..(self.cursor + 1) * width];
         self.cursor += 1;
-        self.model.successors(state, &mut self.successors);
+        self.model.compute_successors(state, &mut self.successors);
         self.transitions += self.successors.moves.len() as u64;
-        if let Some((step, finding)) = self.successors.broken.take() {
+        if let Some((step, finding)) = self.successors.violation.take() {
             self.transitions += 1;
-            self.violation = Some((number, step, finding));
+            self.violation = Some(ViolatingMove { state_number: number, step, finding });
             return;
         }
         for successor in self.successors.states.chunks_exact(width) {
-            let (successor_number, is_new) = self.visited.insert(self.model.key(successor));
+            let (successor_number, is_new) = self.visited.insert(self.model.canonical_key(successor));
             if is_new {
                 self.parents.push(number);
                 self.next_level.extend_from_slice(successor);
@@ -157,7 +166,7 @@ impl Search {
     #[must_use]
     pub fn stats(&self) -> SearchStats {
         let (node_states, node_steps) = self.model.interned_counts();
-        let words = self.parents.capacity()
+        let word_count = self.parents.capacity()
             + self.level.capacity()
             + self.level_numbers.capacity()
             + self.next_level.capacity()
@@ -166,10 +175,10 @@ impl Search {
             states: self.visited.len() as u64,
             transitions: self.transitions,
             depth: self.depth,
-            waiting: (self.level_numbers.len() - self.cursor + self.next_level_numbers.len()) as u64,
+            queued: (self.level_numbers.len() - self.cursor + self.next_level_numbers.len()) as u64,
             node_states,
             node_steps,
-            bytes: self.visited.bytes() + 4 * words as u64 + self.model.bytes(),
+            bytes: self.visited.memory_bytes() + (word_count * size_of::<u32>()) as u64 + self.model.memory_bytes(),
         }
     }
 
@@ -181,27 +190,31 @@ impl Search {
 
     /// The path to the violation, if one was found.
     pub fn counterexample(&mut self) -> Option<Counterexample> {
-        let (last, step, (property, detail)) = self.violation.clone()?;
+        let ViolatingMove { state_number, step, finding: (property, detail) } = self.violation.clone()?;
+
+        // Walk back to the initial state, whose number is 0.
         let mut keys = Vec::new();
-        let mut number = last;
+        let mut number = state_number;
         while number != 0 {
             keys.push(self.visited.key(number));
             number = self.parents[number as usize];
         }
 
-        let mut state = self.model.first();
+        // Replay that path, and describe each step.
+        let mut state = self.model.initial_state();
         let mut steps = Vec::new();
         let mut successors = Successors::default();
         for key in keys.into_iter().rev() {
-            self.model.successors(&state, &mut successors);
-            let width = self.model.width();
+            self.model.compute_successors(&state, &mut successors);
+            let width = self.model.state_width();
             // The search expanded the first successor with this key, so take the same one.
-            let position = successors.states.chunks_exact(width).position(|next| self.model.key(next) == key)?;
+            let position =
+                successors.states.chunks_exact(width).position(|next| self.model.canonical_key(next) == key)?;
             let after = successors.states[position * width..(position + 1) * width].to_vec();
-            steps.push(describe::step(&self.model, &state, successors.moves[position], &after));
+            steps.push(describe::describe_step(&self.model, &state, successors.moves[position], &after));
             state = after;
         }
-        steps.push(describe::last(&self.model, &state, step));
+        steps.push(describe::describe_last_step(&self.model, &state, step));
         Some(Counterexample { property, detail, steps })
     }
 }

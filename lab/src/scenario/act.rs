@@ -9,20 +9,20 @@ use quorumscope_core::record::{Command, Direction, Endpoint, Ids, Translate};
 use quorumscope_core::types::{NodeId, RecordId};
 
 use super::document::{Groups, Links, MemberChange, MessageTarget, Pattern, Selector, Selectors, StepCommand, Targets};
-use super::select::{Bindings, nodes, resolve};
+use super::select::{Bindings, resolve, resolve_nodes};
 use crate::protocols::is_kind;
 use crate::sim::{MessageEvent, Simulation};
 use crate::view::Content;
 
 /// A pattern with its endpoints resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Filter {
+pub(super) struct MessageFilter {
     from: Option<Vec<Endpoint>>,
     to: Option<Vec<Endpoint>>,
     kind: Option<String>,
 }
 
-impl Filter {
+impl MessageFilter {
     /// Resolves the endpoints of a pattern.
     pub(super) fn new(simulation: &Simulation, bindings: &Bindings, pattern: &Pattern) -> Result<Self, String> {
         let named_endpoints = named_endpoints(simulation, bindings, &[&pattern.from, &pattern.to]);
@@ -62,7 +62,7 @@ pub(super) fn pattern_of(command: &StepCommand) -> Option<(&Pattern, MessageComm
 }
 
 /// Resolves a step's command against the current simulation state.
-pub(super) fn commands(
+pub(super) fn resolve_commands(
     simulation: &Simulation,
     bindings: &Bindings,
     command: &StepCommand,
@@ -71,7 +71,7 @@ pub(super) fn commands(
 }
 
 /// Converts an interactive command to a step's command.
-pub(super) fn as_step(mut command: Command) -> Result<StepCommand, String> {
+pub(super) fn to_step_command(mut command: Command) -> Result<StepCommand, String> {
     match &mut command {
         Command::Partition(groups) if groups.iter().all(Vec::is_empty) => return Ok(StepCommand::Heal),
         Command::Ask { consistency: Some(_), class, .. } => *class = None,
@@ -80,6 +80,7 @@ pub(super) fn as_step(mut command: Command) -> Result<StepCommand, String> {
     command.translate(&ToSelectors)?.pop().ok_or_else(|| "the command has no target".into())
 }
 
+/// Translates the selectors of a step to the IDs that they match now.
 struct ToIds<'a> {
     simulation: &'a Simulation,
     bindings: &'a Bindings,
@@ -99,12 +100,12 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
     }
 
     fn nodes(&self, targets: &Targets) -> Result<Vec<NodeId>, String> {
-        nodes(self.simulation, self.bindings, targets, &[])
+        resolve_nodes(self.simulation, self.bindings, targets, &[])
     }
 
-    fn ends(&self, ends: &Targets, others: &Targets) -> Result<Vec<Endpoint>, String> {
-        let others = resolve(self.simulation, self.bindings, others, &[])?;
-        resolve(self.simulation, self.bindings, ends, &others)
+    fn ends(&self, ends: &Targets, other_targets: &Targets) -> Result<Vec<Endpoint>, String> {
+        let other_endpoints = resolve(self.simulation, self.bindings, other_targets, &[])?;
+        resolve(self.simulation, self.bindings, ends, &other_endpoints)
     }
 
     fn links(&self, links: &Links) -> Result<Vec<Direction>, String> {
@@ -112,39 +113,50 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
         let named_endpoints = named_endpoints(simulation, bindings, &[&links.from, &links.to]);
         let from = resolve(simulation, bindings, &links.from, &named_endpoints)?;
         let to = resolve(simulation, bindings, &links.to, &named_endpoints)?;
-        let all_pairs = from.iter().flat_map(|sender| to.iter().map(move |receiver| (*sender, *receiver)));
-        let forward: Vec<_> = all_pairs.filter(|(sender, receiver)| sender != receiver).collect();
-        if forward.is_empty() {
+
+        let mut forward_pairs = Vec::new();
+        for sender in &from {
+            for receiver in to.iter().filter(|receiver| *receiver != sender) {
+                forward_pairs.push((*sender, *receiver));
+            }
+        }
+        if forward_pairs.is_empty() {
             return Err("a link needs two different endpoints".into());
         }
 
-        let mut pairs = forward.clone();
+        let mut pairs = forward_pairs.clone();
         if links.both_ways {
-            let backward = forward.iter().map(|(sender, receiver)| (*receiver, *sender));
-            pairs.extend(backward.filter(|pair| !forward.contains(pair)));
+            let backward_pairs = forward_pairs.iter().map(|(sender, receiver)| (*receiver, *sender));
+            pairs.extend(backward_pairs.filter(|pair| !forward_pairs.contains(pair)));
         }
         Ok(pairs.into_iter().map(|(from, to)| Direction { from, to }).collect())
     }
 
     fn groups(&self, groups: &Groups) -> Result<Vec<Vec<NodeId>>, String> {
         let bridge = match groups {
-            Groups::Listed(groups) => return partition(self.simulation, self.bindings, groups),
+            Groups::Listed(groups) => return resolve_partition(self.simulation, self.bindings, groups),
             Groups::Bridge(bridge) => self.node(bridge, "a bridge must be")?,
         };
-        let others: Vec<_> = self.simulation.setup().nodes.iter().copied().filter(|node| *node != bridge).collect();
-        let half_size = others.len().div_ceil(2).max(1);
-        Ok(others.chunks(half_size).map(|half| [half, &[bridge]].concat()).collect())
+        let other_nodes: Vec<_> =
+            self.simulation.setup().nodes.iter().copied().filter(|node| *node != bridge).collect();
+        let half_size = other_nodes.len().div_ceil(2).max(1);
+        Ok(other_nodes.chunks(half_size).map(|half| [half, &[bridge]].concat()).collect())
     }
 
     fn messages(&self, target: &MessageTarget) -> Result<Vec<RecordId>, String> {
         let filter = match target {
             MessageTarget::Id(sequence) => return Ok(vec![RecordId { origin: NodeId(0), sequence: *sequence }]),
-            MessageTarget::Pattern(pattern) => Filter::new(self.simulation, self.bindings, pattern)?,
+            MessageTarget::Pattern(pattern) => MessageFilter::new(self.simulation, self.bindings, pattern)?,
         };
         let view = self.simulation.view();
-        let eligible = view.messages.iter().filter(|(_, message)| !(self.skip_held && message.held));
-        let matching = eligible.filter(|(_, message)| filter.matches_parts(message.from, message.to, &message.content));
-        Ok(matching.map(|((id, _), _)| *id).collect())
+        let mut matching_ids = Vec::new();
+        for ((id, _), message) in view.messages.iter() {
+            let is_skipped = self.skip_held && message.held;
+            if !is_skipped && filter.matches_parts(message.from, message.to, &message.content) {
+                matching_ids.push(*id);
+            }
+        }
+        Ok(matching_ids)
     }
 
     fn change(&self, change: &MemberChange) -> Result<MembershipChange, String> {
@@ -159,6 +171,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
     }
 }
 
+/// Translates the IDs of an interactive command to selectors.
 struct ToSelectors;
 
 impl Translate<Ids, Selectors> for ToSelectors {
@@ -215,11 +228,15 @@ fn named_endpoints(simulation: &Simulation, bindings: &Bindings, lists: &[&Targe
 }
 
 /// Resolves the groups of a partition. Fails if a node is in two groups. Unlisted nodes form an additional group.
-fn partition(simulation: &Simulation, bindings: &Bindings, groups: &[Targets]) -> Result<Vec<Vec<NodeId>>, String> {
+fn resolve_partition(
+    simulation: &Simulation,
+    bindings: &Bindings,
+    groups: &[Targets],
+) -> Result<Vec<Vec<NodeId>>, String> {
     let named_endpoints = named_endpoints(simulation, bindings, &groups.iter().collect::<Vec<_>>());
     let groups = groups
         .iter()
-        .map(|group| nodes(simulation, bindings, group, &named_endpoints))
+        .map(|group| resolve_nodes(simulation, bindings, group, &named_endpoints))
         .collect::<Result<Vec<_>, _>>()?;
     let mut listed_nodes: Vec<NodeId> = groups.iter().flatten().copied().collect();
     small_sort::sort(&mut listed_nodes, |a, b| a < b);

@@ -10,20 +10,20 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::document::Selector;
-use super::facts::{FactContext, Unmet, with_disk};
+use super::facts::{FactContext, UnmetReason, with_lost_disk_note};
 use super::select;
 use crate::sim::NodeRef;
 use crate::text;
 
 impl FactContext<'_> {
     /// The live, honest members.
-    fn live_honest(&self) -> Result<Vec<(NodeId, NodeRef<'_>)>, Unmet> {
+    fn live_honest_members(&self) -> Result<Vec<(NodeId, NodeRef<'_>)>, UnmetReason> {
         let members = self.current_members();
-        let honest: Vec<_> = select::live(self.simulation)
+        let honest: Vec<_> = select::live_nodes(self.simulation)
             .filter(|(node, state)| !state.is_byzantine && members.contains(node))
             .collect();
         if honest.is_empty() {
-            return Err(Unmet::Contradiction("no honest member is up".to_owned()));
+            return Err(UnmetReason::Contradiction("no honest member is up".to_owned()));
         }
         Ok(honest)
     }
@@ -32,20 +32,20 @@ impl FactContext<'_> {
         if let Some(voters) = self.simulation.directory() {
             return voters.to_vec();
         }
-        let source = select::leader(self.simulation).or_else(|| self.most_up_to_date_node());
-        let members = source.and_then(|node| self.simulation.node(node)?.members.cloned());
+        let reference_node = select::leader(self.simulation).or_else(|| self.most_up_to_date_node());
+        let members = reference_node.and_then(|node| self.simulation.node(node)?.members.cloned());
         members.as_ref().map(full_replicas).unwrap_or_default()
     }
 
     fn most_up_to_date_node(&self) -> Option<NodeId> {
-        let logs = select::live(self.simulation).filter_map(|(node, state)| Some((node, state.log?)));
+        let logs = select::live_nodes(self.simulation).filter_map(|(node, state)| Some((node, state.log?)));
         let (node, _) = logs.max_by_key(|(_, log)| (log.last_term(), log.last_index()))?;
         Some(node)
     }
 
-    pub(super) fn convicted(&self, culprits: &[Selector]) -> Result<(), Unmet> {
-        let culprits = small_sort::distinct(self.nodes(culprits)?);
-        for (node, state) in self.live_honest()? {
+    pub(super) fn check_convicted(&self, culprits: &[Selector]) -> Result<(), UnmetReason> {
+        let culprits = small_sort::distinct(self.resolve_nodes(culprits)?);
+        for (node, state) in self.live_honest_members()? {
             let convicted = small_sort::distinct(state.machine.convicted().iter().map(|conviction| conviction.culprit));
             if convicted != culprits {
                 let names = if convicted.is_empty() { "nobody".into() } else { text::list(&convicted) };
@@ -55,21 +55,24 @@ impl FactContext<'_> {
         Ok(())
     }
 
-    pub(super) fn agree(&self, targets: &[Selector]) -> Result<(), Unmet> {
+    pub(super) fn check_logs_agree(&self, targets: &[Selector]) -> Result<(), UnmetReason> {
         let states: Vec<_> = match targets {
-            [] => self.live_honest()?,
-            _ => {
-                self.nodes(targets)?.into_iter().filter_map(|node| Some((node, self.simulation.node(node)?))).collect()
-            }
+            [] => self.live_honest_members()?,
+            _ => self
+                .resolve_nodes(targets)?
+                .into_iter()
+                .filter_map(|node| Some((node, self.simulation.node(node)?)))
+                .collect(),
         };
-        let Some((first, reference)) = states.first() else {
+        let Some((first_node, reference)) = states.first() else {
             return Err("no node is left to compare".to_owned().into());
         };
         for (node, state) in states.iter().skip(1) {
             let (Some(reference_log), Some(log)) = (reference.log, state.log) else {
-                let down = if reference.log.is_none() { first } else { node };
-                return Err(format!("{down} is down").into());
+                let down_node = if reference.log.is_none() { first_node } else { node };
+                return Err(format!("{down_node} is down").into());
             };
+
             // Entries that a snapshot replaced were committed; the checkers compare those states.
             let first_index = reference_log.base().index.max(log.base().index);
             let last_index = reference_log.last_index().max(log.last_index());
@@ -79,24 +82,27 @@ impl FactContext<'_> {
             };
             let divergence = (first_index.0..=last_index.0).map(LogIndex).find(|index| !is_equal(*index));
             if let Some(index) = divergence {
-                let detail = format!("the logs of {first} and {node} diverge at index {index}");
-                return Err(with_disk(with_disk(detail, *first, reference), *node, state).into());
+                let detail = format!("the logs of {first_node} and {node} diverge at index {index}");
+                let detail = with_lost_disk_note(detail, *first_node, reference);
+                return Err(with_lost_disk_note(detail, *node, state).into());
             }
         }
-        self.are_running(targets)
+        self.check_running(targets)
     }
 
-    pub(super) fn applied_equal(&self) -> Result<(), Unmet> {
+    pub(super) fn check_applied_equal(&self) -> Result<(), UnmetReason> {
         let mut reference = None;
-        for (node, state) in self.live_honest()? {
+        for (node, state) in self.live_honest_members()? {
             let applied = state.applied;
             let digest = state.machine.digest();
-            let (first, first_applied, first_digest) = *reference.get_or_insert((node, applied, digest));
+            let (first_node, first_applied, first_digest) = *reference.get_or_insert((node, applied, digest));
             if applied != first_applied {
-                return Err(format!("{first} has applied up to {first_applied}, but {node} up to {applied}").into());
+                return Err(
+                    format!("{first_node} has applied up to {first_applied}, but {node} up to {applied}").into()
+                );
             }
             if digest != first_digest {
-                return Err(format!("the states of {first} and {node} differ at index {applied}").into());
+                return Err(format!("the states of {first_node} and {node} differ at index {applied}").into());
             }
         }
         Ok(())

@@ -105,9 +105,9 @@ fn real_and_cheap_signers_decide_alike() {
     for text in [PBFT, HOTSTUFF, HYBRID].into_iter().step_by(crate::sweep::stride()) {
         let cheap = completed_run(text);
         let real = completed_run(&text.replace("cheap", "real"));
-        let decided =
+        let decided_entries =
             |run: &Run| run.simulation().decided().iter().map(|(index, term)| (*index, *term)).collect::<Vec<_>>();
-        assert_eq!(decided(&cheap), decided(&real));
+        assert_eq!(decided_entries(&cheap), decided_entries(&real));
         assert_ne!(cheap.simulation().digest(), real.simulation().digest(), "signatures are in the digest");
     }
 }
@@ -151,16 +151,16 @@ fn pbft_rejects_raft_only_steps() {
 fn parser_rejects_options_of_other_protocols() {
     let raft = "protocol = \"raft\"\nnodes = 3\n";
     assert!(parse_error(&format!("{raft}signer = \"real\"\n")).contains("raft nodes do not sign"));
-    let foreign = parse_error(&PBFT.replace("checkpoint_interval", "heartbeat"));
-    assert!(foreign.contains("unknown key \"heartbeat\""), "{foreign}");
-    let rule = parse_error(&format!("{PBFT}\n[rules]\n\"raft.one-vote-per-term\" = false\n"));
-    assert!(rule.contains("pbft has no rule \"raft.one-vote-per-term\" to switch off"), "{rule}");
-    let window = parse_error(&PBFT.replace("window = 16", "window = 6"));
-    assert!(window.contains("window"), "{window}");
-    let threat = parse_error(&PBFT.replace("window = 16", "threat_window = \"9s\""));
-    assert!(threat.contains("unknown key \"threat_window\""), "{threat}");
-    let threat = parse_error(&HYBRID.replace("\"45s\"", "\"0s\""));
-    assert!(threat.contains("threat_window must be greater than zero"), "{threat}");
+    let raft_key_error = parse_error(&PBFT.replace("checkpoint_interval", "heartbeat"));
+    assert!(raft_key_error.contains("unknown key \"heartbeat\""), "{raft_key_error}");
+    let raft_rule_error = parse_error(&format!("{PBFT}\n[rules]\n\"raft.one-vote-per-term\" = false\n"));
+    assert!(raft_rule_error.contains("pbft has no rule \"raft.one-vote-per-term\" to switch off"), "{raft_rule_error}");
+    let window_error = parse_error(&PBFT.replace("window = 16", "window = 6"));
+    assert!(window_error.contains("window"), "{window_error}");
+    let threat_error = parse_error(&PBFT.replace("window = 16", "threat_window = \"9s\""));
+    assert!(threat_error.contains("unknown key \"threat_window\""), "{threat_error}");
+    let threat_error = parse_error(&HYBRID.replace("\"45s\"", "\"0s\""));
+    assert!(threat_error.contains("threat_window must be greater than zero"), "{threat_error}");
 }
 
 #[test]
@@ -178,19 +178,21 @@ fn bft_clients_must_read_through_log() {
 fn hybrid_commits_survive_switch_to_pbft() {
     let text = include_str!("../../../scenarios/hybrid-under-attack.toml");
     let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("valid scenario");
-    let decided = |run: &Run| {
+    let decided_entries = |run: &Run| {
         let entries = (1..).map_while(|index| run.simulation().decided_entry(LogIndex(index)).cloned());
         entries.collect::<Vec<_>>()
     };
-    let switches = |run: &Run| run.simulation().coverage().switches;
-    while switches(&run) == 0 && run.step() {}
-    let entries_before = decided(&run);
+    let switch_count = |run: &Run| run.simulation().coverage().switches;
+
+    // Note the decided entries at the first switch, and then finish the run.
+    while switch_count(&run) == 0 && run.step() {}
+    let entries_before = decided_entries(&run);
     run.run_to_end();
-    assert!(switches(&run) >= 3);
+    assert!(switch_count(&run) >= 3);
     assert!(entries_before.len() > 3);
     assert_eq!(run.simulation().violations(), []);
 
-    let entries_after = decided(&run);
+    let entries_after = decided_entries(&run);
     assert_eq!(entries_after[..entries_before.len()], entries_before, "by index: terms, commands and log times");
     assert!(entries_after.len() > entries_before.len());
     assert!(entries_after.is_sorted_by(|a, b| a.term <= b.term));

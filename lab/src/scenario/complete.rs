@@ -4,29 +4,30 @@
 //! names that it accepts there. An error that the parser meets first leaves nothing to complete.
 
 use super::{Scenario, ScenarioError, ScenarioErrorKind};
-use crate::suggest::QUERY;
+use crate::suggest::LIST_ALL_QUERY;
 
-/// Returns the keys or values, as TOML tokens, that can stand between the texts `before` and `after`.
+/// Returns the keys or values, as TOML tokens, that can stand between `text_before` and `text_after`.
 #[must_use]
-pub fn completions(before: &str, after: &str) -> Vec<String> {
-    let line = before.rsplit('\n').next().unwrap_or_default();
-    let line_number = before.split('\n').count() as u32;
+pub fn completions(text_before: &str, text_after: &str) -> Vec<String> {
+    let line = text_before.rsplit('\n').next().unwrap_or_default();
+    let line_number = text_before.split('\n').count() as u32;
     let is_header = line.trim_start().starts_with('[') && !line.contains('=');
-    let closing = closing_brackets(line);
-    let later_lines = after.split_once('\n').map_or("", |(_, rest)| rest);
+    let closing_text = closing_brackets(line);
+    let later_lines = text_after.split_once('\n').map_or("", |(_, following_text)| following_text);
 
     // Later lines may define names or close a list, but they may also have errors of their own.
-    for rest in [later_lines, ""] {
-        let error_with = |token: &str| Scenario::from_toml(&format!("{before}{token}{closing}\n{rest}")).err();
+    for following_text in [later_lines, ""] {
+        let error_with =
+            |token: &str| Scenario::from_toml(&format!("{text_before}{token}{closing_text}\n{following_text}")).err();
         // Try the placeholder as a key, then as a value.
         for assignment in [" = 0", ""] {
-            let Some(error) = error_with(&format!("\"{QUERY}\"{assignment}")) else { continue };
+            let Some(error) = error_with(&format!("\"{LIST_ALL_QUERY}\"{assignment}")) else { continue };
             if error.line != Some(line_number) {
                 continue;
             }
             let mut names = match error.kind {
                 ScenarioErrorKind::ExpectedBoolean => return vec!["true".into(), "false".into()],
-                ScenarioErrorKind::UnknownName { name, expected } if name == QUERY => expected,
+                ScenarioErrorKind::UnknownName { name, expected } if name == LIST_ALL_QUERY => expected,
                 _ => continue,
             };
             if is_header {
@@ -51,15 +52,15 @@ fn rejects_header(error: &ScenarioError) -> bool {
 
 /// The brackets and braces that close those left open in `line`.
 fn closing_brackets(line: &str) -> String {
-    let mut closing = String::new();
+    let mut closing_text = String::new();
     let outside_strings = line.split('"').step_by(2);
     for character in outside_strings.flat_map(str::chars) {
         match character {
-            '[' => closing.push(']'),
-            '{' => closing.push('}'),
-            ']' | '}' => closing.truncate(closing.len().saturating_sub(1)),
+            '[' => closing_text.push(']'),
+            '{' => closing_text.push('}'),
+            ']' | '}' => closing_text.truncate(closing_text.len().saturating_sub(1)),
             _ => {}
         }
     }
-    closing.chars().rev().collect()
+    closing_text.chars().rev().collect()
 }

@@ -42,7 +42,7 @@ impl ExecutedStep {
     /// Resolves the selectors whose meaning changes during a run.
     pub(super) fn new(index: usize, simulation: &Simulation, bindings: &Bindings) -> Self {
         let mut targets = Vec::new();
-        for (_, selector) in Selector::WORDS {
+        for (_, selector) in Selector::KEYWORDS {
             if !matches!(selector, Selector::All | Selector::Rest)
                 && let Ok(endpoints) = select::resolve(simulation, bindings, core::slice::from_ref(&selector), &[])
             {
@@ -60,7 +60,7 @@ impl Scenario {
     /// Describes each step, in order, without running the scenario. Selectors appear as words: `Crash the leader.`
     #[must_use]
     pub fn step_summaries(&self) -> Vec<StepSummary> {
-        summaries(self, &[])
+        summarize_steps(self, &[])
     }
 }
 
@@ -68,7 +68,7 @@ impl Run {
     /// Describes each step, in order. In a [lenient](Self::set_lenient) run, the steps that have run name their nodes.
     #[must_use]
     pub fn step_summaries(&self) -> Vec<StepSummary> {
-        summaries(self.scenario(), self.executed())
+        summarize_steps(self.scenario(), self.executed_steps())
     }
 
     /// The sentences of [`Self::expectations`], in the same order, with bound names replaced by the nodes that they
@@ -76,57 +76,61 @@ impl Run {
     #[must_use]
     pub fn expectation_sentences(&self) -> Vec<String> {
         let scenario = self.scenario();
-        let executed = self.executed();
+        let executed = self.executed_steps();
         let mut sentences = Vec::new();
         for expect in &scenario.expect {
             let end = match expect.when {
                 When::At(time) | When::By(time) => time,
                 When::Always => scenario.until,
             };
-            let namer = StepNamer::at(scenario, executed, scenario.steps.partition_point(|step| step.at <= end));
-            sentences.push(sentence::expectation(&Expect { when: expect.when, facts: namer.in_facts(&expect.facts) }));
+            let step_count = scenario.steps.partition_point(|step| step.at <= end);
+            let describer = StepDescriber::after_steps(scenario, executed, step_count);
+            sentences.push(sentence::expectation_sentence(&Expect {
+                when: expect.when,
+                facts: describer.rename_in_facts(&expect.facts),
+            }));
         }
         for (index, step) in scenario.steps.iter().enumerate().filter(|(_, step)| !step.expect.is_empty()) {
-            let step = StepNamer::at(scenario, executed, index + 1).in_step(step);
-            sentences.push(sentence::at_step(&step, &step.expect));
+            let step = StepDescriber::after_steps(scenario, executed, index + 1).rename_in_step(step);
+            sentences.push(sentence::step_expectation_sentence(&step, &step.expect));
         }
         sentences
     }
 }
 
-fn summaries(scenario: &Scenario, executed: &[ExecutedStep]) -> Vec<StepSummary> {
+fn summarize_steps(scenario: &Scenario, executed: &[ExecutedStep]) -> Vec<StepSummary> {
     let mut summaries = Vec::new();
     for (index, step) in scenario.steps.iter().enumerate() {
         let current = executed.iter().find(|execution| execution.index == index);
-        let namer = StepNamer { current, ..StepNamer::at(scenario, executed, index + 1) };
+        let describer = StepDescriber { current, ..StepDescriber::after_steps(scenario, executed, index + 1) };
         let at = match current {
             Some(current) => Some(current.at),
             None if step.wait.is_none() => Some(step.at),
             None => None,
         };
-        summaries.push(StepSummary { at, sentence: namer.sentence(step) });
+        summaries.push(StepSummary { at, sentence: describer.describe_step(step) });
     }
     summaries
 }
 
 /// The meaning of the selectors at one step.
-struct StepNamer<'a> {
+struct StepDescriber<'a> {
     scenario: &'a Scenario,
     executed: &'a [ExecutedStep],
     /// The number of leading steps whose bindings apply.
-    steps: usize,
+    step_count: usize,
     /// The described step, if it has run.
     current: Option<&'a ExecutedStep>,
 }
 
-impl<'a> StepNamer<'a> {
-    fn at(scenario: &'a Scenario, executed: &'a [ExecutedStep], steps: usize) -> Self {
-        Self { scenario, executed, steps, current: None }
+impl<'a> StepDescriber<'a> {
+    fn after_steps(scenario: &'a Scenario, executed: &'a [ExecutedStep], step_count: usize) -> Self {
+        Self { scenario, executed, step_count, current: None }
     }
 
     /// The last step that binds `name`, with its index and the selector that it binds.
     fn binding_step(&self, name: &str) -> Option<(usize, &'a Step, &'a Selector)> {
-        let steps = self.scenario.steps.get(..self.steps)?;
+        let steps = self.scenario.steps.get(..self.step_count)?;
         for (index, step) in steps.iter().enumerate().rev() {
             if let Some((_, selector)) = step.bind.iter().find(|(bound, _)| bound == name) {
                 return Some((index, step, selector));
@@ -150,17 +154,19 @@ impl<'a> StepNamer<'a> {
     }
 
     fn name_of(&self, selector: &Selector) -> String {
-        let words = |selector: &Selector| sentence::all_of(core::slice::from_ref(selector), "");
+        let describe_selector = |selector: &Selector| sentence::list_targets(core::slice::from_ref(selector), "");
         match (self.resolve(selector), selector) {
-            (Some(endpoints), Selector::Leader | Selector::Primary) => format!("{} ({selector})", list(&endpoints)),
-            (Some(endpoints), _) => list(&endpoints),
+            (Some(endpoints), Selector::Leader | Selector::Primary) => {
+                format!("{} ({selector})", list_endpoints(&endpoints))
+            }
+            (Some(endpoints), _) => list_endpoints(&endpoints),
             (None, Selector::Bound(name)) => match self.binding_step(name) {
                 Some((_, step, bound)) if step.wait.is_none() && !matches!(bound, Selector::Bound(_)) => {
-                    format!("{} (as of {})", words(bound), time_text(TimeDelta(step.at.0)))
+                    format!("{} (as of {})", describe_selector(bound), time_text(TimeDelta(step.at.0)))
                 }
                 Some(_) | None => format!("“{name}”"),
             },
-            (None, _) => words(selector),
+            (None, _) => describe_selector(selector),
         }
     }
 
@@ -181,7 +187,7 @@ impl<'a> StepNamer<'a> {
         }
     }
 
-    fn in_facts(&self, facts: &[Fact]) -> Vec<Fact> {
+    fn rename_in_facts(&self, facts: &[Fact]) -> Vec<Fact> {
         let mut facts = facts.to_vec();
         for fact in &mut facts {
             match fact {
@@ -208,7 +214,7 @@ impl<'a> StepNamer<'a> {
         facts
     }
 
-    fn in_pattern(&self, pattern: &Pattern) -> Pattern {
+    fn rename_in_pattern(&self, pattern: &Pattern) -> Pattern {
         let mut pattern = pattern.clone();
         self.rename_all(&mut pattern.from);
         self.rename_all(&mut pattern.to);
@@ -216,27 +222,28 @@ impl<'a> StepNamer<'a> {
     }
 
     /// A copy of the step whose condition and expectation use no bound names.
-    fn in_step(&self, step: &Step) -> Step {
-        let mut step = Step { expect: self.in_facts(&step.expect), ..step.clone() };
+    fn rename_in_step(&self, step: &Step) -> Step {
+        let mut step = Step { expect: self.rename_in_facts(&step.expect), ..step.clone() };
         match step.wait.as_mut().and_then(|wait| wait.trigger.as_mut()) {
-            Some(Trigger::Facts(facts)) => *facts = self.in_facts(facts),
-            Some(Trigger::Message { pattern, .. }) => *pattern = self.in_pattern(pattern),
+            Some(Trigger::Facts(facts)) => *facts = self.rename_in_facts(facts),
+            Some(Trigger::Message { pattern, .. }) => *pattern = self.rename_in_pattern(pattern),
             None => {}
         }
         step
     }
 
-    fn sentence(&self, step: &Step) -> String {
-        let step = self.in_step(step);
+    fn describe_step(&self, step: &Step) -> String {
+        let step = self.rename_in_step(step);
         let action = match &step.command {
-            Some(command) => self.action(command),
-            None if !step.expect.is_empty() => format!("check that {}", sentence::facts(&step.expect)),
+            Some(command) => self.describe_command(command),
+            None if !step.expect.is_empty() => format!("check that {}", sentence::facts_text(&step.expect)),
             None if step.bind.is_empty() => "continue".into(),
             None => {
                 let bound: Vec<Selector> = step.bind.iter().map(|(_, selector)| selector.clone()).collect();
                 format!("remember {} for later", self.names_of(&bound))
             }
         };
+
         let mut text = match &step.wait {
             Some(wait) => format!("{}: {action}.", sentence::wait_text(wait)),
             None => format!("{action}."),
@@ -248,64 +255,73 @@ impl<'a> StepNamer<'a> {
     }
 
     /// A command in the imperative, starting in lower case.
-    fn action(&self, command: &StepCommand) -> String {
-        let on = |verb: &str, nodes: &[Selector]| format!("{verb} {}", self.names_of(nodes));
-        let range = |(low, high): &(TimeDelta, TimeDelta)| format!("{} to {}", time_text(*low), time_text(*high));
+    fn describe_command(&self, command: &StepCommand) -> String {
+        let with_nodes = |verb: &str, nodes: &[Selector]| format!("{verb} {}", self.names_of(nodes));
+        let describe_range =
+            |(low, high): &(TimeDelta, TimeDelta)| format!("{} to {}", time_text(*low), time_text(*high));
         match command {
-            StepCommand::Propose { to, operation } => self.request(operation, to.as_ref(), None, None),
-            StepCommand::ProposeAs { to, operation, class } => self.request(operation, to.as_ref(), None, Some(*class)),
-            StepCommand::Read { to, consistency, query } => self.request(query, to.as_ref(), Some(*consistency), None),
-            StepCommand::Ask { client, to, operation, class, consistency } => {
-                format!("from {client}, {}", self.request(operation, to.as_ref(), *consistency, *class))
+            StepCommand::Propose { to, operation } => self.describe_request(operation, to.as_ref(), None, None),
+            StepCommand::ProposeAs { to, operation, class } => {
+                self.describe_request(operation, to.as_ref(), None, Some(*class))
             }
-            StepCommand::Crash(nodes) => on("crash", nodes),
-            StepCommand::Restart(nodes) => on("restart", nodes),
-            StepCommand::Pause(nodes) => on("pause", nodes),
-            StepCommand::Resume(nodes) => on("resume", nodes),
-            StepCommand::Timeout(nodes) => on("time out", nodes),
-            StepCommand::LoseDisk(nodes) => on("erase the disk of", nodes),
-            StepCommand::Snapshot(nodes) => on("take a snapshot on", nodes),
-            StepCommand::AnswerTwice(nodes) => on("duplicate every client response of", nodes),
-            StepCommand::Cut(links) => self.links("cut", links),
-            StepCommand::HealLink(links) => self.links("heal", links),
-            StepCommand::Partition(Groups::Listed(groups)) => self.partition(groups),
+            StepCommand::Read { to, consistency, query } => {
+                self.describe_request(query, to.as_ref(), Some(*consistency), None)
+            }
+            StepCommand::Ask { client, to, operation, class, consistency } => {
+                format!("from {client}, {}", self.describe_request(operation, to.as_ref(), *consistency, *class))
+            }
+            StepCommand::Crash(nodes) => with_nodes("crash", nodes),
+            StepCommand::Restart(nodes) => with_nodes("restart", nodes),
+            StepCommand::Pause(nodes) => with_nodes("pause", nodes),
+            StepCommand::Resume(nodes) => with_nodes("resume", nodes),
+            StepCommand::Timeout(nodes) => with_nodes("time out", nodes),
+            StepCommand::LoseDisk(nodes) => with_nodes("erase the disk of", nodes),
+            StepCommand::Snapshot(nodes) => with_nodes("take a snapshot on", nodes),
+            StepCommand::AnswerTwice(nodes) => with_nodes("duplicate every client response of", nodes),
+            StepCommand::Cut(links) => self.describe_links("cut", links),
+            StepCommand::HealLink(links) => self.describe_links("heal", links),
+            StepCommand::Partition(Groups::Listed(groups)) => self.describe_partition(groups),
             StepCommand::Partition(Groups::Bridge(node)) => {
                 format!("split the network into two halves that share only {}", self.name_of(node))
             }
             StepCommand::Heal => "heal the network".into(),
-            StepCommand::Hold(target) => self.messages("hold", target),
-            StepCommand::Drop(target) => self.messages("drop", target),
-            StepCommand::Deliver(target) => self.messages("deliver", target),
-            StepCommand::Duplicate(target) => self.messages("duplicate", target),
-            StepCommand::Skew { node, by } => format!("{} by {}", on("advance the clocks of", node), time_text(*by)),
+            StepCommand::Hold(target) => self.describe_messages("hold", target),
+            StepCommand::Drop(target) => self.describe_messages("drop", target),
+            StepCommand::Deliver(target) => self.describe_messages("deliver", target),
+            StepCommand::Duplicate(target) => self.describe_messages("duplicate", target),
+            StepCommand::Skew { node, by } => {
+                format!("{} by {}", with_nodes("advance the clocks of", node), time_text(*by))
+            }
             StepCommand::Jump { node, by, back } => {
                 let direction = if *back { "back" } else { "forward" };
-                format!("{} {direction} by {}", on("set the wall clock of", node), time_text(*by))
+                format!("{} {direction} by {}", with_nodes("set the wall clock of", node), time_text(*by))
             }
             StepCommand::Drift { node, rate_ppm } => {
-                format!("{} to {}", on("set the clock rate of", node), percent(*rate_ppm))
+                format!("{} to {}", with_nodes("set the clock rate of", node), format_percent(*rate_ppm))
             }
             StepCommand::Disk { node, latency } => {
-                format!("{} take {}", on("make disk writes on", node), range(latency))
+                format!("{} take {}", with_nodes("make disk writes on", node), describe_range(latency))
             }
-            StepCommand::Loss { ppm } => format!("set message loss to {}", percent(*ppm)),
-            StepCommand::Duplication { ppm } => format!("set message duplication to {}", percent(*ppm)),
-            StepCommand::Latency { between } => format!("make messages take {}", range(between)),
+            StepCommand::Loss { ppm } => format!("set message loss to {}", format_percent(*ppm)),
+            StepCommand::Duplication { ppm } => format!("set message duplication to {}", format_percent(*ppm)),
+            StepCommand::Latency { between } => format!("make messages take {}", describe_range(between)),
             StepCommand::Reconfigure { node, change } => {
-                format!("ask {} to {}", self.name_of(node), self.change(change))
+                format!("ask {} to {}", self.name_of(node), self.describe_change(change))
             }
-            StepCommand::Subscribe { edges, keys, .. } => format!("{} to {}", on("subscribe", edges), keys.join(", ")),
+            StepCommand::Subscribe { edges, keys, .. } => {
+                format!("{} to {}", with_nodes("subscribe", edges), keys.join(", "))
+            }
             StepCommand::Transfer { from, to } => {
                 format!("transfer leadership from {} to {}", self.name_of(from), self.name_of(to))
             }
             StepCommand::Byzantine { nodes, attacks, against } => {
-                let victims = if against.is_empty() { String::new() } else { on(" against", against) };
-                format!("{} Byzantine: {}{victims}", on("make", nodes), attacks.join(", "))
+                let victims = if against.is_empty() { String::new() } else { with_nodes(" against", against) };
+                format!("{} Byzantine: {}{victims}", with_nodes("make", nodes), attacks.join(", "))
             }
         }
     }
 
-    fn request(
+    fn describe_request(
         &self,
         operation: &[u8],
         to: Option<&Selector>,
@@ -327,12 +343,12 @@ impl<'a> StepNamer<'a> {
         format!("send {operation}{to}{mode}")
     }
 
-    fn links(&self, verb: &str, Links { from, to, both_ways }: &Links) -> String {
+    fn describe_links(&self, verb: &str, Links { from, to, both_ways }: &Links) -> String {
         format!("{verb} {} {} {}", self.names_of(from), if *both_ways { "↔" } else { "→" }, self.names_of(to))
     }
 
     /// Lists the sides of a partition. The nodes that no group names form the last side.
-    fn partition(&self, groups: &[Vec<Selector>]) -> String {
+    fn describe_partition(&self, groups: &[Vec<Selector>]) -> String {
         let named_groups = groups.iter().filter(|group| group[..] != [Selector::Rest]);
         let resolve_group =
             |group: &Vec<Selector>| group.iter().map(|selector| self.resolve(selector)).collect::<Option<Vec<_>>>();
@@ -342,9 +358,9 @@ impl<'a> StepNamer<'a> {
             Some(resolved_groups) => {
                 let listed_nodes = resolved_groups.concat().concat();
                 let nodes = self.scenario.nodes.iter().map(|node| Endpoint::Node(*node));
-                let rest: Vec<Endpoint> = nodes.filter(|node| !listed_nodes.contains(node)).collect();
-                if !rest.is_empty() {
-                    sides.push(list(&rest));
+                let unlisted_nodes: Vec<Endpoint> = nodes.filter(|node| !listed_nodes.contains(node)).collect();
+                if !unlisted_nodes.is_empty() {
+                    sides.push(list_endpoints(&unlisted_nodes));
                 }
             }
             None if lists_rest => {}
@@ -353,13 +369,13 @@ impl<'a> StepNamer<'a> {
         format!("partition {}", sides.join(" from "))
     }
 
-    fn messages(&self, verb: &str, target: &MessageTarget) -> String {
+    fn describe_messages(&self, verb: &str, target: &MessageTarget) -> String {
         let MessageTarget::Pattern(pattern) = target else { return format!("{verb} one message") };
         let lasting = pattern.lasting.map(|span| format!(" for {}", time_text(span))).unwrap_or_default();
-        format!("{verb} every {}{lasting}", sentence::message_text(&self.in_pattern(pattern)))
+        format!("{verb} every {}{lasting}", sentence::message_text(&self.rename_in_pattern(pattern)))
     }
 
-    fn change(&self, MemberChange { add, promote, demote, remove, observe }: &MemberChange) -> String {
+    fn describe_change(&self, MemberChange { add, promote, demote, remove, observe }: &MemberChange) -> String {
         let parts = [
             ("add", add, " as learner"),
             ("add", observe, " as observer"),
@@ -375,11 +391,12 @@ impl<'a> StepNamer<'a> {
     }
 }
 
-fn list(endpoints: &[Endpoint]) -> String {
+fn list_endpoints(endpoints: &[Endpoint]) -> String {
     endpoints.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn percent(ppm: u32) -> String {
-    let fraction = format_ppm(ppm % 10_000 * 100);
-    format!("{}{} %", ppm / 10_000, fraction.trim_start_matches('0').trim_end_matches(".0"))
+fn format_percent(ppm: u32) -> String {
+    const PPM_PER_PERCENT: u32 = 10_000;
+    let fraction = format_ppm(ppm % PPM_PER_PERCENT * 100);
+    format!("{}{} %", ppm / PPM_PER_PERCENT, fraction.trim_start_matches('0').trim_end_matches(".0"))
 }

@@ -67,9 +67,9 @@ impl ScenarioError {
         Self { line: None, message: join_lines(&message.into()), kind: ScenarioErrorKind::Invalid }
     }
 
-    /// An error for a `name` that is not in `expected`. `what` says what the name stands for, such as `role`.
-    pub(crate) fn unknown_name(what: &str, name: &str, expected: &[&str]) -> Self {
-        Self::new(unknown(what, name, expected.to_vec())).with_kind(ScenarioErrorKind::unknown_name(name, expected))
+    /// An error for a `name` that is not in `expected`. `noun` says what the name stands for, such as `role`.
+    pub(crate) fn unknown_name(noun: &str, name: &str, expected: &[&str]) -> Self {
+        Self::new(unknown(noun, name, expected.to_vec())).with_kind(ScenarioErrorKind::unknown_name(name, expected))
     }
 
     /// Replaces the error's kind.
@@ -79,9 +79,9 @@ impl ScenarioError {
     }
 
     /// Gives the error the line of a byte offset in `text`.
-    pub(crate) fn at(self, text: &str, offset: usize) -> Self {
-        let before = text.get(..offset).unwrap_or(text);
-        let line_breaks = before.bytes().filter(|byte| *byte == b'\n').count();
+    pub(crate) fn at_offset(self, text: &str, offset: usize) -> Self {
+        let preceding_text = text.get(..offset).unwrap_or(text);
+        let line_breaks = preceding_text.bytes().filter(|byte| *byte == b'\n').count();
         let line = u32::try_from(line_breaks + 1).ok();
         Self { line, ..self }
     }
@@ -107,18 +107,20 @@ mod tests {
 
     #[test]
     fn error_is_single_line_with_location() {
-        let error = ScenarioError::new("first\n\n second").at("a\nb\nc", 4);
+        let error = ScenarioError::new("first\n\n second").at_offset("a\nb\nc", 4);
         assert_eq!(error.to_string(), "line 3: first; second");
         assert_eq!(error.in_file("x.toml"), "x.toml:3: first; second");
     }
 
     #[test]
     fn error_kind_names_the_problem() {
-        let kind = |rest: &str| Scenario::from_toml(&format!("protocol = 'raft'\nnodes = 3\n{rest}")).unwrap_err().kind;
-        assert_eq!(kind("nodes = 4"), ScenarioErrorKind::Syntax);
-        assert_eq!(kind("seed = 'one'"), ScenarioErrorKind::WrongType);
-        assert_eq!(kind("open_sessions = 1"), ScenarioErrorKind::ExpectedBoolean);
-        assert_eq!(kind("until = 'expected true or false'"), ScenarioErrorKind::Invalid);
-        assert_eq!(kind("machine = 'kw'"), ScenarioErrorKind::unknown_name("kw", &["kv", "workflow", "cluster"]));
+        let error_kind = |extra_line: &str| {
+            Scenario::from_toml(&format!("protocol = 'raft'\nnodes = 3\n{extra_line}")).unwrap_err().kind
+        };
+        assert_eq!(error_kind("nodes = 4"), ScenarioErrorKind::Syntax);
+        assert_eq!(error_kind("seed = 'one'"), ScenarioErrorKind::WrongType);
+        assert_eq!(error_kind("open_sessions = 1"), ScenarioErrorKind::ExpectedBoolean);
+        assert_eq!(error_kind("until = 'expected true or false'"), ScenarioErrorKind::Invalid);
+        assert_eq!(error_kind("machine = 'kw'"), ScenarioErrorKind::unknown_name("kw", &["kv", "workflow", "cluster"]));
     }
 }

@@ -11,7 +11,7 @@
 use quorumscope_core::types::Time;
 
 use super::document::{Expect, Fact, Scenario, Step, When};
-use super::facts::{FactContext, Unmet};
+use super::facts::{FactContext, UnmetReason};
 use super::sentence;
 use super::units::format_instant;
 
@@ -45,7 +45,7 @@ pub(super) struct Evaluator {
     /// For a `by` expectation, whether its facts have been false. For an `always` one, whether they have been true.
     is_exercised: Vec<bool>,
     /// The number of pending expectations that are checked after every event.
-    watched: u32,
+    watched_count: u32,
 }
 
 impl Evaluator {
@@ -53,32 +53,35 @@ impl Evaluator {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let pending =
             |text, sentence| ExpectationResult { text, sentence, held: None, detail: String::new(), settled: None };
-        let expect = &scenario.expect;
-        let top_level_results = expect.iter().map(|expect| pending(expect.text(), sentence::expectation(expect)));
-        let steps = scenario.steps.iter().filter_map(|step| Some((step, expected_by(step)?)));
-        let step_results = steps.map(|(step, facts)| pending(step.text(), sentence::at_step(step, facts)));
-        let watched = expect.iter().filter(|expect| is_watched(expect)).count();
+        let expectations = &scenario.expect;
+        let top_level_results =
+            expectations.iter().map(|expect| pending(expect.text(), sentence::expectation_sentence(expect)));
+        let steps = scenario.steps.iter().filter_map(|step| Some((step, expected_facts(step)?)));
+        let step_results =
+            steps.map(|(step, facts)| pending(step.text(), sentence::step_expectation_sentence(step, facts)));
+        let watched_count = expectations.iter().filter(|expect| is_watched(expect)).count();
         Self {
             results: top_level_results.chain(step_results).collect(),
-            is_exercised: vec![false; expect.len()],
-            watched: u32::try_from(watched).unwrap_or(u32::MAX),
+            is_exercised: vec![false; expectations.len()],
+            watched_count: u32::try_from(watched_count).unwrap_or(u32::MAX),
         }
     }
 
     /// Notes which `by` expectations are false before the first event.
-    pub(super) fn begin(&mut self, expect: &[Expect], context: &FactContext<'_>) {
-        for (expect, is_exercised) in expect.iter().zip(&mut self.is_exercised) {
-            *is_exercised = matches!(expect.when, When::By(_)) && is_watched(expect) && holds(expect, context).is_err();
+    pub(super) fn on_start(&mut self, expectations: &[Expect], context: &FactContext<'_>) {
+        for (expect, is_exercised) in expectations.iter().zip(&mut self.is_exercised) {
+            let is_watched_deadline = matches!(expect.when, When::By(_)) && is_watched(expect);
+            *is_exercised = is_watched_deadline && check_expectation(expect, context).is_err();
         }
     }
 
     /// Evaluates a step's expectation when the step runs.
-    pub(super) fn step(&mut self, scenario: &Scenario, index: usize, facts: &[Fact], context: &FactContext<'_>) {
-        let earlier_steps = scenario.steps.iter().take(index).filter(|step| expected_by(step).is_some()).count();
+    pub(super) fn on_step(&mut self, scenario: &Scenario, index: usize, facts: &[Fact], context: &FactContext<'_>) {
+        let earlier_steps = scenario.steps.iter().take(index).filter(|step| expected_facts(step).is_some()).count();
         let Some(result) = self.results.get_mut(scenario.expect.len() + earlier_steps) else { return };
-        match all_hold(facts, context) {
+        match check_facts(facts, context) {
             Ok(()) => settle(result, context.simulation.now(), Some(true), String::new()),
-            Err(reason) => settle(result, context.simulation.now(), reason.held(), reason.text()),
+            Err(reason) => settle(result, context.simulation.now(), reason.held(), reason.into_message()),
         }
     }
 
@@ -89,12 +92,12 @@ impl Evaluator {
 
     /// Whether any expectation is checked after every event.
     pub(super) fn is_watching(&self) -> bool {
-        self.watched > 0
+        self.watched_count > 0
     }
 
     /// The earliest time at which a pending expectation is due.
-    pub(super) fn next_instant(&self, expect: &[Expect]) -> Option<Time> {
-        expect.iter().enumerate().filter_map(|(index, expect)| self.due_at(index, expect)).min()
+    pub(super) fn next_instant(&self, expectations: &[Expect]) -> Option<Time> {
+        expectations.iter().enumerate().filter_map(|(index, expect)| self.due_at(index, expect)).min()
     }
 
     /// The instant at which an expectation is due, if it is pending and has one.
@@ -110,41 +113,41 @@ impl Evaluator {
     }
 
     /// Evaluates the expectations that are due at `at`, after the last event of that instant.
-    pub(super) fn instant(&mut self, expect: &[Expect], at: Time, context: &FactContext<'_>) {
-        for (index, expect) in expect.iter().enumerate() {
+    pub(super) fn on_instant(&mut self, expectations: &[Expect], at: Time, context: &FactContext<'_>) {
+        for (index, expect) in expectations.iter().enumerate() {
             if self.due_at(index, expect) == Some(at) {
                 let result = &mut self.results[index];
-                match holds(expect, context) {
+                match check_expectation(expect, context) {
                     Ok(()) => settle(result, at, Some(true), String::new()),
-                    Err(reason) => settle(result, at, reason.held(), reason.text()),
+                    Err(reason) => settle(result, at, reason.held(), reason.into_message()),
                 }
                 if is_watched(expect) {
-                    self.watched = self.watched.saturating_sub(1);
+                    self.watched_count = self.watched_count.saturating_sub(1);
                 }
             }
         }
     }
 
     /// Evaluates the `by` and `always` expectations after an event.
-    pub(super) fn event(&mut self, expect: &[Expect], context: &FactContext<'_>) {
+    pub(super) fn on_event(&mut self, expectations: &[Expect], context: &FactContext<'_>) {
         if !self.is_watching() {
             return;
         }
         let now = context.simulation.now();
-        let at = format_instant(now);
-        for (index, expect) in expect.iter().enumerate() {
+        let now_text = format_instant(now);
+        for (index, expect) in expectations.iter().enumerate() {
             let result = &mut self.results[index];
             if result.settled.is_some() || !is_watched(expect) {
                 continue;
             }
-            match (expect.when, holds(expect, context)) {
+            match (expect.when, check_expectation(expect, context)) {
                 (When::By(deadline), Ok(())) if now <= deadline && self.is_exercised[index] => {
-                    settle(result, now, Some(true), format!("since {at}"));
-                    self.watched = self.watched.saturating_sub(1);
+                    settle(result, now, Some(true), format!("since {now_text}"));
+                    self.watched_count = self.watched_count.saturating_sub(1);
                 }
-                (When::Always, Err(Unmet::Contradiction(detail))) => {
-                    settle(result, now, Some(false), format!("at {at}: {detail}"));
-                    self.watched = self.watched.saturating_sub(1);
+                (When::Always, Err(UnmetReason::Contradiction(detail))) => {
+                    settle(result, now, Some(false), format!("at {now_text}: {detail}"));
+                    self.watched_count = self.watched_count.saturating_sub(1);
                 }
                 (When::By(_), Err(_)) | (When::Always, Ok(())) => self.is_exercised[index] = true,
                 (When::By(_), Ok(())) | (When::Always, Err(_)) | (When::At(_), _) => {}
@@ -153,40 +156,42 @@ impl Evaluator {
     }
 
     /// Settles the expectations that are still pending at the end of the run.
-    pub(super) fn end(&mut self, expect: &[Expect], context: &FactContext<'_>) {
+    pub(super) fn on_end(&mut self, expectations: &[Expect], context: &FactContext<'_>) {
         let now = context.simulation.now();
-        let end = format_instant(now);
-        for (index, expect) in expect.iter().enumerate() {
+        let end_text = format_instant(now);
+        for (index, expect) in expectations.iter().enumerate() {
             let result = &mut self.results[index];
             if result.settled.is_some() {
                 continue;
             }
-            match (expect.when, holds(expect, context)) {
-                (When::Always, Err(Unmet::NoMatch(detail))) if !self.is_exercised[index] => {
+            match (expect.when, check_expectation(expect, context)) {
+                (When::Always, Err(UnmetReason::NoMatch(detail))) if !self.is_exercised[index] => {
                     settle(result, now, None, detail)
                 }
-                (When::Always, Ok(()) | Err(Unmet::NoMatch(_))) => settle(result, now, Some(true), String::new()),
+                (When::Always, Ok(()) | Err(UnmetReason::NoMatch(_))) => settle(result, now, Some(true), String::new()),
                 (When::By(deadline), Ok(())) if now < deadline && !self.is_exercised[index] && is_watched(expect) => {
-                    settle(result, now, None, format!("the run ends earlier, at {end}"))
+                    settle(result, now, None, format!("the run ends earlier, at {end_text}"))
                 }
                 (When::By(deadline), Ok(())) if now <= deadline => {
-                    settle(result, now, Some(true), format!("since {end}"))
+                    settle(result, now, Some(true), format!("since {end_text}"))
                 }
-                (When::At(_), _) => settle(result, now, Some(false), format!("the run ends earlier, at {end}")),
+                (When::At(_), _) => settle(result, now, Some(false), format!("the run ends earlier, at {end_text}")),
                 (When::By(_), Ok(())) => {
-                    settle(result, now, Some(false), format!("it became true only after the deadline, by {end}"))
+                    settle(result, now, Some(false), format!("it became true only after the deadline, by {end_text}"))
                 }
-                (When::By(_) | When::Always, Err(reason)) => settle(result, now, reason.held(), reason.text()),
+                (When::By(_) | When::Always, Err(reason)) => settle(result, now, reason.held(), reason.into_message()),
             }
         }
-        for result in self.results.iter_mut().skip(expect.len()).filter(|result| result.settled.is_none()) {
+
+        // The remaining results belong to steps.
+        for result in self.results.iter_mut().skip(expectations.len()).filter(|result| result.settled.is_none()) {
             settle(result, now, Some(false), "the step did not run".into());
         }
     }
 }
 
 /// The facts that a step expects, if any.
-fn expected_by(step: &Step) -> Option<&[Fact]> {
+fn expected_facts(step: &Step) -> Option<&[Fact]> {
     if step.expect.is_empty() { None } else { Some(&step.expect) }
 }
 
@@ -206,16 +211,16 @@ fn is_watched(expect: &Expect) -> bool {
 }
 
 /// Checks that all facts hold. A contradiction takes precedence over a missing node, and that over an undecided fact.
-fn holds(expect: &Expect, context: &FactContext<'_>) -> Result<(), Unmet> {
-    all_hold(&expect.facts, context)
+fn check_expectation(expect: &Expect, context: &FactContext<'_>) -> Result<(), UnmetReason> {
+    check_facts(&expect.facts, context)
 }
 
-fn all_hold(facts: &[Fact], context: &FactContext<'_>) -> Result<(), Unmet> {
+fn check_facts(facts: &[Fact], context: &FactContext<'_>) -> Result<(), UnmetReason> {
     let mut result = Ok(());
     for fact in facts {
-        match context.fact(fact) {
-            Err(reason @ Unmet::Contradiction(_)) => return Err(reason),
-            Err(reason) if !matches!(result, Err(Unmet::NoMatch(_))) => result = Err(reason),
+        match context.check_fact(fact) {
+            Err(reason @ UnmetReason::Contradiction(_)) => return Err(reason),
+            Err(reason) if !matches!(result, Err(UnmetReason::NoMatch(_))) => result = Err(reason),
             Ok(()) | Err(_) => {}
         }
     }

@@ -44,7 +44,7 @@ pub(super) struct FactContext<'a> {
 }
 
 /// Why a fact does not hold.
-pub(super) enum Unmet {
+pub(super) enum UnmetReason {
     /// The run contradicts it.
     Contradiction(String),
     /// One of its selectors matches no node.
@@ -53,18 +53,18 @@ pub(super) enum Unmet {
     Undecided(String),
 }
 
-impl From<String> for Unmet {
+impl From<String> for UnmetReason {
     fn from(detail: String) -> Self {
         Self::Contradiction(detail)
     }
 }
 
-impl Unmet {
+impl UnmetReason {
     fn unchecked(reason: &str) -> Self {
         Self::Undecided(format!("not checked: {reason}"))
     }
 
-    pub(super) fn text(self) -> String {
+    pub(super) fn into_message(self) -> String {
         match self {
             Self::Contradiction(text) | Self::NoMatch(text) | Self::Undecided(text) => text,
         }
@@ -80,58 +80,58 @@ impl Unmet {
 }
 
 impl FactContext<'_> {
-    pub(super) fn fact(&self, fact: &Fact) -> Result<(), Unmet> {
+    pub(super) fn check_fact(&self, fact: &Fact) -> Result<(), UnmetReason> {
         match fact {
-            Fact::Leaders(count) => self.leaders(*count),
+            Fact::Leaders(count) => self.check_leader_count(*count),
             Fact::Leader(expected) => {
-                let expected = self.nodes(core::slice::from_ref(expected))?;
+                let expected = self.resolve_nodes(core::slice::from_ref(expected))?;
                 match select::leader(self.simulation) {
                     Some(leader) if expected == [leader] => Ok(()),
                     actual => Err(format!("{} leads", name_or_nobody(actual)).into()),
                 }
             }
-            Fact::NotLeader(other) => {
-                let other = self.nodes(core::slice::from_ref(other))?;
+            Fact::NotLeader(excluded) => {
+                let excluded = self.resolve_nodes(core::slice::from_ref(excluded))?;
                 match select::leader(self.simulation) {
-                    Some(leader) if !other.contains(&leader) => Ok(()),
+                    Some(leader) if !excluded.contains(&leader) => Ok(()),
                     actual => Err(format!("{} leads", name_or_nobody(actual)).into()),
                 }
             }
-            Fact::Role { node, is } => self.role(node, *is),
-            Fact::Term(Comparison { node, is }) => self.term(node, *is),
-            Fact::Vote { node: targets, is: candidate } => self.vote(targets, candidate.as_ref()),
-            Fact::Committed(commit) => self.committed(commit, true),
-            Fact::NotCommitted(commit) => self.committed(commit, false),
-            Fact::State { key, value, on } => self.state(on, key, value.as_deref()),
+            Fact::Role { node, is } => self.check_role(node, *is),
+            Fact::Term(Comparison { node, is }) => self.check_term(node, *is),
+            Fact::Vote { node: targets, is: candidate } => self.check_vote(targets, candidate.as_ref()),
+            Fact::Committed(commit) => self.check_committed(commit, true),
+            Fact::NotCommitted(commit) => self.check_committed(commit, false),
+            Fact::State { key, value, on } => self.check_state(on, key, value.as_deref()),
             Fact::Members { at, voters, learners, observers, joint } => {
-                self.members(at, voters, learners, observers, *joint)
+                self.check_members(at, voters, learners, observers, *joint)
             }
-            Fact::Agree(on) => self.agree(on),
-            Fact::AppliedEqual => self.applied_equal(),
-            Fact::Invariant(property) => self.invariant(property.as_deref()),
-            Fact::Violation(property) => match self.violation(property.as_deref())? {
+            Fact::Agree(on) => self.check_logs_agree(on),
+            Fact::AppliedEqual => self.check_applied_equal(),
+            Fact::Invariant(property) => self.check_invariant(property.as_deref()),
+            Fact::Violation(property) => match self.find_violation(property.as_deref())? {
                 Some(_) => Ok(()),
                 None => Err("no such violation occurred".to_owned().into()),
             },
-            Fact::Linearizable => self.invariant(Some(LINEARIZABILITY)),
-            Fact::AllAnswered => self.all_completed(),
-            Fact::Live => self.live(),
-            Fact::Snapshot(Comparison { node, is }) => self.snapshot(node, *is),
-            Fact::Convicted(culprits) => self.convicted(culprits),
-            Fact::Told { operation, is } => self.response(operation, is),
-            Fact::Early { operation, is } => self.early(operation, *is),
-            Fact::Counted { what, is } => self.counted(what, *is),
+            Fact::Linearizable => self.check_invariant(Some(LINEARIZABILITY)),
+            Fact::AllAnswered => self.check_all_completed(),
+            Fact::Live => self.check_live(),
+            Fact::Snapshot(Comparison { node, is }) => self.check_snapshot(node, *is),
+            Fact::Convicted(culprits) => self.check_convicted(culprits),
+            Fact::Response { operation, is } => self.check_response(operation, is),
+            Fact::EarlyAck { operation, is } => self.check_early_ack(operation, *is),
+            Fact::Counter { name, is } => self.check_counter(name, *is),
         }
     }
 
-    fn role(&self, targets: &[Selector], expected: Role) -> Result<(), Unmet> {
+    fn check_role(&self, targets: &[Selector], expected: Role) -> Result<(), UnmetReason> {
         self.check_each_running(targets, |node, state| {
             let role = state.status.role;
             if role == expected { Ok(()) } else { Err(format!("{node} is {}", role.name())) }
         })
     }
 
-    fn state(&self, targets: &[Selector], key: &str, expected: Option<&str>) -> Result<(), Unmet> {
+    fn check_state(&self, targets: &[Selector], key: &str, expected: Option<&str>) -> Result<(), UnmetReason> {
         self.check_each(targets, |node, state| match state.machine.machine().lookup(key) {
             actual if actual.as_deref() == expected => Ok(()),
             Some(actual) => Err(format!("{key} is \"{actual}\" on {node}")),
@@ -139,21 +139,22 @@ impl FactContext<'_> {
         })
     }
 
-    fn members(
+    fn check_members(
         &self,
-        at: &[Selector],
+        viewpoints: &[Selector],
         voters: &[Selector],
         learners: &[Selector],
         observers: &[Selector],
         joint: bool,
-    ) -> Result<(), Unmet> {
-        let resolve_optional = |list: &[Selector]| if list.is_empty() { Ok(Vec::new()) } else { self.nodes(list) };
-        let voters = self.nodes(voters)?;
+    ) -> Result<(), UnmetReason> {
+        let resolve_optional =
+            |list: &[Selector]| if list.is_empty() { Ok(Vec::new()) } else { self.resolve_nodes(list) };
+        let voters = self.resolve_nodes(voters)?;
         let learners = resolve_optional(learners)?;
         let observers = resolve_optional(observers)?;
 
         let leader = [Selector::Leader];
-        let targets = if at.is_empty() { &leader[..] } else { at };
+        let targets = if viewpoints.is_empty() { &leader[..] } else { viewpoints };
         self.check_each(targets, |node, state| {
             let Some(members) = state.members else { return Err(format!("{node} is down")) };
             let lists_match =
@@ -165,28 +166,28 @@ impl FactContext<'_> {
         })
     }
 
-    pub(super) fn nodes(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
-        select::nodes(self.simulation, self.bindings, selectors, &[]).map_err(Unmet::NoMatch)
+    pub(super) fn resolve_nodes(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, UnmetReason> {
+        select::resolve_nodes(self.simulation, self.bindings, selectors, &[]).map_err(UnmetReason::NoMatch)
     }
 
     /// The named nodes, or all live honest nodes if none is named.
-    fn nodes_or_all_honest(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
+    fn nodes_or_all_honest(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, UnmetReason> {
         if selectors.is_empty() {
-            let honest = select::live(self.simulation).filter(|(_, state)| !state.is_byzantine);
+            let honest = select::live_nodes(self.simulation).filter(|(_, state)| !state.is_byzantine);
             let honest: Vec<_> = honest.map(|(node, _)| node).collect();
             return if honest.is_empty() { Err(no_live_node()) } else { Ok(honest) };
         }
-        self.nodes(selectors)
+        self.resolve_nodes(selectors)
     }
 
     fn check_each(
         &self,
         selectors: &[Selector],
         check: impl Fn(NodeId, &NodeRef<'_>) -> Result<(), String>,
-    ) -> Result<(), Unmet> {
+    ) -> Result<(), UnmetReason> {
         for node in self.nodes_or_all_honest(selectors)? {
             if let Some(state) = self.simulation.node(node) {
-                check(node, &state).map_err(|detail| with_disk(detail, node, &state))?;
+                check(node, &state).map_err(|detail| with_lost_disk_note(detail, node, &state))?;
             }
         }
         Ok(())
@@ -197,21 +198,21 @@ impl FactContext<'_> {
         &self,
         selectors: &[Selector],
         check: impl Fn(NodeId, &NodeRef<'_>) -> Result<(), String>,
-    ) -> Result<(), Unmet> {
+    ) -> Result<(), UnmetReason> {
         self.check_each(selectors, check)?;
-        self.are_running(selectors)
+        self.check_running(selectors)
     }
 
-    pub(super) fn are_running(&self, selectors: &[Selector]) -> Result<(), Unmet> {
+    pub(super) fn check_running(&self, selectors: &[Selector]) -> Result<(), UnmetReason> {
         for node in self.nodes_or_all_honest(selectors)? {
             if self.simulation.node(node).is_none_or(|state| state.log.is_none()) {
-                return Err(Unmet::NoMatch(format!("{node} is down")));
+                return Err(UnmetReason::NoMatch(format!("{node} is down")));
             }
         }
         Ok(())
     }
 
-    fn leaders(&self, count: u32) -> Result<(), Unmet> {
+    fn check_leader_count(&self, count: u32) -> Result<(), UnmetReason> {
         let leaders = select::leaders(self.simulation);
         if leaders.len() as u64 == u64::from(count) {
             return Ok(());
@@ -222,7 +223,7 @@ impl FactContext<'_> {
         Err(format!("{names} {verb} the highest term").into())
     }
 
-    fn snapshot(&self, targets: &[Selector], bound: Bound) -> Result<(), Unmet> {
+    fn check_snapshot(&self, targets: &[Selector], bound: Bound) -> Result<(), UnmetReason> {
         self.check_each(targets, |node, state| match state.snapshot {
             index if bound.matches(index.0) => Ok(()),
             LogIndex::ZERO => Err(format!("{node} has no snapshot")),
@@ -230,9 +231,9 @@ impl FactContext<'_> {
         })
     }
 
-    fn vote(&self, targets: &[Selector], candidate: Option<&Selector>) -> Result<(), Unmet> {
+    fn check_vote(&self, targets: &[Selector], candidate: Option<&Selector>) -> Result<(), UnmetReason> {
         let expected = match candidate {
-            Some(candidate) => self.nodes(core::slice::from_ref(candidate))?,
+            Some(candidate) => self.resolve_nodes(core::slice::from_ref(candidate))?,
             None => Vec::new(),
         };
         self.check_each_running(targets, |node, state| match state.status.voted_for {
@@ -241,14 +242,14 @@ impl FactContext<'_> {
         })
     }
 
-    fn term(&self, targets: &[Selector], bound: Bound) -> Result<(), Unmet> {
+    fn check_term(&self, targets: &[Selector], bound: Bound) -> Result<(), UnmetReason> {
         if targets.is_empty() {
-            let highest = select::live(self.simulation).map(|(_, state)| state.status.term).max();
-            let Term(highest) = highest.ok_or_else(no_live_node)?;
-            if bound.matches(highest) {
+            let highest_term = select::live_nodes(self.simulation).map(|(_, state)| state.status.term).max();
+            let Term(highest_term) = highest_term.ok_or_else(no_live_node)?;
+            if bound.matches(highest_term) {
                 return Ok(());
             }
-            return Err(format!("the highest term is {highest}").into());
+            return Err(format!("the highest term is {highest_term}").into());
         }
         self.check_each_running(targets, |node, state| {
             let Term(term) = state.status.term;
@@ -256,28 +257,28 @@ impl FactContext<'_> {
         })
     }
 
-    fn committed(&self, commit: &CommitTarget, should_be_committed: bool) -> Result<(), Unmet> {
+    fn check_committed(&self, commit: &CommitTarget, should_be_committed: bool) -> Result<(), UnmetReason> {
         let decided = self.simulation.decided();
         let committed_index = match commit {
             CommitTarget::Index(index) => decided.contains_key(index).then_some(*index),
             CommitTarget::Operation(operation) => decided
                 .iter()
                 .rev()
-                .find(|(index, term)| self.holds_operation(**index, **term, operation))
+                .find(|(index, term)| self.entry_is_operation(**index, **term, operation))
                 .map(|(index, _)| *index),
         };
         match (committed_index, should_be_committed) {
             (Some(_), true) | (None, false) => Ok(()),
             (Some(index), false) => Err(format!("it is committed at index {index}").into()),
             (None, true) => {
-                let last = decided.keys().next_back().copied().unwrap_or_default();
-                Err(format!("it is not among the committed entries, which end at index {last}").into())
+                let last_index = decided.keys().next_back().copied().unwrap_or_default();
+                Err(format!("it is not among the committed entries, which end at index {last_index}").into())
             }
         }
     }
 
     /// Whether the entry of this index and term, wherever it is stored, is this operation.
-    fn holds_operation(&self, index: LogIndex, term: Term, operation: &AnyCommand) -> bool {
+    fn entry_is_operation(&self, index: LogIndex, term: Term, operation: &AnyCommand) -> bool {
         let is_operation = |entry: EntryRef<'_>| entry.term == term && operation_of(entry).as_ref() == Some(operation);
         // Snapshots may have replaced the entry on all nodes, but the oracle keeps it.
         if self.simulation.decided_entry(index).is_some_and(|entry| is_operation(entry.borrowed())) {
@@ -290,28 +291,30 @@ impl FactContext<'_> {
     }
 
     /// Requires that `property` was checked and not violated. `None` stands for all that are checked during the run.
-    fn invariant(&self, property: Option<&str>) -> Result<(), Unmet> {
-        if let Some(detail) = self.violation(property)? {
+    fn check_invariant(&self, property: Option<&str>) -> Result<(), UnmetReason> {
+        if let Some(detail) = self.find_violation(property)? {
             return Err(detail.into());
         }
         match property {
             None => Ok(()),
             Some(CLIENT_REQUEST) if self.is_past_liveness_deadline() && self.simulation.waiting() > 0 => Ok(()),
-            Some(LIVENESS | CLIENT_REQUEST) => self.live().map_err(|reason| Unmet::unchecked(&reason.text())),
+            Some(LIVENESS | CLIENT_REQUEST) => {
+                self.check_live().map_err(|reason| UnmetReason::unchecked(&reason.into_message()))
+            }
             Some(name) => match self.simulation.why_unchecked(name) {
-                Some(reason) => Err(Unmet::unchecked(reason)),
+                Some(reason) => Err(UnmetReason::unchecked(reason)),
                 None => Ok(()),
             },
         }
     }
 
     /// Describes a violation of `property`, if there is one. `None` matches any property.
-    fn violation(&self, property: Option<&str>) -> Result<Option<String>, Unmet> {
+    fn find_violation(&self, property: Option<&str>) -> Result<Option<String>, UnmetReason> {
         if property == Some(LINEARIZABILITY) {
             return match linearizable::check(self.simulation.history(), LINEARIZABILITY_BUDGET) {
                 linearizable::Verdict::NotLinearizable(detail) => Ok(Some(detail)),
                 linearizable::Verdict::Linearizable => Ok(None),
-                linearizable::Verdict::Undecided => Err(Unmet::Undecided(UNDECIDED.into())),
+                linearizable::Verdict::Undecided => Err(UnmetReason::Undecided(UNDECIDED.into())),
             };
         }
         if let Some(name @ (LIVENESS | CLIENT_REQUEST)) = property {
@@ -326,7 +329,7 @@ impl FactContext<'_> {
         Ok(Some(format!("{}, found at {at}: {}", properties::slug(&violation.property), violation.detail)))
     }
 
-    fn all_completed(&self) -> Result<(), Unmet> {
+    fn check_all_completed(&self) -> Result<(), UnmetReason> {
         let pending = self.simulation.history().completed_since(Time(0)).find(|(_, completion)| completion.is_none());
         if let Some((operation, _)) = pending {
             return Err(format!("\"{operation}\" got no response").into());
@@ -339,25 +342,25 @@ impl FactContext<'_> {
             return Err("a request has an unknown outcome".to_owned().into());
         }
         if self.simulation.coverage().operations_ok == 0 {
-            return Err(Unmet::unchecked("no request has succeeded"));
+            return Err(UnmetReason::unchecked("no request has succeeded"));
         }
         Ok(())
     }
 
     /// The latest operation with this text.
-    fn latest_operation(&self, operation: &str) -> Result<&OperationView, Unmet> {
+    fn latest_operation(&self, operation: &str) -> Result<&OperationView, UnmetReason> {
         let requests = self.simulation.operations().filter(|request| request.operation.to_string() == operation);
         let latest = requests.max_by_key(|request| request.invoked_at);
         latest.ok_or_else(|| format!("no client requested \"{operation}\"").into())
     }
 
-    fn counted(&self, what: &str, bound: Bound) -> Result<(), Unmet> {
-        let counter = self.simulation.coverage().iter().find(|(name, _)| *name == what);
+    fn check_counter(&self, name: &str, bound: Bound) -> Result<(), UnmetReason> {
+        let counter = self.simulation.coverage().iter().find(|(counter, _)| *counter == name);
         let count = counter.map_or(0, |(_, count)| count);
-        if bound.matches(count) { Ok(()) } else { Err(format!("{what}: {count}").into()) }
+        if bound.matches(count) { Ok(()) } else { Err(format!("{name}: {count}").into()) }
     }
 
-    fn early(&self, operation: &str, expected: EarlyAckOutcome) -> Result<(), Unmet> {
+    fn check_early_ack(&self, operation: &str, expected: EarlyAckOutcome) -> Result<(), UnmetReason> {
         match self.latest_operation(operation)?.early {
             Some(outcome) if outcome == expected => Ok(()),
             Some(outcome) => {
@@ -367,7 +370,7 @@ impl FactContext<'_> {
         }
     }
 
-    fn response(&self, operation: &str, expected: &ExpectedResponse) -> Result<(), Unmet> {
+    fn check_response(&self, operation: &str, expected: &ExpectedResponse) -> Result<(), UnmetReason> {
         let request = self.latest_operation(operation)?;
         match (&request.completion, expected) {
             (None, ExpectedResponse::Nothing)
@@ -400,7 +403,7 @@ impl FactContext<'_> {
         }
     }
 
-    fn live(&self) -> Result<(), Unmet> {
+    fn check_live(&self) -> Result<(), UnmetReason> {
         if !self.is_past_liveness_deadline() {
             let now = format_instant(self.simulation.now());
             let deadline = format_instant(self.liveness_period().deadline());
@@ -422,26 +425,26 @@ impl FactContext<'_> {
         if self.simulation.now() < period.deadline() {
             return None;
         }
-        self.check_liveness(period)
+        self.violation_in_period(period)
     }
 
     /// The fault-free period. If that shows no progress, it begins at a late first request instead.
     fn liveness_period(&self) -> FaultFreePeriod {
-        let postponed = after_idle_time(self.scenario, self.fault_free);
-        if postponed != self.fault_free && self.check_liveness(self.fault_free).is_some() {
+        let postponed = postpone_to_first_request(self.scenario, self.fault_free);
+        if postponed != self.fault_free && self.violation_in_period(self.fault_free).is_some() {
             postponed
         } else {
             self.fault_free
         }
     }
 
-    fn check_liveness(&self, period: FaultFreePeriod) -> Option<Violation> {
+    fn violation_in_period(&self, period: FaultFreePeriod) -> Option<Violation> {
         period.check(select::leader(self.simulation), self.simulation.history(), self.simulation.waiting())
     }
 }
 
 /// Moves the start of `period` to the first request step, if that comes too late to be sure of a timely response.
-pub(crate) fn after_idle_time(scenario: &Scenario, period: FaultFreePeriod) -> FaultFreePeriod {
+pub(crate) fn postpone_to_first_request(scenario: &Scenario, period: FaultFreePeriod) -> FaultFreePeriod {
     let mut requests = scenario.steps.iter().filter(|step| matches!(step.command, Some(StepCommand::Propose { .. })));
     let Some(first_request) = requests.find(|step| step.at >= period.begins) else { return period };
     let postponed = FaultFreePeriod { begins: first_request.at, ..period };
@@ -451,12 +454,12 @@ pub(crate) fn after_idle_time(scenario: &Scenario, period: FaultFreePeriod) -> F
 }
 
 /// Appends a note to `detail` if the node has lost its disk, which may explain the failure.
-pub(super) fn with_disk(detail: String, node: NodeId, state: &NodeRef<'_>) -> String {
+pub(super) fn with_lost_disk_note(detail: String, node: NodeId, state: &NodeRef<'_>) -> String {
     if state.new_disk { format!("{detail}; {node} has lost its disk") } else { detail }
 }
 
-fn no_live_node() -> Unmet {
-    Unmet::NoMatch("no honest node is up".into())
+fn no_live_node() -> UnmetReason {
+    UnmetReason::NoMatch("no honest node is up".into())
 }
 
 fn name_or_nobody(node: Option<NodeId>) -> String {

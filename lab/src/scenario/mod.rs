@@ -23,7 +23,7 @@ mod machine_tests;
 #[cfg(test)]
 mod network_tests;
 #[cfg(test)]
-mod own_tests;
+mod node_override_tests;
 pub mod profile;
 mod properties;
 #[cfg(test)]
@@ -59,7 +59,7 @@ pub use document::{
 };
 pub use error::{ScenarioError, ScenarioErrorKind, nearest, unknown};
 pub use evaluate::ExpectationResult;
-pub(crate) use facts::after_idle_time;
+pub(crate) use facts::postpone_to_first_request;
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
 pub use file::{MAX_DOCUMENT_BYTES, read_document, value};
 pub use generate::cuts_and_pauses;
@@ -83,12 +83,13 @@ impl Scenario {
     /// A scenario with this many nodes, no steps, and one interactive client.
     #[must_use]
     pub fn new(protocol: ProtocolName, nodes: u32, seed: u64) -> Self {
+        let nodes: Vec<NodeId> = (1..=nodes.clamp(1, MAX_NODES)).map(NodeId).collect();
         Self {
             name: "A run".into(),
             about: String::new(),
             protocol,
-            nodes: (1..=nodes.clamp(1, MAX_NODES)).map(NodeId).collect(),
-            voters: (1..=nodes.clamp(1, MAX_NODES)).map(NodeId).collect(),
+            nodes: nodes.clone(),
+            voters: nodes,
             zones: Vec::new(),
             seed,
             until: DEFAULT_UNTIL,
@@ -97,7 +98,7 @@ impl Scenario {
             machine: MachineSetup::default(),
             settings: Settings::default(),
             signer: Scheme::Real,
-            own: Vec::new(),
+            node_overrides: Vec::new(),
             committed: LogIndex::ZERO,
             rules_off: Vec::new(),
             clients: vec![ClientSetup::manual(ClientId(1))],
@@ -111,13 +112,13 @@ impl Scenario {
     /// # Errors
     /// Returns a one-line error with the location, the problem and a suggested fix if the document is invalid.
     pub fn from_toml(text: &str) -> Result<Self, ScenarioError> {
-        file::read(text)
+        file::read_scenario(text)
     }
 
     /// Writes the document in its canonical form.
     #[must_use]
     pub fn to_toml(&self) -> String {
-        file::write::scenario(self)
+        file::write::scenario_to_toml(self)
     }
 
     /// The run's initial setup.
@@ -150,7 +151,7 @@ impl Scenario {
             network: self.network.clone(),
             disk: self.disk,
             machine: self.machine,
-            own: self.own.clone(),
+            own: self.node_overrides.clone(),
             committed: self.committed,
         }
     }

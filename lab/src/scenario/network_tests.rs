@@ -9,16 +9,16 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use crate::scenario::{Run, Scenario};
 use crate::sim::{Links, Network, ZoneLatency};
 
-const ZONES: &str = "protocol = \"raft\"\nnodes = 3\nzones = [[\"n1\"], [\"n2\"], [\"n3\"]]\n[network]\n";
+const THREE_ZONES: &str = "protocol = \"raft\"\nnodes = 3\nzones = [[\"n1\"], [\"n2\"], [\"n3\"]]\n[network]\n";
 
-fn between(pairs: &str) -> Result<Scenario, String> {
-    Scenario::from_toml(&format!("{ZONES}between = {pairs}\n")).map_err(|error| error.to_string())
+fn scenario_with_zone_latencies(pairs: &str) -> Result<Scenario, String> {
+    Scenario::from_toml(&format!("{THREE_ZONES}between = {pairs}\n")).map_err(|error| error.to_string())
 }
 
 #[test]
 fn zone_latencies_round_trip() {
     let pairs = "[{ zones = [2, 1], latency = [\"40ms\", \"60ms\"] }, { zones = [1, 3], latency = \"9ms\" }]";
-    let scenario = between(pairs).expect("the input is valid");
+    let scenario = scenario_with_zone_latencies(pairs).expect("the input is valid");
     let millis = TimeDelta::from_millis;
     let expected = [
         ZoneLatency { zones: (0, 1), latency: (millis(40), millis(60)) },
@@ -31,7 +31,7 @@ fn zone_latencies_round_trip() {
 #[test]
 fn invalid_zone_pairs_are_rejected() {
     let pair = |zones: &str| format!("{{ zones = {zones}, latency = \"9ms\" }}");
-    let error_of = |pairs: String| between(&pairs).expect_err("the input is invalid");
+    let error_of = |pairs: String| scenario_with_zone_latencies(&pairs).expect_err("the input is invalid");
     let out_of_range_error = "line 5: expected zone numbers from 1 to 3, as defined by \"zones\"";
     assert_eq!(error_of(format!("[{}]", pair("[0, 1]"))), out_of_range_error);
     assert_eq!(error_of(format!("[{}]", pair("[1, 4]"))), out_of_range_error);
@@ -39,18 +39,18 @@ fn invalid_zone_pairs_are_rejected() {
     assert_eq!(error_of(format!("[{}]", pair("[2, 2]"))), same_zone_error);
     let duplicate_error = error_of(format!("[{}, {}]", pair("[1, 2]"), pair("[2, 1]")));
     assert_eq!(duplicate_error, "line 5: zones: the latency between zones 1 and 2 is set twice");
-    for wrong in ["3", "[3]", "[{ zones = [1, 2] }]", "[{ zones = [1, 2, 3], latency = \"9ms\" }]"] {
-        assert!(error_of(wrong.into()).starts_with("line 5: "), "{wrong}");
+    for malformed in ["3", "[3]", "[{ zones = [1, 2] }]", "[{ zones = [1, 2, 3], latency = \"9ms\" }]"] {
+        assert!(error_of(malformed.into()).starts_with("line 5: "), "{malformed}");
     }
 }
 
 /// The time in milliseconds at which three values of 10 kB are committed.
-fn replication_time(network: &str) -> u64 {
+fn replication_time_ms(network: &str) -> u64 {
     let value = "v".repeat(10_000);
     let step = format!("[[step]]\nat = '1s'\npropose = {{ set = {{ key = 'x', value = '{value}' }} }}\n");
-    let head =
+    let header =
         "protocol = 'raft'\nnodes = 2\nprotocol-config.election_timeout = ['400ms', '600ms']\nopen_sessions = true";
-    let scenario = Scenario::from_toml(&format!("{head}\n{network}\n{}", step.repeat(3))).expect("a scenario");
+    let scenario = Scenario::from_toml(&format!("{header}\n{network}\n{}", step.repeat(3))).expect("a scenario");
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
     let mut run = Run::new(&scenario).expect("valid scenario");
     while run.simulation().coverage().operations_ok < 3 && run.step() {}
@@ -59,8 +59,8 @@ fn replication_time(network: &str) -> u64 {
 
 #[test]
 fn messages_queue_for_limited_bandwidth() {
-    let unlimited = replication_time("");
-    let limited = replication_time("network.bandwidth = 200000");
+    let unlimited = replication_time_ms("");
+    let limited = replication_time_ms("network.bandwidth = 200000");
     assert!(unlimited < 1_150 && (unlimited + 120..unlimited + 200).contains(&limited), "{unlimited} and {limited}");
 }
 
@@ -70,10 +70,12 @@ fn full_link_queue_drops_messages() {
     let mut links = Links::<()>::new(network, Vec::new(), Rng::new(1, 1));
     let n1 = Endpoint::Node(NodeId(1));
     let n2 = Endpoint::Node(NodeId(2));
-    let mut enqueue = |at, link| links.enqueue(Time(at), link, 1_500).map(|time| time.0 / 1_000);
-    assert_eq!(enqueue(0, (n1, n2)), Some(1_500));
-    assert_eq!(enqueue(0, (n1, n2)), Some(3_000));
-    assert_eq!(enqueue(0, (n1, n2)), None);
-    assert_eq!(enqueue(0, (n2, n1)), Some(1_500));
-    assert_eq!(enqueue(2_000_000, (n1, n2)), Some(2_500));
+    let message_bytes = 1_500;
+    let mut departure_ms = |at_us, link| links.enqueue(Time(at_us), link, message_bytes).map(|time| time.0 / 1_000);
+
+    assert_eq!(departure_ms(0, (n1, n2)), Some(1_500));
+    assert_eq!(departure_ms(0, (n1, n2)), Some(3_000));
+    assert_eq!(departure_ms(0, (n1, n2)), None);
+    assert_eq!(departure_ms(0, (n2, n1)), Some(1_500));
+    assert_eq!(departure_ms(2_000_000, (n1, n2)), Some(2_500));
 }

@@ -85,7 +85,7 @@ impl Profile {
             Self::None => fault_free,
             Self::Light => FaultPlan {
                 drop_ppm: 10_000,
-                latency: ROUGH_LATENCY,
+                latency: REORDERING_LATENCY,
                 crashes: 1,
                 partitions: 1,
                 slow_disks: 0,
@@ -96,7 +96,7 @@ impl Profile {
             Self::Heavy => FaultPlan {
                 drop_ppm: 50_000,
                 duplicate_ppm: 20_000,
-                latency: ROUGH_LATENCY,
+                latency: REORDERING_LATENCY,
                 // Clients abandon some operations, so issue enough that 200 still complete.
                 think: (TimeDelta::from_millis(80), TimeDelta::from_millis(320)),
                 operations: 250,
@@ -109,15 +109,15 @@ impl Profile {
                 one_way_cuts: 2,
                 slow_disks: 2,
                 hung_disks: 2,
-                hangs_on: true,
-                changes: 2,
+                permanent_disk_hang: true,
+                membership_changes: 2,
                 epochs: 2,
                 observers: 1,
                 edges: 2,
                 zones: true,
                 drifts: 2,
                 skews: 1,
-                jumps: true,
+                wall_clock_jumps: true,
                 transfers: 2,
                 reads: MIXED_READS,
                 attempts: [0, 0, 2, 0],
@@ -131,7 +131,9 @@ impl Profile {
                 swaps: true,
                 ..fault_free
             },
-            Self::Byzantine => FaultPlan { byzantine: ByzantineCount::UpToFaulty, jumps: false, ..Self::Heavy.plan() },
+            Self::Byzantine => {
+                FaultPlan { byzantine: ByzantineCount::UpToFaulty, wall_clock_jumps: false, ..Self::Heavy.plan() }
+            }
             Self::Sustained => FaultPlan { sustained: true, ..fault_free },
             Self::SustainedByzantine => FaultPlan { byzantine: ByzantineCount::UpToFaulty, ..Self::Sustained.plan() },
             Self::Swarm => FaultPlan { swarm: true, ..Self::Heavy.plan() },
@@ -140,7 +142,7 @@ impl Profile {
 }
 
 /// A latency range wide enough to reorder messages.
-const ROUGH_LATENCY: (TimeDelta, TimeDelta) = (TimeDelta(1_000), TimeDelta(30_000));
+const REORDERING_LATENCY: (TimeDelta, TimeDelta) = (TimeDelta(1_000), TimeDelta(30_000));
 
 /// The latency of the WAN profile.
 const WAN_LATENCY: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(50), TimeDelta::from_millis(150));
@@ -181,7 +183,7 @@ pub struct FaultPlan {
     /// The number of crashes that lose the disk.
     pub lost_disks: u32,
     /// Whether a new node replaces one that lost its disk.
-    pub replaced: bool,
+    pub replaces_lost_node: bool,
     /// The number of partitions. Each is healed later.
     pub partitions: u32,
     /// The number of process pauses. A paused node keeps its memory.
@@ -195,14 +197,14 @@ pub struct FaultPlan {
     /// The number of temporary disk hangs.
     pub hung_disks: u32,
     /// Whether a disk hangs permanently once the other faults end, in a quarter of the seeds.
-    pub hangs_on: bool,
+    pub permanent_disk_hang: bool,
     /// The number of rounds in which a node is removed, rejoins as a learner and is promoted again.
-    pub changes: u32,
+    pub membership_changes: u32,
     /// Rounds in which a spare node replaces a voter, and the voter returns. They apply to protocols with epochs, in
     /// about half of the seeds.
     pub epochs: u32,
     /// Whether each membership change affects only one node.
-    pub one_by_one: bool,
+    pub single_node_changes: bool,
     /// The number of rounds in which a node is removed and temporarily rejoins as an observer. The node becomes a voter
     /// again after the faults end.
     pub observers: u32,
@@ -212,7 +214,7 @@ pub struct FaultPlan {
     /// Whether nodes alternate between two zones, with zone preferences for the leader, in about half of the seeds.
     pub zones: bool,
     /// The duration of an observer's or an edge's round.
-    pub observing: (TimeDelta, TimeDelta),
+    pub non_voter_time: (TimeDelta, TimeDelta),
     /// The number of permanent changes to a clock's rate.
     pub drifts: u32,
     /// The maximum deviation of those rates from real time, in parts per million. Leases are safe only within Raft's
@@ -221,7 +223,7 @@ pub struct FaultPlan {
     /// The number of forward jumps of a monotonic clock.
     pub skews: u32,
     /// Whether wall clocks jump by hours, or all nodes are down for days, in half of the seeds.
-    pub jumps: bool,
+    pub wall_clock_jumps: bool,
     /// The number of forced election timeouts.
     pub timeouts: u32,
     /// The number of leadership transfer requests.
@@ -260,7 +262,7 @@ impl FaultPlan {
     /// Adapts the plan to another settings profile. Durations scale with the election timeout, and the links match the
     /// profile.
     #[must_use]
-    pub fn paced(mut self, profile: raft::Profile) -> Self {
+    pub fn scaled_to(mut self, profile: raft::Profile) -> Self {
         let pace = Pace(profile);
         self.settings.for_each(|settings| settings.pace(pace));
         Self {
@@ -275,14 +277,14 @@ impl FaultPlan {
 
     /// The part of the plan that a protocol supports.
     #[must_use]
-    pub fn fit(&self, protocol: ProtocolName) -> Self {
+    pub fn restricted_to(&self, protocol: ProtocolName) -> Self {
         let if_supported = |feature, count| if protocol.supports(feature) { count } else { 0 };
         Self {
             byzantine: if protocol.signs() { self.byzantine } else { ByzantineCount::None },
             epochs: if protocol.has_epochs() { self.epochs } else { 0 },
-            changes: if protocol.has_epochs() { 0 } else { self.changes },
+            membership_changes: if protocol.has_epochs() { 0 } else { self.membership_changes },
             lost_disks: if_supported(Feature::LostDisks, self.lost_disks),
-            replaced: self.replaced && protocol.supports(Feature::LostDisks),
+            replaces_lost_node: self.replaces_lost_node && protocol.supports(Feature::LostDisks),
             observers: if_supported(Feature::Observers, self.observers),
             edges: if_supported(Feature::Edges, self.edges),
             zones: self.zones && protocol.supports(Feature::Zones),
@@ -295,7 +297,7 @@ impl FaultPlan {
 
     /// The minimum run length for the plan: 100 election timeouts, or three liveness bounds for a Byzantine protocol,
     /// and at least `SHORTEST_RUN`.
-    pub(super) fn shortest(&self, protocol: ProtocolName, nodes: u32) -> Time {
+    pub(super) fn min_run_length(&self, protocol: ProtocolName, nodes: u32) -> Time {
         let settings = self.settings.of(protocol);
         let timeout = settings.longest_timeout().0;
         let base_length_us = if protocol.signs() {
@@ -325,25 +327,25 @@ impl Default for FaultPlan {
             downtime: (TimeDelta::from_millis(50), TimeDelta::from_millis(1_500)),
             at_leader_percent: 50,
             lost_disks: 0,
-            replaced: false,
+            replaces_lost_node: false,
             partitions: 0,
             pauses: 0,
             one_way_cuts: 0,
             cut_time: (TimeDelta::from_millis(500), TimeDelta::from_millis(2_500)),
             slow_disks: 0,
             hung_disks: 0,
-            hangs_on: false,
-            changes: 0,
+            permanent_disk_hang: false,
+            membership_changes: 0,
             epochs: 0,
-            one_by_one: false,
+            single_node_changes: false,
             observers: 0,
             edges: 0,
             zones: false,
-            observing: (TimeDelta::from_millis(4_000), TimeDelta::from_millis(8_000)),
+            non_voter_time: (TimeDelta::from_millis(4_000), TimeDelta::from_millis(8_000)),
             drifts: 0,
             drift_ppm: 20_000,
             skews: 0,
-            jumps: false,
+            wall_clock_jumps: false,
             timeouts: 0,
             transfers: 0,
             reads: [None; 4],

@@ -11,20 +11,22 @@ use crate::adversary::{Attack, ClientAttack};
 const REFERENCE: &str = include_str!("../../../docs/reference/scenarios.md");
 
 /// The header that completes a partial example.
-const HEAD: &str = "protocol = \"raft\"\nnodes = 5\nseed = 11\nuntil = \"5s\"\n";
+const EXAMPLE_HEADER: &str = "protocol = \"raft\"\nnodes = 5\nseed = 11\nuntil = \"5s\"\n";
 
 /// The reference's TOML examples, each completed to a scenario.
-fn examples() -> Vec<String> {
-    let blocks = REFERENCE.split("```toml\n").skip(1);
-    let blocks = blocks.map(|rest| rest.split("```").next().expect("split gives at least one part"));
-    blocks
-        .map(|block| if block.contains("protocol = ") { block.to_owned() } else { format!("{HEAD}{block}") })
-        .collect()
+fn reference_examples() -> Vec<String> {
+    let mut examples = Vec::new();
+    for text_after_fence in REFERENCE.split("```toml\n").skip(1) {
+        let block = text_after_fence.split("```").next().expect("split gives at least one part");
+        let header = if block.contains("protocol = ") { "" } else { EXAMPLE_HEADER };
+        examples.push(format!("{header}{block}"));
+    }
+    examples
 }
 
 #[test]
 fn reference_examples_parse_and_pass() {
-    let examples = examples();
+    let examples = reference_examples();
     assert!(examples.len() >= 5, "the reference has lost its examples");
     for example in examples {
         let scenario = Scenario::from_toml(&example).unwrap_or_else(|error| panic!("{error:?}\n{example}"));
@@ -37,17 +39,17 @@ fn reference_examples_parse_and_pass() {
 
 #[test]
 fn reference_lists_every_keyword() {
-    let words = setup::KEYS
+    let words = setup::TOP_LEVEL_KEYS
         .into_iter()
         .chain(ProtocolName::ALL.into_iter().flat_map(setup::settings_keys))
-        .chain(setup::NETWORK)
-        .chain(setup::CLIENT)
-        .chain(steps::keys())
-        .chain(steps::fact_keys().iter().copied().chain(steps::TIMES))
+        .chain(setup::NETWORK_KEYS)
+        .chain(setup::CLIENT_KEYS)
+        .chain(steps::step_keys())
+        .chain(steps::fact_keys().iter().copied().chain(steps::EXPECTATION_TIME_KEYS))
         .chain(setup::node_keys(ProtocolName::Raft))
-        .chain(steps::MESSAGE)
-        .chain(["committed", steps::ANY])
-        .chain(Selector::WORDS.map(|(word, _)| word));
+        .chain(steps::MESSAGE_TRIGGER_KEYS)
+        .chain(["committed", steps::ANY_KIND])
+        .chain(Selector::KEYWORDS.map(|(word, _)| word));
     let words = words.chain(Attack::ALL.into_iter().map(Attack::name));
     let words = words.chain(ClientAttack::ALL.map(ClientAttack::name));
     let words = words.chain(ProtocolName::all_kinds());

@@ -5,7 +5,7 @@ use core::ops::Range;
 use toml::de::{DeTable, DeValue};
 
 use super::file::{setup, steps};
-use super::tests::FULL;
+use super::tests::FULL_DOCUMENT;
 use super::{ProtocolName, Run, Scenario};
 
 /// The first three lines of a scenario.
@@ -29,17 +29,17 @@ fn expectation_error(protocol: &str, fact: &str) -> String {
 
 #[test]
 fn unsupported_expectation_lists_valid_names() {
-    let pbft = "line 6: invariant: pbft has no property \"election-safety\"; expected one of: state-machine-safety, \
+    let expected = "line 6: invariant: pbft has no property \"election-safety\"; expected one of: state-machine-safety, \
         commit-is-decided, durability, log-time-passes, agreement, validity, integrity, no-conviction-of-the-honest, \
         linearizability, liveness-after-calm, somebody-asks-after-calm, commits-under-load, replicas-converge, \
         views-stabilize, latency-under-load, writes-continue-the-log, \
         a-promise-waits-for-its-write, broken-invariant, bounded-memory, rejection-is-final, \
         overtaken-commands-are-resent, readiness-matches-progress";
-    assert_eq!(expectation_error("pbft", "invariant = \"election-safety\""), pbft);
-    let roles =
+    assert_eq!(expectation_error("pbft", "invariant = \"election-safety\""), expected);
+    let role_error =
         "line 6: is: pbft has no role \"candidate\"; expected one of: primary, leader, backup, follower, learner";
-    assert_eq!(expectation_error("pbft", "role = { node = \"n1\", is = \"candidate\" }"), roles);
-    let starts = [
+    assert_eq!(expectation_error("pbft", "role = { node = \"n1\", is = \"candidate\" }"), role_error);
+    let cases = [
         (
             "raft",
             "violation = \"agreement\"",
@@ -78,25 +78,25 @@ fn unsupported_expectation_lists_valid_names() {
         ("raft", "convicted = \"nobody\"", "line 6: convicted: raft has no convictions: it tolerates only crashes"),
         ("pbft", "convicted = []", "line 6: convicted: to expect no conviction, write convicted = \"nobody\""),
     ];
-    for (protocol, fact, start) in starts {
+    for (protocol, fact, expected_prefix) in cases {
         let message = expectation_error(protocol, fact);
-        assert!(message.starts_with(start), "{fact}: {message}");
+        assert!(message.starts_with(expected_prefix), "{fact}: {message}");
     }
 }
 
 /// No message would ever match such a kind.
 #[test]
 fn unsupported_message_kind_lists_valid_kinds() {
-    let step = |protocol, step| parse_error(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", header(protocol, "4")));
-    let pbft = "line 6: kind: pbft has no message kind \"heartbeat\"; expected one of: pre-prepare, prepare, commit, \
+    let step_error = |protocol, step| parse_error(&format!("{}[[step]]\nat = \"1s\"\n{step}\n", header(protocol, "4")));
+    let expected = "line 6: kind: pbft has no message kind \"heartbeat\"; expected one of: pre-prepare, prepare, commit, \
         checkpoint, view-change, new-view, catch-up, request, answer";
-    assert_eq!(step("pbft", "drop = { kind = \"heartbeat\" }"), pbft);
-    let raft = step("raft", "after = { sent = \"prepare\" }");
+    assert_eq!(step_error("pbft", "drop = { kind = \"heartbeat\" }"), expected);
+    let raft_error = step_error("raft", "after = { sent = \"prepare\" }");
     assert!(
-        raft.starts_with("line 6: sent: raft has no message kind \"prepare\"; expected one of: pre-vote, "),
-        "{raft}"
+        raft_error.starts_with("line 6: sent: raft has no message kind \"prepare\"; expected one of: pre-vote, "),
+        "{raft_error}"
     );
-    assert_eq!(step("hybrid", "after = { arrived = \"any\" }"), NO_ERROR);
+    assert_eq!(step_error("hybrid", "after = { arrived = \"any\" }"), NO_ERROR);
 }
 
 /// Each protocol's customary role names match the roles in a run.
@@ -190,13 +190,14 @@ fn ineffective_byzantine_step_is_rejected() {
     for (keys, message) in cases {
         assert_eq!(byzantine_step_error("pbft", "4", keys), message, "{keys}");
     }
-    let foreign = byzantine_step_error("pbft", "4", "node = \"n1\"\nas = [\"twins\",\n\"bad-parent\"]");
+    let foreign_attack_error = byzantine_step_error("pbft", "4", "node = \"n1\"\nas = [\"twins\",\n\"bad-parent\"]");
     assert!(
-        foreign.starts_with("line 9: as: pbft has no attack \"bad-parent\"; expected one of: twins, withhold, "),
-        "{foreign}"
+        foreign_attack_error
+            .starts_with("line 9: as: pbft has no attack \"bad-parent\"; expected one of: twins, withhold, "),
+        "{foreign_attack_error}"
     );
-    let raft = byzantine_step_error("raft", "4", "node = \"n1\"\nas = [\"twins\"]");
-    assert!(raft.ends_with(": raft has no Byzantine nodes: it tolerates only crashes"), "{raft}");
+    let raft_error = byzantine_step_error("raft", "4", "node = \"n1\"\nas = [\"twins\"]");
+    assert!(raft_error.ends_with(": raft has no Byzantine nodes: it tolerates only crashes"), "{raft_error}");
 }
 
 /// A non-voter's messages do not count, but a membership change may make it a voter.
@@ -245,17 +246,17 @@ fn step_errors_point_at_offending_key() {
         "{}",
         parse_error(&two_actions)
     );
-    let late = format!("{}[[step]]\ncrash = \"n1\"\nat = \"3s\"\n", header("pbft", "4"));
+    let late_step = format!("{}[[step]]\ncrash = \"n1\"\nat = \"3s\"\n", header("pbft", "4"));
     assert!(
-        parse_error(&late).starts_with("line 6: a step at 3s is after the end of the run"),
+        parse_error(&late_step).starts_with("line 6: a step at 3s is after the end of the run"),
         "{}",
-        parse_error(&late)
+        parse_error(&late_step)
     );
 }
 
 #[test]
 fn inconsistent_settings_are_rejected_with_line() {
-    for (protocol, rest, expected) in [
+    for (protocol, extra_toml, expected) in [
         (
             "raft",
             "[[expect]]\nleaders = 1\nat = \"3s\"",
@@ -277,8 +278,8 @@ fn inconsistent_settings_are_rejected_with_line() {
             "line 5: leader_zones names n9, which is not one of the nodes",
         ),
     ] {
-        let message = parse_error(&format!("{}{rest}\n", header(protocol, "4")));
-        assert!(message.starts_with(expected), "{rest}: {message}");
+        let message = parse_error(&format!("{}{extra_toml}\n", header(protocol, "4")));
+        assert!(message.starts_with(expected), "{extra_toml}: {message}");
     }
 }
 
@@ -286,24 +287,25 @@ fn inconsistent_settings_are_rejected_with_line() {
 #[test]
 fn invalid_value_error_names_key_and_line() {
     let tables: [(&str, &str, &[&str]); 12] = [
-        ("raft", "", &setup::KEYS),
-        ("raft", "[network]", &setup::NETWORK),
+        ("raft", "", &setup::TOP_LEVEL_KEYS),
+        ("raft", "[network]", &setup::NETWORK_KEYS),
         ("raft", "[protocol-config]", &setup::settings_keys(ProtocolName::Raft)),
         ("pbft", "[protocol-config]", &setup::settings_keys(ProtocolName::Pbft)),
         ("hotstuff", "[protocol-config]", &setup::settings_keys(ProtocolName::HotStuff)),
         ("hybrid", "[protocol-config]", &setup::settings_keys(ProtocolName::Hybrid)),
         ("raft", "[logs]", &["n1", "committed"]),
         ("raft", "[node.n2]", &setup::node_keys(ProtocolName::Raft)),
-        ("raft", "[[client]]", &setup::CLIENT),
-        ("raft", "[[step]]", &steps::keys()),
+        ("raft", "[[client]]", &setup::CLIENT_KEYS),
+        ("raft", "[[step]]", &steps::step_keys()),
         ("raft", "[[expect]]", &["at", "by", "always"]),
         ("raft", "[[expect]]\nat = \"1s\"", steps::fact_keys()),
     ];
     for (protocol, table, keys) in tables {
         for key in keys {
-            let others = [("protocol", format!("\"{protocol}\"")), ("nodes", "4".into())];
-            let others = others.iter().filter(|(other, _)| !table.is_empty() || other != key);
-            let header: String = others.map(|(key, value)| format!("{key} = {value}\n")).collect();
+            let required_keys = [("protocol", format!("\"{protocol}\"")), ("nodes", "4".into())];
+            let required_keys =
+                required_keys.iter().filter(|(required_key, _)| !table.is_empty() || required_key != key);
+            let header: String = required_keys.map(|(key, value)| format!("{key} = {value}\n")).collect();
             let message = parse_error(&format!("{header}{table}\n{key} = 1979-05-27\n"));
             let line = format!("line {}: ", header.lines().count() + table.lines().count().max(1) + 1);
             assert!(message.starts_with(&line) && message.contains(*key), "{table} {key}: {message}");
@@ -331,14 +333,15 @@ fn collect_assignments<'t>(text: &str, table: &'t DeTable<'_>, assignments: &mut
 
 #[test]
 fn wrong_value_type_is_reported_at_its_line() {
-    let document = DeTable::parse(FULL).expect("TOML");
+    let document = DeTable::parse(FULL_DOCUMENT).expect("TOML");
     let mut assignments = Vec::new();
-    collect_assignments(FULL, document.get_ref(), &mut assignments);
+    collect_assignments(FULL_DOCUMENT, document.get_ref(), &mut assignments);
     assert!(assignments.len() > 100, "{}", assignments.len());
     for (key, span) in assignments.into_iter().step_by(crate::sweep::stride()) {
-        let line = format!("line {}: ", FULL[..span.start].lines().count());
+        let line = format!("line {}: ", FULL_DOCUMENT[..span.start].lines().count());
         for invalid_value in ["-1", "1.5", "\"§\"", "false", "1979-05-27", "[]", "[[]]", "{}"] {
-            let message = parse_error(&format!("{}{invalid_value}{}", &FULL[..span.start], &FULL[span.end..]));
+            let message =
+                parse_error(&format!("{}{invalid_value}{}", &FULL_DOCUMENT[..span.start], &FULL_DOCUMENT[span.end..]));
             // An empty `bind` makes later steps invalid.
             if (key, invalid_value) == ("bind", "{}") {
                 continue;
@@ -368,17 +371,17 @@ fn toml_syntax_error_names_line_and_key() {
 
 #[test]
 fn relaxed_client_requires_early_ack_support() {
-    let client = |protocol, class| {
+    let client_error = |protocol, class| {
         parse_error(&format!("{}[[client]]\noperations = 1\nclass = \"{class}\"", header(protocol, "4")))
     };
     for class in ["relaxed", "mixed"] {
-        assert_eq!(client("raft", class), NO_ERROR);
+        assert_eq!(client_error("raft", class), NO_ERROR);
         for protocol in ["paxos", "pbft", "hotstuff", "hybrid"] {
             assert_eq!(
-                client(protocol, class),
+                client_error(protocol, class),
                 format!("line 6: class: {protocol} has no early acknowledgements: remove this line")
             );
-            assert_eq!(client(protocol, "critical"), NO_ERROR);
+            assert_eq!(client_error(protocol, "critical"), NO_ERROR);
         }
     }
 }

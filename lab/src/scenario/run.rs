@@ -13,12 +13,12 @@ use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{NodeId, Time};
 
-use super::act::{self, Filter};
+use super::act::{self, MessageFilter};
 use super::describe::ExecutedStep;
 use super::document::{Fact, Scenario, Step};
 use super::error::ScenarioError;
 use super::evaluate::{Evaluator, ExpectationResult};
-use super::facts::{FactContext, Unmet};
+use super::facts::{FactContext, UnmetReason};
 use super::select::{self, Bindings};
 use super::units::format_instant;
 use crate::check::liveness::{FaultFreePeriod, Unchecked};
@@ -26,7 +26,7 @@ use crate::check::recovery::Sample;
 use crate::sim::{CommandError, MessageEvent, RecordingLevel, Setup, SetupError, Simulation};
 use fault_free::fault_end;
 pub(super) use fault_free::fault_free_period;
-use waiting::{WaitingStep, listens};
+use waiting::{WaitingStep, observes_messages};
 
 /// A running scenario.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub struct Run {
     scenario: Arc<Scenario>,
     simulation: Simulation,
     /// The index of the next step to start. A step that waits for its predecessor is started by that predecessor.
-    next: usize,
+    next_step_index: usize,
     /// The steps that are currently waiting for a condition.
     waiting: Vec<WaitingStep>,
     bindings: Bindings,
@@ -43,18 +43,18 @@ pub struct Run {
     fault_free: FaultFreePeriod,
     error: Option<RunError>,
     /// Whether a failed step is skipped. `skipped` lists those steps.
-    lenient: bool,
+    is_lenient: bool,
     skipped: Vec<(Time, RunError)>,
     /// The steps that have run. A strict run logs only those that bind a name, which keeps searches fast.
     executed: Vec<ExecutedStep>,
-    ended: bool,
+    has_ended: bool,
 }
 
 /// A pattern that also matches future messages.
 #[derive(Clone)]
 struct ActivePattern {
     command: act::MessageCommand,
-    filter: Filter,
+    filter: MessageFilter,
     until: Time,
 }
 
@@ -76,35 +76,35 @@ impl Run {
     /// # Errors
     /// Fails if the scenario's settings are invalid.
     pub fn new(scenario: &Scenario) -> Result<Self, ScenarioError> {
-        Self::by(Simulation::new, scenario)
+        Self::with_simulation(Simulation::new, scenario)
     }
 
     /// Creates a run at time 0, using `build_simulation` to build the simulation.
-    pub(crate) fn by(
+    pub(crate) fn with_simulation(
         build_simulation: impl FnOnce(Setup) -> Result<Simulation, SetupError>,
         scenario: &Scenario,
     ) -> Result<Self, ScenarioError> {
         let mut simulation =
             build_simulation(scenario.setup()).map_err(|error| ScenarioError::new(error.to_string()))?;
-        if scenario.steps.iter().any(listens) {
+        if scenario.steps.iter().any(observes_messages) {
             simulation.watch_messages();
         }
         let mut run = Self {
             simulation,
-            next: 0,
+            next_step_index: 0,
             waiting: Vec::new(),
             bindings: Bindings::new(),
             active_patterns: Vec::new(),
             evaluator: Evaluator::new(scenario),
             fault_free: fault_free_period(scenario),
             error: None,
-            lenient: false,
+            is_lenient: false,
             skipped: Vec::new(),
             executed: Vec::new(),
-            ended: false,
+            has_ended: false,
             scenario: Arc::new(scenario.clone()),
         };
-        run.with_evaluator(Evaluator::begin);
+        run.with_evaluator(Evaluator::on_start);
         Ok(run)
     }
 
@@ -168,13 +168,13 @@ impl Run {
     /// Whether the run has reached its end or stopped on a failed step.
     #[must_use]
     pub fn finished(&self) -> bool {
-        self.ended || self.error.is_some()
+        self.has_ended || self.error.is_some()
     }
 
     /// Whether the run reached its end without a step error and every expectation held.
     #[must_use]
     pub fn succeeded(&self) -> bool {
-        self.ended && self.error.is_none() && self.expectations().iter().all(|result| result.held == Some(true))
+        self.has_ended && self.error.is_none() && self.expectations().iter().all(|result| result.held == Some(true))
     }
 
     /// Switches recording on or off. This changes neither the run nor its digest.
@@ -190,7 +190,7 @@ impl Run {
     /// Skips steps that fail instead of ending the run. After an interactive change or with another seed, a step may
     /// refer to a leader that does not exist.
     pub fn set_lenient(&mut self, enabled: bool) {
-        self.lenient = enabled;
+        self.is_lenient = enabled;
     }
 
     /// Takes the steps skipped since the last call, each with the time at which it failed.
@@ -209,11 +209,11 @@ impl Run {
         if self.finished() {
             return None;
         }
-        let event = self.simulation.next_event_at();
-        let step = self.scenario.steps.get(self.next).map(|step| step.at.max(self.simulation.now()));
-        let waiting = self.next_waiting().map(|(at, _)| at);
-        let next = [event, step, waiting].into_iter().flatten().min();
-        Some(next.map_or(self.scenario.until, |at| at.min(self.scenario.until)))
+        let event_at = self.simulation.next_event_at();
+        let step_at = self.scenario.steps.get(self.next_step_index).map(|step| step.at.max(self.simulation.now()));
+        let wait_ends_at = self.next_wait_end().map(|(at, _)| at);
+        let earliest = [event_at, step_at, wait_ends_at].into_iter().flatten().min();
+        Some(earliest.map_or(self.scenario.until, |at| at.min(self.scenario.until)))
     }
 
     /// Advances by one event, one step, or the end. Returns false if the run is over.
@@ -221,18 +221,22 @@ impl Run {
         if self.finished() {
             return false;
         }
-        let event = self.simulation.next_event_at();
-        let step = self.scenario.steps.get(self.next).filter(|step| self.is_due(step, event));
-        let step = step.map(|step| step.at.max(self.simulation.now()));
-        let comes_first = |at: Time| step.is_none_or(|step| at <= step) && event.is_none_or(|event| at <= event);
-        let waiting = self.next_waiting().filter(|(at, _)| comes_first(*at));
-        let at = waiting.map(|(at, _)| at).or(step).or(event);
-        let Some(at) = at.filter(|at| *at <= self.scenario.until) else {
-            self.end();
+
+        // At equal times, the end of a wait comes first, then a step that is due, and then an event.
+        let event_at = self.simulation.next_event_at();
+        let due_step = self.scenario.steps.get(self.next_step_index).filter(|step| self.is_due(step, event_at));
+        let step_at = due_step.map(|step| step.at.max(self.simulation.now()));
+        let comes_first =
+            |at: Time| step_at.is_none_or(|step_at| at <= step_at) && event_at.is_none_or(|event_at| at <= event_at);
+        let wait_end = self.next_wait_end().filter(|(at, _)| comes_first(*at));
+        let next_at = wait_end.map(|(at, _)| at).or(step_at).or(event_at);
+        let Some(at) = next_at.filter(|at| *at <= self.scenario.until) else {
+            self.end_run();
             return true;
         };
+
         self.evaluate_instants(at);
-        match (waiting, step) {
+        match (wait_end, step_at) {
             (Some((at, index)), _) => self.stop_waiting(index, at),
             (None, Some(at)) => self.start_next_step(at),
             (None, None) => {
@@ -240,22 +244,25 @@ impl Run {
             }
         }
         self.poll_triggers();
-        self.with_evaluator(Evaluator::event);
+        self.with_evaluator(Evaluator::on_event);
         true
     }
 
     /// Whether a step runs before the next event.
-    fn is_due(&self, step: &Step, event: Option<Time>) -> bool {
-        let Some(event) = event else { return true };
-        step.at < event || (step.at == event && step.after.is_some_and(|after| self.simulation.events() >= after))
+    fn is_due(&self, step: &Step, event_at: Option<Time>) -> bool {
+        let Some(event_at) = event_at else { return true };
+        if step.at == event_at {
+            return step.after.is_some_and(|event_count| self.simulation.events() >= event_count);
+        }
+        step.at < event_at
     }
 
     /// Runs until `until`, or until the scenario ends.
     pub fn run_until(&mut self, until: Time) {
-        self.run_unwatched(until);
+        self.run_unwatched_events(until);
         while self.next_at().is_some_and(|at| at <= until) {
             self.step();
-            self.run_unwatched(until);
+            self.run_unwatched_events(until);
         }
         if !self.finished() {
             let until = until.min(self.scenario.until);
@@ -266,7 +273,7 @@ impl Run {
 
     /// Processes events that only the simulation's own checkers observe. Stops at `until`, before the next step, or
     /// before the next instant with an expectation. Does nothing if the run must check something after every event.
-    fn run_unwatched(&mut self, until: Time) {
+    fn run_unwatched_events(&mut self, until: Time) {
         if self.finished()
             || self.evaluator.is_watching()
             || !self.active_patterns.is_empty()
@@ -275,7 +282,7 @@ impl Run {
             return;
         }
         let mut limit = Time(until.min(self.scenario.until).0.saturating_add(1));
-        if let Some(step) = self.scenario.steps.get(self.next) {
+        if let Some(step) = self.scenario.steps.get(self.next_step_index) {
             limit = limit.min(step.at);
         }
         if let Some(instant) = self.evaluator.next_instant(&self.scenario.expect) {
@@ -295,10 +302,12 @@ impl Run {
     /// Fails if the command cannot be executed in the current state. The run is then unchanged.
     pub fn command(&mut self, command: Command) -> Result<(), CommandError> {
         let now = self.simulation.now();
-        let step_command = act::as_step(command).map_err(CommandError::Value)?;
+        let step_command = act::to_step_command(command).map_err(CommandError::Value)?;
         let has_pending_events = self.simulation.next_event_at().is_some_and(|at| at <= now);
         let after = if has_pending_events { Some(self.simulation.events()) } else { None };
-        let commands = act::commands(&self.simulation, &self.bindings, &step_command).map_err(CommandError::Value)?;
+        let commands =
+            act::resolve_commands(&self.simulation, &self.bindings, &step_command).map_err(CommandError::Value)?;
+
         let saved_simulation = self.simulation.clone();
         for command in &commands {
             if let Err(error) = self.simulation.command(command) {
@@ -306,24 +315,25 @@ impl Run {
                 return Err(error);
             }
         }
+
         let step = Step { after, ..Step::new(now, step_command) };
         let scenario = Arc::make_mut(&mut self.scenario);
-        scenario.steps.insert(self.next, step);
-        self.next += 1;
+        scenario.steps.insert(self.next_step_index, step);
+        self.next_step_index += 1;
         self.update_fault_free();
         self.poll_triggers();
-        self.with_evaluator(Evaluator::event);
+        self.with_evaluator(Evaluator::on_event);
         Ok(())
     }
 
     /// Adds a step to the scenario, after all others of its time. The step's time must not be in the past. Its
     /// expectations are ignored.
     pub fn add_step(&mut self, step: Step) {
-        if listens(&step) {
+        if observes_messages(&step) {
             self.simulation.watch_messages();
         }
         let scenario = Arc::make_mut(&mut self.scenario);
-        let index = scenario.steps.partition_point(|other| other.at <= step.at).max(self.next);
+        let index = scenario.steps.partition_point(|other| other.at <= step.at).max(self.next_step_index);
         scenario.steps.insert(index, Step { expect: Vec::new(), ..step });
         self.update_fault_free();
     }
@@ -342,7 +352,7 @@ impl Run {
     pub fn check(&self, facts: &[Fact]) -> Result<(), String> {
         let context = self.fact_context();
         for fact in facts {
-            context.fact(fact).map_err(Unmet::text)?;
+            context.check_fact(fact).map_err(UnmetReason::into_message)?;
         }
         Ok(())
     }
@@ -351,10 +361,10 @@ impl Run {
     /// step is the last of these.
     #[must_use]
     pub fn steps_done(&self) -> usize {
-        self.next
+        self.next_step_index
     }
 
-    pub(super) fn executed(&self) -> &[ExecutedStep] {
+    pub(super) fn executed_steps(&self) -> &[ExecutedStep] {
         &self.executed
     }
 
@@ -377,21 +387,23 @@ impl Run {
         evaluate(&mut self.evaluator, &self.scenario.expect, &context);
     }
 
-    /// Evaluates the expectations due before `next`, each at its own time. No events remain at those instants.
-    fn evaluate_instants(&mut self, next: Time) {
-        while let Some(instant) = self.evaluator.next_instant(&self.scenario.expect).filter(|instant| *instant < next) {
+    /// Evaluates the expectations due before `limit`, each at its own time. No events remain at those instants.
+    fn evaluate_instants(&mut self, limit: Time) {
+        while let Some(instant) = self.evaluator.next_instant(&self.scenario.expect)
+            && instant < limit
+        {
             self.simulation.reach(instant);
-            self.with_evaluator(|evaluator, expect, context| evaluator.instant(expect, instant, context));
+            self.with_evaluator(|evaluator, expect, context| evaluator.on_instant(expect, instant, context));
         }
     }
 
-    fn end(&mut self) {
+    fn end_run(&mut self) {
         let until = self.scenario.until;
         self.evaluate_instants(Time(until.0.saturating_add(1)));
         self.simulation.run_until(until);
-        self.with_evaluator(Evaluator::end);
-        self.give_up_waiting();
-        self.ended = true;
+        self.with_evaluator(Evaluator::on_end);
+        self.fail_waiting_steps();
+        self.has_ended = true;
     }
 
     /// Runs the step at this index, or reports its failure.
@@ -399,32 +411,32 @@ impl Run {
         let scenario = Arc::clone(&self.scenario);
         let Some(step) = scenario.steps.get(index) else { return };
         // A skipped step must have no partial effects.
-        let saved_simulation = if self.lenient { Some(self.simulation.clone()) } else { None };
-        if let Err(message) = self.execute(step, index) {
+        let saved_simulation = if self.is_lenient { Some(self.simulation.clone()) } else { None };
+        if let Err(message) = self.try_execute(step, index) {
             if let Some(saved_simulation) = saved_simulation {
                 self.simulation = saved_simulation;
             }
-            self.fail(index, message);
+            self.fail_step(index, message);
         }
     }
 
     /// Handles a failed step: the run ends, or skips the step if it is lenient.
-    fn fail(&mut self, index: usize, message: String) {
+    fn fail_step(&mut self, index: usize, message: String) {
         let step = self.scenario.steps.get(index).map(Step::text).unwrap_or_default();
         let error = RunError { number: index as u64 + 1, step, message };
-        if self.lenient {
+        if self.is_lenient {
             self.skipped.push((self.simulation.now(), error));
         } else {
             self.error = Some(error);
         }
     }
 
-    fn execute(&mut self, step: &Step, index: usize) -> Result<(), String> {
+    fn try_execute(&mut self, step: &Step, index: usize) -> Result<(), String> {
         for (name, selector) in &step.bind {
             let endpoints = select::resolve(&self.simulation, &self.bindings, core::slice::from_ref(selector), &[])?;
             self.bindings.insert(name.clone(), endpoints);
         }
-        if self.lenient || !step.bind.is_empty() {
+        if self.is_lenient || !step.bind.is_empty() {
             self.executed.push(ExecutedStep::new(index, &self.simulation, &self.bindings));
         }
         if !step.expect.is_empty() {
@@ -434,24 +446,26 @@ impl Run {
                 bindings: &self.bindings,
                 fault_free: self.fault_free,
             };
-            self.evaluator.step(&self.scenario, index, &step.expect, &context);
+            self.evaluator.on_step(&self.scenario, index, &step.expect, &context);
         }
+
         let Some(step_command) = &step.command else { return Ok(()) };
         let begins = fault_end(step_command, self.simulation.now()).unwrap_or_default();
         self.fault_free.begins = self.fault_free.begins.max(begins);
-        let commands = act::commands(&self.simulation, &self.bindings, step_command)?;
+        let commands = act::resolve_commands(&self.simulation, &self.bindings, step_command)?;
         let pattern_command = act::pattern_of(step_command);
         for command in &commands {
             match self.simulation.command(command) {
                 // One command of a pattern may remove the message that the next one targets.
                 Err(CommandError::NoMessage(_)) if pattern_command.is_some() => {}
-                other => other.map_err(|error| error.to_string())?,
+                result => result.map_err(|error| error.to_string())?,
             }
         }
+
         if let Some((pattern, command)) = pattern_command
             && let Some(lasting) = pattern.lasting
         {
-            let filter = Filter::new(&self.simulation, &self.bindings, pattern)?;
+            let filter = MessageFilter::new(&self.simulation, &self.bindings, pattern)?;
             // Skip the messages that this step has already handled.
             self.simulation.take_message_events();
             self.active_patterns.push(ActivePattern { command, filter, until: self.simulation.now() + lasting });
@@ -482,7 +496,7 @@ impl Run {
 impl ExpectationResult {
     /// Reports a failed step as a failed expectation.
     #[must_use]
-    pub fn of_error(error: &RunError, at: Time) -> Self {
+    pub fn from_step_error(error: &RunError, at: Time) -> Self {
         Self {
             text: format!("step {} ({})", error.number, error.step),
             sentence: format!("Step {} can be executed.", error.number),

@@ -3,9 +3,10 @@
 //! A selector is resolved when its step runs, against the state at that time. A selector that matches no node fails the
 //! run with an error.
 
+use core::cmp::Reverse;
+
 use litemap::LiteMap;
 use quorumscope_core::internal::small_sort;
-
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::NodeId;
 
@@ -25,20 +26,22 @@ pub(super) fn leader(simulation: &Simulation) -> Option<NodeId> {
 ///
 /// A deposed leader of an older term does not count.
 pub(super) fn leaders(simulation: &Simulation) -> Vec<NodeId> {
-    let leaders: Vec<_> = live(simulation).filter(|(_, state)| state.status.role == Role::Leader).collect();
-    let highest = leaders.iter().map(|(_, state)| state.status.term).max();
-    leaders.iter().filter(|(_, state)| Some(state.status.term) == highest).map(|(node, _)| *node).collect()
+    let leaders: Vec<_> = live_nodes(simulation).filter(|(_, state)| state.status.role == Role::Leader).collect();
+    let highest_term = leaders.iter().map(|(_, state)| state.status.term).max();
+    leaders.iter().filter(|(_, state)| Some(state.status.term) == highest_term).map(|(node, _)| *node).collect()
 }
 
 /// The live leader, else the first live node of the highest term.
 fn foremost(simulation: &Simulation) -> Option<NodeId> {
-    let highest_term_node =
-        || live(simulation).max_by_key(|(node, state)| (state.status.term, core::cmp::Reverse(*node)));
-    leader(simulation).or_else(|| highest_term_node().map(|(node, _)| node))
+    if let Some(leader) = leader(simulation) {
+        return Some(leader);
+    }
+    let (node, _) = live_nodes(simulation).max_by_key(|(node, state)| (state.status.term, Reverse(*node)))?;
+    Some(node)
 }
 
 /// The running nodes, with their observable state.
-pub(super) fn live(simulation: &Simulation) -> impl Iterator<Item = (NodeId, NodeRef<'_>)> {
+pub(super) fn live_nodes(simulation: &Simulation) -> impl Iterator<Item = (NodeId, NodeRef<'_>)> {
     all_nodes(simulation).filter(|(_, state)| state.liveness == Liveness::Up)
 }
 
@@ -69,7 +72,7 @@ pub(super) fn resolve(
 }
 
 /// Resolves selectors that must name only nodes.
-pub(super) fn nodes(
+pub(super) fn resolve_nodes(
     simulation: &Simulation,
     bindings: &Bindings,
     selectors: &[Selector],
@@ -90,24 +93,24 @@ fn resolve_selector(
     selector: &Selector,
     other_targets: &[Endpoint],
 ) -> Vec<Endpoint> {
-    let followers = || live(simulation).filter(|(_, state)| state.status.role == Role::Follower);
-    let as_endpoints = |nodes: Vec<NodeId>| nodes.into_iter().map(Endpoint::Node).collect();
+    let followers = || live_nodes(simulation).filter(|(_, state)| state.status.role == Role::Follower);
+    let to_endpoints = |nodes: Vec<NodeId>| nodes.into_iter().map(Endpoint::Node).collect();
     match selector {
         Selector::Node(node) => vec![Endpoint::Node(*node)],
         Selector::Client(client) => vec![Endpoint::Client(*client)],
-        Selector::Leader | Selector::Primary => as_endpoints(leader(simulation).into_iter().collect()),
-        Selector::Followers => as_endpoints(followers().map(|(node, _)| node).collect()),
-        Selector::AnyFollower => as_endpoints(followers().map(|(node, _)| node).take(1).collect()),
-        Selector::Foremost => as_endpoints(foremost(simulation).into_iter().collect()),
+        Selector::Leader | Selector::Primary => to_endpoints(leader(simulation).into_iter().collect()),
+        Selector::Followers => to_endpoints(followers().map(|(node, _)| node).collect()),
+        Selector::AnyFollower => to_endpoints(followers().map(|(node, _)| node).take(1).collect()),
+        Selector::Foremost => to_endpoints(foremost(simulation).into_iter().collect()),
         Selector::Down => {
             let down =
                 all_nodes(simulation).filter(|(_, state)| !matches!(state.liveness, Liveness::Up | Liveness::Paused));
-            as_endpoints(down.map(|(node, _)| node).collect())
+            to_endpoints(down.map(|(node, _)| node).collect())
         }
-        Selector::All => as_endpoints(simulation.setup().nodes.clone()),
+        Selector::All => to_endpoints(simulation.setup().nodes.clone()),
         Selector::Rest => {
-            let all = simulation.setup().nodes.iter().map(|node| Endpoint::Node(*node));
-            all.filter(|node| !other_targets.contains(node)).collect()
+            let nodes = simulation.setup().nodes.iter().map(|node| Endpoint::Node(*node));
+            nodes.filter(|node| !other_targets.contains(node)).collect()
         }
         Selector::Bound(name) => bindings.get(name).cloned().unwrap_or_default(),
     }

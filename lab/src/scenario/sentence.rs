@@ -12,29 +12,29 @@ use super::units::format_duration;
 use crate::text;
 
 /// An expectation as a sentence.
-pub(super) fn expectation(expect: &Expect) -> String {
+pub(super) fn expectation_sentence(expect: &Expect) -> String {
     let when = match expect.when {
         When::At(time) => format!("At {}", time_text(TimeDelta(time.0))),
         When::By(time) => format!("By {}", time_text(TimeDelta(time.0))),
         When::Always => "At all times".into(),
     };
-    format!("{when}: {}.", facts(&expect.facts))
+    format!("{when}: {}.", facts_text(&expect.facts))
 }
 
 /// A step's expectation as a sentence.
-pub(super) fn at_step(step: &Step, expected: &[Fact]) -> String {
+pub(super) fn step_expectation_sentence(step: &Step, expected: &[Fact]) -> String {
     let when = match &step.wait {
         None => format!("at {}", time_text(TimeDelta(step.at.0))),
         Some(wait) => wait_text(wait),
     };
-    let mut letters = when.chars();
-    let first = letters.next().map(|letter| letter.to_ascii_uppercase());
-    format!("{}{}: {}.", first.unwrap_or_default(), letters.as_str(), facts(expected))
+    let mut characters = when.chars();
+    let first = characters.next().map(|letter| letter.to_ascii_uppercase());
+    format!("{}{}: {}.", first.unwrap_or_default(), characters.as_str(), facts_text(expected))
 }
 
 /// Joins facts that must hold together.
-pub(super) fn facts(facts: &[Fact]) -> String {
-    facts.iter().map(fact).collect::<Vec<_>>().join("; ")
+pub(super) fn facts_text(facts: &[Fact]) -> String {
+    facts.iter().map(fact_text).collect::<Vec<_>>().join("; ")
 }
 
 /// Formats a duration with a space between number and unit.
@@ -45,7 +45,7 @@ pub(super) fn time_text(duration: TimeDelta) -> String {
     format!("{number} {unit}")
 }
 
-fn fact(fact: &Fact) -> String {
+fn fact_text(fact: &Fact) -> String {
     match fact {
         Fact::Leaders(0) => "there is no leader".into(),
         Fact::Leaders(1) => "one node leads".into(),
@@ -53,28 +53,31 @@ fn fact(fact: &Fact) -> String {
         Fact::Leader(node) => format!("{} leads", selector_text(node)),
         Fact::NotLeader(node) => format!("a node other than {} leads", selector_text(node)),
         Fact::Role { node: nodes, is: role } => {
-            format!("the role of {} is {}", all_of(nodes, "all nodes"), role.name())
+            format!("the role of {} is {}", list_targets(nodes, "all nodes"), role.name())
         }
         Fact::Term(Comparison { node, is }) => {
-            let of_nodes = if node.is_empty() { String::new() } else { format!(" of {}", all_of(node, "")) };
+            let of_nodes = if node.is_empty() { String::new() } else { format!(" of {}", list_targets(node, "")) };
             format!("the term{of_nodes} is {}", bound_text(is))
         }
         Fact::Vote { node, is: candidate } => {
             let candidate = candidate.as_ref().map_or_else(|| "nobody".into(), selector_text);
-            format!("{} voted for {candidate}", all_of(node, "all nodes"))
+            format!("{} voted for {candidate}", list_targets(node, "all nodes"))
         }
         Fact::Committed(target) => format!("{} is committed", commit_text(target)),
         Fact::NotCommitted(target) => format!("{} is not committed", commit_text(target)),
         Fact::State { key, value: Some(value), on } => {
-            format!("{key} is “{value}” on {}", all_of(on, "every running node"))
+            format!("{key} is “{value}” on {}", list_targets(on, "every running node"))
         }
-        Fact::State { key, value: None, on } => format!("{key} is not set on {}", all_of(on, "any running node")),
+        Fact::State { key, value: None, on } => format!("{key} is not set on {}", list_targets(on, "any running node")),
         Fact::Members { at, voters, learners, observers, joint } => {
-            let mut text =
-                format!("according to {}, the voters are {}", all_of(at, "the leader"), all_of(voters, "nobody"));
+            let mut text = format!(
+                "according to {}, the voters are {}",
+                list_targets(at, "the leader"),
+                list_targets(voters, "nobody")
+            );
             for (name, list) in [("learners", learners), ("observers", observers)] {
                 if !list.is_empty() {
-                    text.push_str(&format!(", {name} {}", all_of(list, "")));
+                    text.push_str(&format!(", {name} {}", list_targets(list, "")));
                 }
             }
             if *joint {
@@ -82,7 +85,7 @@ fn fact(fact: &Fact) -> String {
             }
             text
         }
-        Fact::Agree(on) => format!("the logs of {} are equal", all_of(on, "all running members")),
+        Fact::Agree(on) => format!("the logs of {} are equal", list_targets(on, "all running members")),
         Fact::AppliedEqual => "all running members have the same applied index and state".into(),
         Fact::Invariant(None) => "no invariant is violated".into(),
         Fact::Invariant(Some(name)) => format!("{} holds", property_text(name)),
@@ -92,10 +95,10 @@ fn fact(fact: &Fact) -> String {
         Fact::AllAnswered => "every request has a confirmed response".into(),
         Fact::Live => "after the faults end, a leader commits before the deadline".into(),
         Fact::Snapshot(Comparison { node, is }) => {
-            format!("the snapshots of {} end at entry {}", all_of(node, "all running nodes"), bound_text(is))
+            format!("the snapshots of {} end at entry {}", list_targets(node, "all running nodes"), bound_text(is))
         }
-        Fact::Convicted(nodes) => format!("the convicted nodes are exactly: {}", all_of(nodes, "nobody")),
-        Fact::Told { operation, is } => match is {
+        Fact::Convicted(nodes) => format!("the convicted nodes are exactly: {}", list_targets(nodes, "nobody")),
+        Fact::Response { operation, is } => match is {
             ExpectedResponse::Nothing => format!("{operation} has no response"),
             ExpectedResponse::Text(text) if text == OperationResult::ABSENT => {
                 format!("{operation} returned: {}", text::NO_VALUE)
@@ -105,8 +108,8 @@ fn fact(fact: &Fact) -> String {
             ExpectedResponse::Unknown => format!("the outcome of {operation} is unknown"),
             ExpectedResponse::Early => format!("{operation} was acknowledged early"),
         },
-        Fact::Counted { what, is } => format!("{what}: {}", bound_text(is)),
-        Fact::Early { operation, is } => match is {
+        Fact::Counter { name, is } => format!("{name}: {}", bound_text(is)),
+        Fact::EarlyAck { operation, is } => match is {
             EarlyAckOutcome::Open => format!("{operation} was acknowledged early, and its outcome is still open"),
             EarlyAckOutcome::Safe => format!("{operation} was acknowledged early, and is safe"),
             EarlyAckOutcome::Lost => format!("{operation} was acknowledged early, and is lost"),
@@ -151,7 +154,7 @@ fn selector_text(selector: &Selector) -> String {
 }
 
 /// Lists the targets, or returns `if_empty` if there are none.
-pub(super) fn all_of(targets: &[Selector], if_empty: &str) -> String {
+pub(super) fn list_targets(targets: &[Selector], if_empty: &str) -> String {
     if targets.is_empty() {
         return if_empty.to_owned();
     }
@@ -162,9 +165,9 @@ pub(super) fn all_of(targets: &[Selector], if_empty: &str) -> String {
 pub(super) fn wait_text(wait: &Wait) -> String {
     let has_delay = wait.delay > TimeDelta(0);
     let trigger = match &wait.trigger {
-        Some(Trigger::Facts(awaited)) => {
+        Some(Trigger::Facts(conditions)) => {
             let conjunction = if has_delay { "after" } else { "when" };
-            format!("{conjunction} {}", facts(awaited))
+            format!("{conjunction} {}", facts_text(conditions))
         }
         Some(Trigger::Message { arrives, pattern }) => {
             let verb = if *arrives { "arrived" } else { "was sent" };
@@ -179,10 +182,10 @@ pub(super) fn wait_text(wait: &Wait) -> String {
 pub(super) fn message_text(pattern: &Pattern) -> String {
     let mut text = pattern.kind.as_deref().unwrap_or("message").to_owned();
     if !pattern.from.is_empty() {
-        text.push_str(&format!(" from {}", all_of(&pattern.from, "")));
+        text.push_str(&format!(" from {}", list_targets(&pattern.from, "")));
     }
     if !pattern.to.is_empty() {
-        text.push_str(&format!(" to {}", all_of(&pattern.to, "")));
+        text.push_str(&format!(" to {}", list_targets(&pattern.to, "")));
     }
     text
 }
@@ -200,14 +203,14 @@ pub(super) fn early_ack_outcome_name(outcome: EarlyAckOutcome) -> &'static str {
 mod tests {
     use crate::scenario::{Run, Scenario};
 
-    fn sentences(scenario: &str) -> Vec<String> {
+    fn expectation_sentences(scenario: &str) -> Vec<String> {
         let run = Run::new(&Scenario::from_toml(scenario).expect("valid scenario")).expect("valid scenario");
         run.expectations().iter().map(|expectation| expectation.sentence.clone()).collect()
     }
 
     #[test]
     fn expectations_format_as_sentences() {
-        let lines = sentences(include_str!("../../../scenarios/pbft-members.toml"));
+        let lines = expectation_sentences(include_str!("../../../scenarios/pbft-members.toml"));
         assert_eq!(lines[0], "At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4.");
         assert!(lines[1].starts_with("By 4 s: ") && lines[1].contains("x is “1” on n5"), "{}", lines[1]);
         assert!(
@@ -217,7 +220,7 @@ mod tests {
             lines[2]
         );
         assert_eq!(lines.last().expect("the list is not empty"), "At all times: no invariant is violated.");
-        let violation_lines = sentences(include_str!("../../../scenarios/pbft-two-liars.toml"));
+        let violation_lines = expectation_sentences(include_str!("../../../scenarios/pbft-two-liars.toml"));
         assert!(violation_lines.iter().any(|text| text == "At 6 s: “agreement” is violated."), "{violation_lines:?}");
     }
 
@@ -232,7 +235,7 @@ mod tests {
             include_str!("../../../scenarios/leader-lost.toml"),
             include_str!("../../../scenarios/hybrid-convicted.toml"),
         ] {
-            for sentence in sentences(scenario) {
+            for sentence in expectation_sentences(scenario) {
                 assert!(!sentence.contains(['{', '}', '[', ']', '"', '_']), "{sentence}");
             }
         }

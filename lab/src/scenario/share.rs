@@ -30,7 +30,7 @@ const MAX_LINK_BYTES: usize = 1 << 20;
 const MAX_CONTENT_BYTES: usize = MAX_DOCUMENT_BYTES + 4_096;
 
 /// The maximum length of a note in characters, enough for two short sentences.
-pub const MAX_NOTE: usize = 280;
+pub const MAX_NOTE_CHARS: usize = 280;
 
 /// The compression level, from 0 to 10.
 const COMPRESSION_LEVEL: u8 = 9;
@@ -46,7 +46,7 @@ pub struct ShareLink {
     pub cursor: Time,
     /// The number of records before the cursor, to distinguish records with the same time.
     pub position: Option<u64>,
-    /// A note to the reader of the link: plain text, at most [`MAX_NOTE`] characters.
+    /// A note to the reader of the link: plain text, at most [`MAX_NOTE_CHARS`] characters.
     pub note: String,
     /// The web UI's layout, in a format that the UI defines.
     pub layout: String,
@@ -86,7 +86,7 @@ struct LinkPayload {
     branch: u32,
     digest: Option<u64>,
     /// A checksum that detects a truncated or changed link.
-    check: u64,
+    checksum: u64,
 }
 
 /// The optional second part of a link. It follows [`LinkPayload`], unless it is empty.
@@ -95,7 +95,7 @@ struct Extension {
     position: Option<u64>,
     note: String,
     /// A checksum of the fields above and of the first part.
-    check: u64,
+    checksum: u64,
 }
 
 impl Extension {
@@ -121,9 +121,9 @@ fn write_option(chain: &mut DigestChain, number: Option<u64>) {
     }
 }
 
-/// Strips control characters except line feeds, and cuts at [`MAX_NOTE`] characters.
+/// Strips control characters except line feeds, and cuts at [`MAX_NOTE_CHARS`] characters.
 fn sanitize_note(text: &str) -> String {
-    text.chars().filter(|character| !character.is_control() || *character == '\n').take(MAX_NOTE).collect()
+    text.chars().filter(|character| !character.is_control() || *character == '\n').take(MAX_NOTE_CHARS).collect()
 }
 
 impl LinkPayload {
@@ -142,7 +142,7 @@ impl LinkPayload {
 impl ShareLink {
     /// A link to a scenario's beginning.
     #[must_use]
-    pub fn to(scenario: Scenario) -> Self {
+    pub fn new(scenario: Scenario) -> Self {
         Self {
             scenario,
             engine: ENGINE.into(),
@@ -157,7 +157,7 @@ impl ShareLink {
 
     /// Whether the link comes from another engine version, so that its run may differ here.
     #[must_use]
-    pub fn is_of_another_engine(&self) -> bool {
+    pub fn is_from_other_engine(&self) -> bool {
         self.engine != ENGINE
     }
 }
@@ -172,15 +172,17 @@ pub fn encode(link: &ShareLink) -> String {
         layout: link.layout.clone(),
         branch: link.branch,
         digest: link.digest.map(|digest| digest.0),
-        check: 0,
+        checksum: 0,
     };
-    payload.check = payload.checksum();
+    payload.checksum = payload.checksum();
     let mut content = postcard::to_allocvec(&payload).expect("strings and numbers always encode");
-    let mut extension = Extension { position: link.position, note: sanitize_note(&link.note), check: 0 };
+
+    let mut extension = Extension { position: link.position, note: sanitize_note(&link.note), checksum: 0 };
     if extension != Extension::default() {
-        extension.check = extension.checksum(payload.check);
+        extension.checksum = extension.checksum(payload.checksum);
         content.extend(postcard::to_allocvec(&extension).expect("strings and numbers always encode"));
     }
+
     let deflated = miniz_oxide::deflate::compress_to_vec(&content, COMPRESSION_LEVEL);
     format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(deflated))
 }
@@ -198,20 +200,23 @@ pub fn decode(text: &str) -> Result<ShareLink, LinkError> {
     let (version, body) = fragment.split_once('.').ok_or(LinkError::NotALink)?;
     match version.strip_prefix('v').map(str::parse::<u32>) {
         Some(Ok(1)) => {}
-        Some(Ok(other)) => return Err(LinkError::Version(other.to_string())),
+        Some(Ok(version)) => return Err(LinkError::Version(version.to_string())),
         Some(Err(_)) | None => return Err(LinkError::NotALink),
     }
+
     let deflated = URL_SAFE_NO_PAD.decode(body).map_err(|_| LinkError::Damaged)?;
     let content = miniz_oxide::inflate::decompress_to_vec_with_limit(&deflated, MAX_CONTENT_BYTES)
         .map_err(|_| LinkError::Damaged)?;
-    let (payload, rest): (LinkPayload, &[u8]) = postcard::take_from_bytes(&content).map_err(|_| LinkError::Damaged)?;
-    let extension: Option<Extension> = match rest {
+    let (payload, extension_bytes): (LinkPayload, &[u8]) =
+        postcard::take_from_bytes(&content).map_err(|_| LinkError::Damaged)?;
+    let extension: Option<Extension> = match extension_bytes {
         [] => None,
-        rest => Some(postcard::from_bytes(rest).map_err(|_| LinkError::Damaged)?),
+        extension_bytes => Some(postcard::from_bytes(extension_bytes).map_err(|_| LinkError::Damaged)?),
     };
+
     let is_extension_intact =
-        extension.as_ref().is_none_or(|extension| extension.check == extension.checksum(payload.check));
-    if payload.check != payload.checksum() || !is_extension_intact {
+        extension.as_ref().is_none_or(|extension| extension.checksum == extension.checksum(payload.checksum));
+    if payload.checksum != payload.checksum() || !is_extension_intact {
         return Err(LinkError::Damaged);
     }
     let extension = extension.unwrap_or_default();
@@ -232,46 +237,46 @@ mod tests {
     use super::*;
     use crate::scenario::ProtocolName;
 
-    fn link() -> ShareLink {
+    fn sample_link() -> ShareLink {
         ShareLink {
             cursor: Time(1_234_567),
             layout: "ring".into(),
             branch: 2,
             digest: Some(Digest(42)),
-            ..ShareLink::to(Scenario::new(ProtocolName::Raft, 5, 7))
+            ..ShareLink::new(Scenario::new(ProtocolName::Raft, 5, 7))
         }
     }
 
     #[test]
     fn link_round_trips_with_or_without_url() {
-        let text = encode(&link());
+        let text = encode(&sample_link());
         assert!(text.starts_with(PREFIX) && text.len() < 300, "{text}");
-        assert_eq!(decode(&text), Ok(link()));
-        assert_eq!(decode(&format!("http://127.0.0.1:8080/{text}\n")), Ok(link()));
+        assert_eq!(decode(&text), Ok(sample_link()));
+        assert_eq!(decode(&format!("http://127.0.0.1:8080/{text}\n")), Ok(sample_link()));
     }
 
     #[test]
     fn link_preserves_position_and_note() {
-        let with_note = ShareLink { position: Some(77), note: "Who may win?\n<b>Choose</b>".into(), ..link() };
+        let with_note = ShareLink { position: Some(77), note: "Who may win?\n<b>Choose</b>".into(), ..sample_link() };
         assert_eq!(decode(&encode(&with_note)), Ok(with_note));
-        let long = ShareLink { note: "\u{7}ä".repeat(MAX_NOTE * 2), ..link() };
-        assert_eq!(decode(&encode(&long)).map(|link| link.note), Ok("ä".repeat(MAX_NOTE)));
+        let with_long_note = ShareLink { note: "\u{7}ä".repeat(MAX_NOTE_CHARS * 2), ..sample_link() };
+        assert_eq!(decode(&encode(&with_long_note)).map(|link| link.note), Ok("ä".repeat(MAX_NOTE_CHARS)));
     }
 
     #[test]
     fn empty_extension_is_omitted_from_link() {
-        let text = encode(&link());
+        let text = encode(&sample_link());
         let content = miniz_oxide::inflate::decompress_to_vec(
             &URL_SAFE_NO_PAD.decode(text.trim_start_matches(PREFIX)).expect("well formed"),
         );
         let content = content.expect("the link decompresses");
-        let (_, rest): (LinkPayload, &[u8]) = postcard::take_from_bytes(&content).expect("well formed");
-        assert!(rest.is_empty(), "a link without extras has no trailing bytes");
+        let (_, extension_bytes): (LinkPayload, &[u8]) = postcard::take_from_bytes(&content).expect("well formed");
+        assert!(extension_bytes.is_empty(), "a link without extras has no trailing bytes");
     }
 
     #[test]
     fn truncated_link_is_rejected() {
-        let text = encode(&ShareLink { note: "n1 leads".into(), ..link() });
+        let text = encode(&ShareLink { note: "n1 leads".into(), ..sample_link() });
         for end in 0..text.len() {
             assert!(decode(&text[..end]).is_err(), "cut at {end}");
         }
@@ -280,13 +285,13 @@ mod tests {
 
     #[test]
     fn corrupted_link_is_detected() {
-        let link = || ShareLink { note: "n1 leads".into(), position: Some(7), ..link() };
-        let text = encode(&link());
+        let link_with_note = || ShareLink { note: "n1 leads".into(), position: Some(7), ..sample_link() };
+        let text = encode(&link_with_note());
         for index in PREFIX.len()..text.len() {
             let mut bytes = text.clone().into_bytes();
             bytes[index] = if bytes[index] == b'A' { b'B' } else { b'A' };
             let changed = String::from_utf8(bytes).expect("letters");
-            assert_ne!(decode(&changed), Ok(link()), "changed at {index}");
+            assert_ne!(decode(&changed), Ok(link_with_note()), "changed at {index}");
         }
     }
 
@@ -302,7 +307,7 @@ mod tests {
 
     #[test]
     fn decompression_bomb_is_rejected() {
-        let bomb = miniz_oxide::deflate::compress_to_vec(&vec![0; MAX_CONTENT_BYTES + 1], 9);
+        let bomb = miniz_oxide::deflate::compress_to_vec(&vec![0; MAX_CONTENT_BYTES + 1], COMPRESSION_LEVEL);
         assert!(bomb.len() < 100_000);
         assert_eq!(decode(&format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bomb))), Err(LinkError::Damaged));
     }
@@ -316,11 +321,11 @@ mod tests {
             layout: String::new(),
             branch: 0,
             digest: None,
-            check: 0,
+            checksum: 0,
         };
-        payload.check = payload.checksum();
+        payload.checksum = payload.checksum();
         let content = postcard::to_allocvec(&payload).expect("it encodes");
-        let text = URL_SAFE_NO_PAD.encode(miniz_oxide::deflate::compress_to_vec(&content, 9));
+        let text = URL_SAFE_NO_PAD.encode(miniz_oxide::deflate::compress_to_vec(&content, COMPRESSION_LEVEL));
         let error = decode(&format!("{PREFIX}{text}")).expect_err("no such protocol").to_string();
         assert!(error.contains("did you mean \"raft\"?"), "{error}");
     }

@@ -17,7 +17,7 @@ use crate::protocols::{ProtocolName, Settings};
 pub(crate) type RequiredCoverage = [&'static [&'static str]; 4];
 
 /// The coverage counters that every protocol must hit.
-const COMMON: RequiredCoverage = [
+const COMMON_COUNTERS: RequiredCoverage = [
     &["messages delivered", "messages reordered", "syncs", "commits", "entries applied", "client operations ok"],
     &["crashes", "restarts", "messages dropped", "partitions", "client retries"],
     &[
@@ -43,7 +43,7 @@ const COMMON: RequiredCoverage = [
 ];
 
 /// The coverage counters that every protocol must hit under sustained load.
-const SUSTAINED: [&str; 3] = ["commits", "progress checks", "snapshots installed"];
+const SUSTAINED_COUNTERS: [&str; 3] = ["commits", "progress checks", "snapshots installed"];
 
 /// The settings of a run with sustained load, in terms that all protocols share.
 #[derive(Clone, Copy, Debug)]
@@ -88,7 +88,7 @@ pub(crate) trait Explore {
     }
 
     /// The coverage counters that a sweep must hit in addition to the common ones.
-    fn covers(&self) -> RequiredCoverage;
+    fn required_coverage(&self) -> RequiredCoverage;
 
     /// The plan that is most likely to cause a violation if `rule` is disabled.
     fn targeted_plan(&self, rule: Rule) -> FaultPlan;
@@ -100,12 +100,12 @@ pub(crate) struct Pace(pub(crate) raft::Profile);
 
 impl Pace {
     /// Scales a duration as the profile scales the election timeout.
-    pub(crate) fn scale(self, span: TimeDelta) -> TimeDelta {
+    pub(crate) fn scale(self, duration: TimeDelta) -> TimeDelta {
         let timeout = |profile| raft::Config::of(profile, Vec::new(), raft::AllOn).election_timeout;
         let Self(profile) = self;
         let (_, longest) = timeout(profile);
         let (_, longest_on_lan) = timeout(raft::Profile::Lan);
-        TimeDelta(span.0 * longest.0 / longest_on_lan.0)
+        TimeDelta(duration.0 * longest.0 / longest_on_lan.0)
     }
 
     /// Scales both ends of a range.
@@ -135,16 +135,18 @@ quorumscope_core::with_protocols!(dispatch);
 impl Profile {
     /// The coverage counters that a sweep with this profile must hit. A counter at zero indicates an untested path.
     #[must_use]
-    pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
+    pub fn required_counters(self, protocol: ProtocolName) -> Vec<&'static str> {
         if self == Self::Swarm {
             // A counter that needs several faults at once can stay at zero in a short sweep.
-            let mut counters = Self::Light.must_cover(protocol);
-            counters.retain(|counter| !COMMON[Self::Heavy as usize].contains(counter));
-            counters.extend(COMMON[Self::Heavy as usize].iter().filter(|counter| **counter != "duplicates suppressed"));
+            let mut counters = Self::Light.required_counters(protocol);
+            counters.retain(|counter| !COMMON_COUNTERS[Self::Heavy as usize].contains(counter));
+            counters.extend(
+                COMMON_COUNTERS[Self::Heavy as usize].iter().filter(|counter| **counter != "duplicates suppressed"),
+            );
             return counters;
         }
         if self.is_sustained() {
-            let mut counters = SUSTAINED.to_vec();
+            let mut counters = SUSTAINED_COUNTERS.to_vec();
             // With rotating leaders, a transfer often ends within the lag that any replica is allowed.
             if !Settings::default().of(protocol).rotates_leaders() {
                 counters.push("replicas caught up under load");
@@ -155,9 +157,9 @@ impl Profile {
             return counters;
         }
 
-        let protocol_counters = Settings::default().sweep(protocol).covers();
+        let protocol_counters = Settings::default().sweep(protocol).required_coverage();
         let mut counters = protocol_counters[..=self as usize].concat();
-        let common = COMMON[..=self as usize].concat();
+        let common = COMMON_COUNTERS[..=self as usize].concat();
         counters.retain(|counter| !common.contains(counter));
         counters.extend(common);
         if self == Self::Byzantine {

@@ -1,3 +1,5 @@
+//! Tests of parsing, writing and running scenarios.
+
 use quorumscope_core::protocols::raft;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::TimeDelta;
@@ -5,7 +7,7 @@ use quorumscope_core::types::TimeDelta;
 use super::*;
 
 /// A document that uses every feature of the format.
-pub(super) const FULL: &str = r#"
+pub(super) const FULL_DOCUMENT: &str = r#"
 name = "A cut-off leader \"cannot\" commit"
 about = "Everything that a document can say."
 protocol = "raft"
@@ -168,7 +170,7 @@ fn document_with(line: &str) -> String {
 
 #[test]
 fn full_document_round_trips() {
-    let scenario = Scenario::from_toml(FULL).expect("the input is valid");
+    let scenario = Scenario::from_toml(FULL_DOCUMENT).expect("the input is valid");
     let printed = scenario.to_toml();
     let reparsed = Scenario::from_toml(&printed).expect("the printed scenario parses");
     assert_eq!(scenario, reparsed);
@@ -300,26 +302,28 @@ fn name_cannot_be_used_before_binding() {
 
 #[test]
 fn truncated_document_never_panics() {
-    for end in (0..FULL.len()).filter(|end| FULL.is_char_boundary(*end)).step_by(crate::sweep::stride()) {
-        if let Err(error) = Scenario::from_toml(&FULL[..end]) {
+    for end in
+        (0..FULL_DOCUMENT.len()).filter(|end| FULL_DOCUMENT.is_char_boundary(*end)).step_by(crate::sweep::stride())
+    {
+        if let Err(error) = Scenario::from_toml(&FULL_DOCUMENT[..end]) {
             assert!(!error.to_string().contains('\n'));
         }
     }
 }
 
 /// Runs a document to its end.
-fn run(text: &str) -> Run {
+fn completed_run(text: &str) -> Run {
     let mut run = Run::new(&Scenario::from_toml(text).expect("the input is valid")).expect("valid scenario");
     run.run_to_end();
     run
 }
 
-fn failures(run: &Run) -> Vec<String> {
+fn failed_expectations(run: &Run) -> Vec<String> {
     let failed = run.expectations().iter().filter(|result| result.held != Some(true));
     failed.map(|result| format!("{}: {}", result.text, result.detail)).collect()
 }
 
-const CUT_OFF: &str = r#"
+const ISOLATED_LEADER: &str = r#"
 protocol = "raft"
 nodes = 5
 seed = 7
@@ -357,23 +361,23 @@ linearizable = true
 
 #[test]
 fn isolated_leader_is_replaced_and_commits_nothing() {
-    let run = run(CUT_OFF);
-    assert_eq!(failures(&run), Vec::<String>::new());
+    let run = completed_run(ISOLATED_LEADER);
+    assert_eq!(failed_expectations(&run), Vec::<String>::new());
     assert!(run.succeeded());
 }
 
 #[test]
 fn failed_expectation_reports_actual_state() {
     let text = "protocol = \"raft\"\nnodes = 3\nuntil = \"1s\"\n[[expect]]\nat = \"900ms\"\nleaders = 2\n";
-    let run = run(text);
+    let run = completed_run(text);
     assert!(run.finished() && !run.succeeded());
-    let [failure] = &failures(&run)[..] else { panic!("one failure") };
+    let [failure] = &failed_expectations(&run)[..] else { panic!("one failure") };
     assert!(failure.starts_with("at 900ms: leaders = 2: n"), "{failure}");
 }
 
 #[test]
 fn unmatched_selector_ends_run_with_error() {
-    let run = run("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
+    let run = completed_run("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
     assert_eq!(
         run.error().map(ToString::to_string).unwrap_or_default(),
         "step 1 (at 1us: crash = \"leader\"): \"leader\" matches no node: no running node is leader at that time"
@@ -401,7 +405,7 @@ fn step_after_end_of_run_is_rejected() {
 
 #[test]
 fn interactive_commands_replay_as_steps() {
-    let scenario = Scenario::from_toml(CUT_OFF).expect("the input is valid");
+    let scenario = Scenario::from_toml(ISOLATED_LEADER).expect("the input is valid");
     let mut interactive = Run::new(&scenario).expect("valid scenario");
     interactive.run_until(Time(1_500_000));
     while interactive.simulation().messages().next().is_none() {
@@ -419,18 +423,19 @@ fn interactive_commands_replay_as_steps() {
     let mut replayed = Run::new(&saved).expect("valid scenario");
     replayed.run_to_end();
     assert_eq!(replayed.simulation().digest(), interactive.simulation().digest());
-    assert_ne!(replayed.simulation().digest(), run(CUT_OFF).simulation().digest());
+    assert_ne!(replayed.simulation().digest(), completed_run(ISOLATED_LEADER).simulation().digest());
 }
 
 #[test]
 fn forked_run_is_independent() {
-    let mut original = Run::new(&Scenario::from_toml(CUT_OFF).expect("the input is valid")).expect("valid scenario");
+    let mut original =
+        Run::new(&Scenario::from_toml(ISOLATED_LEADER).expect("the input is valid")).expect("valid scenario");
     original.run_until(Time(2_000_000));
     let mut fork = original.clone();
     fork.command(Command::Heal).expect("healing succeeds");
     original.run_to_end();
     fork.run_to_end();
-    assert_eq!(original.simulation().digest(), run(CUT_OFF).simulation().digest());
+    assert_eq!(original.simulation().digest(), completed_run(ISOLATED_LEADER).simulation().digest());
     assert_ne!(original.simulation().digest(), fork.simulation().digest());
     assert_eq!(fork.scenario().steps.len(), original.scenario().steps.len() + 1);
 }
@@ -440,19 +445,19 @@ fn lasting_pattern_applies_to_future_messages() {
     let text = "protocol = \"raft\"\nnodes = 3\nuntil = \"2s\"\n[[step]]\nat = \"0s\"\n\
                 drop = { kind = \"pre-vote-reply\", for = \"1s\" }\n\
                 [[expect]]\nat = \"1s\"\nleaders = 0\n[[expect]]\nby = \"2s\"\nleaders = 1\n";
-    assert_eq!(failures(&run(text)), Vec::<String>::new());
+    assert_eq!(failed_expectations(&completed_run(text)), Vec::<String>::new());
 }
 
 #[test]
 fn step_size_does_not_affect_digest() {
-    let scenario = Scenario::from_toml(CUT_OFF).expect("the input is valid");
+    let scenario = Scenario::from_toml(ISOLATED_LEADER).expect("the input is valid");
     let mut stepwise = Run::new(&scenario).expect("valid scenario");
     stepwise.set_recording(false);
     for at in (0..5_000).map(|step| Time(step * 1_000)) {
         stepwise.run_until(at);
     }
     assert!(stepwise.succeeded());
-    assert_eq!(stepwise.simulation().digest(), run(CUT_OFF).simulation().digest());
+    assert_eq!(stepwise.simulation().digest(), completed_run(ISOLATED_LEADER).simulation().digest());
 }
 
 #[test]
@@ -465,14 +470,14 @@ fn lease_reads_require_check_quorum() {
 fn lease_reads_allow_mixed_settings() {
     for setting in ["check_quorum = false", "election_timeout = [\"100ms\", \"300ms\"]"] {
         let client = "[[client]]\noperations = 3\nreads = \"lease\"\n";
-        assert!(run(&document_with(&format!("until = \"3s\"\n[node.n2]\n{setting}\n{client}"))).succeeded());
+        assert!(completed_run(&document_with(&format!("until = \"3s\"\n[node.n2]\n{setting}\n{client}"))).succeeded());
     }
 }
 
 #[test]
 fn transfer_requires_single_target() {
     let text = document_with("until = \"3s\"\n[[step]]\nat = \"1s\"\ntransfer = { to = \"followers\" }");
-    let run = run(&text);
+    let run = completed_run(&text);
     assert_eq!(
         run.error().map(|error| error.message.as_str()),
         Some("leadership must be transferred to exactly one node")

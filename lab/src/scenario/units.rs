@@ -17,19 +17,18 @@ const MAX_DURATION_US: u64 = 366 * 24 * 3_600 * 1_000_000;
 /// Returns a one-line message if the text is malformed or the duration exceeds a year.
 pub fn parse_duration(text: &str) -> Result<TimeDelta, String> {
     match text.parse::<TimeDelta>() {
-        Ok(span) if span.0 > MAX_DURATION_US => Err(format!("\"{text}\" is longer than a year")),
+        Ok(duration) if duration.0 > MAX_DURATION_US => Err(format!("\"{text}\" is longer than a year")),
         result => result.map_err(|error| error.to_string()),
     }
 }
 
 /// Formats a duration in the largest unit that needs no decimals.
 #[must_use]
-pub fn format_duration(span: TimeDelta) -> String {
-    let (unit, micros) = UNITS
-        .into_iter()
-        .find(|(_, micros)| span.0 >= *micros && span.0.is_multiple_of(*micros))
-        .unwrap_or(("ms", 1_000));
-    format!("{}{unit}", span.0 / micros)
+pub fn format_duration(duration: TimeDelta) -> String {
+    let divides_evenly = |unit_us: u64| duration.0 >= unit_us && duration.0.is_multiple_of(unit_us);
+    // A duration of zero is written in milliseconds.
+    let (unit, unit_us) = UNITS.into_iter().find(|(_, unit_us)| divides_evenly(*unit_us)).unwrap_or(("ms", 1_000));
+    format!("{}{unit}", duration.0 / unit_us)
 }
 
 /// Formats an instant in fractional milliseconds, such as `5082.469 ms`. All reports use this format.
@@ -86,8 +85,8 @@ mod tests {
 
     #[test]
     fn durations_and_rates_round_trip() {
-        for span in [0, 1, 999, 1_000, 1_001, 150_000, 1_000_000, 1_500_000, 60_000_000] {
-            assert_eq!(parse_duration(&format_duration(TimeDelta(span))), Ok(TimeDelta(span)));
+        for duration in [0, 1, 999, 1_000, 1_001, 150_000, 1_000_000, 1_500_000, 60_000_000] {
+            assert_eq!(parse_duration(&format_duration(TimeDelta(duration))), Ok(TimeDelta(duration)));
         }
         for ppm in [0, 1, 20_000, 50_000, 999_999, 1_000_000, 1_000_200] {
             assert_eq!(parse_ppm(&format_ppm(ppm)), Ok(ppm));

@@ -118,7 +118,7 @@ fn late_first_request_postpones_liveness_deadline() {
 }
 
 #[test]
-fn told_nothing_matches_only_an_absent_value() {
+fn response_nothing_matches_only_absent_value() {
     let setup = "until = '3s'\nstep = [{ at = '1s', propose = { command = 'set x = nothing' } }, \
                  { at = '2s', propose = { get = 'x' } }, { at = '2500ms', propose = { get = 'y' } }]";
     let cases = [

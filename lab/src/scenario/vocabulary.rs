@@ -15,25 +15,25 @@ use crate::check::property;
 use crate::sim::Coverage;
 
 /// Finds a word in a protocol's vocabulary. The error lists the vocabulary, or names the nearest word.
-fn find(
+fn find_word(
     protocol: ProtocolName,
-    what: &str,
+    noun: &str,
     word: &str,
-    words: fn(ProtocolName) -> Vec<&'static str>,
+    words_of: fn(ProtocolName) -> Vec<&'static str>,
 ) -> Result<usize, ScenarioError> {
-    let valid_words = words(protocol);
+    let valid_words = words_of(protocol);
     if let Some(index) = valid_words.iter().position(|known| *known == word) {
         return Ok(index);
     }
-    let belongs_to_other_protocol = ProtocolName::ALL.into_iter().any(|other| words(other).contains(&word));
+    let belongs_to_other_protocol = ProtocolName::ALL.into_iter().any(|other| words_of(other).contains(&word));
     if belongs_to_other_protocol {
-        return Err(unsupported_name(protocol, what, word, &valid_words));
+        return Err(unsupported_name(protocol, noun, word, &valid_words));
     }
-    Err(ScenarioError::unknown_name(what, word, &valid_words))
+    Err(ScenarioError::unknown_name(noun, word, &valid_words))
 }
 
-pub(super) fn role(protocol: ProtocolName, word: &str) -> Result<Role, ScenarioError> {
-    let index = find(protocol, "role", word, role_names)?;
+pub(super) fn parse_role(protocol: ProtocolName, word: &str) -> Result<Role, ScenarioError> {
+    let index = find_word(protocol, "role", word, role_names)?;
     let (_, role) = protocol.spec().roles[index];
     Ok(role)
 }
@@ -42,18 +42,18 @@ fn role_names(protocol: ProtocolName) -> Vec<&'static str> {
     protocol.spec().roles.iter().map(|(name, _)| *name).collect()
 }
 
-pub(super) fn counter(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
+pub(super) fn check_counter(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
     let counters = |protocol| Coverage::NAMES.iter().copied().filter(|name| has_counter(protocol, name)).collect();
-    find(protocol, "counter", word, counters).map(drop)
+    find_word(protocol, "counter", word, counters).map(drop)
 }
 
-pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
-    find(protocol, "message kind", word, ProtocolName::kinds).map(drop)
+pub(super) fn check_message_kind(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
+    find_word(protocol, "message kind", word, ProtocolName::kinds).map(drop)
 }
 
-pub(super) fn attack(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
+pub(super) fn check_attack(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
     let (name, _) = Attack::split_delay(word)?;
-    find(protocol, "attack", name, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
+    find_word(protocol, "attack", name, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
 }
 
 /// The protocol with this name. The error suggests valid names.
@@ -99,8 +99,8 @@ pub fn properties_of(protocol: ProtocolName) -> impl Iterator<Item = String> {
 }
 
 /// The error for a name that only other protocols have.
-fn unsupported_name(protocol: ProtocolName, what: &str, word: &str, expected: &[&str]) -> ScenarioError {
-    let message = format!("{} has no {what} \"{word}\"; expected one of: {}", protocol.name(), expected.join(", "));
+fn unsupported_name(protocol: ProtocolName, noun: &str, word: &str, expected: &[&str]) -> ScenarioError {
+    let message = format!("{} has no {noun} \"{word}\"; expected one of: {}", protocol.name(), expected.join(", "));
     ScenarioError::new(message).with_kind(ScenarioErrorKind::unknown_name(word, expected))
 }
 
@@ -196,7 +196,7 @@ mod tests {
     fn required_counters_and_properties_belong_to_protocol() {
         for protocol in ProtocolName::ALL {
             for profile in Profile::ALL.into_iter().filter(|profile| protocol.signs() || !profile.is_byzantine()) {
-                let required_counters = profile.must_cover(protocol);
+                let required_counters = profile.required_counters(protocol);
                 assert!(
                     required_counters.iter().all(|counter| accepts_counter(protocol, counter)),
                     "{}",
@@ -215,13 +215,13 @@ mod tests {
     fn role_names_round_trip() {
         for protocol in ProtocolName::ALL {
             for (_, expected) in protocol.spec().roles {
-                assert_eq!(role(protocol, expected.name()), Ok(*expected));
+                assert_eq!(parse_role(protocol, expected.name()), Ok(*expected));
             }
         }
     }
 
     fn accepts_counter(protocol: ProtocolName, word: &str) -> bool {
-        counter(protocol, word).is_ok()
+        check_counter(protocol, word).is_ok()
     }
 
     /// If a name in [`has_counter`] went stale, its counter would count as common to all protocols.

@@ -1,17 +1,17 @@
 //! Tests of steps that wait for a condition or a message.
 
 use quorumscope_core::record::Command;
-use quorumscope_core::types::{NodeId, Time};
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use crate::scenario::{Run, Scenario};
 
-fn scenario(steps: &str) -> Result<Scenario, String> {
+fn parse_scenario(steps: &str) -> Result<Scenario, String> {
     let text = format!("protocol = \"raft\"\nnodes = 3\nseed = 3\nuntil = \"3s\"\n{steps}");
     Scenario::from_toml(&text).map_err(|error| error.to_string())
 }
 
 fn valid_scenario(steps: &str) -> Scenario {
-    scenario(steps).unwrap_or_else(|error| panic!("{error}"))
+    parse_scenario(steps).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn completed_run(scenario: &Scenario) -> Run {
@@ -21,7 +21,7 @@ fn completed_run(scenario: &Scenario) -> Run {
 }
 
 /// A chain of steps in which each waits for an effect of the previous one.
-const CHAIN: &str = r#"
+const CHAINED_STEPS: &str = r#"
 [protocol-config]
 election_timeout = ["10s", "20s"]
 pre_vote = false
@@ -62,12 +62,12 @@ invariant = "any"
 
 #[test]
 fn waiting_steps_run_in_sequence() {
-    let scenario = valid_scenario(CHAIN);
+    let scenario = valid_scenario(CHAINED_STEPS);
     let run = completed_run(&scenario);
     assert!(run.error().is_none() && run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
-    let texts: Vec<&str> = run.expectations().iter().map(|result| result.sentence.as_str()).collect();
+    let sentences: Vec<&str> = run.expectations().iter().map(|result| result.sentence.as_str()).collect();
     assert_eq!(
-        texts[1],
+        sentences[1],
         "After request-vote from n2 to n3, old was sent: there is no leader; the role of n2 is candidate."
     );
     let settled: Vec<_> = run.expectations().iter().map(|result| result.settled.expect("at the end")).collect();
@@ -78,7 +78,7 @@ fn waiting_steps_run_in_sequence() {
 /// A waiting step runs at the same instant, however the caller advances the run.
 #[test]
 fn step_size_and_forks_preserve_wait_timing() {
-    let scenario = valid_scenario(CHAIN);
+    let scenario = valid_scenario(CHAINED_STEPS);
     let expected_digest = completed_run(&scenario).simulation().digest();
     let mut stepwise = Run::new(&scenario).expect("valid scenario");
     stepwise.set_recording(false);
@@ -93,7 +93,7 @@ fn step_size_and_forks_preserve_wait_timing() {
 /// An interactive command between a step and its waiting successor joins the list, and does not wait itself.
 #[test]
 fn interactive_command_between_waiting_steps_replays() {
-    let scenario = valid_scenario(CHAIN);
+    let scenario = valid_scenario(CHAINED_STEPS);
     for at in [1, 20_000, 60_000, 110_000, 400_000, 2_000_000] {
         for event_count in 0..12 {
             let mut run = Run::new(&scenario).expect("valid scenario");
@@ -102,10 +102,11 @@ fn interactive_command_between_waiting_steps_replays() {
             for _ in 0..event_count {
                 assert!(run.step());
             }
-            run.command(Command::Skew { node: NodeId(3), by: quorumscope_core::types::TimeDelta(7) }).expect("a clock");
+            run.command(Command::Skew { node: NodeId(3), by: TimeDelta(7) }).expect("a clock");
             let saved = Scenario::from_toml(&run.scenario().to_toml()).expect("the input is readable");
             assert_eq!(&saved, run.scenario());
             run.run_to_end();
+
             let mut replayed = Run::new(&saved).expect("valid scenario");
             replayed.set_lenient(true);
             replayed.run_to_end();
@@ -116,18 +117,18 @@ fn interactive_command_between_waiting_steps_replays() {
 
 #[test]
 fn unmet_wait_reports_missing_trigger() {
-    let error =
+    let run_error =
         |steps: &str| completed_run(&valid_scenario(steps)).error().map(ToString::to_string).unwrap_or_default();
     let unmet_condition = "[[step]]\nwhen = \"n2 is in term 9\"\nwithin = \"2s\"\ncrash = \"n2\"\n";
     assert_eq!(
-        error(unmet_condition),
+        run_error(unmet_condition),
         "step 1 (when the term of n2 is 9: crash = \"n2\"): within 2s this condition was not met: \
          the term of n2 is 9 (n2 is in term 1)"
     );
     let missing_message = "[[step]]\nafter = { arrived = \"install-snapshot\", to = \"n2\" }\ncrash = \"n2\"\n\
                            [[step]]\ndelay = \"1s\"\nheal = true\n";
     assert_eq!(
-        error(missing_message),
+        run_error(missing_message),
         "step 1 (after install-snapshot to n2 arrived: crash = \"n2\"): when the run ended, no install-snapshot to n2 \
          had arrived"
     );
@@ -180,7 +181,7 @@ fn invalid_wait_conditions_are_rejected() {
         ("delay = \"1s\"", "line 5: a step needs an action"),
         ("delay = \"1s\"\nexpect = {}", "line 7: a step's expectation needs a condition"),
     ] {
-        let error = scenario(&format!("[[step]]\n{step}\n")).expect_err(step);
+        let error = parse_scenario(&format!("[[step]]\n{step}\n")).expect_err(step);
         assert!(error.starts_with(expected), "{step}: {error}");
     }
 }

@@ -9,17 +9,18 @@ use super::{ProtocolName, Run, Scenario};
 use crate::explore::explore;
 use crate::view::View;
 
-/// Four nodes and two clients with 12 operations each. `rest` has further top-level keys.
-fn scenario(protocol: ProtocolName, client: &str, rest: &str) -> Scenario {
+/// Four nodes and two clients with 12 operations each. `client_keys` are added to each client.
+fn two_client_scenario(protocol: ProtocolName, client_keys: &str, top_level_keys: &str) -> Scenario {
     let signer = if protocol.signs() { "signer = 'cheap'" } else { "" };
-    let clients = format!("[[client]]\noperations = 12\nkeys = 1\nthink = '1ms'\n{client}\n").repeat(2);
-    let text = format!("protocol = '{}'\nnodes = 4\nuntil = '8s'\n{signer}\n{rest}\n{clients}", protocol.name());
+    let clients = format!("[[client]]\noperations = 12\nkeys = 1\nthink = '1ms'\n{client_keys}\n").repeat(2);
+    let text =
+        format!("protocol = '{}'\nnodes = 4\nuntil = '8s'\n{signer}\n{top_level_keys}\n{clients}", protocol.name());
     let scenario = Scenario::from_toml(&text).expect("the input is valid");
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
     scenario
 }
 
-fn run(scenario: &Scenario) -> Run {
+fn completed_run(scenario: &Scenario) -> Run {
     let mut run = Run::new(scenario).expect("valid scenario");
     run.run_to_end();
     assert_eq!(run.simulation().violations(), []);
@@ -30,7 +31,7 @@ fn run(scenario: &Scenario) -> Run {
 #[test]
 fn churn_closes_sessions_in_every_protocol() {
     for protocol in ProtocolName::ALL {
-        let mut run = run(&scenario(protocol, "session_operations = 4", ""));
+        let mut run = completed_run(&two_client_scenario(protocol, "session_operations = 4", ""));
         let mut view = View::default();
         for record in run.take_records() {
             view.fold(&record);
@@ -46,18 +47,19 @@ fn churn_closes_sessions_in_every_protocol() {
 
 #[test]
 fn history_check_finds_duplicates_under_churn() {
-    let fails = |rules: &str| {
-        let rest = format!("network.duplicate = 0.5\n{rules}");
-        let outcome = explore(&scenario(ProtocolName::Raft, "session_operations = 2", &rest)).expect("valid scenario");
+    let violates_linearizability = |rules: &str| {
+        let top_level_keys = format!("network.duplicate = 0.5\n{rules}");
+        let outcome = explore(&two_client_scenario(ProtocolName::Raft, "session_operations = 2", &top_level_keys))
+            .expect("valid scenario");
         outcome.violations.iter().any(|violation| violation.property == crate::check::property::LINEARIZABILITY)
     };
-    assert!(!fails(""));
-    assert!(fails("rules = { 'session.exactly-once' = false }"));
+    assert!(!violates_linearizability(""));
+    assert!(violates_linearizability("rules = { 'session.exactly-once' = false }"));
 }
 
 #[test]
 fn few_values_are_large() {
-    let run = run(&scenario(ProtocolName::Raft, "large_value_bytes = 500", ""));
+    let run = completed_run(&two_client_scenario(ProtocolName::Raft, "large_value_bytes = 500", ""));
     let writes = run.simulation().operations().filter_map(|request| request.operation.as_kv()?.value());
     let (large, small): (Vec<_>, Vec<_>) = writes.partition(|value| value.len() >= 500);
     assert!(!large.is_empty() && large.len() < small.len(), "{} large, {} small", large.len(), small.len());

@@ -8,7 +8,7 @@ use crate::scenario::{ProtocolName, Run};
 fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &FaultPlan) -> String {
     let scenario = generate(protocol, nodes, seed, plan, SHORTEST_RUN, &[]);
     let mut monomorphized = Run::new(&scenario).expect("generated scenarios can run");
-    let mut dispatched = Run::by(Simulation::in_one_world, &scenario).expect("the same scenarios run in one world");
+    let mut dispatched = Run::with_simulation(Simulation::in_one_world, &scenario).expect("the same scenarios run in one world");
     loop {
         let name = format!("{} seed {seed} after {} events", protocol.name(), monomorphized.simulation().events());
         assert!(monomorphized.take_records() == dispatched.take_records(), "{name}: other records");

@@ -366,7 +366,7 @@ impl<P: SimProtocol> World<P> {
         if limit == 0 || client.session_operations <= limit {
             return;
         }
-        let next_id = session_ids::next(client.session.id());
+        let next_id = session_ids::next_session_id(client.session.id());
         let actions = client.session.close_session(MonoTime(self.now.0), next_id);
         if !actions.is_empty() {
             client.session_operations = 1;

@@ -87,7 +87,7 @@ impl Header {
 
     /// The header's line, without the line feed.
     #[must_use]
-    pub fn line(&self) -> String {
+    pub fn to_line(&self) -> String {
         serde_json::to_string(self).expect("strings and numbers always encode")
     }
 }
@@ -107,10 +107,10 @@ pub struct Encoder {
 
 impl Encoder {
     /// Returns the next record's line, with its line feed.
-    pub fn line(&mut self, record: &Record) -> String {
+    pub fn encode_line(&mut self, record: &Record) -> String {
         let line = record_line(record);
         self.records += 1;
-        chain_line(&mut self.digest, &line);
+        add_line_to_digest(&mut self.digest, &line);
         line + "\n"
     }
 
@@ -119,7 +119,7 @@ impl Encoder {
     pub fn finish(self, mut header: Header) -> String {
         header.records = Some(self.records);
         header.records_digest = Some(Digest(self.digest.finish()));
-        header.line() + "\n"
+        header.to_line() + "\n"
     }
 }
 
@@ -127,12 +127,12 @@ impl Encoder {
 #[must_use]
 pub fn write(header: Header, records: &[Record]) -> String {
     let mut encoder = Encoder::default();
-    let mut text: String = records.iter().map(|record| encoder.line(record)).collect();
+    let mut text: String = records.iter().map(|record| encoder.encode_line(record)).collect();
     text.insert_str(0, &encoder.finish(header));
     text
 }
 
-fn chain_line(digest: &mut DigestChain, line: &str) {
+fn add_line_to_digest(digest: &mut DigestChain, line: &str) {
     digest.write_u64(line.len() as u64);
     digest.write(line.as_bytes());
 }
@@ -166,22 +166,22 @@ pub enum Problem {
     #[error("invalid record: {0}")]
     NotARecord(String),
     /// An id does not increase.
-    #[error("record {id} comes after record {after} of the same origin; ids must increase")]
-    IdDoesNotRise {
+    #[error("record {id} comes after record {previous_id} of the same origin; ids must increase")]
+    IdNotIncreasing {
         /// The id.
         id: RecordId,
         /// The previous id.
-        after: RecordId,
+        previous_id: RecordId,
     },
     /// Time runs backward.
-    #[error("record {id} is at {at} µs, but the previous record is at {before} µs; time must not run backward")]
+    #[error("record {id} is at {at} µs, but the previous record is at {previous_time} µs; time must not run backward")]
     TimeRunsBackward {
         /// The record.
         id: RecordId,
         /// The record's time.
         at: Time,
         /// The previous record's time.
-        before: Time,
+        previous_time: Time,
     },
     /// A cause is not an earlier record.
     #[error("record {id} names {cause} as its cause, but no earlier record has that id")]
@@ -200,20 +200,20 @@ pub enum Problem {
         message: RecordId,
     },
     /// The count does not match the header.
-    #[error("the header declares {promised} records, but the file has {found}; it was truncated or modified")]
-    Count {
+    #[error("the header declares {declared} records, but the file has {actual}; it was truncated or modified")]
+    CountMismatch {
         /// The count in the header.
-        promised: u64,
+        declared: u64,
         /// The count in the file.
-        found: u64,
+        actual: u64,
     },
     /// The digest does not match the header.
-    #[error("the header declares the digest {promised}, but the records have {found}; a line was modified")]
-    Changed {
+    #[error("the header declares the digest {declared}, but the records have {actual}; a line was modified")]
+    DigestMismatch {
         /// The digest in the header.
-        promised: Digest,
+        declared: Digest,
         /// The digest of the lines.
-        found: Digest,
+        actual: Digest,
     },
     /// The file is empty.
     #[error("the file is empty; a trace begins with a header")]
@@ -240,14 +240,14 @@ pub struct Summary {
 struct OriginState {
     /// The ids so far, ascending: 8 bytes per record.
     sequences: Vec<u64>,
-    at: Time,
+    last_time: Time,
 }
 
 /// Reads and checks a file line by line.
 #[derive(Clone, Debug, Default)]
 pub struct Reader {
     header: Option<Header>,
-    line: u64,
+    line_number: u64,
     origins: LiteMap<NodeId, OriginState>,
     records: u64,
     gaps: u64,
@@ -271,9 +271,10 @@ impl Reader {
     ///
     /// # Errors
     /// Fails if the line is invalid. In that case only the reader's line count changes.
-    pub fn line(&mut self, line: &str) -> Result<Option<Record>, FileError> {
-        self.line += 1;
-        self.parse_line(line.trim_end_matches(['\n', '\r'])).map_err(|problem| FileError { line: self.line, problem })
+    pub fn read_line(&mut self, line: &str) -> Result<Option<Record>, FileError> {
+        self.line_number += 1;
+        self.parse_line(line.trim_end_matches(['\n', '\r']))
+            .map_err(|problem| FileError { line: self.line_number, problem })
     }
 
     fn parse_line(&mut self, line: &str) -> Result<Option<Record>, Problem> {
@@ -287,16 +288,18 @@ impl Reader {
         if line.trim().is_empty() {
             return Err(Problem::Empty);
         }
-        let record: Record = serde_json::from_str(line).map_err(|error| Problem::NotARecord(reason(&error)))?;
-        self.check(&record)?;
+        let record: Record =
+            serde_json::from_str(line).map_err(|error| Problem::NotARecord(describe_parse_error(&error)))?;
+        self.validate_record(&record)?;
+
         let origin = self.origins.entry(record.id.origin).or_default();
         origin.sequences.push(record.id.sequence);
-        origin.at = record.at;
+        origin.last_time = record.at;
         self.records += 1;
         if matches!(record.body, Body::Gap { .. }) {
             self.gaps += 1;
         }
-        chain_line(&mut self.digest, line);
+        add_line_to_digest(&mut self.digest, line);
         Ok(Some(record))
     }
 
@@ -304,17 +307,17 @@ impl Reader {
         self.origins.get(&id.origin).is_some_and(|origin| origin.sequences.binary_search(&id.sequence).is_ok())
     }
 
-    fn check(&self, record: &Record) -> Result<(), Problem> {
+    fn validate_record(&self, record: &Record) -> Result<(), Problem> {
         let id = record.id;
         if let Some(origin) = self.origins.get(&id.origin) {
             if let Some(last) = origin.sequences.last()
                 && *last >= id.sequence
             {
-                let after = RecordId { origin: id.origin, sequence: *last };
-                return Err(Problem::IdDoesNotRise { id, after });
+                let previous_id = RecordId { origin: id.origin, sequence: *last };
+                return Err(Problem::IdNotIncreasing { id, previous_id });
             }
-            if record.at < origin.at {
-                return Err(Problem::TimeRunsBackward { id, at: record.at, before: origin.at });
+            if record.at < origin.last_time {
+                return Err(Problem::TimeRunsBackward { id, at: record.at, previous_time: origin.last_time });
             }
         }
 
@@ -340,21 +343,21 @@ impl Reader {
     /// # Errors
     /// Fails if the header is missing, or if its count or digest does not match the records.
     pub fn finish(self) -> Result<Summary, FileError> {
-        let at_end = |problem| FileError { line: self.line.max(1), problem };
-        let Some(header) = self.header else { return Err(at_end(Problem::NoHeader)) };
-        let found = Digest(self.digest.finish());
-        if let Some(promised) = header.records
-            && promised != self.records
+        let error_at_end = |problem| FileError { line: self.line_number.max(1), problem };
+        let Some(header) = self.header else { return Err(error_at_end(Problem::NoHeader)) };
+        let actual = Digest(self.digest.finish());
+        if let Some(declared) = header.records
+            && declared != self.records
         {
-            return Err(at_end(Problem::Count { promised, found: self.records }));
+            return Err(error_at_end(Problem::CountMismatch { declared, actual: self.records }));
         }
-        if let Some(promised) = header.records_digest
-            && promised != found
+        if let Some(declared) = header.records_digest
+            && declared != actual
         {
-            return Err(at_end(Problem::Changed { promised, found }));
+            return Err(error_at_end(Problem::DigestMismatch { declared, actual }));
         }
         let sealed = header.records.is_some() && header.records_digest.is_some();
-        Ok(Summary { header, records: self.records, records_digest: found, sealed, gaps: self.gaps })
+        Ok(Summary { header, records: self.records, records_digest: actual, sealed, gaps: self.gaps })
     }
 }
 
@@ -366,7 +369,7 @@ pub fn read(text: &str) -> Result<(Summary, Vec<Record>), FileError> {
     let mut reader = Reader::new();
     let mut records = Vec::new();
     for line in text.lines() {
-        if let Some(record) = reader.line(line)? {
+        if let Some(record) = reader.read_line(line)? {
             records.push(record);
         }
     }
@@ -382,11 +385,12 @@ fn parse_header(line: &str) -> Result<Header, Problem> {
     struct Versioned {
         quorumscope_trace: u64,
     }
-    let versioned: Versioned = serde_json::from_str(line).map_err(|error| Problem::NotAHeader(reason(&error)))?;
+    let versioned: Versioned =
+        serde_json::from_str(line).map_err(|error| Problem::NotAHeader(describe_parse_error(&error)))?;
     if versioned.quorumscope_trace != u64::from(VERSION) {
         return Err(Problem::Version(versioned.quorumscope_trace));
     }
-    serde_json::from_str(line).map_err(|error| Problem::NotAHeader(reason(&error)))
+    serde_json::from_str(line).map_err(|error| Problem::NotAHeader(describe_parse_error(&error)))
 }
 
 /// The message that a record is about.
@@ -401,18 +405,19 @@ fn message_of(body: &Body) -> Option<RecordId> {
 }
 
 /// A parser error as one short line. It omits the parser's line number, because the parser sees only one line.
-fn reason(error: &serde_json::Error) -> String {
+fn describe_parse_error(error: &serde_json::Error) -> String {
     if error.is_eof() {
         return "unexpected end of input: the file was truncated here".into();
     }
     let text = error.to_string();
     let location = format!(" at line {} column {}", error.line(), error.column());
     let text = text.strip_suffix(&location).unwrap_or(&text);
-    let mut short: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(MAX_REASON_CHARS).collect();
-    if short.len() < text.len() {
-        short.push('…');
+    let mut shortened: String =
+        text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(MAX_REASON_CHARS).collect();
+    if shortened.len() < text.len() {
+        shortened.push('…');
     }
-    format!("{short} (column {})", error.column())
+    format!("{shortened} (column {})", error.column())
 }
 
 #[cfg(test)]

@@ -27,41 +27,43 @@ use quorumscope_core::types::{
 
 use super::*;
 
-const BIG: u64 = u64::MAX - 1;
+/// A number that JSON would lose if it were read as a float.
+const LARGE_NUMBER: u64 = u64::MAX - 1;
 const NODE: NodeId = NodeId(1);
 
-fn id(sequence: u64) -> RecordId {
+fn record_id(sequence: u64) -> RecordId {
     RecordId { origin: NodeId(0), sequence }
 }
 
 fn write_id() -> WriteId {
-    WriteId { incarnation: Incarnation(2), sequence: BIG }
+    WriteId { incarnation: Incarnation(2), sequence: LARGE_NUMBER }
 }
 
-fn entry() -> Arc<Entry> {
+fn sample_entry() -> Arc<Entry> {
     Arc::new(Entry {
-        index: LogIndex(BIG),
-        term: Term(BIG),
+        index: LogIndex(LARGE_NUMBER),
+        term: Term(LARGE_NUMBER),
         kind: EntryKind::Command,
-        log_time: WallTime(BIG),
+        log_time: WallTime(LARGE_NUMBER),
         client: ClientId(1),
         number: RequestNumber(2),
         class: DurabilityClass::Relaxed,
-        tags: Tags::from_slice(&[1, BIG]),
+        tags: Tags::from_slice(&[1, LARGE_NUMBER]),
         payload: Bytes::from_static(&[0, 1, 254, 255]),
     })
 }
 
-fn messages() -> Vec<Message> {
-    let request = RequestVote { term: Term(2), last_log_index: LogIndex(BIG), last_log_term: Term(1), transfer: true };
+fn sample_messages() -> Vec<Message> {
+    let request =
+        RequestVote { term: Term(2), last_log_index: LogIndex(LARGE_NUMBER), last_log_term: Term(1), transfer: true };
     let reply = RequestVoteReply { term: Term(2), vote_granted: true };
     let append = AppendEntries {
         term: Term(2),
         prev_log_index: LogIndex(1),
         prev_log_term: Term(1),
-        entries: [entry()].into_iter().collect(),
+        entries: [sample_entry()].into_iter().collect(),
         leader_commit: LogIndex(1),
-        round: BIG,
+        round: LARGE_NUMBER,
     };
     let outcomes = [
         AppendOutcome::Matched(LogIndex(1)),
@@ -76,15 +78,16 @@ fn messages() -> Vec<Message> {
         Message::AppendEntries(append),
         Message::InstallSnapshot(Box::new(InstallSnapshot {
             term: Term(2),
-            meta: meta(),
+            meta: snapshot_meta(),
             total: 9,
             offset: 3,
             data: Bytes::from_static(b"part"),
             round: 4,
         })),
     ];
+
     let install_outcomes =
-        [InstallOutcome::Received { offset: BIG }, InstallOutcome::Installed, InstallOutcome::StaleTerm];
+        [InstallOutcome::Received { offset: LARGE_NUMBER }, InstallOutcome::Installed, InstallOutcome::StaleTerm];
     messages.extend(install_outcomes.map(|outcome| {
         Message::InstallSnapshotReply(InstallSnapshotReply {
             term: Term(2),
@@ -94,6 +97,7 @@ fn messages() -> Vec<Message> {
             promise: TimeDelta(0),
         })
     }));
+
     let token = ReadToken { incarnation: Incarnation(2), sequence: 7 };
     messages.extend([
         Message::ReadIndex(ReadIndex { term: Term(2), token }),
@@ -101,33 +105,34 @@ fn messages() -> Vec<Message> {
         Message::ReadIndexReply(ReadIndexReply { term: Term(2), token, index: None }),
         Message::TimeoutNow(TimeoutNow { term: Term(2) }),
     ]);
-    let reply = |outcome| {
+
+    let append_reply = |outcome| {
         Message::AppendEntriesReply(AppendEntriesReply { term: Term(2), outcome, round: 3, promise: TimeDelta(0) })
     };
-    messages.extend(outcomes.map(reply));
+    messages.extend(outcomes.map(append_reply));
     messages
 }
 
-fn meta() -> SnapshotMeta {
+fn snapshot_meta() -> SnapshotMeta {
     let membership = Membership { voters: vec![NODE], outgoing: vec![NodeId(2)], ..Membership::default() };
     SnapshotMeta {
         index: LogIndex(7),
         term: Term(2),
-        log_time: WallTime(BIG),
+        log_time: WallTime(LARGE_NUMBER),
         membership,
-        digest: Digest(BIG),
-        subscription: Some(Digest(BIG)),
+        digest: Digest(LARGE_NUMBER),
+        subscription: Some(Digest(LARGE_NUMBER)),
     }
 }
 
-fn status() -> NodeStatus {
-    let transfer = TransferProgress { index: LogIndex(7), offset: 3, total: BIG };
+fn leader_status() -> NodeStatus {
+    let transfer = TransferProgress { index: LogIndex(7), offset: 3, total: LARGE_NUMBER };
     NodeStatus {
         role: Role::Leader,
         term: Term(2),
         voted_for: Some(NODE),
         leader: Some(NODE),
-        timer: Some(Timer { kind: TimerKind::Heartbeat, armed: MonoTime(1), deadline: MonoTime(BIG) }),
+        timer: Some(Timer { kind: TimerKind::Heartbeat, armed: MonoTime(1), deadline: MonoTime(LARGE_NUMBER) }),
         votes: vec![(NODE, true)],
         progress: vec![Progress {
             node: NodeId(2),
@@ -147,25 +152,25 @@ fn bodies() -> Vec<Body> {
         write_id: write_id(),
         hard: Some(hard.clone()),
         truncate: Some(LogIndex(3)),
-        append: [entry()].into_iter().collect(),
-        snapshot: Some(Arc::new(Snapshot { meta: meta(), data: b"state".to_vec().into() })),
-        compact: Some(meta().base()),
+        append: [sample_entry()].into_iter().collect(),
+        snapshot: Some(Arc::new(Snapshot { meta: snapshot_meta(), data: b"state".to_vec().into() })),
+        compact: Some(snapshot_meta().base()),
     };
-    let began = StreamStart {
+    let stream_start = StreamStart {
         protocol: "raft".into(),
         name: "a “name”\nwith a break".into(),
         nodes: vec![NODE],
         voters: vec![NODE],
         clients: vec![ClientId(1)],
-        seed: Some(BIG),
+        seed: Some(LARGE_NUMBER),
     };
-    let base = meta().base();
-    let snapshot = Some(meta());
-    let log = vec![entry()];
+    let base = snapshot_meta().base();
+    let snapshot = Some(snapshot_meta());
+    let log = vec![sample_entry()];
     let state = NodeState {
         incarnation: Incarnation(1),
         up: true,
-        status: status(),
+        status: leader_status(),
         hard,
         log,
         base,
@@ -174,7 +179,7 @@ fn bodies() -> Vec<Body> {
     };
     let client = ClientId(1);
     let number = RequestNumber(2);
-    let decided = Event::Raft(raft::Event::VoteDecided {
+    let vote_decided = Event::Raft(raft::Event::VoteDecided {
         pre_vote: true,
         term: Term(2),
         candidate: NODE,
@@ -182,23 +187,29 @@ fn bodies() -> Vec<Body> {
         own_last: (LogIndex(1), Term(1)),
         rejection: Some(VoteRejection::AlreadyVotedFor(NODE)),
     });
+
     let mut bodies = vec![
-        Body::Began(began),
-        Body::Started { incarnation: Incarnation(1), mono: MonoTime(BIG), rate_ppm: 1_000_000, new_disk: true },
-        Body::ClockChanged { mono: MonoTime(BIG), rate_ppm: 900_000 },
-        Body::Delivered { message: id(1) },
+        Body::Began(stream_start),
+        Body::Started {
+            incarnation: Incarnation(1),
+            mono: MonoTime(LARGE_NUMBER),
+            rate_ppm: 1_000_000,
+            new_disk: true,
+        },
+        Body::ClockChanged { mono: MonoTime(LARGE_NUMBER), rate_ppm: 900_000 },
+        Body::Delivered { message: record_id(1) },
         Body::DeadlineReached,
         Body::Written { write_id: write_id() },
         Body::Proposed { client, number },
-        Body::AppliedThrough { through: LogIndex(1), state: Digest(BIG) },
+        Body::AppliedThrough { through: LogIndex(1), state: Digest(LARGE_NUMBER) },
         Body::WriteBegan(write),
-        Body::Event(decided),
-        Body::Status(status().into()),
+        Body::Event(vote_decided),
+        Body::Status(leader_status().into()),
         Body::Halted { fault: "a fault".into() },
         Body::NodeState(Box::new(state)),
-        Body::Departed { message: id(1), arrives: Some(Time(BIG)), duplicate: true },
-        Body::Dropped { message: id(1), reason: DropReason::SenderCrashed },
-        Body::Held { message: id(1) },
+        Body::Departed { message: record_id(1), arrives: Some(Time(LARGE_NUMBER)), duplicate: true },
+        Body::Dropped { message: record_id(1), reason: DropReason::SenderCrashed },
+        Body::Held { message: record_id(1) },
         Body::RequestSent { client, number, to: NODE, operation: Arc::new(ClientOperation::OpenSession), attempt: 2 },
         Body::RequestCompleted {
             client,
@@ -216,13 +227,15 @@ fn bodies() -> Vec<Body> {
         Body::Violated { property: "p".into(), detail: "d".into() },
         Body::Gap { missing: None },
         Body::Ended,
-        Body::SnapshotTaken { index: LogIndex(7), bytes: BIG },
+        Body::SnapshotTaken { index: LogIndex(7), bytes: LARGE_NUMBER },
         Body::SnapshotRequested,
         Body::BackupBegan { index: LogIndex(7) },
         Body::Roster(quorumscope_core::record::Roster { tabs: vec![(NodeId(2), "Ada".into())], clients: Vec::new() }),
         Body::BecameByzantine { attacks: vec!["twins".into()], against: vec![Endpoint::Node(NODE)] },
     ];
-    for message in messages() {
+
+    // Add the bodies that have several forms.
+    for message in sample_messages() {
         bodies.push(Body::Sent { to: NODE, message: AnyMessage::Raft(message), after: Some(write_id()) });
     }
     for outcome in [
@@ -230,7 +243,7 @@ fn bodies() -> Vec<Body> {
         Outcome::NotLeader { leader: None },
         Outcome::Overloaded,
         Outcome::Unknown,
-        Outcome::TooLarge { bytes: BIG, limit: 7 },
+        Outcome::TooLarge { bytes: LARGE_NUMBER, limit: 7 },
         Outcome::Read { index: LogIndex(1), consistency: ReadConsistency::Stale, result: Bytes::from_static(b"\xff") },
     ] {
         bodies.push(Body::ResponseSent { client, number, outcome });
@@ -252,13 +265,13 @@ fn bodies() -> Vec<Body> {
         OperationResult::value(None),
         OperationResult::Value {
             value: Some("1".into()),
-            revision: Some(BIG),
+            revision: Some(LARGE_NUMBER),
             consistency: Some(ReadConsistency::Stale),
         },
         OperationResult::Written(WriteResult::Unmet { current: Some(4) }),
         OperationResult::Rejected(CommandRejection::Version(2)),
         OperationResult::Accepted { index: LogIndex(3), term: Term(1) },
-        OperationResult::Error(RequestError::TooLarge { bytes: BIG, limit: 7 }),
+        OperationResult::Error(RequestError::TooLarge { bytes: LARGE_NUMBER, limit: 7 }),
     ] {
         bodies.push(Body::RequestCompleted { client, number, verdict: Verdict::Ok, result });
     }
@@ -267,16 +280,20 @@ fn bodies() -> Vec<Body> {
 
 /// A record of every kind.
 pub(crate) fn records() -> Vec<Record> {
-    let record = |(sequence, body)| Record {
-        id: id(sequence),
-        cause: (sequence > 1).then(|| id(sequence - 1)),
-        at: Time(sequence),
-        node: Some(NODE),
-        mono: MonoTime(BIG),
-        body,
-        evaluations: Vec::new(),
-    };
-    (1..).zip(bodies()).map(record).collect()
+    let mut records = Vec::new();
+    for (sequence, body) in (1..).zip(bodies()) {
+        let cause = if sequence > 1 { Some(record_id(sequence - 1)) } else { None };
+        records.push(Record {
+            id: record_id(sequence),
+            cause,
+            at: Time(sequence),
+            node: Some(NODE),
+            mono: MonoTime(LARGE_NUMBER),
+            body,
+            evaluations: Vec::new(),
+        });
+    }
+    records
 }
 
 fn sealed_file() -> String {
@@ -297,7 +314,7 @@ fn every_record_kind_round_trips() {
     assert!(summary.sealed);
     assert_eq!(summary.records, records().len() as u64);
     assert_eq!(summary.header.digest, Some(Digest(0xab)));
-    assert!(summary.header.line().contains("\"digest\":\"00000000000000ab\""));
+    assert!(summary.header.to_line().contains("\"digest\":\"00000000000000ab\""));
 }
 
 /// `BLESS=1` rewrites the committed file, after a new version or a new sample in [`bodies`].
@@ -325,11 +342,13 @@ fn payload_bytes_serialize_as_hex() {
 
 #[test]
 fn recording_without_count_reads_as_unsealed() {
-    let mut text = Header::recording("raft", "live").line();
+    let mut text = Header::recording("raft", "live").to_line();
     text.push('\n');
     text.push_str(&record_line(&records()[0]));
     let (summary, decoded) = read(&text).expect("a recording");
-    assert_eq!((summary.sealed, summary.records, decoded.len()), (false, 1, 1));
+    assert!(!summary.sealed);
+    assert_eq!(summary.records, 1);
+    assert_eq!(decoded.len(), 1);
 }
 
 #[test]
@@ -388,30 +407,36 @@ fn empty_line_between_records_is_rejected() {
 /// A file of these records, unsealed.
 fn unsealed_file(records: &[Record]) -> String {
     let lines = records.iter().map(record_line);
-    [Header::recording("raft", "x").line()].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
+    [Header::recording("raft", "x").to_line()].into_iter().chain(lines).collect::<Vec<_>>().join("\n")
 }
 
 /// IDs must increase, time must not decrease, and references must point to earlier records.
 #[test]
 fn reader_validates_ids_times_and_references() {
-    let all = records();
-    let change = |position: usize, change: &dyn Fn(&mut Record)| {
-        let mut records = all[..5].to_vec();
+    let valid_records = records();
+    let error_after_change = |position: usize, change: &dyn Fn(&mut Record)| {
+        let mut records = valid_records[..5].to_vec();
         change(&mut records[position]);
         read_error(&unsealed_file(&records))
     };
     assert_eq!(
-        change(3, &|record| record.id = id(3)),
+        error_after_change(3, &|record| record.id = record_id(3)),
         "line 5: record 3 comes after record 3 of the same origin; ids must increase"
     );
     assert!(
-        change(3, &|record| record.at = Time(1))
+        error_after_change(3, &|record| record.at = Time(1))
             .starts_with("line 5: record 4 is at 1 µs, but the previous record is at 3 µs")
     );
-    assert!(change(3, &|record| record.cause = Some(id(5))).starts_with("line 5: record 4 names 5 as its cause"));
-    assert!(change(3, &|record| record.cause = Some(id(4))).starts_with("line 5: record 4 names 4 as its cause"));
     assert!(
-        change(3, &|record| record.body = Body::Held { message: id(9) })
+        error_after_change(3, &|record| record.cause = Some(record_id(5)))
+            .starts_with("line 5: record 4 names 5 as its cause")
+    );
+    assert!(
+        error_after_change(3, &|record| record.cause = Some(record_id(4)))
+            .starts_with("line 5: record 4 names 4 as its cause")
+    );
+    assert!(
+        error_after_change(3, &|record| record.body = Body::Held { message: record_id(9) })
             .starts_with("line 5: record 4 refers to message 9")
     );
 }
@@ -420,7 +445,7 @@ fn reader_validates_ids_times_and_references() {
 fn missing_cause_is_allowed_after_gap() {
     let mut records = records()[..3].to_vec();
     records[1].body = Body::Gap { missing: Some(7) };
-    records[2].cause = Some(id(99));
+    records[2].cause = Some(record_id(99));
     assert_eq!(read(&unsealed_file(&records)).map(|(summary, _)| summary.gaps), Ok(1));
 }
 
@@ -431,8 +456,10 @@ fn fuzzed_lines_never_panic_the_reader() {
     let mut rng = Rng::new(7, 1);
     for _ in 0..20_000 {
         let mut reader = Reader::new();
-        reader.line(lines[0]).expect("the header");
+        reader.read_line(lines[0]).expect("the header");
         let mut bytes = lines[rng.below(lines.len() as u64) as usize].as_bytes().to_vec();
+
+        // Overwrite a byte, truncate the line, or insert a character of JSON syntax.
         for _ in 0..=rng.below(4) {
             let index = rng.below(bytes.len() as u64) as usize;
             match rng.below(3) {
@@ -441,7 +468,7 @@ fn fuzzed_lines_never_panic_the_reader() {
                 _ => bytes.insert(index, b"{}[]\",:0-9e"[rng.below(11) as usize]),
             }
         }
-        if let Err(error) = reader.line(&String::from_utf8_lossy(&bytes)) {
+        if let Err(error) = reader.read_line(&String::from_utf8_lossy(&bytes)) {
             let message = error.to_string();
             assert!(message.starts_with("line 2: ") && !message.contains('\n') && message.len() < 1_000, "{message}");
         }
@@ -452,9 +479,9 @@ fn fuzzed_lines_never_panic_the_reader() {
 fn pathological_lines_give_short_errors() {
     for line in ["[".repeat(1 << 20), format!("{{\"id\":\"{}\"}}", "x".repeat(1 << 20)), "9".repeat(1 << 20)] {
         let mut reader = Reader::new();
-        reader.line(&Header::recording("raft", "x").line()).expect("the header");
-        let message = reader.line(&line).expect_err("no record").to_string();
+        reader.read_line(&Header::recording("raft", "x").to_line()).expect("the header");
+        let message = reader.read_line(&line).expect_err("no record").to_string();
         assert!(message.len() < 1_000, "{} bytes", message.len());
-        assert!(Reader::new().line(&line).expect_err("no header").to_string().len() < 1_000);
+        assert!(Reader::new().read_line(&line).expect_err("no header").to_string().len() < 1_000);
     }
 }

@@ -25,10 +25,10 @@ use quorumscope_core::types::{NodeId, Term, TimeDelta};
 use crate::keys::{Keys, Scheme};
 use crate::protocols::ProtocolName;
 use crate::sim::{CLUSTER, SimProtocol, signers_of};
-use world::World;
+use world::TwinCluster;
 
 /// The cluster size. One of the nodes runs as two copies.
-const NODES: u32 = 4;
+const NODE_COUNT: u32 = 4;
 
 /// The view timeout of both protocols.
 const VIEW_TIMEOUT: TimeDelta = TimeDelta::from_millis(100);
@@ -63,14 +63,14 @@ pub struct Schedule {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// The number of scenarios within the bounds.
-    pub all: u64,
+    pub total_scenarios: u64,
     /// The number of scenarios that ran.
-    pub run: u64,
+    pub scenarios_run: u64,
     /// The number of scenarios that committed an entry.
-    pub committed: u64,
+    pub scenarios_with_commit: u64,
     /// The number of scenarios run up to the first one in which honest nodes disagreed or broke an invariant, and
     /// that scenario.
-    pub broken: Option<(u64, Schedule)>,
+    pub first_violation: Option<(u64, Schedule)>,
 }
 
 /// Runs scenarios with the rules in `rules_off` disabled, until honest nodes disagree or no scenario is left.
@@ -81,7 +81,7 @@ pub fn enumerate(protocol: ProtocolName, rules_off: &[Rule], bounds: Bounds) -> 
     for rule in rules_off {
         rules = rules.without(*rule);
     }
-    let voters: Vec<NodeId> = (1..=NODES).map(NodeId).collect();
+    let voters: Vec<NodeId> = (1..=NODE_COUNT).map(NodeId).collect();
     let signers = signers_of(Keys::new(bounds.seed, Scheme::Cheap));
     match protocol {
         ProtocolName::HotStuff => {
@@ -89,7 +89,7 @@ pub fn enumerate(protocol: ProtocolName, rules_off: &[Rule], bounds: Bounds) -> 
             config.settings.view_timeout = VIEW_TIMEOUT;
             config.settings.max_view_timeout = VIEW_TIMEOUT;
             config.settings.max_batch_requests = 1;
-            Some(run_all::<Epochs<HotStuff<Switches>>>(&config, Term(1), bounds))
+            Some(run_scenarios::<Epochs<HotStuff<Switches>>>(&config, Term(1), bounds))
         }
         ProtocolName::Pbft => {
             let settings = pbft::Settings {
@@ -99,14 +99,14 @@ pub fn enumerate(protocol: ProtocolName, rules_off: &[Rule], bounds: Bounds) -> 
                 ..pbft::Settings::new(CLUSTER, voters)
             };
             let config = pbft::Config::new(settings, rules, signers).ok()?;
-            Some(run_all::<Epochs<Pbft<Switches>>>(&config, Term(0), bounds))
+            Some(run_scenarios::<Epochs<Pbft<Switches>>>(&config, Term(0), bounds))
         }
         ProtocolName::Raft | ProtocolName::Hybrid | ProtocolName::Paxos => None,
     }
 }
 
 /// The partitions of one view that leave a quorum on at least one side. Without a quorum, nothing happens in the view.
-fn partitions(twin: NodeId, quorum: &ByzantineQuorum) -> Vec<u32> {
+fn partitions_with_quorum(twin: NodeId, quorum: &ByzantineQuorum) -> Vec<u32> {
     let copies: Vec<NodeId> = quorum.voters().iter().copied().chain([twin]).collect();
     let has_quorum = |sides: u32, side: u32| {
         let members = copies.iter().enumerate().filter(|(copy, _)| side_of(sides, *copy) == side);
@@ -125,28 +125,29 @@ fn side_of(sides: u32, copy: usize) -> u32 {
     (sides >> copy) & 1
 }
 
-fn run_all<P: SimProtocol>(config: &P::Config, first_view: Term, bounds: Bounds) -> Report
+fn run_scenarios<P: SimProtocol>(config: &P::Config, first_view: Term, bounds: Bounds) -> Report
 where
     P::Config: Clone,
 {
     let quorum = ByzantineQuorum::of(P::voters(config), false);
     let twins = quorum.voters().to_vec();
-    let partitions_by_twin: Vec<Vec<u32>> = twins.iter().map(|twin| partitions(*twin, &quorum)).collect();
+    let partitions_by_twin: Vec<Vec<u32>> = twins.iter().map(|twin| partitions_with_quorum(*twin, &quorum)).collect();
     let count_scenarios = |choices: &Vec<u32>| (choices.len() as u64).saturating_pow(bounds.views);
-    let all = partitions_by_twin.iter().map(count_scenarios).fold(0, u64::saturating_add);
-    let mut report = Report { all, ..Report::default() };
+    let total_scenarios = partitions_by_twin.iter().map(count_scenarios).fold(0, u64::saturating_add);
+    let mut report = Report { total_scenarios, ..Report::default() };
     let mut rng = Rng::new(bounds.seed, RNG_STREAM);
-    while report.run < all.min(bounds.scenarios) {
-        let number = if all <= bounds.scenarios { report.run } else { rng.below(all) };
+    while report.scenarios_run < total_scenarios.min(bounds.scenarios) {
+        let number =
+            if total_scenarios <= bounds.scenarios { report.scenarios_run } else { rng.below(total_scenarios) };
         let Some(schedule) = decode_schedule(number, &twins, &partitions_by_twin, bounds.views) else { break };
-        report.run += 1;
-        let mut world: World<P> = World::new(config, &schedule, first_view);
-        world.run();
-        if world.has_committed() {
-            report.committed += 1;
+        report.scenarios_run += 1;
+        let mut cluster: TwinCluster<P> = TwinCluster::new(config, &schedule, first_view);
+        cluster.run();
+        if cluster.has_committed() {
+            report.scenarios_with_commit += 1;
         }
-        if !world.agrees() || !world.is_sound() {
-            report.broken = Some((report.run, schedule));
+        if !cluster.honest_logs_agree() || !cluster.honest_nodes_are_intact() {
+            report.first_violation = Some((report.scenarios_run, schedule));
             break;
         }
     }

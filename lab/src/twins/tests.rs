@@ -6,48 +6,72 @@ use super::{Bounds, Report, enumerate};
 use crate::scenario::ProtocolName;
 use crate::sweep;
 
-fn report_of(protocol: ProtocolName, rules_off: &[Rule], views: u32, scenarios: u32) -> Report {
+/// The most scenarios that one enumeration runs.
+const MAX_SCENARIOS: u32 = 400;
+
+/// With this many partitioned views, there are far more than [`MAX_SCENARIOS`].
+const MANY_VIEWS: u32 = 12;
+
+fn enumerate_scenarios(protocol: ProtocolName, rules_off: &[Rule], views: u32, scenarios: u32) -> Report {
     enumerate(protocol, rules_off, Bounds { views, scenarios: scenarios.into(), seed: 1 })
         .expect("the protocol supports twins")
 }
 
 #[test]
 fn small_spaces_are_enumerated_and_large_sampled() {
-    let samples = sweep::cases(400);
+    let samples = sweep::cases(MAX_SCENARIOS);
     for protocol in [ProtocolName::HotStuff, ProtocolName::Pbft] {
-        let few = report_of(protocol, &[], 1, 400);
-        let many = report_of(protocol, &[], 12, samples);
-        assert_eq!((few.run, many.run), (few.all, samples.into()));
-        assert!(few.all < 400 && many.all > 400, "{few:?} {many:?}");
-        assert!(few.committed > 0 && many.committed > 0, "{few:?} {many:?}");
+        let small_space = enumerate_scenarios(protocol, &[], 1, MAX_SCENARIOS);
+        let large_space = enumerate_scenarios(protocol, &[], MANY_VIEWS, samples);
+        assert_eq!(small_space.scenarios_run, small_space.total_scenarios);
+        assert_eq!(large_space.scenarios_run, u64::from(samples));
+        assert!(
+            small_space.total_scenarios < u64::from(MAX_SCENARIOS)
+                && large_space.total_scenarios > u64::from(MAX_SCENARIOS),
+            "{small_space:?} {large_space:?}"
+        );
+        assert!(
+            small_space.scenarios_with_commit > 0 && large_space.scenarios_with_commit > 0,
+            "{small_space:?} {large_space:?}"
+        );
     }
 }
 
 #[test]
 fn twins_preserve_agreement_with_all_rules() {
     for protocol in [ProtocolName::HotStuff, ProtocolName::Pbft] {
-        for views in [1, 2, 6, 12] {
-            let report = report_of(protocol, &[], views, sweep::cases(400));
-            assert_eq!(report.broken, None, "{} {views}", protocol.name());
+        for views in [1, 2, 6, MANY_VIEWS] {
+            let report = enumerate_scenarios(protocol, &[], views, sweep::cases(MAX_SCENARIOS));
+            assert_eq!(report.first_violation, None, "{} {views}", protocol.name());
         }
     }
-    let masked = report_of(ProtocolName::HotStuff, &[Rule::HotStuffTimeoutCertificates], 12, sweep::cases(400));
-    assert_eq!(masked.broken, None);
+    let without_certificates = enumerate_scenarios(
+        ProtocolName::HotStuff,
+        &[Rule::HotStuffTimeoutCertificates],
+        MANY_VIEWS,
+        sweep::cases(MAX_SCENARIOS),
+    );
+    assert_eq!(without_certificates.first_violation, None);
 }
 
 /// Timeout certificates are off too, because they enforce at the leader what these rules enforce at a voter.
 #[test]
 fn twins_break_hotstuff_without_safety_rules() {
     for rule in [Rule::HotStuffSafeNode, Rule::HotStuffConsecutiveViews] {
-        let report = report_of(ProtocolName::HotStuff, &[rule, Rule::HotStuffTimeoutCertificates], 12, 400);
-        assert!(report.broken.is_some(), "{}: {report:?}", rule.name());
+        let report = enumerate_scenarios(
+            ProtocolName::HotStuff,
+            &[rule, Rule::HotStuffTimeoutCertificates],
+            MANY_VIEWS,
+            MAX_SCENARIOS,
+        );
+        assert!(report.first_violation.is_some(), "{}: {report:?}", rule.name());
     }
 }
 
 #[test]
 fn enumeration_is_deterministic() {
     let rules_off = [Rule::HotStuffSafeNode, Rule::HotStuffTimeoutCertificates];
-    let run = || report_of(ProtocolName::HotStuff, &rules_off, 12, 400);
+    let run = || enumerate_scenarios(ProtocolName::HotStuff, &rules_off, MANY_VIEWS, MAX_SCENARIOS);
     assert_eq!(run(), run());
 }
 

@@ -23,13 +23,16 @@ use crate::keys::{Keys, Scheme};
 use crate::sim::{CLUSTER, MachineSetup, SimProtocol};
 
 /// The one-way message latency.
-const DELAY: TimeDelta = TimeDelta::from_millis(1);
+const MESSAGE_LATENCY: TimeDelta = TimeDelta::from_millis(1);
 
 /// The clock offset of a twin's second copy, which makes the two copies propose different values.
 const CLOCK_OFFSET: TimeDelta = TimeDelta::from_millis(7);
 
+/// The reading of the wall clocks when a scenario starts.
+const INITIAL_WALL_TIME_US: u64 = 1_000_000;
+
 /// The number of clients.
-const CLIENTS: u64 = 3;
+const CLIENT_COUNT: u64 = 3;
 
 /// The maximum number of events per scenario, because a faulty protocol may never become idle.
 const MAX_EVENTS: u64 = 20_000;
@@ -44,20 +47,20 @@ enum Event<M> {
 }
 
 /// All copies, and the messages in flight between them.
-pub(super) struct World<P: SimProtocol> {
+pub(super) struct TwinCluster<P: SimProtocol> {
     copies: Vec<(NodeId, TwinCopy<P>)>,
     schedule: Schedule,
     first_view: Term,
     now: MonoTime,
     events: BTreeMap<(MonoTime, u64), Event<P::Message>>,
     /// The key of each copy's deadline event.
-    armed: Vec<Option<(MonoTime, u64)>>,
+    deadline_keys: Vec<Option<(MonoTime, u64)>>,
     /// The number of events scheduled so far. It orders simultaneous events.
-    scheduled: u64,
+    scheduled_events: u64,
     end: MonoTime,
 }
 
-impl<P: SimProtocol> World<P> {
+impl<P: SimProtocol> TwinCluster<P> {
     /// Creates the cluster and submits the client requests. `first_view` is the protocol's initial view number.
     pub(super) fn new(config: &P::Config, schedule: &Schedule, first_view: Term) -> Self {
         let voters = P::voters(config).to_vec();
@@ -65,34 +68,38 @@ impl<P: SimProtocol> World<P> {
         let ids: Vec<NodeId> = voters.iter().copied().chain([schedule.twin]).collect();
         let machine = P::machine(config, MachineSetup::default());
         let now = MonoTime(0);
-        let new_copy = |(index, id): (usize, &NodeId)| {
-            let image = DiskImage::formatted(CLUSTER, *id, members.clone());
+
+        let mut copies = Vec::new();
+        for (index, id) in ids.into_iter().enumerate() {
+            let image = DiskImage::formatted(CLUSTER, id, members.clone());
             let seed = index as u64;
-            (*id, TwinCopy::recover(config, *id, &image, machine.clone(), seed, clock(now, index, voters.len())))
-        };
-        let copies: Vec<_> = ids.iter().enumerate().map(new_copy).collect();
+            let clocks = clock_readings(now, index, voters.len());
+            let copy: TwinCopy<P> = TwinCopy::recover(config, id, &image, machine.clone(), seed, clocks);
+            copies.push((id, copy));
+        }
+
         let views = schedule.sides.len() as u64 + HEALED_VIEWS;
-        let mut world = Self {
-            armed: vec![None; copies.len()],
+        let mut cluster = Self {
+            deadline_keys: vec![None; copies.len()],
             copies,
             schedule: schedule.clone(),
             first_view,
             now,
             events: BTreeMap::new(),
-            scheduled: 0,
+            scheduled_events: 0,
             end: now + TimeDelta(VIEW_TIMEOUT.0 * views),
         };
 
-        let bundles: Vec<_> = (1..=CLIENTS).map(request).collect();
-        for copy in 0..world.copies.len() {
-            world.step(copy, Input::Requests(bundles.clone()));
+        let bundles: Vec<_> = (1..=CLIENT_COUNT).map(signed_request).collect();
+        for copy in 0..cluster.copies.len() {
+            cluster.step(copy, Input::Requests(bundles.clone()));
         }
-        world
+        cluster
     }
 
     /// Runs until all nodes are idle or the time is up.
     pub(super) fn run(&mut self) {
-        while self.scheduled < MAX_EVENTS
+        while self.scheduled_events < MAX_EVENTS
             && let Some(((at, _), event)) = self.events.pop_first()
             && at <= self.end
         {
@@ -104,7 +111,7 @@ impl<P: SimProtocol> World<P> {
                     self.step(to, Input::Receive { from, message });
                 }
                 Event::Deadline { copy } => {
-                    self.armed[copy] = None;
+                    self.deadline_keys[copy] = None;
                     self.step(copy, Input::DeadlineReached);
                 }
             }
@@ -112,33 +119,34 @@ impl<P: SimProtocol> World<P> {
     }
 
     fn step(&mut self, index: usize, input: Input<P::Message>) {
-        let nodes = self.copies.len() - 1;
-        let now = clock(self.now, index, nodes);
+        let node_count = self.copies.len() - 1;
+        let now = clock_readings(self.now, index, node_count);
         let Some((_, copy)) = self.copies.get_mut(index) else { return };
         let outputs = copy.step(now, input);
         let (_, view) = copy.protocol().role_and_term();
         let deadline = copy.deadline();
 
+        // In a healed network, all copies are on side 0.
         let sides = self.partition_in(view).unwrap_or(0);
         for output in outputs {
             let Output::Send(to, message) = output else { continue };
             for (receiver, (node, _)) in self.copies.iter().enumerate() {
                 if *node == to && receiver != index && side_of(sides, receiver) == side_of(sides, index) {
-                    self.scheduled += 1;
+                    self.scheduled_events += 1;
                     let event = Event::Message { from: index, to: receiver, message: message.clone() };
-                    self.events.insert((self.now + DELAY, self.scheduled), event);
+                    self.events.insert((self.now + MESSAGE_LATENCY, self.scheduled_events), event);
                 }
             }
         }
 
-        if let Some(old_key) = self.armed[index].take() {
+        if let Some(old_key) = self.deadline_keys[index].take() {
             self.events.remove(&old_key);
         }
         if let Some(deadline) = deadline {
-            self.scheduled += 1;
-            let key = (deadline.max(self.now + TimeDelta(1)), self.scheduled);
+            self.scheduled_events += 1;
+            let key = (deadline.max(self.now + TimeDelta(1)), self.scheduled_events);
             self.events.insert(key, Event::Deadline { copy: index });
-            self.armed[index] = Some(key);
+            self.deadline_keys[index] = Some(key);
         }
     }
 
@@ -159,13 +167,13 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Whether no honest node has halted or broken an invariant. The log of a halted node would agree trivially.
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn honest_nodes_are_intact(&self) -> bool {
         let mut honest = self.copies.iter().filter(|(node, _)| *node != self.schedule.twin);
         honest.all(|(_, copy)| !copy.has_halted() && copy.protocol().check_invariants().is_ok())
     }
 
     /// Whether the committed logs of honest nodes agree on their common prefix.
-    pub(super) fn agrees(&self) -> bool {
+    pub(super) fn honest_logs_agree(&self) -> bool {
         let logs: Vec<_> = self.honest_logs().collect();
         let Some(longest) = logs.iter().max_by_key(|log| log.len()) else { return true };
         logs.iter().all(|log| longest.starts_with(log))
@@ -173,12 +181,12 @@ impl<P: SimProtocol> World<P> {
 }
 
 /// A copy's clocks. A second copy's wall clock is offset.
-fn clock(now: MonoTime, index: usize, nodes: usize) -> Now {
-    let offset = if index < nodes { TimeDelta(0) } else { CLOCK_OFFSET };
-    Now { mono: now, wall: WallTime(1_000_000 + now.0) + offset }
+fn clock_readings(now: MonoTime, index: usize, node_count: usize) -> Now {
+    let offset = if index < node_count { TimeDelta(0) } else { CLOCK_OFFSET };
+    Now { mono: now, wall: WallTime(INITIAL_WALL_TIME_US + now.0) + offset }
 }
 
-fn request(client: u64) -> Arc<Bundle> {
+fn signed_request(client: u64) -> Arc<Bundle> {
     let client = ClientId(client);
     let proposal = Proposal {
         client,

@@ -91,7 +91,7 @@ const CASES: [Case; 75] = [
     ("one-vote-after-a-lost-election", "votes that last for a term", |scenario| {
         scenario.rules_off.push(Rule::VoteKeptWithinTerm);
     }),
-    ("who-can-win", "a log that is as long as the others'", |scenario| scenario.own[1].log.truncate(1)),
+    ("who-can-win", "a log that is as long as the others'", |scenario| scenario.node_overrides[1].log.truncate(1)),
     ("bridge", "no pre-vote and no check-quorum", |scenario| {
         scenario.settings.raft.config.pre_vote = false;
         scenario.settings.raft.config.check_quorum = false;

@@ -28,7 +28,7 @@ fn folded_records_match_simulator_state() {
         println!("{}: {} views compared", sweep.protocol.name(), even.compared + odd.compared);
         // A few seeds cannot cover every fault.
         let has_few_seeds = sweep.folded < 100 || !crate::sweep::is_whole();
-        let required_faults = if has_few_seeds { Vec::new() } else { Profile::Heavy.must_cover(sweep.protocol) };
+        let required_faults = if has_few_seeds { Vec::new() } else { Profile::Heavy.required_counters(sweep.protocol) };
         let missing_faults: Vec<_> =
             coverage.iter().filter(|(name, count)| required_faults.contains(name) && *count == 0).collect();
         assert_eq!(missing_faults, [], "faults that never happened were not tested");

@@ -262,7 +262,7 @@ impl Figure {
     /// Returns the URL fragment that opens this run in the web app at time `at`.
     #[must_use]
     pub fn link(&self, at: Time) -> String {
-        share::encode(&ShareLink { cursor: at, ..ShareLink::to(self.script.scenario.clone()) })
+        share::encode(&ShareLink { cursor: at, ..ShareLink::new(self.script.scenario.clone()) })
     }
 
     /// The duration that the lanes panel covers, in microseconds.

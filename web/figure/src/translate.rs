@@ -21,7 +21,7 @@ const BYZANTINE_VOTERS: usize = 4;
 pub fn translate(from: &Scenario, protocol: ProtocolName) -> Result<Scenario, String> {
     let has_initial_state =
         |setup: &NodeSetup| !setup.log.is_empty() || setup.term.is_some() || setup.voted_for.is_some();
-    if from.own.iter().any(has_initial_state) {
+    if from.node_overrides.iter().any(has_initial_state) {
         return Err(initial_state_error(protocol));
     }
     let mut to = translate_setup(from, protocol);
@@ -62,11 +62,11 @@ fn translate_setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
     let name = translated_name(&from.name, from.protocol, protocol);
     let mut to = Scenario { name, about, protocol, settings, steps, expect, ..from.clone() };
     to.rules_off.retain(|rule| protocol.has(*rule));
-    for node_setup in &mut to.own {
+    for node_setup in &mut to.node_overrides {
         node_setup.settings = None;
         node_setup.restarts.clear();
     }
-    to.own.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
+    to.node_overrides.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
 
     if !protocol.signs() {
         to.signer = Scenario::new(protocol, 1, 1).signer;

@@ -45,7 +45,7 @@ impl Extension {
 
 /// The node's own settings, or else the cluster's.
 fn settings_of(scenario: &Scenario, node: NodeId) -> &Settings {
-    let setup = scenario.own.iter().find(|setup| setup.node == node);
+    let setup = scenario.node_overrides.iter().find(|setup| setup.node == node);
     setup.and_then(|setup| setup.settings.as_ref()).unwrap_or(&scenario.settings)
 }
 
@@ -58,7 +58,7 @@ impl Laboratory {
             return Vec::new();
         }
         extension.set(&mut scenario.settings, is_on);
-        for settings in scenario.own.iter_mut().flat_map(NodeSetup::all_settings_mut) {
+        for settings in scenario.node_overrides.iter_mut().flat_map(NodeSetup::all_settings_mut) {
             extension.set(settings, is_on);
         }
         match Scenario::from_toml(&scenario.to_toml()) {

@@ -45,7 +45,7 @@ fn check_header(document: &Document) -> Result<(), Problem> {
     }
     let found = lines.count() as u64;
     match header["records"].as_u64() {
-        Some(promised) if promised != found => Err(Problem::Count { promised, found }),
+        Some(promised) if promised != found => Err(Problem::CountMismatch { declared: promised, actual: found }),
         Some(_) | None => Ok(()),
     }
 }

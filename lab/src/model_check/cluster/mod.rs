@@ -22,15 +22,18 @@ use quorumscope_core::protocols::raft::{Config, Message, Rule, Switches};
 use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
 
-use super::bounds::Bounds;
+use super::bounds::{Bounds, MAX_NODES};
 use super::check::{Committed, Finding, History};
 use super::hash::{Hash128, HashIndex};
-use super::local::{DiskModel, EntrySummary, LocalState, NodeInput, Outcome, small};
+use super::local::{DiskModel, EntrySummary, LocalState, NodeInput, Outcome, saturating_u8};
 use super::moves::{Move, PackedInput, kind};
 use reduction::{permutation_index, permutations};
 
 /// The maximum number of crash points tried among the writes of one step.
-const MAX_CUTS: u8 = 6;
+const MAX_CRASH_POINTS: u8 = 6;
+
+/// The words that follow the link slots in a state: the number of its history, and its packed bound counters.
+const TRAILER_WORDS: usize = 2;
 
 /// A renaming of the nodes, which are numbered from 0.
 struct Permutation {
@@ -55,13 +58,13 @@ struct NodeSummary {
     /// The state's hash under each permutation of the nodes.
     hashes: Box<[u128]>,
     /// The lowest of those hashes, which does not depend on node names.
-    class: u128,
+    symmetry_class: u128,
     log: Box<[EntrySummary]>,
     term: u8,
     is_leader: bool,
     is_candidate: bool,
     has_deadline: bool,
-    pending: u8,
+    pending_writes: u8,
     /// The term on disk. It decreases only if the disk is lost.
     durable_term: u8,
     /// The vote on disk: a 1-based node number, or 0 for none.
@@ -76,7 +79,7 @@ struct CachedOutcome {
     /// The outcome, if it matters to a property.
     checked_outcome: Option<Box<Outcome>>,
     /// The number of writes that a crash may interrupt.
-    syncs: u8,
+    synced_writes: u8,
 }
 
 /// The successors of a state.
@@ -86,7 +89,7 @@ pub(super) struct Successors {
     pub(super) states: Vec<u32>,
     pub(super) moves: Vec<Move>,
     /// The first move that violates a property.
-    pub(super) broken: Option<(Move, Finding)>,
+    pub(super) violation: Option<(Move, Finding)>,
 }
 
 /// The model: its bounds, and all interned node states, messages and outcomes.
@@ -96,9 +99,9 @@ pub(super) struct Model {
     /// All permutations of the nodes.
     permutations: Vec<Permutation>,
     /// The number of each permutation, indexed by its inverse.
-    permutation_of: Vec<u8>,
-    /// The node states. `summaries` has their summaries.
-    locals: Vec<LocalState>,
+    permutation_numbers: Vec<u8>,
+    /// The interned node states. `summaries` has the same order.
+    local_states: Vec<LocalState>,
     summaries: Vec<NodeSummary>,
     local_index: HashIndex,
     messages: Vec<Message>,
@@ -110,31 +113,32 @@ pub(super) struct Model {
     scratch: Vec<u32>,
     /// Whether a durable vote is final.
     votes_are_final: bool,
-    /// Whether idle messages stay in flight.
-    pub(super) keeps_idle: bool,
+    /// Whether messages that can have no effect stay in flight. See `reduction`.
+    pub(super) keeps_idle_messages: bool,
 }
 
 impl Model {
     pub(super) fn new(bounds: Bounds) -> Self {
         let mut history_index = HashIndex::new();
-        history_index.insert(Hash128::of(&Vec::<Committed>::new()));
+        history_index.insert(Hash128::hash_one(&Vec::<Committed>::new()));
 
         let permutations: Vec<_> = permutations(bounds.nodes).into_iter().map(Permutation::new).collect();
-        let mut permutation_of = vec![0; 5_usize.pow(u32::from(bounds.nodes))];
+        let mut permutation_numbers = vec![0; MAX_NODES.pow(u32::from(bounds.nodes))];
         for (permutation, number) in permutations.iter().zip(0..) {
-            permutation_of[permutation_index(&permutation.order)] = number;
+            permutation_numbers[permutation_index(&permutation.order)] = number;
         }
 
         let is_on = |rule: Rule| !bounds.rules_off.contains(&rule);
         let votes_are_final = is_on(Rule::OneVotePerTerm) && is_on(Rule::VoteKeptWithinTerm);
         // A node that loses its store can return to an earlier term. Without a check of terms, stale messages have
         // effects.
-        let keeps_idle = bounds.lost_stores > 0 || !is_on(Rule::RejectStaleLeader) || !is_on(Rule::IgnoreStaleReplies);
+        let keeps_idle_messages =
+            bounds.lost_stores > 0 || !is_on(Rule::RejectStaleLeader) || !is_on(Rule::IgnoreStaleReplies);
         Self {
-            config: bounds.config(),
+            config: bounds.raft_config(),
             permutations,
-            permutation_of,
-            locals: Vec::new(),
+            permutation_numbers,
+            local_states: Vec::new(),
             summaries: Vec::new(),
             local_index: HashIndex::new(),
             messages: Vec::new(),
@@ -145,40 +149,41 @@ impl Model {
             history_index,
             scratch: Vec::new(),
             votes_are_final,
-            keeps_idle,
+            keeps_idle_messages,
             bounds,
         }
     }
 
-    fn nodes(&self) -> usize {
+    fn node_count(&self) -> usize {
         usize::from(self.bounds.nodes)
     }
 
     /// The length of a state in words: nodes, link slots, history and bound counters.
-    pub(super) fn width(&self) -> usize {
-        self.nodes() + self.nodes() * (self.nodes() - 1) * usize::from(self.bounds.in_flight) + 2
+    pub(super) fn state_width(&self) -> usize {
+        let link_count = self.node_count() * (self.node_count() - 1);
+        self.node_count() + link_count * usize::from(self.bounds.in_flight) + TRAILER_WORDS
     }
 
     /// The slots for messages from one node to another.
-    pub(super) fn link(&self, from: usize, to: usize) -> core::ops::Range<usize> {
+    pub(super) fn link_slots(&self, from: usize, to: usize) -> core::ops::Range<usize> {
         let capacity = usize::from(self.bounds.in_flight);
         // A node has no link to itself.
         let peer = if to > from { to - 1 } else { to };
-        let start = self.nodes() + (from * (self.nodes() - 1) + peer) * capacity;
+        let start = self.node_count() + (from * (self.node_count() - 1) + peer) * capacity;
         start..start + capacity
     }
 
     /// The initial state.
-    pub(super) fn first(&mut self) -> Vec<u32> {
+    pub(super) fn initial_state(&mut self) -> Vec<u32> {
         let mut state: Vec<u32> = (1..=u32::from(self.bounds.nodes))
-            .map(|node| self.intern(LocalState::fresh(&self.config, NodeId(node))))
+            .map(|node| self.intern_local_state(LocalState::bootstrapped(&self.config, NodeId(node))))
             .collect();
-        state.resize(self.width(), 0);
+        state.resize(self.state_width(), 0);
         state
     }
 
-    pub(super) fn local(&self, number: u32) -> &LocalState {
-        &self.locals[number as usize]
+    pub(super) fn local_state(&self, number: u32) -> &LocalState {
+        &self.local_states[number as usize]
     }
 
     /// The message that a slot holds.
@@ -186,51 +191,51 @@ impl Model {
         self.messages.get(slot.checked_sub(1)? as usize)
     }
 
-    fn intern(&mut self, local: LocalState) -> u32 {
+    fn intern_local_state(&mut self, local: LocalState) -> u32 {
         let status = local.raft.status().map(Into::into);
         let hashes: Box<[u128]> =
-            self.permutations.iter().map(|permutation| local.projection(&status, &permutation.names)).collect();
+            self.permutations.iter().map(|permutation| local.projection_hash(&status, &permutation.names)).collect();
         // The first permutation is the identity.
         let (number, is_new) = self.local_index.insert(hashes[0]);
         if is_new {
-            let class = hashes.iter().copied().min().unwrap_or_default();
+            let symmetry_class = hashes.iter().copied().min().unwrap_or_default();
             self.summaries.push(NodeSummary {
                 hashes,
-                class,
+                symmetry_class,
                 log: local.log().into(),
-                term: small(status.term.0),
+                term: saturating_u8(status.term.0),
                 is_leader: status.role == Role::Leader,
                 is_candidate: status.role == Role::Candidate,
                 has_deadline: local.raft.next_deadline().is_some(),
-                pending: local.pending(),
-                durable_term: small(local.image.hard.current_term.0),
-                durable_vote: local.image.hard.voted_for.map_or(0, |node| small(u64::from(node.0))),
+                pending_writes: local.pending_writes(),
+                durable_term: saturating_u8(local.image.hard.current_term.0),
+                durable_vote: local.image.hard.voted_for.map_or(0, |node| saturating_u8(u64::from(node.0))),
             });
-            self.locals.push(local);
+            self.local_states.push(local);
         }
         number
     }
 
     /// Interns a message. IDs start at 1, because 0 marks an empty slot.
     fn intern_message(&mut self, message: Message) -> u32 {
-        let (number, is_new) = self.message_index.insert(Hash128::of(&message));
+        let (number, is_new) = self.message_index.insert(Hash128::hash_one(&message));
         if is_new {
             self.messages.push(message);
         }
         number + 1
     }
 
-    pub(super) fn input_of(&self, input: PackedInput) -> NodeInput {
+    pub(super) fn unpack_input(&self, input: PackedInput) -> NodeInput {
         let argument = input.argument();
         match input.kind() {
-            kind::TIMES_OUT => NodeInput::TimesOut,
-            kind::SYNCS => NodeInput::Syncs,
-            kind::LOSES_STORE => NodeInput::LosesStore,
-            kind::COMMAND => NodeInput::Command(small(u64::from(argument))),
-            kind::CRASHES => NodeInput::Crashes { kept: small(u64::from(argument)) },
+            kind::TIMEOUT => NodeInput::Timeout,
+            kind::SYNC => NodeInput::Sync,
+            kind::STORE_LOSS => NodeInput::StoreLoss,
+            kind::COMMAND => NodeInput::Command(saturating_u8(u64::from(argument))),
+            kind::CRASH => NodeInput::Crash { durable_writes: saturating_u8(u64::from(argument)) },
             _ => {
                 let message = self.message(argument).expect("only stored messages are delivered").clone();
-                NodeInput::Receives { from: NodeId(input.sender() + 1), message }
+                NodeInput::Delivery { from: NodeId(input.sender() + 1), message }
             }
         }
     }
@@ -240,57 +245,69 @@ impl Model {
     }
 
     /// The messages that a node in this state sends on `input`, if that was explored.
-    pub(super) fn sent(&self, local: u32, input: PackedInput) -> impl Iterator<Item = (u8, u32)> {
+    pub(super) fn sent_messages(&self, local: u32, input: PackedInput) -> impl Iterator<Item = (u8, u32)> {
         self.cached_outcome(local, input).into_iter().flat_map(|outcome| outcome.sends.iter().copied())
     }
 
     /// The node's state after `input`, if that was explored.
-    pub(super) fn reached(&self, local: u32, input: PackedInput) -> Option<&LocalState> {
-        self.cached_outcome(local, input).map(|outcome| self.local(outcome.next))
+    pub(super) fn state_after(&self, local: u32, input: PackedInput) -> Option<&LocalState> {
+        self.cached_outcome(local, input).map(|outcome| self.local_state(outcome.next))
     }
 
     /// Returns the index of the cached outcome of `input` in node state `local`, computing it on first use.
-    fn outcome(&mut self, local: u32, input: PackedInput) -> usize {
+    fn intern_outcome(&mut self, local: u32, input: PackedInput) -> usize {
         let (number, is_new) = self.outcome_index.insert(outcome_key(local, input));
         if is_new {
-            let node_input = self.input_of(input);
+            let node_input = self.unpack_input(input);
             let disk = match self.bounds.pending {
-                0 => DiskModel::Lockstep { cut: input.cut_after() },
+                0 => DiskModel::Lockstep { crash_after: input.writes_before_crash() },
                 _ => DiskModel::Overlapping,
             };
-            let (next, mut outcome) = self.locals[local as usize].after(&self.config, &node_input, disk);
-            let syncs = std::mem::take(&mut outcome.syncs).min(MAX_CUTS);
+            let (next, mut outcome) = self.local_states[local as usize].transition(&self.config, &node_input, disk);
+
+            let synced_writes = std::mem::take(&mut outcome.synced_writes).min(MAX_CRASH_POINTS);
             let mut sends = Vec::new();
             for (to, message) in std::mem::take(&mut outcome.sends) {
-                sends.push((small(u64::from(to.0)) - 1, self.intern_message(message)));
+                sends.push((saturating_u8(u64::from(to.0)) - 1, self.intern_message(message)));
             }
             let sends = sends.into_boxed_slice();
-            let next = self.intern(next);
+            let next = self.intern_local_state(next);
             let checked_outcome = if outcome == Outcome::default() { None } else { Some(Box::new(outcome)) };
-            self.outcomes.push(CachedOutcome { next, sends, checked_outcome, syncs });
+            self.outcomes.push(CachedOutcome { next, sends, checked_outcome, synced_writes });
         }
         number as usize
     }
 
     /// The numbers of interned node states and cached outcomes.
     pub(super) fn interned_counts(&self) -> (u64, u64) {
-        (self.locals.len() as u64, self.outcomes.len() as u64)
+        (self.local_states.len() as u64, self.outcomes.len() as u64)
     }
 
     /// The approximate memory use, in bytes.
-    pub(super) fn bytes(&self) -> u64 {
+    pub(super) fn memory_bytes(&self) -> u64 {
         // The measured size of one node state with its log, disk and hashes.
         const LOCAL_STATE_BYTES: u64 = 2_500;
         const OUTCOME_BYTES: u64 = 80;
-        self.locals.len() as u64 * (LOCAL_STATE_BYTES + self.permutations.len() as u64 * 16)
+        let hash_bytes = (self.permutations.len() * size_of::<u128>()) as u64;
+        self.local_states.len() as u64 * (LOCAL_STATE_BYTES + hash_bytes)
             + self.outcomes.len() as u64 * OUTCOME_BYTES
-            + self.local_index.bytes()
-            + self.outcome_index.bytes()
+            + self.local_index.memory_bytes()
+            + self.outcome_index.memory_bytes()
     }
+}
+
+/// The index in `state` of the number of its history.
+fn history_slot(state: &[u32]) -> usize {
+    state.len() - TRAILER_WORDS
+}
+
+/// The index in `state` of its packed bound counters.
+fn usage_slot(state: &[u32]) -> usize {
+    state.len() - 1
 }
 
 fn outcome_key(local: u32, input: PackedInput) -> u128 {
     let mut key = Hash128::new();
-    key.word(u64::from(local) << 32 | u64::from(input.0));
+    key.mix_u64(u64::from(local) << 32 | u64::from(input.0));
     key.value()
 }

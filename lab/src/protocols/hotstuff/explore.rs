@@ -5,7 +5,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::Settings;
 use crate::adversary::Attack;
-use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks};
+use crate::explore::targeted_search::{partition_plan, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
@@ -60,20 +60,20 @@ impl Explore for Settings {
         self.chunk_bytes = settings.chunk_bytes;
     }
 
-    fn covers(&self) -> RequiredCoverage {
+    fn required_coverage(&self) -> RequiredCoverage {
         COVERS
     }
 
     fn targeted_plan(&self, rule: Rule) -> FaultPlan {
         match rule {
-            Rule::HotStuffQuorum => cuts(),
+            Rule::HotStuffQuorum => partition_plan(),
             // This needs a leader with stale state in between, and timeout certificates would update it.
-            Rule::HotStuffSafeNode => FaultPlan { drop_ppm: 150_000, ..without_timeout_certificates(cuts()) },
-            Rule::HotStuffConsecutiveViews => FaultPlan { drop_ppm: 250_000, partitions: 16, ..cuts() },
+            Rule::HotStuffSafeNode => FaultPlan { drop_ppm: 150_000, ..without_timeout_certificates(partition_plan()) },
+            Rule::HotStuffConsecutiveViews => FaultPlan { drop_ppm: 250_000, partitions: 16, ..partition_plan() },
             Rule::HotStuffVoteOncePerView => {
                 without_timeout_certificates(with_attacks(&[Attack::Repeat, Attack::BadParent]))
             }
-            Rule::HotStuffPersistBeforeVote => without_timeout_certificates(slow_disk_crashes(cuts())),
+            Rule::HotStuffPersistBeforeVote => without_timeout_certificates(slow_disk_crashes(partition_plan())),
             Rule::HotStuffCertificateNamesView => with_attacks(&[Attack::Rename]),
             Rule::HotStuffVerifyCertificates => with_attacks(&[Attack::ForgeRival]),
             Rule::HotStuffDistinctSigners => with_attacks(&[Attack::SignThrice]),

@@ -5,7 +5,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::Settings;
 use crate::adversary::Attack;
-use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
+use crate::explore::targeted_search::{partition_plan, lossy_plan, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings, Variation};
 
@@ -46,14 +46,14 @@ impl Explore for Settings {
         self.bft.vary(plan, variation, voters);
     }
 
-    fn covers(&self) -> RequiredCoverage {
+    fn required_coverage(&self) -> RequiredCoverage {
         COVERS
     }
 
     fn targeted_plan(&self, rule: Rule) -> FaultPlan {
         match rule {
             Rule::HybridPersistBeforeAck | Rule::HybridPersistBeforeVote | Rule::HybridPersistBeforeStop => {
-                slow_disk_crashes(cuts())
+                slow_disk_crashes(partition_plan())
             }
             Rule::HybridOneHashPerIndex => with_attacks(&[Attack::Twins]),
             Rule::HybridTimerOfOneRequest => with_attacks(&[Attack::Censor]),
@@ -66,7 +66,7 @@ impl Explore for Settings {
             | Rule::HybridTwoRounds
             | Rule::HybridQuorum
             | Rule::HybridVoteShowsCertificate
-            | Rule::HybridGoesOnFromHighest => lossy(),
+            | Rule::HybridGoesOnFromHighest => lossy_plan(),
             _ => Profile::Byzantine.plan(),
         }
     }

@@ -5,7 +5,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 
 use super::setup::Settings;
-use crate::explore::targeted_search::{SLOW_DISK, busy, slow_disk_crashes};
+use crate::explore::targeted_search::{SLOW_DISK, busy_plan, slow_disk_crashes};
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
@@ -73,18 +73,18 @@ impl Explore for Settings {
         self.chunk_bytes = settings.chunk_bytes;
     }
 
-    fn covers(&self) -> RequiredCoverage {
+    fn required_coverage(&self) -> RequiredCoverage {
         COVERS
     }
 
     /// Most rules matter only when ballots compete, so every plan has many partitions and high message loss.
     fn targeted_plan(&self, rule: Rule) -> FaultPlan {
-        let contested = FaultPlan { partitions: 12, drop_ppm: 200_000, ..busy() };
+        let contested = FaultPlan { partitions: 12, drop_ppm: 200_000, ..busy_plan() };
         match rule {
             Rule::PaxosPersistPromise | Rule::PaxosPersistAccepted | Rule::PaxosPersistBeforePrepare => {
                 slow_disk_crashes(contested)
             }
-            Rule::PaxosPrepareNewMembers => FaultPlan { changes: 4, ..contested },
+            Rule::PaxosPrepareNewMembers => FaultPlan { membership_changes: 4, ..contested },
             Rule::PaxosReadAfterRecovery => {
                 FaultPlan { reads: [Some(ReadConsistency::Index); 4], disk: SLOW_DISK, keys: 1, ..contested }
             }

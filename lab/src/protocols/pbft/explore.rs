@@ -5,7 +5,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::Settings;
 use crate::adversary::Attack;
-use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
+use crate::explore::targeted_search::{partition_plan, lossy_plan, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
 use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
@@ -61,23 +61,23 @@ impl Explore for Settings {
         }
     }
 
-    fn covers(&self) -> RequiredCoverage {
+    fn required_coverage(&self) -> RequiredCoverage {
         COVERS
     }
 
     fn targeted_plan(&self, rule: Rule) -> FaultPlan {
         match rule {
             Rule::PbftPersistBeforePrepare | Rule::PbftPersistBeforeCommit | Rule::PbftPersistBeforeViewChange => {
-                slow_disk_crashes(cuts())
+                slow_disk_crashes(partition_plan())
             }
-            Rule::PbftNewViewFollows => FaultPlan { attacks: vec![Attack::FalseNewView], ..lossy() },
+            Rule::PbftNewViewFollows => FaultPlan { attacks: vec![Attack::FalseNewView], ..lossy_plan() },
             Rule::PbftSnapshotMatchesProof => with_attacks(&[Attack::Corrupt]),
             Rule::PbftVotesMatchDigest => with_attacks(&[Attack::Twins]),
             Rule::PbftOneDigestPerSlot => with_attacks(&[Attack::Corrupt, Attack::Replay]),
             Rule::PbftTimerOfOneRequest => with_attacks(&[Attack::Censor]),
-            Rule::PbftQuorum | Rule::PbftCommitAfterPrepared | Rule::PbftViewChangeKeepsPrepared => lossy(),
+            Rule::PbftQuorum | Rule::PbftCommitAfterPrepared | Rule::PbftViewChangeKeepsPrepared => lossy_plan(),
             Rule::EpochLinkOfQuorum => FaultPlan { epochs: 3, ..with_attacks(&[Attack::Forge]) },
-            Rule::EpochEndsAtChange => FaultPlan { epochs: 3, ..cuts() },
+            Rule::EpochEndsAtChange => FaultPlan { epochs: 3, ..partition_plan() },
             _ => Profile::Byzantine.plan(),
         }
     }

@@ -127,7 +127,7 @@ impl Explore for Settings {
         config.max_bytes_in_flight = 8 * settings.chunk_bytes;
     }
 
-    fn covers(&self) -> RequiredCoverage {
+    fn required_coverage(&self) -> RequiredCoverage {
         COVERS
     }
 

@@ -8,7 +8,7 @@ use quorumscope_core::types::TimeDelta;
 
 use super::explore::small_snapshots;
 use super::setup::defaults;
-use crate::explore::targeted_search::{SLOW_DISK, busy, heavy};
+use crate::explore::targeted_search::{SLOW_DISK, busy_plan, heavy_plan};
 use crate::protocols::Settings;
 use crate::scenario::profile::{FaultPlan, Profile};
 
@@ -23,18 +23,18 @@ pub(super) fn plan(rule: Rule) -> FaultPlan {
             one_way_cuts: 0,
             at_leader_percent: 90,
             downtime: (TimeDelta::from_millis(100), TimeDelta::from_millis(600)),
-            ..busy()
+            ..busy_plan()
         },
         // Pre-vote has its own up-to-date check, which would mask this rule, so pre-vote is off.
         Rule::UpToDateCheck => FaultPlan {
             settings: raft_settings(basic_election_config()),
             partitions: 6,
             at_leader_percent: 60,
-            ..busy()
+            ..busy_plan()
         },
         // Two candidates must request votes at the same time.
         Rule::OneVotePerTerm => {
-            FaultPlan { settings: raft_settings(split_vote_config()), crashes: 6, at_leader_percent: 100, ..busy() }
+            FaultPlan { settings: raft_settings(split_vote_config()), crashes: 6, at_leader_percent: 100, ..busy_plan() }
         }
         // A vote is lost only while the disk is slow. The node then votes twice only if it restarts quickly and another
         // candidate requests a vote in the same term. Clock jumps provide frequent elections.
@@ -46,7 +46,7 @@ pub(super) fn plan(rule: Rule) -> FaultPlan {
             downtime: (TimeDelta::from_millis(1), TimeDelta::from_millis(10)),
             at_leader_percent: 30,
             skews: 200,
-            ..busy()
+            ..busy_plan()
         },
         // A node with a shorter log must depose a leader that has unreplicated entries, and those entries must be
         // replaced while the old leader is still persisting the new term. Clock jumps start elections during appends.
@@ -55,7 +55,7 @@ pub(super) fn plan(rule: Rule) -> FaultPlan {
             disk: SLOW_DISK,
             crashes: 0,
             skews: 150,
-            ..busy()
+            ..busy_plan()
         },
         _ => replication_plan(rule),
     }
@@ -71,7 +71,7 @@ fn replication_plan(rule: Rule) -> FaultPlan {
             partitions: 4,
             at_leader_percent: 70,
             downtime: (TimeDelta::from_millis(5), TimeDelta::from_millis(300)),
-            ..busy()
+            ..busy_plan()
         },
         // A candidate without the lost entries must depend on the vote of the node that lost its disk.
         Rule::LostStoreDoesNotVote => FaultPlan {
@@ -82,7 +82,7 @@ fn replication_plan(rule: Rule) -> FaultPlan {
             partitions: 50,
             one_way_cuts: 0,
             cut_time: (TimeDelta::from_millis(150), TimeDelta::from_millis(300)),
-            ..busy()
+            ..busy_plan()
         },
         // The node forgets its vote on the new leader's first message. A second vote needs an even later RequestVote
         // from a candidate whose log is at least as up to date, so the plan has delayed messages and lagging logs.
@@ -97,24 +97,24 @@ fn replication_plan(rule: Rule) -> FaultPlan {
             cut_time: (TimeDelta::from_millis(150), TimeDelta::from_millis(300)),
             skews: 150,
             at_leader_percent: 60,
-            ..busy()
+            ..busy_plan()
         },
         Rule::ConsistencyCheck | Rule::CommitVerifiedPrefix | Rule::KeepMatchingSuffix | Rule::BackUpOnConflict => {
             FaultPlan {
                 partitions: 6,
                 at_leader_percent: 80,
                 latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(80)),
-                ..busy()
+                ..busy_plan()
             }
         }
-        Rule::ExactlyOnce => FaultPlan { client_timeout: TimeDelta::from_millis(60), ..busy() },
-        Rule::MajorityQuorum => busy(),
+        Rule::ExactlyOnce => FaultPlan { client_timeout: TimeDelta::from_millis(60), ..busy_plan() },
+        Rule::MajorityQuorum => busy_plan(),
         Rule::RandomizedTimeout => FaultPlan {
             settings: raft_settings(basic_election_config()),
             latency: (TimeDelta::from_millis(10), TimeDelta::from_millis(10)),
             drifts: 0,
             skews: 0,
-            ..heavy()
+            ..heavy_plan()
         },
         _ => membership_plan(rule),
     }
@@ -130,25 +130,25 @@ fn membership_plan(rule: Rule) -> FaultPlan {
             settings: raft_settings(basic_election_config()),
             disk: (TimeDelta::from_millis(20), TimeDelta::from_millis(40)),
             latency: (TimeDelta::from_millis(5), TimeDelta::from_millis(40)),
-            changes: 16,
-            one_by_one: true,
+            membership_changes: 16,
+            single_node_changes: true,
             skews: 200,
             partitions: 16,
             one_way_cuts: 0,
             cut_time: (TimeDelta::from_millis(200), TimeDelta::from_millis(1_200)),
             at_leader_percent: 90,
             rules_off: vec![Rule::JointConsensus],
-            ..busy()
+            ..busy_plan()
         },
         // These need many kinds of faults to coincide, and heavy runs have all kinds.
         Rule::OneChangeAtATime | Rule::SnapshotRetry => Profile::Heavy.plan(),
         Rule::LeavingMayCampaign | Rule::JointConsensus | Rule::ConfigurationFollowsLog => {
-            FaultPlan { changes: 12, partitions: 8, at_leader_percent: 90, ..busy() }
+            FaultPlan { membership_changes: 12, partitions: 8, at_leader_percent: 90, ..busy_plan() }
         }
-        Rule::PromoteCaughtUp | Rule::AutoLeave => FaultPlan { changes: 12, at_leader_percent: 90, ..heavy() },
-        Rule::AdoptHigherTerm => FaultPlan { partitions: 6, at_leader_percent: 80, ..heavy() },
+        Rule::PromoteCaughtUp | Rule::AutoLeave => FaultPlan { membership_changes: 12, at_leader_percent: 90, ..heavy_plan() },
+        Rule::AdoptHigherTerm => FaultPlan { partitions: 6, at_leader_percent: 80, ..heavy_plan() },
         Rule::SnapshotCarriesSessions => {
-            FaultPlan { settings: raft_settings(small_snapshots(12)), crashes: 8, ..busy() }
+            FaultPlan { settings: raft_settings(small_snapshots(12)), crashes: 8, ..busy_plan() }
         }
         // A receiver must crash after its reply and before its sync.
         Rule::SnapshotDurableBeforeReply => FaultPlan {
@@ -158,7 +158,7 @@ fn membership_plan(rule: Rule) -> FaultPlan {
             crashes: 40,
             downtime: (TimeDelta::from_millis(50), TimeDelta::from_millis(600)),
             at_leader_percent: 10,
-            ..busy()
+            ..busy_plan()
         },
         // A duplicate of a whole snapshot must arrive after newer entries, and after a newer snapshot or a restart.
         Rule::StaleSnapshotIgnored | Rule::SnapshotKeepsNewerLog => FaultPlan {
@@ -174,7 +174,7 @@ fn membership_plan(rule: Rule) -> FaultPlan {
             partitions: 40,
             one_way_cuts: 0,
             cut_time: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
-            ..busy()
+            ..busy_plan()
         },
         _ => read_plan(rule),
     }
@@ -190,7 +190,7 @@ fn read_plan(rule: Rule) -> FaultPlan {
             keys: 1,
             partitions: 8,
             at_leader_percent: 100,
-            ..busy()
+            ..busy_plan()
         },
         // A read must reach a new leader before its first entry is committed, so use slow disks and many leader
         // changes.
@@ -201,7 +201,7 @@ fn read_plan(rule: Rule) -> FaultPlan {
             crashes: 12,
             transfers: 20,
             at_leader_percent: 100,
-            ..busy()
+            ..busy_plan()
         },
         // A new leader must commit while the old one is cut off and still trusts its lease. Clients with short timeouts
         // reach both. Slow and fast clocks, within a wide bound, make this likely.
@@ -209,14 +209,14 @@ fn read_plan(rule: Rule) -> FaultPlan {
             settings: raft_settings(Config { pre_vote: false, ..lease_config(400_000) }),
             drifts: 20,
             drift_ppm: 400_000,
-            ..fast_lease_reads(busy())
+            ..fast_lease_reads(busy_plan())
         },
         // This needs slow replies. It is seldom found, because the fastest replies form the quorum.
         Rule::LeaseFromSend => FaultPlan {
             settings: raft_settings(lease_config(0)),
             latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(70)),
             drifts: 0,
-            ..fast_lease_reads(busy())
+            ..fast_lease_reads(busy_plan())
         },
         // The old leader must miss the election that it requested, or one in which nodes voted before its lease
         // expired.
@@ -224,20 +224,20 @@ fn read_plan(rule: Rule) -> FaultPlan {
             settings: raft_settings(Config { pre_vote: false, ..lease_config(20_000) }),
             drop_ppm: 200_000,
             transfers: 60,
-            ..fast_lease_reads(busy())
+            ..fast_lease_reads(busy_plan())
         },
         // A partition must separate the leader and two observers from two other voters, with clients on both sides.
         Rule::VotersConfirm => FaultPlan {
             reads: [Some(ReadConsistency::Index); 4],
             keys: 1,
             observers: 1,
-            observing: (TimeDelta::from_millis(12_000), TimeDelta::from_millis(12_700)),
+            non_voter_time: (TimeDelta::from_millis(12_000), TimeDelta::from_millis(12_700)),
             partitions: 20,
             one_way_cuts: 0,
             crashes: 0,
             at_leader_percent: 0,
             client_timeout: TimeDelta::from_millis(100),
-            ..busy()
+            ..busy_plan()
         },
         // A single voter fails at its first commit. Five voters need a leader that crashes with a slow disk.
         Rule::LeaderCopyIsDurable => FaultPlan {
@@ -245,24 +245,24 @@ fn read_plan(rule: Rule) -> FaultPlan {
             slow_disk: (TimeDelta::from_millis(100), TimeDelta::from_millis(400)),
             crashes: 12,
             at_leader_percent: 90,
-            ..busy()
+            ..busy_plan()
         },
         // Two requests must be in flight at once, and the first must be lost. A run sends two after its faults end.
-        Rule::EachNumberByItself | Rule::NamedByItsOpening => busy(),
-        Rule::MajorityConfirmsTime => FaultPlan { jumps: true, ..heavy() },
+        Rule::EachNumberByItself | Rule::NamedByItsOpening => busy_plan(),
+        Rule::MajorityConfirmsTime => FaultPlan { wall_clock_jumps: true, ..heavy_plan() },
         // The checker verifies every early acknowledgement, so no special faults are needed.
-        Rule::EarlyAnswerIsDurable => FaultPlan { classes: [DurabilityClass::Relaxed; 4], ..busy() },
+        Rule::EarlyAnswerIsDurable => FaultPlan { classes: [DurabilityClass::Relaxed; 4], ..busy_plan() },
         // A voter that holds entries which no other node has must be asked to feed a lagging non-voter.
         Rule::FeederSendsCommitted => {
-            FaultPlan { zones: true, observers: 3, drop_ppm: 200_000, partitions: 8, at_leader_percent: 90, ..busy() }
+            FaultPlan { zones: true, observers: 3, drop_ppm: 200_000, partitions: 8, at_leader_percent: 90, ..busy_plan() }
         }
         // An edge must leave and rejoin with other ranges, while clients write to all ranges.
-        Rule::EdgeResyncs => FaultPlan { edges: 4, ..busy() },
-        Rule::LeaderDiskWorks => FaultPlan { hangs_on: true, ..heavy() },
+        Rule::EdgeResyncs => FaultPlan { edges: 4, ..busy_plan() },
+        Rule::LeaderDiskWorks => FaultPlan { permanent_disk_hang: true, ..heavy_plan() },
         // These rules matter only during a cut or crash, and the fault-free period ends both.
-        Rule::HandOverInCalm => FaultPlan { zones: true, ..heavy() },
-        Rule::CheckQuorum | Rule::TransferHasDeadline => FaultPlan { one_way_cuts: 4, transfers: 10, ..heavy() },
-        _ => busy(),
+        Rule::HandOverInCalm => FaultPlan { zones: true, ..heavy_plan() },
+        Rule::CheckQuorum | Rule::TransferHasDeadline => FaultPlan { one_way_cuts: 4, transfers: 10, ..heavy_plan() },
+        _ => busy_plan(),
     }
 }
 

@@ -101,39 +101,39 @@ pub struct Pattern {
 }
 
 /// Describes the feature that `command` needs and `protocol` lacks. Returns `None` if the command is supported.
-pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
-    let if_lacking = |feature, description| if protocol.supports(feature) { None } else { Some(description) };
+pub(crate) fn missing_feature(command: &StepCommand, protocol: ProtocolName) -> Option<&'static str> {
+    let if_unsupported = |feature, description| if protocol.supports(feature) { None } else { Some(description) };
     match command {
         StepCommand::Byzantine { .. } if !protocol.signs() => Some("Byzantine nodes: it tolerates only crashes"),
         StepCommand::Reconfigure { change: MemberChange { add, observe, demote, .. }, .. } => {
-            let lacks_learners = if_lacking(
+            let missing_learners = if_unsupported(
                 Feature::Learners,
                 "learners or observers: change its voters directly with promote and remove",
             );
             if !observe.is_empty() {
-                lacks_learners.or(if_lacking(Feature::Observers, "observers"))
+                missing_learners.or(if_unsupported(Feature::Observers, "observers"))
             } else if !add.is_empty() || !demote.is_empty() {
-                lacks_learners
+                missing_learners
             } else {
                 None
             }
         }
-        StepCommand::Subscribe { .. } => if_lacking(Feature::Edges, "edges"),
+        StepCommand::Subscribe { .. } => if_unsupported(Feature::Edges, "edges"),
         StepCommand::Transfer { .. } => {
-            if_lacking(Feature::Transfers, "leadership transfer: the protocol chooses its own leader")
+            if_unsupported(Feature::Transfers, "leadership transfer: the protocol chooses its own leader")
         }
         StepCommand::Read { consistency, .. } | StepCommand::Ask { consistency: Some(consistency), .. }
             if !protocol.reads(*consistency) =>
         {
-            if_lacking(Feature::IndexReads, "reads that bypass the log")
+            if_unsupported(Feature::IndexReads, "reads that bypass the log")
                 .or(Some("reads of this kind: use how = \"index\""))
         }
         StepCommand::ProposeAs { class: DurabilityClass::Relaxed, .. }
         | StepCommand::Ask { class: Some(DurabilityClass::Relaxed), .. } => {
-            if_lacking(Feature::EarlyAcks, "early acknowledgements: clients wait for the commit")
+            if_unsupported(Feature::EarlyAcks, "early acknowledgements: clients wait for the commit")
         }
         StepCommand::Snapshot(_) => {
-            if_lacking(Feature::ManualSnapshots, "manual snapshots: snapshots are taken at checkpoints")
+            if_unsupported(Feature::ManualSnapshots, "manual snapshots: snapshots are taken at checkpoints")
         }
         _ => None,
     }

@@ -110,7 +110,8 @@ pub enum Fact {
     /// The state machines of all honest live nodes record convictions of exactly these nodes.
     Convicted(#[serde(with = "forms::nodes_or_nobody")] Targets),
     /// The client that sent this operation received this response.
-    Told {
+    #[serde(rename = "told")]
+    Response {
         /// The operation as displayed, for example `get x (lease)`.
         operation: String,
         /// The expected response.
@@ -118,17 +119,19 @@ pub enum Fact {
         is: ExpectedResponse,
     },
     /// A request that was acknowledged before it reached a quorum has this outcome.
-    Early {
+    #[serde(rename = "early")]
+    EarlyAck {
         /// The operation as displayed, for example `set x = 1`.
         operation: String,
         /// The outcome.
         is: EarlyAckOutcome,
     },
     /// A coverage counter satisfies this bound.
-    Counted {
+    #[serde(rename = "counted")]
+    Counter {
         /// The counter's name.
-        #[serde(deserialize_with = "forms::counter")]
-        what: String,
+        #[serde(rename = "what", deserialize_with = "forms::counter")]
+        name: String,
         /// The bound.
         #[serde(rename = "*")]
         is: Bound,

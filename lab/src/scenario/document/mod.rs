@@ -10,7 +10,7 @@ mod expect;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
-pub(crate) use command::unsupported;
+pub(crate) use command::missing_feature;
 pub use command::{Groups, Links, MemberChange, MessageTarget, Pattern, Selectors, StepCommand};
 pub use expect::{Bound, CommitTarget, Comparison, Expect, ExpectedResponse, Fact, When};
 
@@ -55,7 +55,7 @@ pub struct Scenario {
     /// The signature scheme, if the protocol signs.
     pub signer: Scheme,
     /// Per-node overrides, sorted: settings, disk, clock, and in Raft the initial state.
-    pub own: Vec<NodeSetup>,
+    pub node_overrides: Vec<NodeSetup>,
     /// The initial logs are committed up to this index.
     pub committed: LogIndex,
     /// The disabled protocol rules, sorted.
@@ -140,7 +140,7 @@ pub enum Selector {
 
 impl Selector {
     /// The selectors that are keywords.
-    pub const WORDS: [(&'static str, Self); 8] = [
+    pub const KEYWORDS: [(&'static str, Self); 8] = [
         ("leader", Self::Leader),
         ("primary", Self::Primary),
         ("followers", Self::Followers),
@@ -152,8 +152,8 @@ impl Selector {
     ];
 
     /// Parses a selector. Any unknown word is a bound name.
-    pub(crate) fn named(word: &str) -> Self {
-        if let Some((_, selector)) = Self::WORDS.into_iter().find(|(name, _)| *name == word) {
+    pub(crate) fn from_word(word: &str) -> Self {
+        if let Some((_, selector)) = Self::KEYWORDS.into_iter().find(|(name, _)| *name == word) {
             return selector;
         }
         if let Some(digits) = word.strip_prefix('c')
@@ -175,7 +175,7 @@ impl core::fmt::Display for Selector {
             Self::Node(node) => node.fmt(f),
             Self::Client(client) => client.fmt(f),
             Self::Bound(name) => f.write_str(name),
-            _ => f.write_str(Self::WORDS.iter().find(|(_, keyword)| keyword == self).map_or("", |(name, _)| name)),
+            _ => f.write_str(Self::KEYWORDS.iter().find(|(_, keyword)| keyword == self).map_or("", |(name, _)| name)),
         }
     }
 }

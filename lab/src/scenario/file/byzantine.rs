@@ -20,7 +20,7 @@ pub(super) fn check_attacks(step: Value<'_>) -> Result<()> {
         return Err(attacks.error("a Byzantine node needs at least one attack, such as [\"twins\"]"));
     }
     for attack in attacks.items() {
-        attack.parse(|word| vocabulary::attack(protocol, word))?;
+        attack.parse(|word| vocabulary::check_attack(protocol, word))?;
     }
     Ok(())
 }
@@ -52,26 +52,26 @@ pub(super) fn check_victims(
 
     let Some(byzantine) = byzantine.iter().map(node_id).collect::<Option<Vec<_>>>() else { return Ok(()) };
     // After a membership change, a node that is not yet a voter may receive messages from the first twin.
-    let others: Vec<NodeId> = step.names.nodes.iter().filter(|node| !byzantine.contains(node)).copied().collect();
+    let honest_nodes: Vec<NodeId> = step.names.nodes.iter().filter(|node| !byzantine.contains(node)).copied().collect();
     let mut victims = Vec::new();
     for victim in against {
         match victim {
             Selector::Node(node) => victims.push(Endpoint::Node(*node)),
             Selector::Client(client) => victims.push(Endpoint::Client(*client)),
-            Selector::Rest => victims.extend(others.iter().copied().map(Endpoint::Node)),
+            Selector::Rest => victims.extend(honest_nodes.iter().copied().map(Endpoint::Node)),
             _ => return Ok(()),
         }
     }
-    match check_effective(&attacks, &byzantine, &others, &victims) {
+    match check_effective(&attacks, &byzantine, &honest_nodes, &victims) {
         Some(message) => Err(value.unprefixed_error(&message)),
         None => Ok(()),
     }
 }
 
 /// Checks that each Byzantine node is a voter or may be promoted by a step.
-pub(super) fn check_votes(step: Value<'_>, scenario: &Scenario) -> Result<()> {
+pub(super) fn check_nodes_are_voters(step: Value<'_>, scenario: &Scenario) -> Result<()> {
     for value in step.require("node")?.items() {
-        let Selector::Node(node) = Selector::named(value.text()?) else { continue };
+        let Selector::Node(node) = Selector::from_word(value.text()?) else { continue };
         if !scenario.voters.contains(&node) && !scenario.steps.iter().any(|step| may_promote(step, node)) {
             let help = "choose a voter, or promote it in a \"members\" step";
             let message = format!("{node} is never a voter in this scenario, so its attacks have no effect: {help}");

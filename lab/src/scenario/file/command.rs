@@ -6,8 +6,8 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{ClientId, TimeDelta};
 use serde::{Deserialize, Serialize};
 
-use super::de::{Variant, variants};
-use super::ser::{LineSerializer, entries, line};
+use super::de::{Variant, variant_names};
+use super::ser::{LineSerializer, strip_braces, to_inline_toml};
 use super::value::{Result, Value};
 use super::{byzantine, forms};
 use crate::scenario::{Groups, Links, MemberChange, MessageTarget, Pattern, Selector, StepCommand, Targets};
@@ -30,19 +30,19 @@ enum Syntax {
     Cut(#[serde(with = "forms::links")] Links),
     #[serde(rename = "mend")]
     HealLink(#[serde(with = "forms::links")] Links),
-    Hold(#[serde(with = "forms::which")] MessageTarget),
-    Drop(#[serde(with = "forms::which")] MessageTarget),
-    Deliver(#[serde(with = "forms::which")] MessageTarget),
-    Duplicate(#[serde(with = "forms::which")] MessageTarget),
+    Hold(#[serde(with = "forms::message_target")] MessageTarget),
+    Drop(#[serde(with = "forms::message_target")] MessageTarget),
+    Deliver(#[serde(with = "forms::message_target")] MessageTarget),
+    Duplicate(#[serde(with = "forms::message_target")] MessageTarget),
     #[serde(rename = "members")]
     Reconfigure {
-        #[serde(rename = "to", default = "leader", skip_serializing_if = "is_leader")]
+        #[serde(rename = "to", default = "default_leader", skip_serializing_if = "is_leader")]
         node: Selector,
         #[serde(rename = "*")]
         change: MemberChange,
     },
     Subscribe {
-        #[serde(rename = "to", default = "leader", skip_serializing_if = "is_leader")]
+        #[serde(rename = "to", default = "default_leader", skip_serializing_if = "is_leader")]
         node: Selector,
         #[serde(rename = "node")]
         edges: Targets,
@@ -84,7 +84,7 @@ enum Syntax {
         between: (TimeDelta, TimeDelta),
     },
     Transfer {
-        #[serde(default = "foremost", skip_serializing_if = "is_foremost")]
+        #[serde(default = "default_foremost", skip_serializing_if = "is_foremost")]
         from: Selector,
         to: Selector,
     },
@@ -107,6 +107,7 @@ enum Syntax {
     Ask {},
 }
 
+/// The value of the key `propose`.
 #[derive(Serialize, Deserialize)]
 struct Propose {
     #[serde(default, with = "forms::client")]
@@ -117,6 +118,7 @@ struct Propose {
     class: Option<DurabilityClass>,
 }
 
+/// The value of the key `read`.
 #[derive(Serialize, Deserialize)]
 struct Read {
     #[serde(default, with = "forms::client")]
@@ -127,29 +129,29 @@ struct Read {
     consistency: Option<ReadConsistency>,
 }
 
-fn leader() -> Selector {
+fn default_leader() -> Selector {
     Selector::Leader
 }
 
 fn is_leader(selector: &Selector) -> bool {
-    *selector == leader()
+    *selector == default_leader()
 }
 
-fn foremost() -> Selector {
+fn default_foremost() -> Selector {
     Selector::Foremost
 }
 
 fn is_foremost(selector: &Selector) -> bool {
-    *selector == foremost()
+    *selector == default_foremost()
 }
 
 /// The keys of all commands.
-pub(super) fn keys() -> Vec<&'static str> {
-    [variants(|probe| Syntax::deserialize(probe)), &["bridge", "propose", "read"]].concat()
+pub(super) fn command_keys() -> Vec<&'static str> {
+    [variant_names(|recorder| Syntax::deserialize(recorder)), &["bridge", "propose", "read"]].concat()
 }
 
 /// Parses the command named by the key of `value`.
-pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
+pub(super) fn read_command(value: Value<'_>) -> Result<StepCommand> {
     if value.name == "byzantine" {
         byzantine::check_attacks(value)?;
     }
@@ -175,14 +177,14 @@ pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
                 None => StepCommand::Read { to, consistency, query },
             }
         }
-        _ => Syntax::deserialize(Variant::entry(value))?,
+        _ => Syntax::deserialize(Variant::from_entry(value))?,
     };
-    check(value, &command)?;
+    check_arguments(value, &command)?;
     Ok(command)
 }
 
 /// Rejects a command with inconsistent arguments.
-fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
+fn check_arguments(value: Value<'_>, command: &StepCommand) -> Result<()> {
     match command {
         StepCommand::Partition(Groups::Listed(groups)) => {
             let selectors = groups.concat();
@@ -206,7 +208,7 @@ fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
 }
 
 /// Formats a command as one line of TOML.
-pub(super) fn write(command: &StepCommand) -> String {
+pub(super) fn write_command(command: &StepCommand) -> String {
     let (client, to, operation, class, consistency) = match command {
         StepCommand::Propose { to, operation } => (None, to, operation, None, None),
         StepCommand::ProposeAs { to, operation, class } => (None, to, operation, Some(*class), None),
@@ -214,16 +216,20 @@ pub(super) fn write(command: &StepCommand) -> String {
         StepCommand::Ask { client, to, operation, class, consistency } => {
             (Some(*client), to, operation, *class, *consistency)
         }
-        StepCommand::Partition(Groups::Bridge(node)) => return format!("bridge = {}", line(node)),
-        _ => return entries(&Syntax::serialize(command, LineSerializer).unwrap_or_default()).into(),
+        StepCommand::Partition(Groups::Bridge(node)) => return format!("bridge = {}", to_inline_toml(node)),
+        _ => return strip_braces(&Syntax::serialize(command, LineSerializer).unwrap_or_default()).into(),
     };
+
     // An undecodable operation is written in a form that the parser rejects, just as a run would reject it.
     let Some(operation) = AnyCommand::decode(operation) else { return "propose = {}".into() };
     if consistency.is_none() {
-        return format!("propose = {}", line(&Propose { client, to: to.clone(), operation: operation.into(), class }));
+        return format!(
+            "propose = {}",
+            to_inline_toml(&Propose { client, to: to.clone(), operation: operation.into(), class })
+        );
     }
     let key = operation.queried_name().unwrap_or_default().into();
     // The default mode is omitted.
     let consistency = consistency.filter(|consistency| *consistency != ReadConsistency::Index);
-    format!("read = {}", line(&Read { client, to: to.clone(), key, consistency }))
+    format!("read = {}", to_inline_toml(&Read { client, to: to.clone(), key, consistency }))
 }

@@ -9,7 +9,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
 use super::value::{Error, Result, Value};
-use super::{BARE, INLINE, forms};
+use super::{BARE_FIELD, INLINE_FIELD, forms};
 
 type Keys = &'static [&'static str];
 
@@ -57,7 +57,7 @@ impl<'de> Deserializer<'de> for Value<'_> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, form: &'static str, visitor: V) -> Result<V::Value> {
-        match forms::check(self, form)? {
+        match forms::check_form(self, form)? {
             Some(number) => visitor.visit_u64(number),
             None => visitor.visit_newtype_struct(self),
         }
@@ -68,15 +68,15 @@ impl<'de> Deserializer<'de> for Value<'_> {
         if items.is_empty() {
             return Err(self.error("the list must not be empty"));
         }
-        visitor.visit_seq(Items(items.into_iter()))
+        visitor.visit_seq(ListAccess(items.into_iter()))
     }
 
     fn deserialize_struct<V: Visitor<'de>>(self, _: &str, keys: Keys, visitor: V) -> Result<V::Value> {
-        visitor.visit_map(Fields::of(self, keys)?).map_err(|error| self.locate(error))
+        visitor.visit_map(TableAccess::new(self, keys)?).map_err(|error| self.locate(error))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(self, name: &str, variants: Keys, visitor: V) -> Result<V::Value> {
-        visitor.visit_enum(Variant::of(self, name, variants)?)
+        visitor.visit_enum(Variant::parse(self, name, variants)?)
     }
 
     forward_to_deserialize_any! {
@@ -84,9 +84,9 @@ impl<'de> Deserializer<'de> for Value<'_> {
     }
 }
 
-struct Items<'a>(std::vec::IntoIter<Value<'a>>);
+struct ListAccess<'a>(std::vec::IntoIter<Value<'a>>);
 
-impl<'de> de::SeqAccess<'de> for Items<'_> {
+impl<'de> de::SeqAccess<'de> for ListAccess<'_> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
@@ -95,19 +95,19 @@ impl<'de> de::SeqAccess<'de> for Items<'_> {
 }
 
 /// The struct's remaining fields, in reverse order.
-struct Fields<'a>(Vec<(&'static str, Value<'a>)>);
+struct TableAccess<'a>(Vec<(&'static str, Value<'a>)>);
 
-impl<'a> Fields<'a> {
-    fn of(table: Value<'a>, keys: Keys) -> Result<Self> {
+impl<'a> TableAccess<'a> {
+    fn new(table: Value<'a>, keys: Keys) -> Result<Self> {
         // If there is an inline field, it validates the keys, because only it knows all of them.
-        if !keys.contains(&INLINE) && keys != [BARE] {
+        if !keys.contains(&INLINE_FIELD) && keys != [BARE_FIELD] {
             table.table(table.name, keys)?;
         }
 
         let mut fields = Vec::new();
         for &key in keys.iter().rev() {
-            if key == INLINE || key == BARE {
-                fields.push((key, Value { outer: keys, ..table }));
+            if key == INLINE_FIELD || key == BARE_FIELD {
+                fields.push((key, Value { outer_keys: keys, ..table }));
             } else if let Some(value) = table.get(key) {
                 fields.push((key, value));
             }
@@ -116,7 +116,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-impl<'de> de::MapAccess<'de> for Fields<'_> {
+impl<'de> de::MapAccess<'de> for TableAccess<'_> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
@@ -138,19 +138,19 @@ pub(super) struct Variant<'a> {
 
 impl<'a> Variant<'a> {
     /// Wraps a table entry so that it deserializes as the variant named by its key.
-    pub(super) fn entry(value: Value<'a>) -> de::value::EnumAccessDeserializer<Self> {
+    pub(super) fn from_entry(value: Value<'a>) -> de::value::EnumAccessDeserializer<Self> {
         de::value::EnumAccessDeserializer::new(Self { name: value.name, content: value })
     }
 
-    fn of(value: Value<'a>, name: &str, variants: Keys) -> Result<Self> {
+    fn parse(value: Value<'a>, name: &str, variants: Keys) -> Result<Self> {
         if variants.iter().copied().all(super::is_word) {
             let words: Vec<String> = variants.iter().map(|variant| variant.to_ascii_lowercase()).collect();
-            let what = if name.eq_ignore_ascii_case(value.name) { value.name } else { "value" };
-            let index = value.one_of(what, words.iter().map(String::as_str).collect())?;
+            let noun = if name.eq_ignore_ascii_case(value.name) { value.name } else { "value" };
+            let index = value.one_of(noun, words.iter().map(String::as_str).collect())?;
             return Ok(Self { name: variants[index], content: value });
         }
 
-        let entries = value.table(value.name, variants)?.present(variants);
+        let entries = value.table(value.name, variants)?.present_values(variants);
         let [entry] = entries[..] else {
             let message = format!("{} needs exactly one of these keys: {}", value.name, variants.join(", "));
             return Err(value.shape_error(&message));
@@ -173,7 +173,7 @@ impl<'de> de::VariantAccess<'de> for Variant<'_> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<()> {
-        if super::is_word(self.name) { Ok(()) } else { self.content.only_true() }
+        if super::is_word(self.name) { Ok(()) } else { self.content.require_true() }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {
@@ -190,7 +190,7 @@ impl<'de> de::VariantAccess<'de> for Variant<'_> {
 }
 
 /// The names of an enum's variants, given its `deserialize`.
-pub(super) fn variants<T>(deserialize: impl FnOnce(VariantRecorder<'_>) -> Result<T>) -> Keys {
+pub(super) fn variant_names<T>(deserialize: impl FnOnce(VariantRecorder<'_>) -> Result<T>) -> Keys {
     let mut names: Keys = &[];
     drop(deserialize(VariantRecorder(&mut names)));
     names

@@ -29,7 +29,7 @@ const FACT_EXAMPLES: [(&str, &str); 7] = [
 
 /// Appends the key's example to a message, if it has one.
 pub(super) fn with_example(key: &str, message: &str) -> String {
-    match STEP_EXAMPLES.iter().chain(&FACT_EXAMPLES).find(|(known, _)| *known == key) {
+    match STEP_EXAMPLES.iter().chain(&FACT_EXAMPLES).find(|(example_key, _)| *example_key == key) {
         Some((_, value)) => format!("{message}; for example, {key} = {value}"),
         None => message.into(),
     }

@@ -1,7 +1,7 @@
 //! Custom TOML forms for values.
 //!
 //! Each form serves a `#[serde(with)]` attribute. Serde passes no context to a type, so a form sends its name to the
-//! deserializer, which calls [`check`] with the value and the scenario's names.
+//! deserializer, which calls [`check_form`] with the value and the scenario's names.
 
 use core::marker::PhantomData;
 
@@ -13,7 +13,7 @@ use quorumscope_core::types::{ClientId, LogIndex, TimeDelta};
 use serde::de::{Error as _, IntoDeserializer as _, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::ser::{line, list, quote};
+use super::ser::{quote, to_inline_toml, toml_list};
 use super::value::{self, Value};
 use super::write;
 use crate::scenario::units::{format_ppm, parse_duration};
@@ -26,21 +26,21 @@ pub(crate) const NOBODY: &str = "nobody";
 
 /// Validates `value` against the named form. Returns `Some` if the value is represented by a number, and `None` if
 /// serde should deserialize it.
-pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> {
+pub(super) fn check_form(value: Value<'_>, form: &str) -> value::Result<Option<u64>> {
     let names = value.names;
     let toml = value.toml();
     let is_empty = toml.as_array().is_some_and(|list| list.is_empty());
     Ok(match form {
         "duration" => Some(value.duration()?.0),
-        "chance" => Some(value.chance()?.into()),
+        "chance" => Some(value.probability_ppm()?.into()),
         "clock rate" => Some(value.clock_rate()?.into()),
-        "client" => Some(value.parse(|word| names.client(word))?.0),
-        "role" => Some(value.parse(|word| vocabulary::role(names.protocol, word))? as u64),
+        "client" => Some(value.parse(|word| names.parse_client(word))?.0),
+        "role" => Some(value.parse(|word| vocabulary::parse_role(names.protocol, word))? as u64),
         "range" => value.range().map(|_| None)?,
-        "node" => value.parse(|word| names.node(word)).map(|_| None)?,
-        "end" => value.parse(|word| names.selector(word)).map(|_| None)?,
-        "kind" => value.parse(|word| vocabulary::kind(names.protocol, word)).map(|_| None)?,
-        "counter" => value.parse(|word| vocabulary::counter(names.protocol, word)).map(|_| None)?,
+        "node" => value.parse(|word| names.parse_node(word)).map(|_| None)?,
+        "end" => value.parse(|word| names.parse_selector(word)).map(|_| None)?,
+        "kind" => value.parse(|word| vocabulary::check_message_kind(names.protocol, word)).map(|_| None)?,
+        "counter" => value.parse(|word| vocabulary::check_counter(names.protocol, word)).map(|_| None)?,
         "property" if value.text()? == properties::ANY => Some(0),
         "property" => value.parse(|word| vocabulary::property(names.protocol, word)).map(|_| None)?,
         "groups" => value.list("groups such as [[\"n1\", \"n2\"], [\"rest\"]]").map(|_| None)?,
@@ -59,7 +59,7 @@ pub(super) fn check(value: Value<'_>, form: &str) -> value::Result<Option<u64>> 
             index => index.map(u64::deserialize).transpose()?,
         },
         "or number" if toml.is_integer() => Some(value.integer(u64::MAX)?),
-        "or true" if toml.is_bool() => value.only_true().map(|()| Some(0))?,
+        "or true" if toml.is_bool() => value.require_true().map(|()| Some(0))?,
         "or nobody" if toml.as_str() == Some(NOBODY) => Some(0),
         "or empty" if is_empty => Some(0),
         _ => None,
@@ -85,134 +85,145 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for CheckedVisitor<T> {
         Ok(Checked::Number(number))
     }
 
-    fn visit_newtype_struct<D: Deserializer<'de>>(self, from: D) -> Result<Checked<T>, D::Error> {
-        T::deserialize(from).map(Checked::Value)
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, input: D) -> Result<Checked<T>, D::Error> {
+        T::deserialize(input).map(Checked::Value)
     }
 }
 
-fn checked<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
-    from: D,
+fn read_checked<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+    input: D,
     form: &'static str,
 ) -> Result<Checked<T>, D::Error> {
-    from.deserialize_newtype_struct(form, CheckedVisitor(PhantomData))
+    input.deserialize_newtype_struct(form, CheckedVisitor(PhantomData))
 }
 
 /// Reads a form. If the form yields a number, returns the default.
-fn read<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<T, D::Error> {
-    match checked(from, form)? {
+fn read_or_default<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(
+    input: D,
+    form: &'static str,
+) -> Result<T, D::Error> {
+    match read_checked(input, form)? {
         Checked::Value(value) => Ok(value),
         Checked::Number(_) => Ok(T::default()),
     }
 }
 
-fn number<'de, D: Deserializer<'de>>(from: D, form: &'static str) -> Result<u64, D::Error> {
-    let (Checked::Number(number) | Checked::Value(number)) = checked(from, form)?;
+fn read_number<'de, D: Deserializer<'de>>(input: D, form: &'static str) -> Result<u64, D::Error> {
+    let (Checked::Number(number) | Checked::Value(number)) = read_checked(input, form)?;
     Ok(number)
 }
 
 /// Defines a `#[serde(with)]` module from a parsing expression and a TOML formatting expression.
 macro_rules! form {
-    ($name:ident, $type:ty, |$from:ident| $read:expr, |$value:ident| $write:expr) => {
+    ($name:ident, $type:ty, |$input:ident| $read:expr, |$value:ident| $write:expr) => {
         pub(crate) mod $name {
             #[allow(clippy::wildcard_imports, reason = "a form's expressions are defined in the parent module")]
             use super::*;
 
             type Type = $type;
 
-            pub(crate) fn deserialize<'de, D: Deserializer<'de>>($from: D) -> Result<Type, D::Error> {
+            pub(crate) fn deserialize<'de, D: Deserializer<'de>>($input: D) -> Result<Type, D::Error> {
                 $read
             }
 
-            pub(crate) fn serialize<S: Serializer>($value: &Type, to: S) -> Result<S::Ok, S::Error> {
+            pub(crate) fn serialize<S: Serializer>($value: &Type, serializer: S) -> Result<S::Ok, S::Error> {
                 let toml: String = $write;
-                to.serialize_bytes(toml.as_bytes())
+                serializer.serialize_bytes(toml.as_bytes())
             }
         }
     };
 }
 
-form!(duration, TimeDelta, |from| number(from, "duration").map(TimeDelta), |span| write::span(*span));
-form!(optional_duration, Option<TimeDelta>, |from| duration::deserialize(from).map(Some), |span| optional_span(*span));
-form!(ttl, Option<TimeDelta>, |from| Ok(Some(TimeDelta(number(from, "ttl")?))), |span| optional_span(*span));
-form!(range, (TimeDelta, TimeDelta), |from| read_range(from), |range| write::range(*range));
-form!(chance, u32, |from| Ok(number(from, "chance")? as u32), |ppm| format_ppm(*ppm));
-form!(clock_rate, u32, |from| Ok(number(from, "clock rate")? as u32), |ppm| format_ppm(*ppm));
-form!(texts, Vec<String>, |from| Vec::deserialize(from), |texts| list(texts.iter().map(line)));
-form!(nodes_or_all, Targets, |from| read(from, "or true"), |nodes| non_empty_or(line(nodes), "true".into()));
-form!(nodes_or_nobody, Targets, |from| read(from, "or nobody"), |nodes| non_empty_or(line(nodes), quote(NOBODY)));
-form!(candidate, Option<Selector>, |from| read(from, "or nobody"), |node| non_empty_or(line(node), quote(NOBODY)));
-form!(client, Option<ClientId>, |from| Ok(Some(ClientId(number(from, "client")?))), |client| {
-    line(&client.map(Selector::Client))
+form!(duration, TimeDelta, |input| read_number(input, "duration").map(TimeDelta), |duration| {
+    write::duration_toml(*duration)
 });
-form!(role, Role, |from| Role::deserialize((number(from, "role")? as u32).into_deserializer()), |role| {
+form!(optional_duration, Option<TimeDelta>, |input| duration::deserialize(input).map(Some), |duration| {
+    optional_duration_toml(*duration)
+});
+form!(ttl, Option<TimeDelta>, |input| Ok(Some(TimeDelta(read_number(input, "ttl")?))), |duration| {
+    optional_duration_toml(*duration)
+});
+form!(range, (TimeDelta, TimeDelta), |input| read_range(input), |range| write::range_toml(*range));
+form!(chance, u32, |input| Ok(read_number(input, "chance")? as u32), |ppm| format_ppm(*ppm));
+form!(clock_rate, u32, |input| Ok(read_number(input, "clock rate")? as u32), |ppm| format_ppm(*ppm));
+form!(texts, Vec<String>, |input| Vec::deserialize(input), |texts| toml_list(texts.iter().map(to_inline_toml)));
+form!(nodes_or_all, Targets, |input| read_or_default(input, "or true"), |nodes| toml_or(nodes, "true".into()));
+form!(nodes_or_nobody, Targets, |input| read_or_default(input, "or nobody"), |nodes| toml_or(nodes, quote(NOBODY)));
+form!(candidate, Option<Selector>, |input| read_or_default(input, "or nobody"), |node| toml_or(node, quote(NOBODY)));
+form!(client, Option<ClientId>, |input| Ok(Some(ClientId(read_number(input, "client")?))), |client| {
+    to_inline_toml(&client.map(Selector::Client))
+});
+form!(role, Role, |input| Role::deserialize((read_number(input, "role")? as u32).into_deserializer()), |role| {
     quote(role.name())
 });
 form!(
     property,
     Option<String>,
-    |from| Ok(properties::named(&read::<String, _>(from, "property")?).map(String::from)),
+    |input| Ok(properties::named(&read_or_default::<String, _>(input, "property")?).map(String::from)),
     |name| quote(&properties::slug(name.as_deref().unwrap_or(properties::ANY)))
 );
 form!(
     stored,
     Option<String>,
-    |from| Ok(if let Stored::Value(text) = Stored::deserialize(from)? { Some(text) } else { None }),
-    |text| line(&text.clone().map_or(Stored::Absent, Stored::Value))
+    |input| Ok(if let Stored::Value(text) = Stored::deserialize(input)? { Some(text) } else { None }),
+    |text| to_inline_toml(&text.clone().map_or(Stored::Absent, Stored::Value))
 );
 form!(
     command,
     AnyCommand,
-    |from| AnyCommand::decode(&Bytes::deserialize(from)?).ok_or_else(|| D::Error::custom("unknown command")),
+    |input| AnyCommand::decode(&Bytes::deserialize(input)?).ok_or_else(|| D::Error::custom("unknown command")),
     |command| quote(&command.to_string())
 );
 form!(
     commit,
     CommitTarget,
-    |from| Ok(match checked::<Operation, _>(from, "or index")? {
+    |input| Ok(match read_checked::<Operation, _>(input, "or index")? {
         Checked::Number(index) => CommitTarget::Index(LogIndex(index)),
         Checked::Value(operation) => CommitTarget::Operation(operation.into()),
     }),
     |commit| match commit {
         CommitTarget::Index(index) => format!("{{ index = {index} }}"),
-        CommitTarget::Operation(operation) => line(&Operation::from(operation.clone())),
+        CommitTarget::Operation(operation) => to_inline_toml(&Operation::from(operation.clone())),
     }
 );
 form!(
-    which,
+    message_target,
     MessageTarget,
-    |from| Ok(match checked(from, "or number")? {
+    |input| Ok(match read_checked(input, "or number")? {
         Checked::Number(id) => MessageTarget::Id(id),
         Checked::Value(pattern) => MessageTarget::Pattern(pattern),
     }),
-    |which| match which {
-        MessageTarget::Id(id) => line(id),
-        MessageTarget::Pattern(pattern) => line(pattern),
+    |message_target| match message_target {
+        MessageTarget::Id(id) => to_inline_toml(id),
+        MessageTarget::Pattern(pattern) => to_inline_toml(pattern),
     }
 );
-form!(groups, Groups, |from| read(from, "groups").map(Groups::Listed), |groups| match groups {
-    Groups::Listed(groups) => list(groups.iter().map(|group| list(group.iter().map(line)))),
-    Groups::Bridge(node) => line(node),
+form!(groups, Groups, |input| read_or_default(input, "groups").map(Groups::Listed), |groups| match groups {
+    Groups::Listed(groups) => toml_list(groups.iter().map(|group| toml_list(group.iter().map(to_inline_toml)))),
+    Groups::Bridge(node) => to_inline_toml(node),
 });
-form!(links, Links, |from| read_links(from), |links| {
+form!(links, Links, |input| read_links(input), |links| {
     let (from_key, to_key) = if links.both_ways { ("between", "and") } else { ("from", "to") };
-    format!("{{ {from_key} = {}, {to_key} = {} }}", line(&links.from), line(&links.to))
+    format!("{{ {from_key} = {}, {to_key} = {} }}", to_inline_toml(&links.from), to_inline_toml(&links.to))
 });
 
-fn non_empty_or(toml: String, otherwise: String) -> String {
-    if toml.is_empty() { otherwise } else { toml }
+/// Formats `value` as TOML, or returns `fallback` for a value that is otherwise left out, such as an empty list.
+fn toml_or(value: &impl Serialize, fallback: String) -> String {
+    let toml = to_inline_toml(value);
+    if toml.is_empty() { fallback } else { toml }
 }
 
-fn optional_span(span: Option<TimeDelta>) -> String {
-    span.map(write::span).unwrap_or_default()
+fn optional_duration_toml(duration: Option<TimeDelta>) -> String {
+    duration.map(write::duration_toml).unwrap_or_default()
 }
 
-fn read_range<'de, D: Deserializer<'de>>(from: D) -> Result<(TimeDelta, TimeDelta), D::Error> {
-    let ends: Vec<String> = read(from, "range")?;
+fn read_range<'de, D: Deserializer<'de>>(input: D) -> Result<(TimeDelta, TimeDelta), D::Error> {
+    let ends: Vec<String> = read_or_default(input, "range")?;
     let end = |text: Option<&String>| parse_duration(text.map_or("", String::as_str)).map_err(D::Error::custom);
     Ok((end(ends.first())?, end(ends.last())?))
 }
 
-fn read_links<'de, D: Deserializer<'de>>(from: D) -> Result<Links, D::Error> {
+fn read_links<'de, D: Deserializer<'de>>(input: D) -> Result<Links, D::Error> {
     #[derive(Deserialize)]
     struct Ends(#[serde(deserialize_with = "ends")] Targets);
     #[derive(Deserialize)]
@@ -222,7 +233,7 @@ fn read_links<'de, D: Deserializer<'de>>(from: D) -> Result<Links, D::Error> {
         between: Option<Ends>,
         and: Option<Ends>,
     }
-    match Sides::deserialize(from)? {
+    match Sides::deserialize(input)? {
         Sides { from: Some(Ends(from)), to: Some(Ends(to)), between: None, and: None } => Ok(Links::one_way(from, to)),
         Sides { from: None, to: None, between: Some(Ends(from)), and: Some(Ends(to)) } => {
             Ok(Links { from, to, both_ways: true })
@@ -232,45 +243,45 @@ fn read_links<'de, D: Deserializer<'de>>(from: D) -> Result<Links, D::Error> {
 }
 
 /// Selectors that may name clients.
-pub(crate) fn ends<'de, D: Deserializer<'de>>(from: D) -> Result<Targets, D::Error> {
+pub(crate) fn ends<'de, D: Deserializer<'de>>(input: D) -> Result<Targets, D::Error> {
     #[derive(Deserialize)]
     #[serde(rename = "end")]
     struct End(String);
-    Ok(Vec::<End>::deserialize(from)?.iter().map(|end| Selector::named(&end.0)).collect())
+    Ok(Vec::<End>::deserialize(input)?.iter().map(|end| Selector::from_word(&end.0)).collect())
 }
 
-pub(crate) fn maybe_empty<'de, D: Deserializer<'de>>(from: D) -> Result<Targets, D::Error> {
-    read(from, "or empty")
+pub(crate) fn maybe_empty<'de, D: Deserializer<'de>>(input: D) -> Result<Targets, D::Error> {
+    read_or_default(input, "or empty")
 }
 
-pub(crate) fn kind<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
-    read(from, "kind")
+pub(crate) fn kind<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    read_or_default(input, "kind")
 }
 
-pub(crate) fn counter<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    read(from, "counter")
+pub(crate) fn counter<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    read_or_default(input, "counter")
 }
 
-pub(crate) fn key<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
-    read(from, "key")
+pub(crate) fn key<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    read_or_default(input, "key")
 }
 
-pub(crate) fn term<'de, D: Deserializer<'de>>(from: D) -> Result<Comparison, D::Error> {
-    Ok(match checked(from, "or number")? {
+pub(crate) fn term<'de, D: Deserializer<'de>>(input: D) -> Result<Comparison, D::Error> {
+    Ok(match read_checked(input, "or number")? {
         Checked::Number(term) => Comparison { node: Vec::new(), is: Bound::Exactly(term) },
         Checked::Value(comparison) => comparison,
     })
 }
 
 impl<'de> Deserialize<'de> for Selector {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        read(from, "node").map(|word: String| Self::named(&word))
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        read_or_default(input, "node").map(|word: String| Self::from_word(&word))
     }
 }
 
 impl Serialize for Selector {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(self)
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
     }
 }
 

@@ -33,20 +33,20 @@ use value::Value;
 pub const MAX_DOCUMENT_BYTES: usize = 4 << 20;
 
 /// The name of a field whose keys belong to the enclosing table.
-const INLINE: &str = "*";
+const INLINE_FIELD: &str = "*";
 /// The name of a field that is the whole value.
-const BARE: &str = "=";
+const BARE_FIELD: &str = "=";
 
 /// Whether a variant is written as a bare string rather than as a table key.
 fn is_word(variant: &str) -> bool {
     variant.as_bytes().first().is_some_and(u8::is_ascii_uppercase)
 }
 
-pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
+pub(super) fn read_scenario(text: &str) -> Result<Scenario, ScenarioError> {
     read_document(text, |document| {
         let mut scenario = Scenario::new(ProtocolName::ALL[0], 1, 1);
-        setup::read(document, &mut scenario)?;
-        steps::read(document, &mut scenario)?;
+        setup::read_setup(document, &mut scenario)?;
+        steps::read_steps_and_expectations(document, &mut scenario)?;
         Ok(scenario)
     })
 }
@@ -61,15 +61,15 @@ pub fn read_document<T>(text: &str, read: impl FnOnce(Value<'_>) -> value::Resul
     }
     let table = DeTable::parse(text).map_err(|error| syntax_error(text, &error))?;
     let tree = Spanned::new(0..0, DeValue::Table(table.into_inner()));
-    let names = Names::of(&Scenario::new(ProtocolName::ALL[0], 1, 1));
-    let root = Value { tree: &tree, name: "a scenario", names: &names, outer: &[] };
+    let names = Names::defined_by(&Scenario::new(ProtocolName::ALL[0], 1, 1));
+    let root = Value { tree: &tree, name: "a scenario", names: &names, outer_keys: &[] };
     read(root).map_err(|error| value_error(text, error))
 }
 
-fn value_error(text: &str, value::Error { at, message, kind }: value::Error) -> ScenarioError {
+fn value_error(text: &str, value::Error { offset, message, kind }: value::Error) -> ScenarioError {
     let error = ScenarioError::new(message).with_kind(*kind);
-    match at {
-        Some(offset) => error.at(text, offset),
+    match offset {
+        Some(offset) => error.at_offset(text, offset),
         None => error,
     }
 }
@@ -86,7 +86,7 @@ fn syntax_error(text: &str, error: &toml::de::Error) -> ScenarioError {
         Some(key) => format!("{key}: {}", error.message()),
         None => error.message().to_owned(),
     };
-    ScenarioError::new(message).with_kind(ScenarioErrorKind::Syntax).at(text, span.start)
+    ScenarioError::new(message).with_kind(ScenarioErrorKind::Syntax).at_offset(text, span.start)
 }
 
 /// The text between the start of its line and the byte `offset`.

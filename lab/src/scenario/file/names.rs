@@ -19,7 +19,7 @@ pub(super) struct Names {
 
 impl Names {
     /// The names that a scenario has defined so far.
-    pub(super) fn of(scenario: &Scenario) -> Self {
+    pub(super) fn defined_by(scenario: &Scenario) -> Self {
         Self {
             protocol: scenario.protocol,
             machine: scenario.machine.kind,
@@ -31,16 +31,16 @@ impl Names {
     }
 
     /// A selector for nodes or a client.
-    pub(super) fn selector(&self, word: &str) -> Result<Selector, ScenarioError> {
-        let missing = |what, known: Vec<String>| {
-            Err(format!("there is no {what} {word} in this scenario; valid {what}s: {}", known.join(", ")).into())
+    pub(super) fn parse_selector(&self, word: &str) -> Result<Selector, ScenarioError> {
+        let not_found = |noun, known: Vec<String>| {
+            Err(format!("there is no {noun} {word} in this scenario; valid {noun}s: {}", known.join(", ")).into())
         };
-        match Selector::named(word) {
+        match Selector::from_word(word) {
             Selector::Node(node) if !self.nodes.contains(&node) => {
-                missing("node", self.nodes.iter().map(ToString::to_string).collect())
+                not_found("node", self.nodes.iter().map(ToString::to_string).collect())
             }
             Selector::Client(client) if !self.clients.contains(&client) => {
-                missing("client", self.clients.iter().map(ToString::to_string).collect())
+                not_found("client", self.clients.iter().map(ToString::to_string).collect())
             }
             Selector::Bound(name) if !self.bound.contains(&name) => Err(self.unbound_name_error(&name)),
             selector => Ok(selector),
@@ -52,7 +52,7 @@ impl Names {
             return format!("\"{name}\" is not bound yet: a later step binds it").into();
         }
         let nodes: Vec<String> = self.nodes.iter().map(ToString::to_string).collect();
-        let mut expected: Vec<&str> = Selector::WORDS.into_iter().map(|(keyword, _)| keyword).collect();
+        let mut expected: Vec<&str> = Selector::KEYWORDS.into_iter().map(|(keyword, _)| keyword).collect();
         for known in self.bound.iter().chain(&nodes) {
             expected.push(known);
         }
@@ -60,17 +60,17 @@ impl Names {
     }
 
     /// A selector for nodes.
-    pub(super) fn node(&self, word: &str) -> Result<Selector, ScenarioError> {
-        match self.selector(word)? {
+    pub(super) fn parse_node(&self, word: &str) -> Result<Selector, ScenarioError> {
+        match self.parse_selector(word)? {
             Selector::Client(client) => Err(format!("expected a node, but {client} is a client").into()),
             selector => Ok(selector),
         }
     }
 
-    pub(super) fn client(&self, word: &str) -> Result<ClientId, ScenarioError> {
-        match self.selector(word)? {
+    pub(super) fn parse_client(&self, word: &str) -> Result<ClientId, ScenarioError> {
+        match self.parse_selector(word)? {
             Selector::Client(client) => Ok(client),
-            other => Err(format!("expected a client such as \"c1\", but {other} is a node").into()),
+            selector => Err(format!("expected a client such as \"c1\", but {selector} is a node").into()),
         }
     }
 }

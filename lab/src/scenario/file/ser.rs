@@ -6,7 +6,7 @@ use core::fmt::{Error, Write as _};
 
 use serde::ser::{self, Impossible, Serialize, Serializer};
 
-use super::{BARE, INLINE};
+use super::{BARE_FIELD, INLINE_FIELD};
 
 type Result<T> = core::result::Result<T, Error>;
 
@@ -14,20 +14,20 @@ type Result<T> = core::result::Result<T, Error>;
 pub(super) struct LineSerializer;
 
 /// Formats a value as TOML.
-pub(super) fn line(value: &impl Serialize) -> String {
+pub(super) fn to_inline_toml(value: &impl Serialize) -> String {
     value.serialize(LineSerializer).unwrap_or_default()
 }
 
 /// Strips the braces from an inline table.
-pub(super) fn entries(table: &str) -> &str {
+pub(super) fn strip_braces(table: &str) -> &str {
     table.strip_prefix("{ ").and_then(|rest| rest.strip_suffix(" }")).unwrap_or_default()
 }
 
-pub(super) fn table(entries: &[String]) -> String {
+pub(super) fn inline_table(entries: &[String]) -> String {
     if entries.is_empty() { "{}".into() } else { format!("{{ {} }}", entries.join(", ")) }
 }
 
-pub(super) fn list(items: impl Iterator<Item = String>) -> String {
+pub(super) fn toml_list(items: impl Iterator<Item = String>) -> String {
     format!("[{}]", items.collect::<Vec<_>>().join(", "))
 }
 
@@ -35,25 +35,25 @@ pub(super) fn list(items: impl Iterator<Item = String>) -> String {
 pub(super) fn quote(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
-    for letter in text.chars() {
-        match letter {
+    for character in text.chars() {
+        match character {
             '"' => quoted.push_str("\\\""),
             '\\' => quoted.push_str("\\\\"),
             '\n' => quoted.push_str("\\n"),
             '\t' => quoted.push_str("\\t"),
             '\r' => quoted.push_str("\\r"),
-            letter if letter.is_control() => {
+            character if character.is_control() => {
                 // Writing to a string cannot fail.
-                let _ = write!(quoted, "\\u{:04X}", u32::from(letter));
+                let _ = write!(quoted, "\\u{:04X}", u32::from(character));
             }
-            letter => quoted.push(letter),
+            character => quoted.push(character),
         }
     }
     quoted.push('"');
     quoted
 }
 
-macro_rules! unused {
+macro_rules! unsupported_methods {
     ($($method:ident($($argument:ty),*) -> $ok:ty;)+) => {
         $(fn $method(self, $(_: $argument),*) -> Result<$ok> {
             Err(Error)
@@ -64,9 +64,9 @@ macro_rules! unused {
 impl Serializer for LineSerializer {
     type Ok = String;
     type Error = Error;
-    type SerializeSeq = Parts;
-    type SerializeStruct = Parts;
-    type SerializeStructVariant = Parts;
+    type SerializeSeq = CompoundSerializer;
+    type SerializeStruct = CompoundSerializer;
+    type SerializeStructVariant = CompoundSerializer;
     type SerializeTuple = Impossible<String, Error>;
     type SerializeTupleStruct = Impossible<String, Error>;
     type SerializeTupleVariant = Impossible<String, Error>;
@@ -106,26 +106,26 @@ impl Serializer for LineSerializer {
     }
 
     fn serialize_unit_variant(self, _: &str, _: u32, key: &str) -> Result<String> {
-        Ok(if super::is_word(key) { quote(&key.to_ascii_lowercase()) } else { variant(key, "true") })
+        Ok(if super::is_word(key) { quote(&key.to_ascii_lowercase()) } else { variant_table(key, "true") })
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(self, _: &str, _: u32, key: &str, value: &T) -> Result<String> {
-        Ok(variant(key, &value.serialize(self)?))
+        Ok(variant_table(key, &value.serialize(self)?))
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Parts> {
-        Ok(Parts::default())
+    fn serialize_seq(self, _: Option<usize>) -> Result<CompoundSerializer> {
+        Ok(CompoundSerializer::default())
     }
 
-    fn serialize_struct(self, _: &str, _: usize) -> Result<Parts> {
-        Ok(Parts::default())
+    fn serialize_struct(self, _: &str, _: usize) -> Result<CompoundSerializer> {
+        Ok(CompoundSerializer::default())
     }
 
-    fn serialize_struct_variant(self, _: &str, _: u32, variant: &'static str, _: usize) -> Result<Parts> {
-        Ok(Parts { variant, ..Parts::default() })
+    fn serialize_struct_variant(self, _: &str, _: u32, variant: &'static str, _: usize) -> Result<CompoundSerializer> {
+        Ok(CompoundSerializer { variant, ..CompoundSerializer::default() })
     }
 
-    unused! {
+    unsupported_methods! {
         serialize_i8(i8) -> String;
         serialize_i16(i16) -> String;
         serialize_i32(i32) -> String;
@@ -144,67 +144,67 @@ impl Serializer for LineSerializer {
     }
 }
 
-fn variant(key: &str, value: &str) -> String {
+fn variant_table(key: &str, value: &str) -> String {
     format!("{{ {key} = {value} }}")
 }
 
 /// The elements of a list, or the entries of a table.
 #[derive(Default)]
-pub(super) struct Parts {
+pub(super) struct CompoundSerializer {
     variant: &'static str,
-    parts: Vec<String>,
-    bare: Option<String>,
+    items: Vec<String>,
+    bare_value: Option<String>,
 }
 
-impl Parts {
-    fn field(&mut self, key: &str, value: String) {
+impl CompoundSerializer {
+    fn add_field(&mut self, key: &str, value: String) {
         match key {
             _ if value.is_empty() => {}
-            BARE => self.bare = Some(value),
-            INLINE => self.parts.push(entries(&value).into()),
-            _ => self.parts.push(format!("{key} = {value}")),
+            BARE_FIELD => self.bare_value = Some(value),
+            INLINE_FIELD => self.items.push(strip_braces(&value).into()),
+            _ => self.items.push(format!("{key} = {value}")),
         }
     }
 }
 
-impl ser::SerializeSeq for Parts {
+impl ser::SerializeSeq for CompoundSerializer {
     type Ok = String;
     type Error = Error;
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        self.parts.push(value.serialize(LineSerializer)?);
+        self.items.push(value.serialize(LineSerializer)?);
         Ok(())
     }
 
     fn end(self) -> Result<String> {
-        Ok(if self.parts.len() > 1 { list(self.parts.into_iter()) } else { self.parts.concat() })
+        Ok(if self.items.len() > 1 { toml_list(self.items.into_iter()) } else { self.items.concat() })
     }
 }
 
-impl ser::SerializeStruct for Parts {
+impl ser::SerializeStruct for CompoundSerializer {
     type Ok = String;
     type Error = Error;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
-        self.field(key, value.serialize(LineSerializer)?);
+        self.add_field(key, value.serialize(LineSerializer)?);
         Ok(())
     }
 
     fn end(self) -> Result<String> {
-        Ok(table(&self.parts))
+        Ok(inline_table(&self.items))
     }
 }
 
-impl ser::SerializeStructVariant for Parts {
+impl ser::SerializeStructVariant for CompoundSerializer {
     type Ok = String;
     type Error = Error;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
-        self.field(key, value.serialize(LineSerializer)?);
+        self.add_field(key, value.serialize(LineSerializer)?);
         Ok(())
     }
 
     fn end(self) -> Result<String> {
-        Ok(variant(self.variant, &self.bare.unwrap_or_else(|| table(&self.parts))))
+        Ok(variant_table(self.variant, &self.bare_value.unwrap_or_else(|| inline_table(&self.items))))
     }
 }

@@ -28,7 +28,7 @@ const MAX_SEED: u64 = (1 << 53) - 1;
 const DEFAULT_KEY_COUNT: u32 = 3;
 
 /// The top-level keys of a scenario.
-pub(crate) const KEYS: [&str; 24] = [
+pub(crate) const TOP_LEVEL_KEYS: [&str; 24] = [
     "name",
     "about",
     "protocol",
@@ -56,7 +56,7 @@ pub(crate) const KEYS: [&str; 24] = [
 ];
 
 /// The keys of `[[client]]`.
-pub(crate) const CLIENT: [&str; 18] = [
+pub(crate) const CLIENT_KEYS: [&str; 18] = [
     "id",
     "driver",
     "one_off",
@@ -78,13 +78,13 @@ pub(crate) const CLIENT: [&str; 18] = [
 ];
 
 /// The keys of `[network]`.
-pub(crate) const NETWORK: [&str; 5] = ["latency", "between", "drop", "duplicate", "bandwidth"];
+pub(crate) const NETWORK_KEYS: [&str; 5] = ["latency", "between", "drop", "duplicate", "bandwidth"];
 
 /// The value of `operations` for a client that never stops.
 pub(super) const ENDLESS: &str = "endless";
 
 /// The default pause between two operations of a client.
-pub(super) const DEFAULT_THINK: (TimeDelta, TimeDelta) = (TimeDelta(100_000), TimeDelta(300_000));
+pub(super) const DEFAULT_THINK_TIME: (TimeDelta, TimeDelta) = (TimeDelta(100_000), TimeDelta(300_000));
 
 /// The keys of `[protocol-config]`.
 pub(crate) fn settings_keys(protocol: ProtocolName) -> Vec<&'static str> {
@@ -112,26 +112,26 @@ fn restart_keys(protocol: ProtocolName) -> Vec<&'static str> {
 }
 
 /// Reads everything except steps and expectations, overriding the defaults in `scenario`.
-pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
-    document.table(document.name, &KEYS)?;
+pub(super) fn read_setup(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
+    document.table(document.name, &TOP_LEVEL_KEYS)?;
     let protocol_value = document.require("protocol")?;
     scenario.protocol =
         vocabulary::protocol(protocol_value.text()?).map_err(|error| protocol_value.wrap_unprefixed(error))?;
     scenario.nodes = document.require("nodes")?.nodes()?;
     scenario.voters = scenario.nodes.clone();
-    let names = &Names::of(scenario);
+    let names = &Names::defined_by(scenario);
 
-    // In the order of `KEYS`: the network needs the zones, and a node needs the common settings.
-    for value in (Value { names, ..document }).present(&KEYS) {
+    // In the order of `TOP_LEVEL_KEYS`: the network needs the zones, and a node needs the common settings.
+    for value in (Value { names, ..document }).present_values(&TOP_LEVEL_KEYS) {
         match value.name {
             "name" => scenario.name = value.text()?.into(),
             "about" => scenario.about = value.text()?.into(),
-            "signer" => scenario.signer = signer(value)?,
+            "signer" => scenario.signer = read_signer(value)?,
             "voters" => scenario.voters = value.nodes()?,
             "zones" => scenario.zones = value.zones()?,
             "seed" => scenario.seed = value.integer(MAX_SEED)?,
-            "until" => scenario.until = until(value)?,
-            "network" => scenario.network = network(value, scenario.zones.len())?,
+            "until" => scenario.until = read_until(value)?,
+            "network" => scenario.network = read_network(value, scenario.zones.len())?,
             "disk" => scenario.disk = value.range()?,
             "machine" => {
                 let index = value.one_of("machine", MachineKind::ALL.map(MachineKind::name).into())?;
@@ -143,18 +143,18 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
             "max_backlog_bytes" => scenario.machine.max_backlog_bytes = Some(value.count()?),
             "protocol-config" => {
                 let table = value.table("[protocol-config]", &settings_keys(names.protocol))?;
-                scenario.settings = settings(table, Settings::default())?;
+                scenario.settings = read_settings(table, Settings::default())?;
             }
             "logs" | "node" => read_node_overrides(value, scenario)?,
-            "rules" => scenario.rules_off = rules_off(value)?,
+            "rules" => scenario.rules_off = read_disabled_rules(value)?,
             _ => {}
         }
     }
-    scenario.own.retain(|overrides| *overrides != NodeSetup::of(overrides.node));
+    scenario.node_overrides.retain(|overrides| *overrides != NodeSetup::of(overrides.node));
 
     let mut clients = Vec::new();
     for value in (Value { names, ..document }).tables("client")? {
-        clients.push(client(value.table("a client", &CLIENT)?, &clients)?);
+        clients.push(read_client(value.table("a client", &CLIENT_KEYS)?, &clients)?);
     }
     if !clients.is_empty() {
         scenario.clients = clients;
@@ -164,18 +164,18 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     }
 
     scenario.setup().validate().map_err(|error| {
-        let at = invalid_value(document, scenario, &error).map(|value| value.tree.span().start);
-        Error::new(at, error.to_string())
+        let offset = find_invalid_value(document, scenario, &error).map(|value| value.tree.span().start);
+        Error::new(offset, error.to_string())
     })
 }
 
 /// Finds the TOML value that caused a setup validation error.
-fn invalid_value<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> Option<Value<'a>> {
+fn find_invalid_value<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> Option<Value<'a>> {
     match error {
         SetupError::UnknownVoter(_) => document.get("voters"),
-        SetupError::InitialState(impossible) => {
-            let key = impossible.node.map_or_else(|| "committed".into(), |node| node.to_string());
-            document.present(&["logs", "node"]).iter().find_map(|table| table.get(&key))
+        SetupError::InitialState(state_error) => {
+            let key = state_error.node.map_or_else(|| "committed".into(), |node| node.to_string());
+            document.present_values(&["logs", "node"]).iter().find_map(|table| table.get(&key))
         }
         _ => {
             let mut clients = scenario.clients.iter().zip(document.get("client")?.items());
@@ -190,7 +190,7 @@ fn invalid_value<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupErro
     }
 }
 
-fn signer(value: Value<'_>) -> Result<Scheme> {
+fn read_signer(value: Value<'_>) -> Result<Scheme> {
     let protocol = value.names.protocol;
     if !protocol.signs() {
         return Err(value
@@ -200,7 +200,7 @@ fn signer(value: Value<'_>) -> Result<Scheme> {
     Ok(Scheme::ALL[index])
 }
 
-fn until(value: Value<'_>) -> Result<Time> {
+fn read_until(value: Value<'_>) -> Result<Time> {
     let duration = value.duration()?;
     if duration == TimeDelta(0) || duration > MAX_UNTIL {
         return Err(value.error("the run must last more than 0s and at most 3600s"));
@@ -208,7 +208,7 @@ fn until(value: Value<'_>) -> Result<Time> {
     Ok(Time(duration.0))
 }
 
-fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
+fn read_disabled_rules(table: Value<'_>) -> Result<Vec<Rule>> {
     let protocol = table.names.protocol;
     let mut disabled_rules = Vec::new();
     for value in table.entries()? {
@@ -228,24 +228,24 @@ fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
     Ok(disabled_rules)
 }
 
-fn network(value: Value<'_>, zone_count: usize) -> Result<Network> {
-    let table = value.table("[network]", &NETWORK)?;
+fn read_network(value: Value<'_>, zone_count: usize) -> Result<Network> {
+    let table = value.table("[network]", &NETWORK_KEYS)?;
     let pairs = table.read("between", |pairs| pairs.list("pairs such as [{ zones = [1, 2], latency = \"40ms\" }]"))?;
     let mut between = Vec::new();
     for pair in pairs.unwrap_or_default() {
-        between.push(zone_latency(pair, zone_count, &between)?);
+        between.push(read_zone_latency(pair, zone_count, &between)?);
     }
     Ok(Network {
         latency: table.read("latency", Value::range)?.unwrap_or(Network::default().latency),
         between,
-        drop_ppm: table.read("drop", Value::chance)?.unwrap_or(0),
-        duplicate_ppm: table.read("duplicate", Value::chance)?.unwrap_or(0),
-        bandwidth: table.read("bandwidth", bandwidth)?,
+        drop_ppm: table.read("drop", Value::probability_ppm)?.unwrap_or(0),
+        duplicate_ppm: table.read("duplicate", Value::probability_ppm)?.unwrap_or(0),
+        bandwidth: table.read("bandwidth", read_bandwidth)?,
     })
 }
 
 /// Reads the latency between two zones. The file numbers zones from 1, and the result from 0.
-fn zone_latency(value: Value<'_>, zone_count: usize, earlier: &[ZoneLatency]) -> Result<ZoneLatency> {
+fn read_zone_latency(value: Value<'_>, zone_count: usize, earlier: &[ZoneLatency]) -> Result<ZoneLatency> {
     let table = value.table("a pair of zones", &["zones", "latency"])?;
     let pair = table.require("zones")?;
     let [first, second] = pair.items()[..] else { return Err(pair.expected("two zones such as [1, 2]")) };
@@ -269,14 +269,14 @@ fn zone_latency(value: Value<'_>, zone_count: usize, earlier: &[ZoneLatency]) ->
     Ok(ZoneLatency { zones, latency: table.require("latency")?.range()? })
 }
 
-fn bandwidth(value: Value<'_>) -> Result<NonZeroU32> {
+fn read_bandwidth(value: Value<'_>) -> Result<NonZeroU32> {
     NonZeroU32::new(value.count()?)
         .ok_or_else(|| value.error("expected at least 1 byte per second; to stop a link, cut it"))
 }
 
-/// Overrides the settings in `all` with the entries of `table`.
-fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
-    let settings = all.of_mut(table.names.protocol);
+/// Overrides the settings in `all_settings` with the entries of `table`.
+fn read_settings(table: Value<'_>, mut all_settings: Settings) -> Result<Settings> {
+    let settings = all_settings.of_mut(table.names.protocol);
     if let Some(profile) = table.read("profile", Deserialize::deserialize)? {
         settings.set_profile(profile);
     }
@@ -287,12 +287,12 @@ fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
             SettingField::Flag(flag) => *flag = value.flag()?,
             SettingField::Duration(duration) => *duration = value.duration()?,
             SettingField::Range(low, high) => (*low, *high) = value.range()?,
-            SettingField::Chance(ppm) => *ppm = value.chance()?,
+            SettingField::Chance(ppm) => *ppm = value.probability_ppm()?,
             SettingField::Zones(zones) => *zones = value.zones()?,
         }
     }
     settings.check().map_err(|error| table.error(&error))?;
-    Ok(all)
+    Ok(all_settings)
 }
 
 /// Reads `[logs]` or `[node]`, whose keys are nodes.
@@ -303,8 +303,9 @@ fn read_node_overrides(value: Value<'_>, scenario: &mut Scenario) -> Result<()> 
         return Err(value
             .error(&format!("[logs] is only supported for raft: a {} log needs {reason}", scenario.protocol.name())));
     }
-    if scenario.own.is_empty() {
-        scenario.own = scenario.nodes.iter().copied().map(NodeSetup::of).collect();
+
+    if scenario.node_overrides.is_empty() {
+        scenario.node_overrides = scenario.nodes.iter().copied().map(NodeSetup::of).collect();
     }
     let nodes: Vec<String> = scenario.nodes.iter().map(ToString::to_string).collect();
     let mut keys: Vec<&str> = nodes.iter().map(String::as_str).collect();
@@ -312,18 +313,19 @@ fn read_node_overrides(value: Value<'_>, scenario: &mut Scenario) -> Result<()> 
         keys.push("committed");
     }
     let table = value.table(value.name, &keys)?;
+
     scenario.committed = table.read("committed", LogIndex::deserialize)?.unwrap_or(scenario.committed);
-    for (overrides, key) in scenario.own.iter_mut().zip(keys) {
+    for (overrides, key) in scenario.node_overrides.iter_mut().zip(keys) {
         match table.get(key) {
-            Some(value) if is_logs => overrides.log = log(value)?,
-            Some(value) => node(value, overrides, &scenario.settings)?,
+            Some(value) if is_logs => overrides.log = read_log(value)?,
+            Some(value) => read_node(value, overrides, &scenario.settings)?,
             None => {}
         }
     }
     Ok(())
 }
 
-fn log(value: Value<'_>) -> Result<Vec<Term>> {
+fn read_log(value: Value<'_>) -> Result<Vec<Term>> {
     let text = value.text().map_err(|_| value.expected("the term of each log entry, such as \"1 1 2\""))?;
     let mut terms = Vec::new();
     for word in text.split_whitespace() {
@@ -338,7 +340,7 @@ fn log(value: Value<'_>) -> Result<Vec<Term>> {
     Ok(terms)
 }
 
-fn node(value: Value<'_>, overrides: &mut NodeSetup, common: &Settings) -> Result<()> {
+fn read_node(value: Value<'_>, overrides: &mut NodeSetup, common_settings: &Settings) -> Result<()> {
     let protocol = value.names.protocol;
     let table = value.table("the per-node settings", &node_keys(protocol))?;
     for value in table.entries()? {
@@ -350,42 +352,47 @@ fn node(value: Value<'_>, overrides: &mut NodeSetup, common: &Settings) -> Resul
             "term" if protocol.supports(Feature::InitialState) => {
                 overrides.term = Some(Term(value.integer(Term::MAX.0)?))
             }
-            "voted_for" if protocol.supports(Feature::InitialState) => overrides.voted_for = Some(candidate(value)?),
+            "voted_for" if protocol.supports(Feature::InitialState) => {
+                overrides.voted_for = Some(read_candidate(value)?)
+            }
             "term" | "voted_for" => return Err(value.error("an initial term or vote requires raft")),
             _ => {}
         }
     }
-    let initial = node_settings(table, common)?;
+
+    let initial_settings = read_node_settings(table, common_settings)?;
     for restart in table.tables("restart")? {
-        overrides.restarts.push(node_settings(restart.table("a restart", &restart_keys(protocol))?, &initial)?);
+        overrides
+            .restarts
+            .push(read_node_settings(restart.table("a restart", &restart_keys(protocol))?, &initial_settings)?);
     }
-    overrides.settings = if initial == *common { None } else { Some(initial) };
+    overrides.settings = if initial_settings == *common_settings { None } else { Some(initial_settings) };
     Ok(())
 }
 
 /// Overrides `base` with the entries of `table`, and rejects settings that all nodes must share.
-fn node_settings(table: Value<'_>, base: &Settings) -> Result<Settings> {
+fn read_node_settings(table: Value<'_>, base: &Settings) -> Result<Settings> {
     let protocol = table.names.protocol;
-    for value in table.present(&restart_keys(protocol)) {
+    for value in table.present_values(&restart_keys(protocol)) {
         if !base.of(protocol).may_differ(value.name) {
             return Err(value.error("all nodes must share this setting: move it to [protocol-config]"));
         }
     }
-    settings(table, base.clone())
+    read_settings(table, base.clone())
 }
 
-fn candidate(value: Value<'_>) -> Result<NodeId> {
+fn read_candidate(value: Value<'_>) -> Result<NodeId> {
     let word = value.text()?;
     let node = word.parse().ok().filter(|node| value.names.nodes.contains(node));
     node.ok_or_else(|| value.error(&format!("\"{word}\" is not a node in this scenario")))
 }
 
-fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
-    let highest_id = others.iter().map(|other| other.id.0).max().unwrap_or(0);
+fn read_client(table: Value<'_>, earlier_clients: &[ClientSetup]) -> Result<ClientSetup> {
+    let highest_id = earlier_clients.iter().map(|other| other.id.0).max().unwrap_or(0);
     let mut client = ClientSetup::manual(ClientId(highest_id + 1));
-    for value in table.present(&CLIENT) {
+    for value in table.present_values(&CLIENT_KEYS) {
         match (value.name, &mut client.workload) {
-            ("id", _) => match Selector::named(value.text()?) {
+            ("id", _) => match Selector::from_word(value.text()?) {
                 Selector::Client(id) => client.id = id,
                 other => return Err(value.error(&format!("\"{other}\" is not a client: expected c1, c2, …"))),
             },
@@ -398,7 +405,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 if value.text()? != ENDLESS {
                     return Err(value.error("expected a whole number or \"endless\""));
                 }
-                *workload = Some(Workload::endless(DEFAULT_KEY_COUNT, DEFAULT_THINK));
+                *workload = Some(Workload::endless(DEFAULT_KEY_COUNT, DEFAULT_THINK_TIME));
             }
             (key @ ("value_bytes" | "large_value_bytes" | "swaps"), Some(_))
                 if table.names.machine != MachineKind::Kv =>
@@ -409,7 +416,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 workload.value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
             }
             ("operations", workload) => {
-                *workload = Some(Workload::of(value.count()?, DEFAULT_KEY_COUNT, DEFAULT_THINK))
+                *workload = Some(Workload::of(value.count()?, DEFAULT_KEY_COUNT, DEFAULT_THINK_TIME))
             }
             ("large_value_bytes", Some(workload)) => {
                 workload.large_value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
@@ -432,7 +439,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                     ));
                 }
             }
-            ("byzantine", Some(_)) => client.attacks = client_attacks(value)?,
+            ("byzantine", Some(_)) => client.attacks = read_client_attacks(value)?,
             ("reads", Some(workload)) => workload.reads = read_consistency(value)?,
             ("class", _) => read_class(value, &mut client)?,
             (key, _) => {
@@ -442,7 +449,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             }
         }
     }
-    if others.iter().any(|other| other.id == client.id) {
+    if earlier_clients.iter().any(|other| other.id == client.id) {
         return Err(table.error(&format!("client {} is defined twice", client.id)));
     }
     Ok(client)
@@ -477,7 +484,7 @@ fn read_class(value: Value<'_>, client: &mut ClientSetup) -> Result<()> {
     Ok(())
 }
 
-fn client_attacks(value: Value<'_>) -> Result<Vec<ClientAttack>> {
+fn read_client_attacks(value: Value<'_>) -> Result<Vec<ClientAttack>> {
     let protocol = value.names.protocol;
     if !protocol.signs() {
         return Err(value.error(&format!("{} has no Byzantine clients: it tolerates only crashes", protocol.name())));

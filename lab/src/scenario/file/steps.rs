@@ -3,76 +3,79 @@
 use quorumscope_core::types::{Term, Time, TimeDelta};
 use serde::Deserialize as _;
 
-use super::de::{Variant, variants};
+use super::de::{Variant, variant_names};
 use super::names::Names;
 use super::value::{Result, Value};
 use super::{byzantine, command, forms};
 use crate::check::property::LINEARIZABILITY;
 use crate::protocols::Feature;
-use crate::scenario::document::unsupported;
+use crate::scenario::document::missing_feature;
 use crate::scenario::units::format_duration;
 use crate::scenario::{
     Bound, Comparison, Expect, Fact, Pattern, Scenario, ScenarioError, Selector, Step, Trigger, Wait, When, vocabulary,
 };
 
 /// Matches every kind of message.
-pub(crate) const ANY: &str = "any";
+pub(crate) const ANY_KIND: &str = "any";
 
 /// The keys of `after`, if it names a message.
-pub(crate) const MESSAGE: [&str; 4] = ["sent", "arrived", "from", "to"];
+pub(crate) const MESSAGE_TRIGGER_KEYS: [&str; 4] = ["sent", "arrived", "from", "to"];
 
 /// The keys for a step's timing and name bindings.
-const TIMING: [&str; 6] = ["at", "when", "after", "within", "delay", "bind"];
+const STEP_TIMING_KEYS: [&str; 6] = ["at", "when", "after", "within", "delay", "bind"];
 
 /// The keys for an expectation's timing.
-pub(crate) const TIMES: [&str; 3] = ["at", "by", "always"];
+pub(crate) const EXPECTATION_TIME_KEYS: [&str; 3] = ["at", "by", "always"];
 
 /// All keys of a step.
-pub(crate) fn keys() -> Vec<&'static str> {
-    [&TIMING[..], &command::keys(), &["expect"]].concat()
+pub(crate) fn step_keys() -> Vec<&'static str> {
+    [&STEP_TIMING_KEYS[..], &command::command_keys(), &["expect"]].concat()
 }
 
 /// The keys of all facts.
 pub(crate) fn fact_keys() -> &'static [&'static str] {
-    variants(|recorder| Fact::deserialize(recorder))
+    variant_names(|recorder| Fact::deserialize(recorder))
 }
 
 /// Reads the steps in time order, so that each can use the names bound by earlier steps. A step without `at` inherits
 /// the time of the preceding step in the file.
-pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
-    let keys = keys();
-    let mut names = Names::of(scenario);
+pub(super) fn read_steps_and_expectations(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
+    let keys = step_keys();
+    let mut names = Names::defined_by(scenario);
 
     let mut tables = Vec::new();
     let mut at = Time(0);
     for value in document.tables("step")? {
         let table = value.table("a step", &keys)?;
-        at = time(table, scenario.until)?.unwrap_or(at);
+        at = read_time(table, scenario.until)?.unwrap_or(at);
         let bindings = table.read("bind", Value::entries)?.unwrap_or_default();
         names.bound_anywhere.extend(bindings.iter().map(|entry| entry.name.into()));
-        let position = tables.partition_point(|(other, _)| *other <= at);
+        let position = tables.partition_point(|(other_time, _)| *other_time <= at);
         tables.insert(position, (at, table));
     }
 
-    let action_keys = &keys[TIMING.len()..];
+    let action_keys = &keys[STEP_TIMING_KEYS.len()..];
     for (at, table) in &tables {
-        let mut step = timing(Value { names: &names, ..*table }, *at)?;
+        let mut step = read_timing(Value { names: &names, ..*table }, *at)?;
         names.bound.extend(step.bind.iter().map(|(name, _)| name.clone()));
         read_action(Value { names: &names, ..*table }, action_keys, &mut step)?;
         scenario.steps.push(step);
     }
     for value in tables.iter().filter_map(|(_, table)| table.get("byzantine")) {
-        byzantine::check_votes(value, scenario)?;
+        byzantine::check_nodes_are_voters(value, scenario)?;
     }
 
     for value in document.tables("expect")? {
-        scenario.expect.push(expect(Value { names: &names, outer: &TIMES, ..value }, scenario.until)?);
+        scenario.expect.push(read_expectation(
+            Value { names: &names, outer_keys: &EXPECTATION_TIME_KEYS, ..value },
+            scenario.until,
+        )?);
     }
     Ok(())
 }
 
 /// Reads the key `at`, which must not be later than `until`.
-fn time(table: Value<'_>, until: Time) -> Result<Option<Time>> {
+fn read_time(table: Value<'_>, until: Time) -> Result<Option<Time>> {
     let Some(at) = table.read("at", Value::duration)? else { return Ok(None) };
     if at.0 > until.0 {
         let at = format_duration(at);
@@ -84,22 +87,22 @@ fn time(table: Value<'_>, until: Time) -> Result<Option<Time>> {
 }
 
 /// Reads a step's timing and bindings. The step has no action yet.
-fn timing(table: Value<'_>, at: Time) -> Result<Step> {
-    let wait_entries = table.present(&["when", "after", "within", "delay"]);
+fn read_timing(table: Value<'_>, at: Time) -> Result<Step> {
+    let wait_entries = table.present_values(&["when", "after", "within", "delay"]);
     let (after, wait) = match (table.get("at"), &wait_entries[..]) {
         (Some(_), []) => (None, None),
         (Some(_), [entry]) if entry.name == "after" && entry.toml().is_integer() => {
             (Some(entry.integer(u64::MAX)?), None)
         }
-        _ => (None, Some(wait(table)?)),
+        _ => (None, Some(read_wait(table)?)),
     };
 
     let mut bind = Vec::new();
     for entry in table.read("bind", Value::entries)?.unwrap_or_default() {
-        if entry.name.is_empty() || !matches!(Selector::named(entry.name), Selector::Bound(_)) {
+        if entry.name.is_empty() || !matches!(Selector::from_word(entry.name), Selector::Bound(_)) {
             return Err(entry.unprefixed_error(&format!("\"{}\" is reserved; choose another name", entry.name)));
         }
-        bind.push((entry.name.to_owned(), entry.parse(|word| table.names.selector(word))?));
+        bind.push((entry.name.to_owned(), entry.parse(|word| table.names.parse_selector(word))?));
     }
     quorumscope_core::internal::small_sort::sort(&mut bind, |(left, _), (right, _)| left < right);
     Ok(Step { at, after, wait, bind, command: None, expect: Vec::new() })
@@ -107,15 +110,15 @@ fn timing(table: Value<'_>, at: Time) -> Result<Step> {
 
 /// Reads a step's single command or expectation.
 fn read_action(table: Value<'_>, keys: &[&str], step: &mut Step) -> Result<()> {
-    match table.present(keys)[..] {
-        [] if !table.present(&["bind", "when", "after"]).is_empty() => {}
+    match table.present_values(keys)[..] {
+        [] if !table.present_values(&["bind", "when", "after"]).is_empty() => {}
         [] => return Err(table.error("a step needs an action, such as crash = \"leader\"")),
-        [value] if value.name == "expect" => step.expect = facts(value, "a step's expectation")?,
+        [value] if value.name == "expect" => step.expect = read_facts(value, "a step's expectation")?,
         [value] => {
-            let command = command::read(value)?;
+            let command = command::read_command(value)?;
             let protocol = table.names.protocol;
-            if let Some(what) = unsupported(&command, protocol) {
-                return Err(table.error_at(value.name, &format!("{} has no {what}", protocol.name())));
+            if let Some(feature) = missing_feature(&command, protocol) {
+                return Err(table.error_at(value.name, &format!("{} has no {feature}", protocol.name())));
             }
             step.command = Some(command);
         }
@@ -128,49 +131,49 @@ fn read_action(table: Value<'_>, keys: &[&str], step: &mut Step) -> Result<()> {
     Ok(())
 }
 
-fn expect(value: Value<'_>, until: Time) -> Result<Expect> {
+fn read_expectation(value: Value<'_>, until: Time) -> Result<Expect> {
     let table = value.table("an expectation", fact_keys())?;
-    let when = match (&table.present(&TIMES)[..], time(table, until)?) {
+    let when = match (&table.present_values(&EXPECTATION_TIME_KEYS)[..], read_time(table, until)?) {
         ([_], Some(at)) => When::At(at),
         ([by], None) if by.name == "by" => When::By(Time(by.duration()?.0)),
         ([always], None) => {
-            always.only_true()?;
+            always.require_true()?;
             When::Always
         }
         _ => return Err(table.error("an expectation needs exactly one of at = \"3s\", by = \"3s\" or always = true")),
     };
-    Ok(Expect { when, facts: facts(table, table.name)? })
+    Ok(Expect { when, facts: read_facts(table, table.name)? })
 }
 
 /// Reads the facts of a table. At least one is required.
-fn facts(value: Value<'_>, name: &str) -> Result<Vec<Fact>> {
-    let present = value.table(name, fact_keys())?.present(fact_keys());
-    if present.is_empty() {
+fn read_facts(value: Value<'_>, name: &str) -> Result<Vec<Fact>> {
+    let entries = value.table(name, fact_keys())?.present_values(fact_keys());
+    if entries.is_empty() {
         return Err(value.error(&format!("{name} needs a condition, such as leaders = 1")));
     }
-    present.into_iter().map(fact).collect()
+    entries.into_iter().map(read_fact).collect()
 }
 
-fn fact(value: Value<'_>) -> Result<Fact> {
+fn read_fact(value: Value<'_>) -> Result<Fact> {
     let protocol = value.names.protocol;
     let name = protocol.name();
     let message = match value.name {
         "vote" if !protocol.supports(Feature::Votes) => format!("{name} does not record leader votes"),
         "convicted" if !protocol.signs() => format!("{name} has no convictions: it tolerates only crashes"),
         "convicted" if value.items().is_empty() => "to expect no conviction, write convicted = \"nobody\"".into(),
-        _ => return Fact::deserialize(Variant::entry(value)),
+        _ => return Fact::deserialize(Variant::from_entry(value)),
     };
     Err(value.error(&message))
 }
 
-fn wait(table: Value<'_>) -> Result<Wait> {
+fn read_wait(table: Value<'_>) -> Result<Wait> {
     let trigger = match (table.get("when"), table.get("after")) {
         (Some(_), Some(after)) => {
             return Err(after
                 .unprefixed_error("a step can have only one trigger: put \"when\" and \"after\" in separate steps"));
         }
-        (Some(when), None) => Some(Trigger::Facts(awaited_facts(when)?)),
-        (None, Some(after)) => Some(message_trigger(after)?),
+        (Some(when), None) => Some(Trigger::Facts(read_trigger_facts(when)?)),
+        (None, Some(after)) => Some(read_message_trigger(after)?),
         (None, None) => None,
     };
     let within = table.read("within", Value::duration)?;
@@ -182,17 +185,17 @@ fn wait(table: Value<'_>) -> Result<Wait> {
     Ok(Wait { trigger, within, delay })
 }
 
-fn awaited_facts(value: Value<'_>) -> Result<Vec<Fact>> {
+fn read_trigger_facts(value: Value<'_>) -> Result<Vec<Fact>> {
     if value.toml().is_str() {
         return Ok(vec![value.parse(|text| parse_phrase(text, value.names))?]);
     }
-    if let Some(Value { name, .. }) = value.present(&["invariant", "linearizable", "live"]).first() {
+    if let Some(Value { name, .. }) = value.present_values(&["invariant", "linearizable", "live"]).first() {
         let message = format!(
             "\"{name}\" is checked over the whole run, so a step cannot wait for it; wait for \"violation\" instead"
         );
         return Err(value.error_at(name, &message));
     }
-    let facts = facts(value, "a step's trigger")?;
+    let facts = read_facts(value, "a step's trigger")?;
     // Checking linearizability after every event would take hours.
     if facts.iter().any(|fact| matches!(fact, Fact::Violation(Some(property)) if property == LINEARIZABILITY)) {
         let message = "a step cannot wait for a \"violation\" of linearizability, which is checked only after the run";
@@ -206,35 +209,36 @@ fn parse_phrase(text: &str, names: &Names) -> core::result::Result<Fact, Scenari
     match text.split_whitespace().collect::<Vec<_>>()[..] {
         ["no", "node", "leads"] => Ok(Fact::Leaders(0)),
         ["a", "node", "leads"] => Ok(Fact::Leaders(1)),
-        [selector, "leads"] => names.node(selector).map(Fact::Leader),
+        [selector, "leads"] => names.parse_node(selector).map(Fact::Leader),
         [selector, "is", "in", "term" | "view", number] => {
             let term = number.parse().ok().filter(|term| *term <= Term::MAX.0);
             let term = term.ok_or_else(|| format!("\"{number}\" is not a term"))?;
-            Ok(Fact::Term(Comparison { node: vec![names.node(selector)?], is: Bound::Exactly(term) }))
+            Ok(Fact::Term(Comparison { node: vec![names.parse_node(selector)?], is: Bound::Exactly(term) }))
         }
-        [selector, "is", role] | [selector, "is", "a" | "an", role] => {
-            Ok(Fact::Role { is: vocabulary::role(names.protocol, role)?, node: vec![names.node(selector)?] })
-        }
+        [selector, "is", role] | [selector, "is", "a" | "an", role] => Ok(Fact::Role {
+            is: vocabulary::parse_role(names.protocol, role)?,
+            node: vec![names.parse_node(selector)?],
+        }),
         _ => {
             let forms =
                 "\"n2 leads\", \"a node leads\", \"no node leads\", \"n2 is candidate\" and \"n2 is in term 3\"";
-            let others = "for other conditions use a table, such as when = { committed = { index = 3 } }";
-            Err(format!("a step can wait for {forms}; {others}").into())
+            let table_hint = "for other conditions use a table, such as when = { committed = { index = 3 } }";
+            Err(format!("a step can wait for {forms}; {table_hint}").into())
         }
     }
 }
 
-fn message_trigger(value: Value<'_>) -> Result<Trigger> {
+fn read_message_trigger(value: Value<'_>) -> Result<Trigger> {
     if !value.toml().is_table() {
         let shape =
             "a message such as { arrived = \"heartbeat\", from = \"n1\" }; to wait a fixed time, use delay = \"50ms\"";
         return Err(value.expected(shape));
     }
-    let table = value.table("a message trigger", &MESSAGE)?;
-    let [event] = table.present(&["sent", "arrived"])[..] else {
+    let table = value.table("a message trigger", &MESSAGE_TRIGGER_KEYS)?;
+    let [event] = table.present_values(&["sent", "arrived"])[..] else {
         return Err(table.error("a message trigger needs either sent = \"heartbeat\" or arrived = \"heartbeat\""));
     };
-    let kind = if event.text()? == ANY { None } else { forms::kind(event)? };
+    let kind = if event.text()? == ANY_KIND { None } else { forms::kind(event)? };
     let from = table.read("from", forms::ends)?.unwrap_or_default();
     let to = table.read("to", forms::ends)?.unwrap_or_default();
     let pattern = Pattern { from, to, kind, lasting: None };

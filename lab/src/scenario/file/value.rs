@@ -21,15 +21,15 @@ const CERTAINTY_PPM: u32 = 1_000_000;
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Error {
-    pub(super) at: Option<usize>,
+    pub(super) offset: Option<usize>,
     pub(super) message: String,
     /// Boxed to keep a [`Result`] small.
     pub(super) kind: Box<ScenarioErrorKind>,
 }
 
 impl Error {
-    pub(super) fn new(at: Option<usize>, message: String) -> Self {
-        Self { at, message, kind: Box::new(ScenarioErrorKind::Invalid) }
+    pub(super) fn new(offset: Option<usize>, message: String) -> Self {
+        Self { offset, message, kind: Box::new(ScenarioErrorKind::Invalid) }
     }
 
     fn with_kind(mut self, kind: ScenarioErrorKind) -> Self {
@@ -49,7 +49,7 @@ pub struct Value<'a> {
     pub(super) name: &'a str,
     pub(super) names: &'a Names,
     /// The keys of this table that an enclosing type reads.
-    pub(super) outer: &'a [&'a str],
+    pub(super) outer_keys: &'a [&'a str],
 }
 
 impl<'a> Value<'a> {
@@ -90,27 +90,28 @@ impl<'a> Value<'a> {
         self.get(key).unwrap_or(self).unprefixed_error(message)
     }
 
-    pub(super) fn expected(self, what: &str) -> Error {
-        self.error(&format!("expected {what}, found {}", self.toml().type_str()))
+    pub(super) fn expected(self, description: &str) -> Error {
+        self.error(&format!("expected {description}, found {}", self.toml().type_str()))
             .with_kind(ScenarioErrorKind::WrongType)
     }
 
     /// Adds this value's position to an error that has none.
     pub(super) fn locate(self, error: Error) -> Error {
-        match error.at {
+        match error.offset {
             Some(_) => error,
             None if self.toml().is_table() => self.shape_error(&format!("{} {error}", self.name)),
             None => self.error(&error.message),
         }
     }
 
-    /// Checks that this value is a table with no keys other than `keys` and those in `outer`.
+    /// Checks that this value is a table with no keys other than `keys` and those in `outer_keys`.
     pub fn table(self, name: &'a str, keys: &[&str]) -> Result<Self> {
-        let known: Vec<&str> = self.outer.iter().chain(keys).copied().filter(|key| *key != super::INLINE).collect();
-        match self.entries()?.iter().find(|entry| !known.contains(&entry.name)) {
+        let known_names: Vec<&str> =
+            self.outer_keys.iter().chain(keys).copied().filter(|key| *key != super::INLINE_FIELD).collect();
+        match self.entries()?.iter().find(|entry| !known_names.contains(&entry.name)) {
             Some(entry) => {
-                let kind = ScenarioErrorKind::unknown_name(entry.name, &known);
-                let message = format!("{} (in {name})", unknown_key(entry.name, known));
+                let kind = ScenarioErrorKind::unknown_name(entry.name, &known_names);
+                let message = format!("{} (in {name})", unknown_key(entry.name, known_names));
                 Err(self.error_at(entry.name, &message).with_kind(kind))
             }
             None => Ok(Self { name, ..self }),
@@ -150,7 +151,7 @@ impl<'a> Value<'a> {
     /// The value of `key`, if this is a table that has it.
     pub fn get(self, key: &str) -> Option<Self> {
         let (name, tree) = self.toml().as_table()?.get_key_value(key)?;
-        Some(Self { tree, name: name.get_ref(), outer: &[], ..self })
+        Some(Self { tree, name: name.get_ref(), outer_keys: &[], ..self })
     }
 
     /// The value of `key`, or an error if it is missing.
@@ -159,7 +160,7 @@ impl<'a> Value<'a> {
     }
 
     /// Returns the values of those `keys` that are present in the table.
-    pub(super) fn present(self, keys: &[&str]) -> Vec<Self> {
+    pub(super) fn present_values(self, keys: &[&str]) -> Vec<Self> {
         keys.iter().filter_map(|key| self.get(key)).collect()
     }
 
@@ -178,14 +179,14 @@ impl<'a> Value<'a> {
         parse(self.text()?).map_err(|error| self.wrap(error.into()))
     }
 
-    /// Returns the index of this string in `known`, or an error if it is not listed.
-    pub fn one_of(self, what: &str, known: Vec<&str>) -> Result<usize> {
+    /// Returns the index of this string in `known_names`, or an error if it is not listed.
+    pub fn one_of(self, description: &str, known_names: Vec<&str>) -> Result<usize> {
         let word = self.text()?;
-        if let Some(position) = known.iter().position(|name| *name == word) {
+        if let Some(position) = known_names.iter().position(|name| *name == word) {
             return Ok(position);
         }
-        let error = ScenarioError::unknown_name(what, word, &known);
-        Err(if what == self.name { self.wrap_unprefixed(error) } else { self.wrap(error) })
+        let error = ScenarioError::unknown_name(description, word, &known_names);
+        Err(if description == self.name { self.wrap_unprefixed(error) } else { self.wrap(error) })
     }
 
     /// Reads a boolean.
@@ -195,7 +196,7 @@ impl<'a> Value<'a> {
             .ok_or_else(|| self.expected("true or false").with_kind(ScenarioErrorKind::ExpectedBoolean))
     }
 
-    pub(super) fn only_true(self) -> Result<()> {
+    pub(super) fn require_true(self) -> Result<()> {
         if self.flag()? { Ok(()) } else { Err(self.error("only true is allowed here; omit the line instead")) }
     }
 
@@ -250,7 +251,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    pub(super) fn chance(self) -> Result<u32> {
+    pub(super) fn probability_ppm(self) -> Result<u32> {
         let ppm = self.ppm()?;
         if ppm > CERTAINTY_PPM {
             return Err(self.error("a probability must be at most 1"));

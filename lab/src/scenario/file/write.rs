@@ -6,9 +6,9 @@
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::command;
-use super::ser::{entries, line, list, quote, table};
-use super::setup::{DEFAULT_THINK, ENDLESS};
-use super::steps::ANY;
+use super::ser::{inline_table, quote, strip_braces, to_inline_toml, toml_list};
+use super::setup::{DEFAULT_THINK_TIME, ENDLESS};
+use super::steps::ANY_KIND;
 use crate::protocols::{ProtocolName, SettingField, Settings};
 use crate::scenario::sentence::wait_text;
 use crate::scenario::units::{format_duration, format_ppm};
@@ -24,65 +24,76 @@ struct TomlWriter {
 }
 
 impl TomlWriter {
-    fn table(&mut self, name: &str) {
+    fn begin_table(&mut self, name: &str) {
         self.header = format!("\n[{name}]\n");
     }
 
-    fn line(&mut self, line: &str) {
+    fn write_line(&mut self, line: &str) {
         self.text.push_str(&core::mem::take(&mut self.header));
         self.text.push_str(line);
         self.text.push('\n');
     }
 
     /// Writes a key, unless `value` is empty.
-    fn put(&mut self, key: &str, value: String) {
-        self.put_if(!value.is_empty(), key, value);
+    fn write_key(&mut self, key: &str, value: String) {
+        self.write_key_if(!value.is_empty(), key, value);
     }
 
-    fn put_if(&mut self, condition: bool, key: &str, value: String) {
+    fn write_key_if(&mut self, condition: bool, key: &str, value: String) {
         if condition {
-            self.line(&format!("{key} = {value}"));
+            self.write_line(&format!("{key} = {value}"));
         }
     }
 
-    fn head(&mut self, scenario: &Scenario) {
+    fn write_top_level_keys(&mut self, scenario: &Scenario) {
         let default = Scenario::new(scenario.protocol, 1, 1);
-        self.put("name", quote(&scenario.name));
-        self.put_if(!scenario.about.is_empty(), "about", quote(&scenario.about));
-        self.put("protocol", quote(scenario.protocol.name()));
-        self.put_if(scenario.signer != default.signer, "signer", quote(scenario.signer.name()));
-        self.put("nodes", count_or_names(&scenario.nodes));
-        self.put_if(scenario.voters != scenario.nodes, "voters", count_or_names(&scenario.voters));
-        self.put_if(!scenario.zones.is_empty(), "zones", zones(&scenario.zones));
-        self.put("seed", line(&scenario.seed));
-        self.put("until", span(TimeDelta(scenario.until.0)));
-        self.put_if(scenario.disk != default.disk, "disk", range(scenario.disk));
-        self.put_if(scenario.machine.kind != default.machine.kind, "machine", quote(scenario.machine.kind.name()));
-        self.put("session_timeout", scenario.machine.session_timeout.map(span).unwrap_or_default());
-        self.put_if(scenario.machine.open_sessions.is_some(), "open_sessions", line(&true));
-        self.put_if(scenario.machine.change_history, "change_history", line(&true));
-        self.put("apply_latency", scenario.machine.apply_latency.map(range).unwrap_or_default());
-        self.put("max_backlog_bytes", scenario.machine.max_backlog_bytes.as_ref().map(line).unwrap_or_default());
+        self.write_key("name", quote(&scenario.name));
+        self.write_key_if(!scenario.about.is_empty(), "about", quote(&scenario.about));
+        self.write_key("protocol", quote(scenario.protocol.name()));
+        self.write_key_if(scenario.signer != default.signer, "signer", quote(scenario.signer.name()));
+        self.write_key("nodes", node_count_or_list(&scenario.nodes));
+        self.write_key_if(scenario.voters != scenario.nodes, "voters", node_count_or_list(&scenario.voters));
+        self.write_key_if(!scenario.zones.is_empty(), "zones", zones_toml(&scenario.zones));
+        self.write_key("seed", to_inline_toml(&scenario.seed));
+        self.write_key("until", duration_toml(TimeDelta(scenario.until.0)));
+        self.write_key_if(scenario.disk != default.disk, "disk", range_toml(scenario.disk));
+
+        self.write_key_if(
+            scenario.machine.kind != default.machine.kind,
+            "machine",
+            quote(scenario.machine.kind.name()),
+        );
+        self.write_key("session_timeout", scenario.machine.session_timeout.map(duration_toml).unwrap_or_default());
+        self.write_key_if(scenario.machine.open_sessions.is_some(), "open_sessions", "true".into());
+        self.write_key_if(scenario.machine.change_history, "change_history", "true".into());
+        self.write_key("apply_latency", scenario.machine.apply_latency.map(range_toml).unwrap_or_default());
+        self.write_key(
+            "max_backlog_bytes",
+            scenario.machine.max_backlog_bytes.as_ref().map(to_inline_toml).unwrap_or_default(),
+        );
     }
 
-    fn network(&mut self, network: &Network) {
+    fn write_network(&mut self, network: &Network) {
         let pair = |ZoneLatency { zones: (first, second), latency }: &ZoneLatency| {
-            format!("{{ zones = [{}, {}], latency = {} }}", first + 1, second + 1, range(*latency))
+            format!("{{ zones = [{}, {}], latency = {} }}", first + 1, second + 1, range_toml(*latency))
         };
-        self.table("network");
-        self.put_if(network.latency != Network::default().latency, "latency", range(network.latency));
-        self.put_if(!network.between.is_empty(), "between", list(network.between.iter().map(pair)));
-        self.put_if(network.drop_ppm > 0, "drop", format_ppm(network.drop_ppm));
-        self.put_if(network.duplicate_ppm > 0, "duplicate", format_ppm(network.duplicate_ppm));
-        self.put("bandwidth", network.bandwidth.map(|bandwidth| line(&bandwidth.get())).unwrap_or_default());
+        self.begin_table("network");
+        self.write_key_if(network.latency != Network::default().latency, "latency", range_toml(network.latency));
+        self.write_key_if(!network.between.is_empty(), "between", toml_list(network.between.iter().map(pair)));
+        self.write_key_if(network.drop_ppm > 0, "drop", format_ppm(network.drop_ppm));
+        self.write_key_if(network.duplicate_ppm > 0, "duplicate", format_ppm(network.duplicate_ppm));
+        self.write_key(
+            "bandwidth",
+            network.bandwidth.map(|bandwidth| to_inline_toml(&bandwidth.get())).unwrap_or_default(),
+        );
     }
 
     /// Writes the settings that differ from `base`.
-    fn settings(&mut self, protocol: ProtocolName, mut settings: Settings, mut base: Settings) {
+    fn write_settings(&mut self, protocol: ProtocolName, mut settings: Settings, mut base: Settings) {
         let settings = settings.of_mut(protocol);
         let base = base.of_mut(protocol);
         if let Some(profile) = settings.profile().filter(|profile| Some(*profile) != base.profile()) {
-            self.put("profile", quote(profile.name()));
+            self.write_key("profile", quote(profile.name()));
             base.set_profile(profile);
         }
         for (setting, base_setting) in settings.fields().into_iter().zip(base.fields()) {
@@ -93,124 +104,141 @@ impl TomlWriter {
             let value = match field {
                 SettingField::Count(count) => count.to_string(),
                 SettingField::Flag(flag) => flag.to_string(),
-                SettingField::Duration(duration) => span(*duration),
-                SettingField::Range(low, high) => range((*low, *high)),
+                SettingField::Duration(duration) => duration_toml(*duration),
+                SettingField::Range(low, high) => range_toml((*low, *high)),
                 SettingField::Chance(ppm) => format_ppm(*ppm),
-                SettingField::Zones(lists) => zones(lists),
+                SettingField::Zones(lists) => zones_toml(lists),
             };
-            self.put(key, value);
+            self.write_key(key, value);
         }
     }
 
-    fn single_nodes(&mut self, scenario: &Scenario) {
-        self.table("logs");
-        for setup in &scenario.own {
-            let terms: Vec<String> = setup.log.iter().map(line).collect();
-            self.put_if(!terms.is_empty(), &setup.node.to_string(), quote(&terms.join(" ")));
+    fn write_node_overrides(&mut self, scenario: &Scenario) {
+        self.begin_table("logs");
+        for setup in &scenario.node_overrides {
+            let terms: Vec<String> = setup.log.iter().map(to_inline_toml).collect();
+            self.write_key_if(!terms.is_empty(), &setup.node.to_string(), quote(&terms.join(" ")));
         }
-        self.put_if(scenario.committed.0 > 0, "committed", line(&scenario.committed));
-        for setup in &scenario.own {
-            self.table(&format!("node.{}", setup.node));
-            self.put("disk", setup.disk.map(range).unwrap_or_default());
-            self.put("low_space", setup.low_space.map(range).unwrap_or_default());
-            self.put_if(setup.skew > TimeDelta(0), "skew", span(setup.skew));
-            self.put_if(setup.rate_ppm != TRUE_RATE_PPM, "drift", format_ppm(setup.rate_ppm));
-            self.put("term", line(&setup.term));
-            self.put("voted_for", line(&setup.voted_for.map(Selector::Node)));
+        self.write_key_if(scenario.committed.0 > 0, "committed", to_inline_toml(&scenario.committed));
+
+        for setup in &scenario.node_overrides {
+            self.begin_table(&format!("node.{}", setup.node));
+            self.write_key("disk", setup.disk.map(range_toml).unwrap_or_default());
+            self.write_key("low_space", setup.low_space.map(range_toml).unwrap_or_default());
+            self.write_key_if(setup.skew > TimeDelta(0), "skew", duration_toml(setup.skew));
+            self.write_key_if(setup.rate_ppm != TRUE_RATE_PPM, "drift", format_ppm(setup.rate_ppm));
+            self.write_key("term", to_inline_toml(&setup.term));
+            self.write_key("voted_for", to_inline_toml(&setup.voted_for.map(Selector::Node)));
             if let Some(settings) = &setup.settings {
-                self.settings(scenario.protocol, settings.clone(), scenario.settings.clone());
+                self.write_settings(scenario.protocol, settings.clone(), scenario.settings.clone());
             }
             let initial_settings = setup.settings.as_ref().unwrap_or(&scenario.settings);
             for settings in &setup.restarts {
                 // A restart without overrides still needs its header.
-                self.line(&format!("\n[[node.{}.restart]]", setup.node));
-                self.settings(scenario.protocol, settings.clone(), initial_settings.clone());
+                self.write_line(&format!("\n[[node.{}.restart]]", setup.node));
+                self.write_settings(scenario.protocol, settings.clone(), initial_settings.clone());
             }
         }
     }
 
-    fn client(&mut self, client: &ClientSetup) {
+    fn write_client(&mut self, client: &ClientSetup) {
         let default = ClientSetup::manual(client.id);
-        self.table("[client]");
-        self.put("id", quote(&client.id.to_string()));
-        self.put_if(client.driver, "driver", line(&true));
-        self.put_if(client.one_off, "one_off", line(&true));
+        self.begin_table("[client]");
+        self.write_key("id", quote(&client.id.to_string()));
+        self.write_key_if(client.driver, "driver", "true".into());
+        self.write_key_if(client.one_off, "one_off", "true".into());
         if let Some(workload) = client.workload {
-            self.put("operations", if workload.endless { quote(ENDLESS) } else { line(&workload.operations) });
-            self.put_if(workload.takes_turns, "takes_turns", line(&true));
-            self.put_if(!workload.takes_turns, "keys", line(&workload.keys));
-            self.put_if(workload.value_bytes > 0, "value_bytes", line(&workload.value_bytes));
-            self.put_if(workload.large_value_bytes > 0, "large_value_bytes", line(&workload.large_value_bytes));
-            self.put_if(workload.session_operations > 0, "session_operations", line(&workload.session_operations));
-            self.put_if(workload.think != DEFAULT_THINK, "think", range(workload.think));
-            self.put("reads", line(&workload.reads));
-            self.put("ttl", workload.ttl.map(range).unwrap_or_default());
-            self.put_if(workload.swaps, "swaps", line(&true));
+            let operations = if workload.endless { quote(ENDLESS) } else { to_inline_toml(&workload.operations) };
+            self.write_key("operations", operations);
+            self.write_key_if(workload.takes_turns, "takes_turns", "true".into());
+            self.write_key_if(!workload.takes_turns, "keys", to_inline_toml(&workload.keys));
+            self.write_key_if(workload.value_bytes > 0, "value_bytes", to_inline_toml(&workload.value_bytes));
+            self.write_key_if(
+                workload.large_value_bytes > 0,
+                "large_value_bytes",
+                to_inline_toml(&workload.large_value_bytes),
+            );
+            self.write_key_if(
+                workload.session_operations > 0,
+                "session_operations",
+                to_inline_toml(&workload.session_operations),
+            );
+            self.write_key_if(workload.think != DEFAULT_THINK_TIME, "think", range_toml(workload.think));
+            self.write_key("reads", to_inline_toml(&workload.reads));
+            self.write_key("ttl", workload.ttl.map(range_toml).unwrap_or_default());
+            self.write_key_if(workload.swaps, "swaps", "true".into());
         }
-        self.put_if(client.timeout != default.timeout, "timeout", span(client.timeout));
-        self.put_if(client.pause != default.pause, "pause", span(client.pause));
-        self.put_if(client.attempts != default.attempts, "attempts", line(&client.attempts));
+
+        self.write_key_if(client.timeout != default.timeout, "timeout", duration_toml(client.timeout));
+        self.write_key_if(client.pause != default.pause, "pause", duration_toml(client.pause));
+        self.write_key_if(client.attempts != default.attempts, "attempts", to_inline_toml(&client.attempts));
         let mixed = client.workload.is_some_and(|workload| workload.mixed);
-        self.put_if(mixed, "class", quote("mixed"));
-        self.put_if(!mixed && client.class != default.class, "class", line(&client.class));
-        self.put_if(client.is_byzantine(), "byzantine", list(client.attacks.iter().map(|attack| quote(attack.name()))));
+        self.write_key_if(mixed, "class", quote("mixed"));
+        self.write_key_if(!mixed && client.class != default.class, "class", to_inline_toml(&client.class));
+        self.write_key_if(
+            client.is_byzantine(),
+            "byzantine",
+            toml_list(client.attacks.iter().map(|attack| quote(attack.name()))),
+        );
     }
 
     /// Writes a step. A waiting step omits `at` if it equals `previous_time`, the time of the previous step.
-    fn step(&mut self, step: &Step, previous_time: Time) {
-        self.table("[step]");
-        self.put_if(step.wait.is_none() || step.at != previous_time, "at", span(TimeDelta(step.at.0)));
+    fn write_step(&mut self, step: &Step, previous_time: Time) {
+        self.begin_table("[step]");
+        self.write_key_if(step.wait.is_none() || step.at != previous_time, "at", duration_toml(TimeDelta(step.at.0)));
         if let Some(wait) = &step.wait {
             if let Some(trigger) = &wait.trigger {
-                self.line(&trigger_line(trigger));
+                self.write_line(&trigger_line(trigger));
             }
-            self.put("within", wait.within.map(span).unwrap_or_default());
-            self.put_if(wait.delay > TimeDelta(0), "delay", span(wait.delay));
+            self.write_key("within", wait.within.map(duration_toml).unwrap_or_default());
+            self.write_key_if(wait.delay > TimeDelta(0), "delay", duration_toml(wait.delay));
         }
-        self.put("after", line(&step.after));
-        let bind: Vec<_> = step.bind.iter().map(|(name, to)| format!("{} = {}", quote(name), line(to))).collect();
-        self.put_if(!bind.is_empty(), "bind", table(&bind));
-        if let Some(body) = body(step) {
-            self.line(&body);
+        self.write_key("after", to_inline_toml(&step.after));
+        let bind: Vec<_> =
+            step.bind.iter().map(|(name, target)| format!("{} = {}", quote(name), to_inline_toml(target))).collect();
+        self.write_key_if(!bind.is_empty(), "bind", inline_table(&bind));
+        if let Some(body) = action_line(step) {
+            self.write_line(&body);
         }
     }
 
-    fn expect(&mut self, expect: &Expect) {
-        self.table("[expect]");
+    fn write_expectation(&mut self, expect: &Expect) {
+        self.begin_table("[expect]");
         match expect.when {
-            When::At(time) => self.put("at", span(TimeDelta(time.0))),
-            When::By(time) => self.put("by", span(TimeDelta(time.0))),
-            When::Always => self.line("always = true"),
+            When::At(time) => self.write_key("at", duration_toml(TimeDelta(time.0))),
+            When::By(time) => self.write_key("by", duration_toml(TimeDelta(time.0))),
+            When::Always => self.write_line("always = true"),
         }
-        for fact in facts(&expect.facts) {
-            self.line(&fact);
+        for fact in fact_lines(&expect.facts) {
+            self.write_line(&fact);
         }
     }
 }
 
-pub(crate) fn scenario(scenario: &Scenario) -> String {
-    let mut file = TomlWriter::default();
-    file.head(scenario);
-    file.network(&scenario.network);
-    file.table("protocol-config");
-    file.settings(scenario.protocol, scenario.settings.clone(), Settings::default());
-    file.single_nodes(scenario);
-    file.table("rules");
+pub(crate) fn scenario_to_toml(scenario: &Scenario) -> String {
+    let mut writer = TomlWriter::default();
+    writer.write_top_level_keys(scenario);
+    writer.write_network(&scenario.network);
+    writer.begin_table("protocol-config");
+    writer.write_settings(scenario.protocol, scenario.settings.clone(), Settings::default());
+    writer.write_node_overrides(scenario);
+    writer.begin_table("rules");
     for rule in &scenario.rules_off {
-        file.put(&quote(rule.name()), "false".into());
+        writer.write_key(&quote(rule.name()), "false".into());
     }
     for client in &scenario.clients {
-        file.client(client);
+        writer.write_client(client);
     }
+
     let mut previous_time = Time(0);
     for step in &scenario.steps {
-        file.step(step, previous_time);
+        writer.write_step(step, previous_time);
         previous_time = step.at;
     }
     for expect in &scenario.expect {
-        file.expect(expect);
+        writer.write_expectation(expect);
     }
-    file.text
+    writer.text
 }
 
 /// An expectation in one line, for reports.
@@ -220,7 +248,7 @@ pub(crate) fn expect_text(expect: &Expect) -> String {
         When::By(time) => format!("by {}", format_duration(TimeDelta(time.0))),
         When::Always => "always".into(),
     };
-    format!("{when}: {}", facts(&expect.facts).join(", "))
+    format!("{when}: {}", fact_lines(&expect.facts).join(", "))
 }
 
 /// A step in one line, for reports.
@@ -236,7 +264,7 @@ pub(crate) fn step_text(step: &Step) -> String {
 }
 
 pub(crate) fn action_text(step: &Step) -> Option<String> {
-    match body(step) {
+    match action_line(step) {
         Some(body) => Some(body),
         None if step.bind.is_empty() => None,
         None => Some("bind".into()),
@@ -244,39 +272,39 @@ pub(crate) fn action_text(step: &Step) -> Option<String> {
 }
 
 /// The step's command, or else its expectations.
-fn body(step: &Step) -> Option<String> {
+fn action_line(step: &Step) -> Option<String> {
     match &step.command {
-        Some(step_command) => Some(command::write(step_command)),
+        Some(step_command) => Some(command::write_command(step_command)),
         None if step.expect.is_empty() => None,
-        None => Some(format!("expect = {}", table(&facts(&step.expect)))),
+        None => Some(format!("expect = {}", inline_table(&fact_lines(&step.expect)))),
     }
 }
 
-fn facts(facts: &[Fact]) -> Vec<String> {
-    facts.iter().map(|fact| entries(&line(fact)).into()).collect()
+fn fact_lines(facts: &[Fact]) -> Vec<String> {
+    facts.iter().map(|fact| strip_braces(&to_inline_toml(fact)).into()).collect()
 }
 
 fn trigger_line(trigger: &Trigger) -> String {
     match trigger {
-        Trigger::Facts(conditions) => match phrase(conditions) {
+        Trigger::Facts(conditions) => match facts_as_phrase(conditions) {
             Some(phrase) => format!("when = {}", quote(&phrase)),
-            None => format!("when = {}", table(&facts(conditions))),
+            None => format!("when = {}", inline_table(&fact_lines(conditions))),
         },
         Trigger::Message { arrives, pattern } => {
             let event = if *arrives { "arrived" } else { "sent" };
-            let mut parts = vec![format!("{event} = {}", quote(pattern.kind.as_deref().unwrap_or(ANY)))];
+            let mut parts = vec![format!("{event} = {}", quote(pattern.kind.as_deref().unwrap_or(ANY_KIND)))];
             for (key, ends) in [("from", &pattern.from), ("to", &pattern.to)] {
                 if !ends.is_empty() {
-                    parts.push(format!("{key} = {}", line(ends)));
+                    parts.push(format!("{key} = {}", to_inline_toml(ends)));
                 }
             }
-            format!("after = {}", table(&parts))
+            format!("after = {}", inline_table(&parts))
         }
     }
 }
 
 /// Writes facts as a short phrase, if they have such a form.
-fn phrase(facts: &[Fact]) -> Option<String> {
+fn facts_as_phrase(facts: &[Fact]) -> Option<String> {
     let single_word = |nodes: &[Selector]| match nodes {
         [node] => Some(node.to_string()).filter(|name| !name.contains(char::is_whitespace)),
         _ => None,
@@ -293,23 +321,23 @@ fn phrase(facts: &[Fact]) -> Option<String> {
     })
 }
 
-fn count_or_names(nodes: &[NodeId]) -> String {
+fn node_count_or_list(nodes: &[NodeId]) -> String {
     let is_consecutive = nodes.iter().zip(1u32..).all(|(node, number)| node.0 == number);
-    if is_consecutive { nodes.len().to_string() } else { names(nodes) }
+    if is_consecutive { nodes.len().to_string() } else { node_list_toml(nodes) }
 }
 
-fn names(nodes: &[NodeId]) -> String {
-    list(nodes.iter().map(|node| quote(&node.to_string())))
+fn node_list_toml(nodes: &[NodeId]) -> String {
+    toml_list(nodes.iter().map(|node| quote(&node.to_string())))
 }
 
-fn zones(zones: &[Vec<NodeId>]) -> String {
-    list(zones.iter().map(|zone| names(zone)))
+fn zones_toml(zones: &[Vec<NodeId>]) -> String {
+    toml_list(zones.iter().map(|zone| node_list_toml(zone)))
 }
 
-pub(super) fn range((low, high): (TimeDelta, TimeDelta)) -> String {
-    format!("[{}, {}]", span(low), span(high))
+pub(super) fn range_toml((low, high): (TimeDelta, TimeDelta)) -> String {
+    format!("[{}, {}]", duration_toml(low), duration_toml(high))
 }
 
-pub(super) fn span(span: TimeDelta) -> String {
-    quote(&format_duration(span))
+pub(super) fn duration_toml(duration: TimeDelta) -> String {
+    quote(&format_duration(duration))
 }

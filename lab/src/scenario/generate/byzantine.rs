@@ -33,7 +33,10 @@ pub(super) fn add_client(scenario: &mut Scenario, plan: &FaultPlan, seed: u64) {
     if plan.byzantine != ByzantineCount::UpToFaulty || !plan.attacks.is_empty() || rng.below(3) > 0 {
         return;
     }
-    let Some((first, last)) = scenario.clients.first().zip(scenario.clients.last()) else { return };
+    let Some(first) = scenario.clients.first() else { return };
+    let Some(last) = scenario.clients.last() else { return };
+
+    // The client has one attack for certain, and each other one with a probability of 1/4.
     let required_attack = pick(&mut rng, &ClientAttack::ALL).copied();
     let attacks =
         ClientAttack::ALL.into_iter().filter(|attack| Some(*attack) == required_attack || rng.below(4) == 0).collect();
@@ -54,29 +57,31 @@ pub(super) fn generate(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_f
         }
         ByzantineCount::Exactly(count) => u64::from(count),
     };
-    let mut pool = scenario.voters.clone();
-    let mut chosen: Vec<NodeId> = Vec::new();
+
+    let mut candidates = scenario.voters.clone();
+    let mut attackers: Vec<NodeId> = Vec::new();
     if count > tolerated
         && let Some(primary) = quorum.primary_of(Term(0))
     {
-        chosen.push(primary);
-        pool.retain(|node| !chosen.contains(node));
+        attackers.push(primary);
+        candidates.retain(|node| !attackers.contains(node));
     }
-    while (chosen.len() as u64) < count && !pool.is_empty() {
-        chosen.push(remove_random(&mut pool, &mut rng));
+    while (attackers.len() as u64) < count && !candidates.is_empty() {
+        attackers.push(remove_random(&mut candidates, &mut rng));
     }
     if count > tolerated {
-        pool.retain(|node| !chosen.contains(node));
-        return colluding_twins(&chosen, &pool);
+        candidates.retain(|node| !attackers.contains(node));
+        return colluding_twins(&attackers, &candidates);
     }
-    let collude = rng.below(2) == 0;
-    let groups: Vec<&[NodeId]> = if collude { vec![&chosen] } else { chosen.chunks(1).collect() };
+
+    let is_colluding = rng.below(2) == 0;
+    let groups: Vec<&[NodeId]> = if is_colluding { vec![&attackers] } else { attackers.chunks(1).collect() };
     let mut steps = Vec::new();
     for group in groups.into_iter().filter(|group| !group.is_empty()) {
         let at = if rng.below(2) == 0 { Time(0) } else { Time(rng.below(fault_free_at.0 / 2)) };
         let attacks = if plan.attacks.is_empty() { draw_attacks(scenario, &mut rng) } else { plan.attacks.clone() };
-        let attacks = attacks.into_iter().map(|attack| with_delay(scenario, attack, &mut rng)).collect();
-        steps.push(step(at, group, attacks));
+        let attacks = attacks.into_iter().map(|attack| attack_text_with_delay(scenario, attack, &mut rng)).collect();
+        steps.push(byzantine_step(at, group, attacks));
     }
     steps
 }
@@ -88,7 +93,7 @@ fn remove_random<T>(items: &mut Vec<T>, rng: &mut Rng) -> T {
 }
 
 /// The nodes that these generated steps turn Byzantine.
-pub(super) fn nodes(steps: &[Step]) -> Vec<NodeId> {
+pub(super) fn byzantine_nodes(steps: &[Step]) -> Vec<NodeId> {
     let mut byzantine = Vec::new();
     for step in steps {
         let Some(StepCommand::Byzantine { nodes, .. }) = &step.command else { continue };
@@ -122,17 +127,17 @@ fn colluding_twins(byzantine: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
 
 fn draw_attacks(scenario: &Scenario, rng: &mut Rng) -> Vec<Attack> {
     let mut available: Vec<Attack> = Attack::of(scenario.protocol).collect();
-    let mut drawn = Vec::new();
+    let mut attacks = Vec::new();
     for _ in 0..1 + rng.below(MAX_ATTACKS) {
         if !available.is_empty() {
-            drawn.push(remove_random(&mut available, rng));
+            attacks.push(remove_random(&mut available, rng));
         }
     }
-    drawn
+    attacks
 }
 
 /// Writes an attack as in a scenario, with a random delay if it takes one.
-fn with_delay(scenario: &Scenario, attack: Attack, rng: &mut Rng) -> String {
+fn attack_text_with_delay(scenario: &Scenario, attack: Attack, rng: &mut Rng) -> String {
     if !attack.takes_delay() {
         return attack.name().into();
     }
@@ -145,7 +150,7 @@ fn with_delay(scenario: &Scenario, attack: Attack, rng: &mut Rng) -> String {
     format!("{} {}", attack.name(), format_duration(TimeDelta(first_timeout.0 * percent / 100)))
 }
 
-fn step(at: Time, nodes: &[NodeId], attacks: Vec<String>) -> Step {
+fn byzantine_step(at: Time, nodes: &[NodeId], attacks: Vec<String>) -> Step {
     let nodes = nodes.iter().copied().map(Selector::Node).collect();
     Step::new(at, StepCommand::Byzantine { nodes, attacks, against: Vec::new() })
 }

@@ -1,6 +1,6 @@
 //! Generates runs in which the load never stops.
 //!
-//! Each run has one lasting condition ([`Shape`]). Its timeouts and its bandwidth allow a correct cluster to make
+//! Each run has one lasting condition ([`Adversity`]). Its timeouts and its bandwidth allow a correct cluster to make
 //! progress, so that the checks of `check::progress` apply, and it lasts until they can fail.
 
 use std::num::NonZeroU32;
@@ -38,23 +38,26 @@ const FILL_OPERATIONS: u32 = 30;
 /// The number of keys from which those clients choose.
 const FILL_KEYS: u32 = 100_000;
 
-/// A narrow link carries this many of their values in a second. So the state takes about two seconds.
+/// A narrow link carries this many of those clients' values per second, so a state transfer takes about two seconds.
 const VALUES_PER_SECOND: u32 = 128;
 
 /// The time that those clients need, and at which the absent replica returns.
 const FILL_TIME: TimeDelta = TimeDelta::from_secs(15);
+
+/// A view that fails for a short timeout, and the request after it, take fewer hops than this.
+const HOPS_PER_FAILED_VIEW: u64 = 12;
 
 /// The longest run that a scenario file allows.
 const LONGEST_RUN: Time = Time(3_600_000_000);
 
 /// The lasting condition of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Shape {
+enum Adversity {
     /// A replica misses the writes that build a large state. Its transfer outlasts several snapshot intervals.
     CatchUp,
     /// A request takes longer than a Byzantine protocol's first timeout, because of the links.
     SlowLinks,
-    /// The same because of the disks.
+    /// A request takes longer than that timeout because of the disks.
     SlowDisks,
     /// The leader's disk is slow, but stays below the timeout.
     SlowLeader,
@@ -64,19 +67,19 @@ enum Shape {
     Attacked,
 }
 
-impl Shape {
-    /// Consecutive seeds take the shapes in turn.
-    fn of(seed: u64, plan: &FaultPlan) -> Self {
-        let shapes: &[Self] = match plan.byzantine {
+impl Adversity {
+    /// Consecutive seeds take the adversities in turn.
+    fn for_seed(seed: u64, plan: &FaultPlan) -> Self {
+        let adversities: &[Self] = match plan.byzantine {
             ByzantineCount::None => {
                 &[Self::CatchUp, Self::SlowLinks, Self::SlowDisks, Self::SlowLeader, Self::DeadNode]
             }
             _ => &[Self::CatchUp, Self::SlowLinks, Self::SlowDisks, Self::Attacked],
         };
-        shapes[(seed % shapes.len() as u64) as usize]
+        adversities[(seed % adversities.len() as u64) as usize]
     }
 
-    fn about(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
             Self::CatchUp => "A replica returns to a busy cluster with a large state and narrow links.",
             Self::SlowLinks => "All links are slow, and the load never stops.",
@@ -90,69 +93,74 @@ impl Shape {
 
 /// Completes a scenario that has only its protocol, nodes, seed, rules and minimum length.
 pub(super) fn generate(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
-    let shape = Shape::of(scenario.seed, plan);
+    let adversity = Adversity::for_seed(scenario.seed, plan);
     let mut rng = Rng::new(scenario.seed, RNG_STREAM);
-    scenario.about = shape.about().into();
+    scenario.about = adversity.description().into();
     if scenario.protocol.signs() {
         scenario.signer = plan.signer;
     }
 
-    let think = set_hardware(&mut scenario, shape, &mut rng);
-    let endless = |id| ClientSetup {
-        workload: Some(Workload::endless(2, (think, TimeDelta(think.0 * 5 / 4)))),
+    let think_time = set_hardware(&mut scenario, adversity, &mut rng);
+    let endless_client = |id| ClientSetup {
+        workload: Some(Workload::endless(2, (think_time, TimeDelta(think_time.0 * 5 / 4)))),
         ..ClientSetup::manual(ClientId(id))
     };
-    scenario.clients = vec![endless(1), endless(2)];
+    scenario.clients = vec![endless_client(1), endless_client(2)];
     let seed = scenario.seed;
     byzantine::add_client(&mut scenario, plan, seed);
 
-    let slow_disk = match (shape, scenario.protocol.signs()) {
+    let slow_disk_latency = match (adversity, scenario.protocol.signs()) {
         // A request must take longer than the check of latency allows, and less than the first timeout of 2 s.
-        (Shape::SlowLeader, true) => {
+        (Adversity::SlowLeader, true) => {
             let hops = scenario.settings.of(scenario.protocol).request_hops(voter_count(&scenario));
             random_millis(&mut rng, 4_000 / hops, 4_400 / hops)
         }
-        (Shape::SlowLeader, false) => random_millis(&mut rng, 30, 80),
+        (Adversity::SlowLeader, false) => random_millis(&mut rng, 30, 80),
         _ => scenario.disk.1,
     };
-    let timeout = set_timeouts(&mut scenario, shape, slow_disk, &mut rng);
-    let steady_at = add_faults(&mut scenario, shape, slow_disk, timeout, &mut rng);
-    let attackers = add_attackers(&mut scenario, plan, shape, steady_at, &mut rng);
-    let duration = steady_duration(&scenario, shape, slow_disk, attackers);
+    let timeout = set_timeouts(&mut scenario, adversity, slow_disk_latency, &mut rng);
+    let steady_at = add_faults(&mut scenario, adversity, slow_disk_latency, timeout, &mut rng);
+    let attacker_count = add_attackers(&mut scenario, plan, adversity, steady_at, &mut rng);
+    let duration = steady_duration(&scenario, adversity, slow_disk_latency, attacker_count);
     scenario.until = scenario.until.max(steady_at + duration).min(LONGEST_RUN);
-    if shape == Shape::CatchUp {
+    if adversity == Adversity::CatchUp {
         add_filling_clients(&mut scenario);
     }
     scenario
 }
 
 /// Sets the links and the disks. Returns a pause between operations that suits them.
-fn set_hardware(scenario: &mut Scenario, shape: Shape, rng: &mut Rng) -> TimeDelta {
+fn set_hardware(scenario: &mut Scenario, adversity: Adversity, rng: &mut Rng) -> TimeDelta {
     let with_jitter = |longest: TimeDelta| (TimeDelta(longest.0 * 3 / 4), longest);
     scenario.network.latency = with_jitter(TimeDelta::from_millis(5));
     scenario.disk = with_jitter(TimeDelta::from_millis(1));
-    match shape {
-        Shape::CatchUp => {
+    match adversity {
+        Adversity::CatchUp => {
             let quorum = Conditions::quorum(scenario.protocol, voter_count(scenario));
             scenario.network.latency = with_jitter(random_millis(rng, 5, 20));
             let shares = if scenario.protocol.signs() { quorum } else { 1 };
             scenario.network.bandwidth = NonZeroU32::new(NARROW_BANDWIDTH * shares);
             TimeDelta::from_millis(100)
         }
-        Shape::SlowLinks => {
+        Adversity::SlowLinks => {
             scenario.network.latency = with_jitter(random_millis(rng, 100, 1_200));
             scenario.network.latency.1
         }
-        Shape::SlowDisks => {
+        Adversity::SlowDisks => {
             scenario.disk = with_jitter(random_millis(rng, 50, 600));
             scenario.disk.1
         }
-        Shape::SlowLeader | Shape::DeadNode | Shape::Attacked => TimeDelta::from_millis(200),
+        Adversity::SlowLeader | Adversity::DeadNode | Adversity::Attacked => TimeDelta::from_millis(200),
     }
 }
 
 /// Scales the timeouts of nodes and clients to the slowest hop. Returns the longest timeout.
-fn set_timeouts(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, rng: &mut Rng) -> TimeDelta {
+fn set_timeouts(
+    scenario: &mut Scenario,
+    adversity: Adversity,
+    slow_disk_latency: TimeDelta,
+    rng: &mut Rng,
+) -> TimeDelta {
     let mut settings = SustainedSettings {
         timeout: (TimeDelta::from_secs(2), TimeDelta::from_secs(4)),
         retry: TimeDelta::from_millis(100),
@@ -161,28 +169,29 @@ fn set_timeouts(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, rng
     };
     // A hop depends on the chunk size.
     apply_settings(scenario, settings);
-    let hop = conditions(scenario, slow_disk, 0).slowest_hop().0;
-    let hops = |count: u64| TimeDelta(count * hop);
+    let hop_us = steady_conditions(scenario, slow_disk_latency, 0).slowest_hop().0;
+    let hops = |count: u64| TimeDelta(count * hop_us);
+
     let mut client_timeout = TimeDelta::from_millis(500);
-    match shape {
+    match adversity {
         _ if !scenario.protocol.signs() => {
             let shortest = hops(8).max(TimeDelta::from_millis(150));
             settings.timeout = (shortest, TimeDelta(2 * shortest.0));
             settings.retry = TimeDelta(shortest.0 / 3);
             client_timeout = client_timeout.max(shortest);
         }
-        Shape::CatchUp => {
+        Adversity::CatchUp => {
             settings.timeout = (hops(6), hops(16));
             settings.retry = hops(3);
         }
-        Shape::SlowLinks | Shape::SlowDisks => {
-            let first = TimeDelta(hop * (2 + rng.below(3)) / 3);
+        Adversity::SlowLinks | Adversity::SlowDisks => {
+            let first = TimeDelta(hop_us * (2 + rng.below(3)) / 3);
             settings.timeout = (first, hops(16));
-            settings.retry = TimeDelta(hop / 2);
+            settings.retry = TimeDelta(hop_us / 2);
             client_timeout = hops(1 + rng.below(2));
         }
-        Shape::Attacked => settings.timeout = (TimeDelta::from_millis(400), TimeDelta::from_millis(1_600)),
-        Shape::SlowLeader | Shape::DeadNode => {}
+        Adversity::Attacked => settings.timeout = (TimeDelta::from_millis(400), TimeDelta::from_millis(1_600)),
+        Adversity::SlowLeader | Adversity::DeadNode => {}
     }
     apply_settings(scenario, settings);
     for client in &mut scenario.clients {
@@ -192,38 +201,51 @@ fn set_timeouts(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, rng
 }
 
 fn apply_settings(scenario: &mut Scenario, settings: SustainedSettings) {
-    let mut all = Settings::default();
-    all.for_each(|protocol_settings| protocol_settings.sustain(settings));
-    scenario.settings = all.only(scenario.protocol);
+    let mut all_settings = Settings::default();
+    all_settings.for_each(|protocol_settings| protocol_settings.sustain(settings));
+    scenario.settings = all_settings.only(scenario.protocol);
 }
 
-/// Adds the shape's steps. Returns the time of the last one, or a time by which a leader is elected.
-fn add_faults(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, timeout: TimeDelta, rng: &mut Rng) -> Time {
-    let has_spare = Conditions::quorum(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
+/// Adds the adversity's steps. Returns the time of the last one, or a time by which a leader is elected.
+fn add_faults(
+    scenario: &mut Scenario,
+    adversity: Adversity,
+    slow_disk_latency: TimeDelta,
+    timeout: TimeDelta,
+    rng: &mut Rng,
+) -> Time {
+    let tolerates_absent_node = Conditions::quorum(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
     let node = pick(rng, &scenario.voters).map_or(Selector::Foremost, |node| Selector::Node(*node));
     let (leave, rejoin) = match rng.below(2) {
         0 => (StepCommand::Crash(vec![node.clone()]), StepCommand::Restart(vec![node])),
         _ => (StepCommand::Partition(Groups::Listed(vec![vec![node], vec![Selector::Rest]])), StepCommand::Heal),
     };
-    let delay = if shape == Shape::CatchUp { FILL_TIME } else { TimeDelta(2 * timeout.0) };
+    let delay = if adversity == Adversity::CatchUp { FILL_TIME } else { TimeDelta(2 * timeout.0) };
     let at = Time(0) + delay;
-    match shape {
-        Shape::CatchUp if has_spare => scenario.steps.extend([Step::new(Time(0), leave), Step::new(at, rejoin)]),
-        Shape::DeadNode if has_spare => scenario.steps.push(Step::new(at, leave)),
-        Shape::SlowLeader => {
-            let slow = StepCommand::Disk { node: vec![Selector::Foremost], latency: (slow_disk, slow_disk) };
-            scenario.steps.push(Step::new(at, slow));
+    match adversity {
+        Adversity::CatchUp if tolerates_absent_node => {
+            scenario.steps.extend([Step::new(Time(0), leave), Step::new(at, rejoin)])
         }
-        Shape::CatchUp | Shape::DeadNode | Shape::SlowLinks | Shape::SlowDisks | Shape::Attacked => {}
+        Adversity::DeadNode if tolerates_absent_node => scenario.steps.push(Step::new(at, leave)),
+        Adversity::SlowLeader => {
+            let slow_down =
+                StepCommand::Disk { node: vec![Selector::Foremost], latency: (slow_disk_latency, slow_disk_latency) };
+            scenario.steps.push(Step::new(at, slow_down));
+        }
+        Adversity::CatchUp
+        | Adversity::DeadNode
+        | Adversity::SlowLinks
+        | Adversity::SlowDisks
+        | Adversity::Attacked => {}
     }
     at
 }
 
 /// Adds the steps that make nodes Byzantine at `at`, and returns the most that may turn. Half of the runs with a state
 /// transfer have nodes that serve it slowly.
-fn add_attackers(scenario: &mut Scenario, plan: &FaultPlan, shape: Shape, at: Time, rng: &mut Rng) -> u32 {
+fn add_attackers(scenario: &mut Scenario, plan: &FaultPlan, adversity: Adversity, at: Time, rng: &mut Rng) -> u32 {
     let mut plan = plan.clone();
-    if shape == Shape::CatchUp && plan.attacks.is_empty() && rng.below(2) == 0 {
+    if adversity == Adversity::CatchUp && plan.attacks.is_empty() && rng.below(2) == 0 {
         plan.attacks = vec![Attack::SlowState];
     }
     let steps = byzantine::generate(scenario, &plan, scenario.seed, at);
@@ -232,41 +254,47 @@ fn add_attackers(scenario: &mut Scenario, plan: &FaultPlan, shape: Shape, at: Ti
     max_attackers
 }
 
-/// The length of the steady period, in which each check that the shape aims at can fail.
-fn steady_duration(scenario: &Scenario, shape: Shape, slow_disk: TimeDelta, attackers: u32) -> TimeDelta {
-    let conditions = conditions(scenario, slow_disk, attackers);
+/// The length of the steady period, in which each check that the adversity aims at can fail.
+fn steady_duration(
+    scenario: &Scenario,
+    adversity: Adversity,
+    slow_disk_latency: TimeDelta,
+    attacker_count: u32,
+) -> TimeDelta {
+    let conditions = steady_conditions(scenario, slow_disk_latency, attacker_count);
     let workload = scenario.clients.first().and_then(|client| client.workload);
     let (_, max_think) = workload.map(|workload| workload.think).unwrap_or_default();
-    let observation = match shape {
-        Shape::CatchUp => {
+    let observation_us = match adversity {
+        Adversity::CatchUp => {
             // These estimates are high, and a cluster that waits for its absent leader fills the state late.
             let entries = FILL_CLIENTS * u64::from(FILL_OPERATIONS);
             let bytes = entries * u64::from(value_bytes(scenario)) * 2 / 3;
             return TimeDelta(conditions.catch_up().of(bytes, 2 * entries, bytes).0 + FILL_TIME.0);
         }
-        // A view that fails for a short timeout, and the request after it, take less than 12 hops.
-        Shape::SlowLinks | Shape::SlowDisks => conditions.view_changes().unwrap_or(0) * 12 * conditions.slowest_hop().0,
-        Shape::SlowLeader | Shape::DeadNode | Shape::Attacked => {
+        Adversity::SlowLinks | Adversity::SlowDisks => {
+            conditions.view_changes().unwrap_or(0) * HOPS_PER_FAILED_VIEW * conditions.slowest_hop().0
+        }
+        Adversity::SlowLeader | Adversity::DeadNode | Adversity::Attacked => {
             let latency = conditions.latency().unwrap_or_default().min(TimeDelta::from_secs(2));
             (LATENCY_OPERATIONS + 5) * (latency.0 + max_think.0)
         }
     };
-    TimeDelta(conditions.response().0 + observation)
+    TimeDelta(conditions.response().0 + observation_us)
 }
 
 /// Adds clients that write large values to many keys, and then stop.
 fn add_filling_clients(scenario: &mut Scenario) {
     let Some(last) = scenario.clients.last().cloned() else { return };
-    let think = (TimeDelta::from_millis(50), TimeDelta::from_millis(150));
+    let think_time = (TimeDelta::from_millis(50), TimeDelta::from_millis(150));
     let workload =
-        Some(Workload { value_bytes: value_bytes(scenario), ..Workload::of(FILL_OPERATIONS, FILL_KEYS, think) });
+        Some(Workload { value_bytes: value_bytes(scenario), ..Workload::of(FILL_OPERATIONS, FILL_KEYS, think_time) });
     for id in (1..=FILL_CLIENTS).map(|number| ClientId(last.id.0 + number)) {
         scenario.clients.push(ClientSetup { workload, timeout: TimeDelta::from_secs(2), ..ClientSetup::manual(id) });
     }
 }
 
-/// The conditions of the steady period, if all nodes are reachable and one of them has `slow_disk`.
-fn conditions(scenario: &Scenario, slow_disk: TimeDelta, byzantine: u32) -> Conditions<'_> {
+/// The conditions of the steady period, if all nodes are reachable and one of them has `slow_disk_latency`.
+fn steady_conditions(scenario: &Scenario, slow_disk_latency: TimeDelta, byzantine: u32) -> Conditions<'_> {
     Conditions {
         protocol: scenario.protocol,
         settings: &scenario.settings,
@@ -275,7 +303,7 @@ fn conditions(scenario: &Scenario, slow_disk: TimeDelta, byzantine: u32) -> Cond
         voters: voter_count(scenario),
         byzantine,
         is_complete: byzantine == 0,
-        slowest_disk: slow_disk,
+        slowest_disk: slow_disk_latency,
         quorum_disk: scenario.disk.1,
     }
 }
@@ -311,7 +339,7 @@ mod tests {
                     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{name}");
                     assert!(Run::new(&scenario).is_ok(), "{name}");
                     scenario.clients.retain(|client| client.workload.is_some_and(|workload| workload.endless));
-                    assert!(conditions(&scenario, scenario.disk.1, 0).bounds().is_some(), "{name}");
+                    assert!(steady_conditions(&scenario, scenario.disk.1, 0).bounds().is_some(), "{name}");
                 }
             }
         }

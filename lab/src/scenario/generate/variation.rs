@@ -21,11 +21,11 @@ pub(crate) struct Variation {
     /// Whether nodes are placed in zones, some of them preferred.
     pub(crate) zones: bool,
     /// Whether clients use lease reads, which rules out monotonic clock jumps.
-    pub(super) leases: bool,
+    pub(super) uses_leases: bool,
     /// Whether a node loses its disk and is replaced by another node.
     pub(super) loses_disk: bool,
     /// Whether a disk hangs permanently once the other faults have ended.
-    pub(super) hangs: bool,
+    pub(super) hangs_permanently: bool,
     /// The state machine: the key-value store in half of the runs.
     machine: MachineKind,
     /// A short session timeout, if any.
@@ -33,9 +33,9 @@ pub(crate) struct Variation {
     /// The range of TTLs for written values, if they expire.
     ttl: Option<(TimeDelta, TimeDelta)>,
     /// Whether clients choose the class of each write at random.
-    mixed: bool,
+    mixes_classes: bool,
     /// Whether clients use compare-and-swap.
-    swaps: bool,
+    uses_compare_and_swap: bool,
     /// Whether a PBFT replica only complains when its timer expires, as on a native node.
     pub(crate) complains: bool,
     /// Which message limits are set low.
@@ -65,11 +65,11 @@ pub(crate) enum SnapshotTrigger {
 
 impl Variation {
     /// Samples the choices for a seed.
-    pub(super) fn of(seed: u64) -> Self {
+    pub(super) fn from_seed(seed: u64) -> Self {
         let mut rng = Rng::new(seed, RNG_STREAM);
         let mut one_in = |count: u64| rng.below(count) == 0;
         let zones = one_in(2);
-        let leases = one_in(2);
+        let uses_leases = one_in(2);
         let loses_disk = one_in(4);
         let machine = match (one_in(2), one_in(2)) {
             (true, _) => MachineKind::Kv,
@@ -78,7 +78,7 @@ impl Variation {
         };
         let has_short_sessions = one_in(3);
         let values_expire = one_in(2);
-        let mixed = one_in(2);
+        let mixes_classes = one_in(2);
         let limits = match (one_in(2), one_in(2)) {
             (true, _) => Limits::Bytes,
             (false, true) => Limits::Entries,
@@ -89,22 +89,23 @@ impl Variation {
             (false, true) => SnapshotTrigger::Bytes,
             (false, false) => SnapshotTrigger::Interval,
         };
+
         let timeout = rng.duration((TimeDelta::from_millis(1_500), TimeDelta::from_millis(5_000)));
         let session_timeout = has_short_sessions.then_some(timeout);
-        let hangs = rng.below(4) == 0;
+        let hangs_permanently = rng.below(4) == 0;
         let complains = rng.below(2) == 0;
         let ttl = values_expire.then_some((TimeDelta::from_millis(50), TimeDelta::from_millis(3_000)));
-        let swaps = Rng::new(seed, SWAP_RNG_STREAM).below(2) == 0;
+        let uses_compare_and_swap = Rng::new(seed, SWAP_RNG_STREAM).below(2) == 0;
         Self {
             zones,
-            leases,
+            uses_leases,
             loses_disk,
-            hangs,
+            hangs_permanently,
             machine,
             session_timeout,
             ttl,
-            mixed,
-            swaps,
+            mixes_classes,
+            uses_compare_and_swap,
             complains,
             limits,
             snapshots,
@@ -112,17 +113,17 @@ impl Variation {
     }
 
     /// Applies the choices to a scenario.
-    pub(super) fn vary(&self, scenario: &mut Scenario, may_swap: bool) {
+    pub(super) fn apply_to(&self, scenario: &mut Scenario, may_swap: bool) {
         scenario.machine.kind = self.machine;
         scenario.machine.session_timeout = self.session_timeout;
         let is_kv = self.machine == MachineKind::Kv;
         for client in &mut scenario.clients {
             if let Some(workload) = &mut client.workload {
                 workload.ttl = if is_kv { self.ttl } else { None };
-                workload.mixed = self.mixed;
-                workload.swaps = may_swap && self.swaps && is_kv;
+                workload.mixed = self.mixes_classes;
+                workload.swaps = may_swap && self.uses_compare_and_swap && is_kv;
             }
-            if self.mixed {
+            if self.mixes_classes {
                 client.class = Default::default();
             }
         }
@@ -137,13 +138,13 @@ mod tests {
     fn every_combination_of_choices_occurs() {
         let mut combinations = std::collections::BTreeSet::new();
         for seed in 0..100_000 {
-            let variation = Variation::of(seed);
+            let variation = Variation::from_seed(seed);
             let booleans = [
                 variation.zones,
-                variation.leases,
+                variation.uses_leases,
                 variation.loses_disk,
                 variation.session_timeout.is_some(),
-                variation.mixed,
+                variation.mixes_classes,
             ];
             combinations.insert((
                 booleans,

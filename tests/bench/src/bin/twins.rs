@@ -43,11 +43,11 @@ fn main() {
         let report = enumerate(protocol, disabled_rules, bounds).expect("a Byzantine fault-tolerant protocol");
         let names: Vec<String> = disabled_rules.iter().map(|rule| format!("`{}`", rule.name())).collect();
         let names = if names.is_empty() { "nothing".into() } else { names.join(", ") };
-        let broken = report.broken.map_or("no".into(), |(after, _)| after.to_string());
+        let broken = report.first_violation.map_or("no".into(), |(after, _)| after.to_string());
         let seconds = start.elapsed().as_secs_f64();
-        let all = report.all;
-        let run = report.run;
-        let committed = report.committed;
+        let all = report.total_scenarios;
+        let run = report.scenarios_run;
+        let committed = report.scenarios_with_commit;
         println!("| {} | {names} | {views} | {all} | {run} | {committed} | {seconds:.1} | {broken} |", protocol.name());
     }
 }

@@ -151,7 +151,7 @@ fn tiny_scenario(seed: u64) -> Scenario {
 }
 
 fn tiny_link() -> String {
-    share::encode(&ShareLink::to(tiny_scenario(1)))
+    share::encode(&ShareLink::new(tiny_scenario(1)))
 }
 
 /// A lesson that is cheap to compute.

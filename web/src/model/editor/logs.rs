@@ -128,12 +128,12 @@ impl LogDraft {
         scenario.committed = LogIndex::ZERO;
         // Opening the sessions would add entries to the logs.
         scenario.machine.open_sessions = base.clients.iter().map(|client| client.id).max();
-        scenario.own.clear();
+        scenario.node_overrides.clear();
         for row in &self.rows {
-            let existing = base.own.iter().find(|setup| setup.node == row.node);
+            let existing = base.node_overrides.iter().find(|setup| setup.node == row.node);
             let mut setup = existing.cloned().unwrap_or_else(|| NodeSetup::of(row.node));
             row.write_to(&mut setup)?;
-            scenario.own.push(setup);
+            scenario.node_overrides.push(setup);
         }
         Scenario::from_toml(&scenario.to_toml()).map_err(|error| error.message)
     }

@@ -74,7 +74,7 @@ impl Setting {
             Self::Loss => changed.network.drop_ppm = u32::try_from(value).unwrap_or(u32::MAX),
             Self::Timeout | Self::Spread | Self::Heartbeat => {
                 let cluster_value = self.timer(&mut changed.settings, protocol);
-                for node_settings in changed.own.iter_mut().flat_map(NodeSetup::all_settings_mut) {
+                for node_settings in changed.node_overrides.iter_mut().flat_map(NodeSetup::all_settings_mut) {
                     if self.timer(node_settings, protocol) == cluster_value {
                         self.set_timer(node_settings, protocol, value);
                     }

@@ -371,7 +371,7 @@ fn built_in_scenarios_translate_or_give_reason() {
                 Err(reason) => {
                     let has_waiting_step = original.steps.iter().any(|step| step.wait.is_some());
                     assert!(
-                        has_byzantine_step || has_waiting_step || !original.own.is_empty(),
+                        has_byzantine_step || has_waiting_step || !original.node_overrides.is_empty(),
                         "{}: {reason}",
                         built_in.id
                     );
@@ -412,7 +412,7 @@ fn link_restores_pair_until_another_run_opens() {
 
     assert!((2..fragment.len()).step_by(7).all(|end| link::linked_run(&fragment[..end]).is_err()));
     let scenario = Scenario::from_toml(THREE_NODES).expect("a scenario");
-    let invalid_link = share::encode(&ShareLink { layout: "ring\nnodes = 3".into(), ..ShareLink::to(scenario) });
+    let invalid_link = share::encode(&ShareLink { layout: "ring\nnodes = 3".into(), ..ShareLink::new(scenario) });
     let error = link::linked_run(&invalid_link).expect_err("the second scenario has no protocol");
     assert!(error.starts_with("the second scenario in this link cannot run"), "{error}");
 }

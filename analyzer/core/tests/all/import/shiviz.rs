@@ -87,7 +87,7 @@ fn own_trace_of_other_version_or_truncated_is_rejected() {
     let old = error(format!("{{\"quorumscope_trace\":{}}}\n", version - 1));
     assert!(old.contains(&format!("this program reads version {version}")), "{old}");
     let truncated = error(format!("{{\"quorumscope_trace\":{version},\"records\":7}}\n"));
-    assert!(truncated.ends_with(&trace::Problem::Count { promised: 7, found: 0 }.to_string()), "{truncated}");
+    assert!(truncated.ends_with(&trace::Problem::CountMismatch { declared: 7, actual: 0 }.to_string()), "{truncated}");
 }
 
 #[test]

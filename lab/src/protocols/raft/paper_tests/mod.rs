@@ -72,7 +72,7 @@ fn verdicts_agree_with_generated_runs() {
 
 /// The first part of a run with heavy faults and frequent elections.
 fn generated(seed: u64) -> Scenario {
-    let mut plan = FaultPlan { skews: 30, partitions: 6, changes: 5, transfers: 4, ..Profile::Heavy.plan() };
+    let mut plan = FaultPlan { skews: 30, partitions: 6, membership_changes: 5, transfers: 4, ..Profile::Heavy.plan() };
     let config = &mut plan.settings.raft.config;
     config.pre_vote = seed % 5 < 2;
     config.check_quorum = seed % 7 < 4;
@@ -89,7 +89,7 @@ fn generated(seed: u64) -> Scenario {
     }
     if rules_off == [Rule::KeepMatchingSuffix] {
         // A node could lose a committed configuration, and its log would no longer show its voters.
-        plan.changes = 0;
+        plan.membership_changes = 0;
         plan.observers = 0;
         plan.lost_disks = 0;
     }

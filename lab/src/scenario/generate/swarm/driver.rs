@@ -10,7 +10,7 @@ use crate::scenario::document::{ProtocolName, Scenario, Step, StepCommand};
 use crate::sim::{ClientSetup, NodeSetup};
 
 /// Makes the honest workloads use the drivers, a third of them with one-off writes.
-pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+pub(super) fn add_driver_clients(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
     adapt_settings(scenario);
     // A request that never times out must succeed once the faults have ended.
     let no_timeout = TimeDelta(scenario.until.0);
@@ -30,7 +30,7 @@ pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
     scenario.clients.push(ClientSetup { driver: true, timeout: no_timeout, ..ClientSetup::manual(id) });
     repeat_proposals(scenario, id);
     if one_in(rng, 2) {
-        fill_disks(scenario, faults_end, rng);
+        add_low_space_periods(scenario, faults_end, rng);
     }
     for client in scenario.clients.iter_mut().filter(|client| client.driver && client.workload.is_some()) {
         client.one_off = one_in(rng, 3);
@@ -43,7 +43,8 @@ pub(super) fn add(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
 /// Also enables batching in HotStuff. A caller that times out sends its next command while the last is still queued, so
 /// the load does not adapt to the cluster. With one command per block, a faulty leader's timeouts would overload it.
 fn adapt_settings(scenario: &mut Scenario) {
-    let node_settings = scenario.own.iter_mut().flat_map(|node| node.settings.iter_mut().chain(&mut node.restarts));
+    let node_settings =
+        scenario.node_overrides.iter_mut().flat_map(|node| node.settings.iter_mut().chain(&mut node.restarts));
     for settings in node_settings.chain([&mut scenario.settings]) {
         if scenario.protocol == ProtocolName::Pbft {
             settings.pbft.complain_on_timeout = true;
@@ -73,7 +74,7 @@ fn repeat_proposals(scenario: &mut Scenario, client: ClientId) {
 }
 
 /// Gives about half of the nodes a period of low disk space.
-fn fill_disks(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+fn add_low_space_periods(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
     for node in &scenario.nodes {
         if one_in(rng, 2) {
             continue;
@@ -81,9 +82,9 @@ fn fill_disks(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
         let length = rng.duration((TimeDelta(faults_end.0 / 20), TimeDelta(faults_end.0 / 3)));
         let start = rng.below(faults_end.0 - length.0);
         let low_space = Some((TimeDelta(start), TimeDelta(start + length.0)));
-        match scenario.own.binary_search_by_key(node, |setup| setup.node) {
-            Ok(index) => scenario.own[index].low_space = low_space,
-            Err(index) => scenario.own.insert(index, NodeSetup { low_space, ..NodeSetup::of(*node) }),
+        match scenario.node_overrides.binary_search_by_key(node, |setup| setup.node) {
+            Ok(index) => scenario.node_overrides[index].low_space = low_space,
+            Err(index) => scenario.node_overrides.insert(index, NodeSetup { low_space, ..NodeSetup::of(*node) }),
         }
     }
 }

@@ -10,7 +10,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
-use super::{any_voter, one_in, one_of};
+use super::{one_in, one_of, random_voter};
 use crate::adversary::pick;
 use crate::scenario::document::{Groups, Links, MAX_NODES, MemberChange, Scenario, Selector, Step, StepCommand};
 use crate::scenario::generate::{byzantine, liveness_command, reconfigure};
@@ -18,17 +18,18 @@ use crate::scenario::profile::FaultPlan;
 use crate::scenario::run::fault_free_period;
 use crate::sim::{HUNG_LATENCY, NodeSetup};
 
-/// Steps are one *beat* apart, and the liveness bound has this many beats.
-const BEATS: u64 = 8;
+/// Steps are a fixed interval apart. The liveness bound is this many intervals long.
+const INTERVALS_PER_BOUND: u64 = 8;
 
-/// The beats after which a check has certainly sampled an obligation both at its start and past its deadline.
-const CHECKED_AFTER: u64 = BEATS + 2;
+/// The number of intervals after which a check has certainly sampled an obligation both at its start and past its
+/// deadline.
+const INTERVALS_UNTIL_CHECKED: u64 = INTERVALS_PER_BOUND + 2;
 
 /// A partial fault lasts for at least this many of the cluster's longest timeouts, so that terms can fail to settle.
 const PARTIAL_FAULT_TIMEOUTS: u64 = 100;
 
 /// How often the operator sends each change to a crash-tolerant leader.
-const ATTEMPTS: u64 = 5;
+const CHANGE_ATTEMPTS: u64 = 5;
 
 /// A fault that lasts until the end of the run.
 #[derive(Clone, Copy, Debug)]
@@ -42,34 +43,34 @@ enum LastingFault {
 
 /// The choices for the fault-free period.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ending {
+pub(super) struct FaultFreePlan {
     /// The voter that returns from a long outage when the faults end.
     outage: Option<NodeId>,
-    minority: Option<LastingFault>,
+    minority_fault: Option<LastingFault>,
     begins_idle: bool,
     replaces_voter: bool,
 }
 
-impl Ending {
+impl FaultFreePlan {
     /// After an outage, a minority always fails, so that the quorum depends on the voter that has just returned.
     pub(super) fn draw(outage: Option<NodeId>, has_attackers: bool, rng: &mut Rng) -> Self {
         use LastingFault::{Crash, HungDisk, Partial, Partition};
         let fault = one_of(rng, [Crash, HungDisk, Partition, Partial, Partial, Partial]);
-        let minority = if outage.is_some() || one_in(rng, 4) { Some(fault) } else { None };
+        let minority_fault = if outage.is_some() || one_in(rng, 4) { Some(fault) } else { None };
         let begins_idle = one_in(rng, 2);
         let replaces_voter = if has_attackers { one_in(rng, 2) } else { one_in(rng, 4) };
-        Self { outage, minority, begins_idle, replaces_voter }
+        Self { outage, minority_fault, begins_idle, replaces_voter }
     }
 
-    pub(super) fn fails_minority(self) -> bool {
-        self.minority.is_some()
+    pub(super) fn has_faulty_minority(self) -> bool {
+        self.minority_fault.is_some()
     }
 
-    /// Removes the faults after which this ending could lack a quorum or a spare node.
+    /// Removes the faults after which this period could lack a quorum or a spare node.
     pub(super) fn constrain(self, plan: &mut FaultPlan) {
-        plan.hangs_on = false;
-        if self.minority.is_some() || self.replaces_voter {
-            plan.changes = 0;
+        plan.permanent_disk_hang = false;
+        if self.minority_fault.is_some() || self.replaces_voter {
+            plan.membership_changes = 0;
             plan.observers = 0;
             plan.lost_disks = 0;
         }
@@ -79,37 +80,39 @@ impl Ending {
     }
 
     /// Replaces the requests after `faults_end`, and extends the run until all checks can fail.
-    pub(super) fn add(self, scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
+    pub(super) fn add_steps(self, scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
         let is_proposal = |step: &Step| matches!(step.command, Some(StepCommand::Propose { .. }));
         scenario.steps.retain(|step| step.at < faults_end || !is_proposal(step));
 
-        let beat = TimeDelta(fault_free_period(scenario).within.0 / BEATS);
-        let beats = |count: u64| TimeDelta(beat.0 * count);
-        let mut faulty = byzantine::nodes(&scenario.steps);
+        let interval = TimeDelta(fault_free_period(scenario).within.0 / INTERVALS_PER_BOUND);
+        let intervals = |count: u64| TimeDelta(interval.0 * count);
+        let mut faulty = byzantine::byzantine_nodes(&scenario.steps);
         self.fail_minority(scenario, faults_end, &mut faulty, rng);
 
-        let mut start = faults_end + beat;
+        let mut start = faults_end + interval;
         if self.begins_idle {
-            write_expiring_key(scenario, Time(faults_end.0.saturating_sub(beat.0)), beats(2));
-            start = start + beats(CHECKED_AFTER + 1);
+            write_expiring_key(scenario, Time(faults_end.0.saturating_sub(interval.0)), intervals(2));
+            start = start + intervals(INTERVALS_UNTIL_CHECKED + 1);
         }
-        for number in 0..CHECKED_AFTER {
-            propose(scenario, start + beats(number), &liveness_command(scenario.machine.kind, number + 1));
+        for number in 0..INTERVALS_UNTIL_CHECKED {
+            propose(scenario, start + intervals(number), &liveness_command(scenario.machine.kind, number + 1));
         }
         if self.replaces_voter {
-            replace_voter(scenario, start, beat, &faulty, rng);
+            replace_voter(scenario, start, interval, &faulty, rng);
         }
-        let last_request = start + beats(CHECKED_AFTER);
-        write_expiring_key(scenario, last_request, beat);
-        scenario.until = scenario.until.max(last_request + beats(CHECKED_AFTER + 1));
+
+        let last_request = start + intervals(INTERVALS_UNTIL_CHECKED);
+        write_expiring_key(scenario, last_request, interval);
+        scenario.until = scenario.until.max(last_request + intervals(INTERVALS_UNTIL_CHECKED + 1));
     }
 
     /// Fails as many voters as the cluster tolerates besides `faulty`, or fewer, and adds them to that list.
     fn fail_minority(self, scenario: &mut Scenario, at: Time, faulty: &mut Vec<NodeId>, rng: &mut Rng) {
-        let Some(fault) = self.minority else { return };
+        let Some(fault) = self.minority_fault else { return };
         let tolerated = scenario.protocol.tolerated_faults(scenario.voters.len() as u32) as usize;
-        let others: Vec<NodeId> = scenario.voters.iter().copied().filter(|node| Some(*node) != self.outage).collect();
-        let victims = small_sort::distinct((faulty.len()..tolerated).filter_map(|_| pick(rng, &others).copied()));
+        let candidates: Vec<NodeId> =
+            scenario.voters.iter().copied().filter(|node| Some(*node) != self.outage).collect();
+        let victims = small_sort::distinct((faulty.len()..tolerated).filter_map(|_| pick(rng, &candidates).copied()));
         let mut targets: Vec<Selector> = victims.iter().copied().map(Selector::Node).collect();
         let Some(first) = targets.first_mut() else { return };
         let has_stable_leader = !scenario.settings.of(scenario.protocol).rotates_leaders();
@@ -118,27 +121,29 @@ impl Ending {
             *first = Selector::Foremost;
         }
         faulty.extend(victims);
+
         let command = match fault {
             LastingFault::Crash => StepCommand::Crash(targets),
             LastingFault::HungDisk => StepCommand::Disk { node: targets, latency: (HUNG_LATENCY, HUNG_LATENCY) },
             LastingFault::Partition => StepCommand::Partition(Groups::Listed(vec![targets, vec![Selector::Rest]])),
-            LastingFault::Partial => return degrade(scenario, at, targets, rng),
+            LastingFault::Partial => return add_partial_faults(scenario, at, targets, rng),
         };
         scenario.steps.push(Step::new(at, command));
     }
 }
 
 /// Gives each of `nodes` a slow or hung disk, cuts some of its links in one or both directions, or does both.
-fn degrade(scenario: &mut Scenario, at: Time, nodes: Vec<Selector>, rng: &mut Rng) {
+fn add_partial_faults(scenario: &mut Scenario, at: Time, nodes: Vec<Selector>, rng: &mut Rng) {
     let protocol = scenario.protocol;
     let timeout = scenario.settings.of(protocol).longest_timeout();
     scenario.until = scenario.until.max(at + TimeDelta(timeout.0 * PARTIAL_FAULT_TIMEOUTS));
 
     // Raft and Paxos keep a leader that syncs within a timeout, and then have no bound on a request.
-    let node_settings = scenario.own.iter().flat_map(NodeSetup::all_settings);
-    let longest = node_settings.map(|settings| settings.of(protocol).longest_timeout()).fold(timeout, TimeDelta::max);
+    let node_settings = scenario.node_overrides.iter().flat_map(NodeSetup::all_settings);
+    let longest_timeout =
+        node_settings.map(|settings| settings.of(protocol).longest_timeout()).fold(timeout, TimeDelta::max);
     let percent = if protocol.signs() { one_of(rng, [20, 50, 150]) } else { one_of(rng, [150, 400]) };
-    let slow_latency = TimeDelta(longest.0 * percent / 100);
+    let slow_latency = TimeDelta(longest_timeout.0 * percent / 100);
 
     let mut disk_latencies: Vec<_> =
         nodes.into_iter().map(|node| (node, one_of(rng, [None, Some(slow_latency), Some(HUNG_LATENCY)]))).collect();
@@ -177,8 +182,8 @@ fn draw_links(node: Selector, voters: &[NodeId], rng: &mut Rng) -> Links {
     }
 }
 
-/// Has the spare node replace a voter, usually one of `faulty`.
-fn replace_voter(scenario: &mut Scenario, start: Time, beat: TimeDelta, faulty: &[NodeId], rng: &mut Rng) {
+/// Replaces a voter with the spare node. The voter is usually one of `faulty`.
+fn replace_voter(scenario: &mut Scenario, start: Time, interval: TimeDelta, faulty: &[NodeId], rng: &mut Rng) {
     let spare = NodeId(scenario.voters.len() as u32 + 1);
     if spare.0 > MAX_NODES {
         return;
@@ -186,9 +191,10 @@ fn replace_voter(scenario: &mut Scenario, start: Time, beat: TimeDelta, faulty: 
     if !scenario.nodes.contains(&spare) {
         scenario.nodes.push(spare);
     }
+
     let leaving = match pick(rng, faulty) {
         Some(node) if !one_in(rng, 4) => *node,
-        Some(_) | None => any_voter(scenario, rng),
+        Some(_) | None => random_voter(scenario, rng),
     };
     let joining = vec![Selector::Node(spare)];
     let swap = MemberChange { promote: joining.clone(), remove: vec![Selector::Node(leaving)], ..Default::default() };
@@ -196,15 +202,16 @@ fn replace_voter(scenario: &mut Scenario, start: Time, beat: TimeDelta, faulty: 
         // No single replica can be trusted to pass the request on.
         for voter in scenario.voters.iter().filter(|voter| !faulty.contains(voter)) {
             let request = StepCommand::Reconfigure { node: Selector::Node(*voter), change: swap.clone() };
-            scenario.steps.push(Step::new(start + beat, request));
+            scenario.steps.push(Step::new(start + interval, request));
         }
         return;
     }
+
     let mut at = start;
     for change in [MemberChange { add: joining, ..Default::default() }, swap] {
-        for _ in 0..ATTEMPTS {
+        for _ in 0..CHANGE_ATTEMPTS {
             scenario.steps.push(Step::new(at, reconfigure(change.clone())));
-            at = at + beat;
+            at = at + interval;
         }
     }
 }

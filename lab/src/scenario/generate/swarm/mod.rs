@@ -22,9 +22,9 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 
-use self::ending::Ending;
+use self::ending::FaultFreePlan;
 use self::power_loss::PowerLoss;
-use super::{fault_free_at, schedule};
+use super::{fault_free_at, schedule_faults};
 use crate::adversary::pick;
 use crate::protocols::{Feature, ProtocolName};
 use crate::scenario::document::{MessageTarget, Pattern, Scenario, Selector, Step, StepCommand};
@@ -35,49 +35,52 @@ use crate::sim::ClientSetup;
 const RNG_STREAM: u64 = 0x_5A42;
 
 /// The number of writes, each followed by reads, that probe one partition.
-const PROBES: u64 = 6;
+const PROBES_PER_PARTITION: u64 = 6;
 
 /// The kinds of messages that every request needs, besides a protocol's votes.
-const NORMAL_CASE: [&str; 5] = ["request", "answer", "append-entries", "proposal", "certificate"];
+const NORMAL_CASE_KINDS: [&str; 5] = ["request", "answer", "append-entries", "proposal", "certificate"];
 
 /// Completes a scenario that has only its protocol, nodes, seed, rules and minimum length.
 pub(super) fn generate(scenario: Scenario, full_plan: &FaultPlan) -> Scenario {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
     let faults_end = fault_free_at(&scenario);
-    let outage = if one_in(rng, 4) { Some(any_voter(&scenario, rng)) } else { None };
+    let outage = if one_in(rng, 4) { Some(random_voter(&scenario, rng)) } else { None };
     // Together, an outage and attackers would only stall the cluster.
     let has_attackers = scenario.protocol.signs() && outage.is_none() && one_in(rng, 2);
-    let ending = Ending::draw(outage, has_attackers, rng);
+    let fault_free_plan = FaultFreePlan::draw(outage, has_attackers, rng);
+
     let mut plan = full_plan.clone();
     draw_faults(&mut plan, rng);
     draw_load(&mut plan, faults_end, rng);
     if has_attackers {
         plan.byzantine = ByzantineCount::UpToFaulty;
         // A wrong clock and f attackers would exceed the faults that the agreed time tolerates.
-        plan.jumps = false;
+        plan.wall_clock_jumps = false;
     }
-    ending.constrain(&mut plan);
+    fault_free_plan.constrain(&mut plan);
     // A power loss waits for a response, so it could come after the minority has failed.
-    let power_loss = if ending.fails_minority() { None } else { PowerLoss::draw(scenario.seed) };
+    let power_loss = if fault_free_plan.has_faulty_minority() { None } else { PowerLoss::draw(scenario.seed) };
     if power_loss.is_some() {
         PowerLoss::constrain(&mut plan);
     }
 
-    let mut scenario = schedule(scenario, &plan);
+    let mut scenario = schedule_faults(scenario, &plan);
     // Steps get a client of their own, so that they do not disturb a workload.
     let step_client = next_client_id(&scenario);
     scenario.clients.push(ClientSetup { timeout: plan.client_timeout, ..ClientSetup::manual(step_client) });
-    workloads::draw(&mut scenario);
-    settings::draw(&mut scenario, rng);
+    workloads::draw_workloads(&mut scenario);
+    settings::draw_settings(&mut scenario, rng);
+
+    // Add the faults that a plan cannot express.
     if let Some(power_loss) = power_loss {
-        power_loss.add(&mut scenario, faults_end);
+        power_loss.add_steps(&mut scenario, faults_end);
     } else {
         for kind in draw_lost_kinds(scenario.protocol, rng) {
             lose_message_kind(&mut scenario, kind, faults_end, rng);
         }
     }
-    if !plan.jumps {
-        wrong_clocks::add(&mut scenario, faults_end);
+    if !plan.wall_clock_jumps {
+        wrong_clocks::add_wrong_clocks(&mut scenario, faults_end);
     }
     if let Some(node) = outage {
         add_outage(&mut scenario, node, faults_end, rng);
@@ -88,9 +91,9 @@ pub(super) fn generate(scenario: Scenario, full_plan: &FaultPlan) -> Scenario {
     if scenario.machine.kind == MachineKind::Kv {
         probe_partitions(&mut scenario, rng);
     }
-    ending.add(&mut scenario, faults_end, rng);
+    fault_free_plan.add_steps(&mut scenario, faults_end, rng);
     if one_in(rng, 3) {
-        driver::add(&mut scenario, faults_end, rng);
+        driver::add_driver_clients(&mut scenario, faults_end, rng);
     }
     scenario.steps.sort_by_key(|step| step.at);
     scenario
@@ -98,7 +101,7 @@ pub(super) fn generate(scenario: Scenario, full_plan: &FaultPlan) -> Scenario {
 
 /// Removes each kind of fault from half of the plans, and halves or doubles it in some of the others.
 fn draw_faults(plan: &mut FaultPlan, rng: &mut Rng) {
-    let scalable = [
+    let scalable_amounts = [
         &mut plan.drop_ppm,
         &mut plan.duplicate_ppm,
         &mut plan.partitions,
@@ -109,26 +112,26 @@ fn draw_faults(plan: &mut FaultPlan, rng: &mut Rng) {
         &mut plan.skews,
         &mut plan.transfers,
     ];
-    for amount in scalable {
+    for amount in scalable_amounts {
         *amount = one_of(rng, [0, 0, 0, amount.div_ceil(2), *amount, *amount * 2]);
     }
     // More of these would not fit into the run without overlapping.
-    let limited = [
+    let limited_amounts = [
         &mut plan.crashes,
         &mut plan.pauses,
-        &mut plan.changes,
+        &mut plan.membership_changes,
         &mut plan.epochs,
         &mut plan.observers,
         &mut plan.edges,
     ];
-    for amount in limited {
+    for amount in limited_amounts {
         *amount = one_of(rng, [0, 0, amount.div_ceil(2), *amount]);
     }
     // The schedule replaces a node that lost its disk only in a run with membership changes.
-    if plan.crashes == 0 || plan.changes + plan.observers == 0 {
+    if plan.crashes == 0 || plan.membership_changes + plan.observers == 0 {
         plan.lost_disks = 0;
     }
-    plan.jumps &= one_in(rng, 2);
+    plan.wall_clock_jumps &= one_in(rng, 2);
     plan.at_leader_percent = one_of(rng, [20, 50, 90]);
 
     let (min_latency, max_latency) = plan.latency;
@@ -155,7 +158,7 @@ fn draw_lost_kinds(protocol: ProtocolName, rng: &mut Rng) -> Vec<&'static str> {
     {
         lost_kinds.push(*kind);
     }
-    kinds.retain(|kind| !NORMAL_CASE.contains(kind) && !protocol.spec().votes.contains(kind));
+    kinds.retain(|kind| !NORMAL_CASE_KINDS.contains(kind) && !protocol.spec().votes.contains(kind));
     if !one_in(rng, 3)
         && let Some(kind) = pick(rng, &kinds)
     {
@@ -168,10 +171,10 @@ fn draw_lost_kinds(protocol: ProtocolName, rng: &mut Rng) -> Vec<&'static str> {
 fn lose_message_kind(scenario: &mut Scenario, kind: &str, faults_end: Time, rng: &mut Rng) {
     let start = Time(rng.below(faults_end.0 / 4));
     // If the loss lasts to the end, no later fault can repair its damage.
-    let rest = faults_end - start;
-    let length = if one_in(rng, 3) { TimeDelta(rest.0 / 2) } else { rest };
+    let remaining_time = faults_end - start;
+    let length = if one_in(rng, 3) { TimeDelta(remaining_time.0 / 2) } else { remaining_time };
     let mut pattern = Pattern { kind: Some(kind.into()), lasting: Some(length), ..Pattern::default() };
-    let node = Selector::Node(any_voter(scenario, rng));
+    let node = Selector::Node(random_voter(scenario, rng));
     match rng.below(8) {
         0 => pattern.from.push(node),
         1 => pattern.to.push(node),
@@ -184,8 +187,8 @@ fn lose_message_kind(scenario: &mut Scenario, kind: &str, faults_end: Time, rng:
 fn add_outage(scenario: &mut Scenario, node: NodeId, faults_end: Time, rng: &mut Rng) {
     let node = vec![Selector::Node(node)];
     let start = Time(rng.below(faults_end.0 / 4));
-    let all = Pattern { lasting: Some(faults_end - start), ..Pattern::default() };
-    for pattern in [Pattern { from: node.clone(), ..all.clone() }, Pattern { to: node, ..all }] {
+    let all_messages = Pattern { lasting: Some(faults_end - start), ..Pattern::default() };
+    for pattern in [Pattern { from: node.clone(), ..all_messages.clone() }, Pattern { to: node, ..all_messages }] {
         scenario.steps.push(Step::new(start, StepCommand::Drop(MessageTarget::Pattern(pattern))));
     }
 }
@@ -195,10 +198,10 @@ fn transfer_before_partitions(scenario: &mut Scenario, plan: &FaultPlan, rng: &m
     if scenario.voters.len() == 1 {
         return;
     }
-    let custom_nodes = scenario.own.iter().filter(|setup| setup.settings.is_some()).map(|setup| setup.node);
+    let custom_nodes = scenario.node_overrides.iter().filter(|setup| setup.settings.is_some()).map(|setup| setup.node);
     let candidates: Vec<NodeId> = custom_nodes.filter(|node| scenario.voters.contains(node)).collect();
     let (shortest_cut, _) = plan.cut_time;
-    for (start, _) in partitions(scenario) {
+    for (start, _) in partition_windows(scenario) {
         let lead_time = rng.below(shortest_cut.0);
         let at = Time(start.0.saturating_sub(lead_time));
         let Some(to) = pick(rng, &candidates).copied().map(Selector::Node) else { return };
@@ -215,29 +218,30 @@ fn probe_partitions(scenario: &mut Scenario, rng: &mut Rng) {
     if modes.is_empty() || scenario.voters.len() == 1 {
         return;
     }
+
     let key = String::from("p");
     let query = AnyCommand::from(Operation::Get { key: key.clone() }).encode();
-    for (number, (start, end)) in partitions(scenario).into_iter().enumerate() {
+    for (number, (start, end)) in partition_windows(scenario).into_iter().enumerate() {
         let name = format!("leader-{}", number + 1);
         let bind = vec![(name.clone(), Selector::Foremost)];
         scenario.steps.push(Step { at: start, after: None, wait: None, bind, command: None, expect: Vec::new() });
-        let slot = (end - start).0 / PROBES;
-        for probe in 0..PROBES {
-            let write_time = start + TimeDelta(slot * probe + rng.below(slot / 2 + 1));
+        let slot_us = (end - start).0 / PROBES_PER_PARTITION;
+        for probe in 0..PROBES_PER_PARTITION {
+            let write_time = start + TimeDelta(slot_us * probe + rng.below(slot_us / 2 + 1));
             let write = AnyCommand::from(Operation::Set { key: key.clone(), value: format!("{number}.{probe}") });
             let write = StepCommand::Propose { to: Some(Selector::Foremost), operation: write.encode() };
             scenario.steps.push(Step::new(write_time, write));
             for consistency in modes.iter().copied() {
                 let read =
                     StepCommand::Read { to: Some(Selector::Bound(name.clone())), consistency, query: query.clone() };
-                scenario.steps.push(Step::new(write_time + TimeDelta(slot / 2), read));
+                scenario.steps.push(Step::new(write_time + TimeDelta(slot_us / 2), read));
             }
         }
     }
 }
 
 /// The start and the end of each partition or cut.
-fn partitions(scenario: &Scenario) -> Vec<(Time, Time)> {
+fn partition_windows(scenario: &Scenario) -> Vec<(Time, Time)> {
     let steps = || scenario.steps.iter();
     let starts = steps().filter(|step| matches!(step.command, Some(StepCommand::Partition(_) | StepCommand::Cut(_))));
     let ends = steps().filter(|step| step.command == Some(StepCommand::Heal));
@@ -249,7 +253,7 @@ fn next_client_id(scenario: &Scenario) -> ClientId {
     ClientId(highest + 1)
 }
 
-fn any_voter(scenario: &Scenario, rng: &mut Rng) -> NodeId {
+fn random_voter(scenario: &Scenario, rng: &mut Rng) -> NodeId {
     pick(rng, &scenario.voters).copied().unwrap_or(NodeId(1))
 }
 

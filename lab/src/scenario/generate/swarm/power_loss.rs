@@ -33,13 +33,15 @@ impl PowerLoss {
     }
 
     /// Adds the steps. They begin to wait for a response in the first half of the faults' time.
-    pub(super) fn add(self, scenario: &mut Scenario, faults_end: Time) {
+    pub(super) fn add_steps(self, scenario: &mut Scenario, faults_end: Time) {
         let Self(mut rng) = self;
-        let all = || vec![Selector::All];
+        let all_nodes = || vec![Selector::All];
         let start = Time(faults_end.0 / 8 + rng.below(faults_end.0 / 4));
-        let max_latency = scenario.network.latency.1;
+        let (_, max_latency) = scenario.network.latency;
         let sync_latency = TimeDelta(3 * max_latency.0);
-        scenario.steps.push(Step::new(start, StepCommand::Disk { node: all(), latency: (sync_latency, sync_latency) }));
+        scenario
+            .steps
+            .push(Step::new(start, StepCommand::Disk { node: all_nodes(), latency: (sync_latency, sync_latency) }));
 
         // By then, the requests that began on fast disks have completed.
         let at = start + sync_latency;
@@ -48,12 +50,12 @@ impl PowerLoss {
         let pattern = Pattern { kind: Some("answer".into()), ..Pattern::default() };
         let trigger = Some(Trigger::Message { arrives: true, pattern });
         let wait = Wait { trigger, within: None, delay: TimeDelta(rng.below(max_latency.0 + 1)) };
-        scenario.steps.push(Step { wait: Some(wait), ..Step::new(at, StepCommand::Crash(all())) });
+        scenario.steps.push(Step { wait: Some(wait), ..Step::new(at, StepCommand::Crash(all_nodes())) });
 
         let mut commands = vec![
             drop_messages(None, max_latency),
-            StepCommand::Disk { node: all(), latency: scenario.disk },
-            StepCommand::Restart(all()),
+            StepCommand::Disk { node: all_nodes(), latency: scenario.disk },
+            StepCommand::Restart(all_nodes()),
         ];
         // Without votes, the old leader cannot repeat its work, and its successor depends on the disks alone.
         if !one_in(&mut rng, 4) {
@@ -89,7 +91,7 @@ mod tests {
             client = [{ operations = 8, think = "500ms" }]
         "#;
         let mut scenario = Scenario { seed, rules_off: rules_off.into(), ..Scenario::from_toml(text).unwrap() };
-        PowerLoss(Rng::new(seed, RNG_STREAM)).add(&mut scenario, Time(8_000_000));
+        PowerLoss(Rng::new(seed, RNG_STREAM)).add_steps(&mut scenario, Time(8_000_000));
         let mut run = Run::new(&scenario).unwrap();
         run.set_recording(false);
         run.run_to_end();

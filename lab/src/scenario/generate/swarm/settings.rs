@@ -7,7 +7,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::TimeDelta;
 
-use super::{any_voter, one_in, one_of};
+use super::{one_in, one_of, random_voter};
 use crate::protocols::{ProtocolName, Settings};
 use crate::scenario::document::{Scenario, StepCommand};
 use crate::sim::{MachineSetup, NodeSetup};
@@ -16,33 +16,33 @@ use crate::sim::{MachineSetup, NodeSetup};
 const MAX_RESTARTS: u64 = 2;
 
 /// Draws the cluster's settings. In two thirds of the runs, about a third of the nodes then get their own.
-pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
+pub(super) fn draw_settings(scenario: &mut Scenario, rng: &mut Rng) {
     let protocol = scenario.protocol;
     draw_executor(&mut scenario.machine, rng);
     draw_shared(&mut scenario.settings, protocol, rng);
     // As in each group of a sharded cluster.
     if protocol == ProtocolName::Raft && one_in(rng, 3) {
-        scenario.settings.raft.config.leader_zones = vec![vec![any_voter(scenario, rng)]];
+        scenario.settings.raft.config.leader_zones = vec![vec![random_voter(scenario, rng)]];
     }
     if one_in(rng, 3) {
         return;
     }
     let has_restarts = scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Restart(_))));
-    let common = &scenario.settings;
+    let common_settings = &scenario.settings;
     for node in &scenario.nodes {
         let mut setup = NodeSetup::of(*node);
         if one_in(rng, 3) {
-            let settings = draw_local(common, protocol, rng);
-            if settings != *common {
+            let settings = draw_local(common_settings, protocol, rng);
+            if settings != *common_settings {
                 setup.settings = Some(settings);
             }
         }
         if has_restarts {
             let restart_count = rng.below(MAX_RESTARTS + 1);
-            setup.restarts = (0..restart_count).map(|_| draw_local(common, protocol, rng)).collect();
+            setup.restarts = (0..restart_count).map(|_| draw_local(common_settings, protocol, rng)).collect();
         }
         if setup != NodeSetup::of(*node) {
-            scenario.own.push(setup);
+            scenario.node_overrides.push(setup);
         }
     }
 }
@@ -93,8 +93,8 @@ fn draw_shared_hotstuff(settings: &mut hotstuff::Settings, rng: &mut Rng) {
 }
 
 /// Draws the settings that may differ between nodes. Timeouts only grow, so that they exceed every node's heartbeat.
-fn draw_local(common: &Settings, protocol: ProtocolName, rng: &mut Rng) -> Settings {
-    let mut settings = common.clone();
+fn draw_local(common_settings: &Settings, protocol: ProtocolName, rng: &mut Rng) -> Settings {
+    let mut settings = common_settings.clone();
     match protocol {
         ProtocolName::Raft => draw_local_raft(&mut settings.raft.config, rng),
         ProtocolName::Paxos => draw_local_paxos(&mut settings.paxos, rng),

@@ -6,7 +6,7 @@ use crate::scenario::share::{self, ShareLink};
 use crate::scenario::{ProtocolName, Scenario, StepCommand};
 use crate::sweep;
 
-fn swarm(protocol: ProtocolName, nodes: u32, seed: u64) -> Scenario {
+fn swarm_scenario(protocol: ProtocolName, nodes: u32, seed: u64) -> Scenario {
     generate(protocol, nodes, seed, &Profile::Swarm.plan(), SHORTEST_RUN, &[])
 }
 
@@ -15,8 +15,8 @@ fn swarm(protocol: ProtocolName, nodes: u32, seed: u64) -> Scenario {
 fn swarm_scenarios_round_trip_through_links() {
     for protocol in ProtocolName::ALL {
         for (seed, nodes) in (0..18).zip([1, 2, 3, 4, 5, 7].into_iter().cycle()) {
-            let scenario = swarm(protocol, nodes, seed);
-            let link = share::decode(&share::encode(&ShareLink::to(scenario.clone())));
+            let scenario = swarm_scenario(protocol, nodes, seed);
+            let link = share::decode(&share::encode(&ShareLink::new(scenario.clone())));
             assert_eq!(link.map(|link| link.scenario), Ok(scenario));
         }
     }
@@ -26,14 +26,14 @@ fn swarm_scenarios_round_trip_through_links() {
 fn every_subset_of_faults_occurs() {
     let mut subsets = std::collections::BTreeSet::new();
     for seed in 0..400 {
-        let scenario = swarm(ProtocolName::Pbft, 4, seed);
+        let scenario = swarm_scenario(ProtocolName::Pbft, 4, seed);
         let commands = || scenario.steps.iter().filter_map(|step| step.command.as_ref());
         subsets.insert([
             commands().any(|command| matches!(command, StepCommand::Restart(_))),
             commands().any(|command| matches!(command, StepCommand::Drop(_))),
             commands().any(|command| matches!(command, StepCommand::Byzantine { .. })),
             commands().any(|command| matches!(command, StepCommand::Reconfigure { .. })),
-            scenario.own.is_empty(),
+            scenario.node_overrides.is_empty(),
         ]);
     }
     assert_eq!(subsets.len(), 32);
@@ -43,10 +43,11 @@ fn every_subset_of_faults_occurs() {
 fn swarm_runs_pass_with_progress_checked() {
     for protocol in ProtocolName::ALL {
         for (seed, nodes) in sweep::seeds(0..12).zip([4, 5, 7].into_iter().cycle()) {
-            let outcome = explore(&swarm(protocol, nodes, seed)).expect("valid scenario");
-            let run = format!("explore --protocol {} --nodes {nodes} --seeds {seed}..{}", protocol.name(), seed + 1);
-            assert!(!outcome.failed() && !outcome.undecided, "{run}: {:?}", outcome.violations);
-            assert_eq!(outcome.unchecked, None, "{run}");
+            let outcome = explore(&swarm_scenario(protocol, nodes, seed)).expect("valid scenario");
+            let command_line =
+                format!("explore --protocol {} --nodes {nodes} --seeds {seed}..{}", protocol.name(), seed + 1);
+            assert!(!outcome.failed() && !outcome.undecided, "{command_line}: {:?}", outcome.violations);
+            assert_eq!(outcome.unchecked, None, "{command_line}");
         }
     }
 }

@@ -12,7 +12,7 @@ const RNG_STREAM: u64 = 0x_C11E;
 
 /// Adds session churn to a third of the runs, and large values to a third of those with a key-value store. This changes
 /// the cluster's settings, so it must run before the per-node settings are generated.
-pub(super) fn draw(scenario: &mut Scenario) {
+pub(super) fn draw_workloads(scenario: &mut Scenario) {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
     let has_churn = one_in(rng, 3);
     let mut large_value_bytes = 0;

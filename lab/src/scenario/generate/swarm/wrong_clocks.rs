@@ -6,27 +6,28 @@
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Time, TimeDelta};
 
-use super::{any_voter, one_in, one_of};
+use super::{one_in, one_of, random_voter};
 use crate::scenario::document::{Scenario, Selector, Step, StepCommand};
 
 /// The RNG stream for this fault.
 const RNG_STREAM: u64 = 0x_B007;
 
-/// The clocks are wrong for a part of the time before the restart, which is halved less often than this.
-const HALVINGS: u64 = 8;
+/// The time for which the clocks are wrong is halved a random number of times below this limit, so that short periods
+/// are common.
+const HALVING_LIMIT: u64 = 8;
 
 /// Adds the fault to half of the seeds. Must be called after the power loss has been added.
-pub(super) fn add(scenario: &mut Scenario, faults_end: Time) {
+pub(super) fn add_wrong_clocks(scenario: &mut Scenario, faults_end: Time) {
     let rng = &mut Rng::new(scenario.seed, RNG_STREAM);
     if one_in(rng, 2) {
         return;
     }
-    let mut affected = scenario.voters.clone();
+    let mut affected_voters = scenario.voters.clone();
     if one_in(rng, 4) {
-        let first = any_voter(scenario, rng);
-        affected.retain(|node| *node == first || one_in(rng, 2));
+        let first = random_voter(scenario, rng);
+        affected_voters.retain(|node| *node == first || one_in(rng, 2));
     }
-    let nodes: Vec<Selector> = affected.into_iter().map(Selector::Node).collect();
+    let nodes: Vec<Selector> = affected_voters.into_iter().map(Selector::Node).collect();
     let offset = TimeDelta::from_secs(one_of(rng, [5, 60, 300, 3_600, 86_400]));
     let is_behind = one_in(rng, 4);
 
@@ -48,6 +49,6 @@ pub(super) fn add(scenario: &mut Scenario, faults_end: Time) {
         // Clocks start at 0, so advance them first.
         steps.push(Step::new(Time(0), StepCommand::Jump { node: vec![Selector::All], by: offset, back: false }));
     }
-    let duration_us = 1 + (rng.below(end.0) >> rng.below(HALVINGS));
+    let duration_us = 1 + (rng.below(end.0) >> rng.below(HALVING_LIMIT));
     steps.push(Step::new(Time(end.0 - duration_us), StepCommand::Jump { node: nodes, by: offset, back: is_behind }));
 }

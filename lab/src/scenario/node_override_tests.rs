@@ -5,13 +5,13 @@ use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use crate::scenario::{Run, Scenario};
 use crate::view::View;
 
-fn scenario(rest: &str) -> Result<Scenario, String> {
-    let text = format!("protocol = \"raft\"\nnodes = 5\nuntil = \"2s\"\n{rest}");
+fn parse_scenario(extra_toml: &str) -> Result<Scenario, String> {
+    let text = format!("protocol = \"raft\"\nnodes = 5\nuntil = \"2s\"\n{extra_toml}");
     Scenario::from_toml(&text).map_err(|error| error.to_string())
 }
 
-fn valid_scenario(rest: &str) -> Scenario {
-    scenario(rest).unwrap_or_else(|error| panic!("{error}"))
+fn valid_scenario(extra_toml: &str) -> Scenario {
+    parse_scenario(extra_toml).unwrap_or_else(|error| panic!("{error}"))
 }
 
 const INITIAL_LOGS: &str = r#"
@@ -49,18 +49,21 @@ fn run_starts_with_given_logs() {
     let scenario = valid_scenario(INITIAL_LOGS);
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
     let mut run = Run::new(&scenario).expect("valid scenario");
+
     let mut view = View::default();
     for record in &run.take_records() {
         view.fold(record);
     }
     assert_eq!(view, run.simulation().view(), "the view is complete from the start");
+
     let terms = |node: u32| view.nodes[&NodeId(node)].log.iter().map(|entry| entry.term.0).collect::<Vec<_>>();
     assert_eq!(terms(1), [1, 1, 2, 2]);
     assert_eq!(terms(3), [1, 1, 3]);
     assert_eq!(terms(5), [1, 1]);
-    let status = |node: u32| (view.nodes[&NodeId(node)].status.term, view.nodes[&NodeId(node)].status.voted_for);
-    assert_eq!(status(1), (Term(3), None));
-    assert_eq!(status(2), (Term(4), Some(NodeId(3))));
+
+    let term_and_vote = |node: u32| (view.nodes[&NodeId(node)].status.term, view.nodes[&NodeId(node)].status.voted_for);
+    assert_eq!(term_and_vote(1), (Term(3), None));
+    assert_eq!(term_and_vote(2), (Term(4), Some(NodeId(3))));
     assert_eq!(view.decided.keys().copied().collect::<Vec<_>>(), [LogIndex(1), LogIndex(2)]);
     run.run_to_end();
     assert!(run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
@@ -82,7 +85,7 @@ fn initial_logs_determine_election_winner() {
 
 #[test]
 fn impossible_initial_states_are_rejected() {
-    for (rest, expected) in [
+    for (extra_toml, expected) in [
         ("[logs]\nn1 = \"1 3 2\"", "line 5: terms must not decrease, but in the log of n1 term 2 follows 3"),
         ("[logs]\nn1 = \"1 x\"", "line 5: n1: \"x\" is not a term: list the term of each log entry, such as \"1 1 2\""),
         ("[logs]\nn1 = 3", "line 5: n1: expected the term of each log entry, such as \"1 1 2\", found integer"),
@@ -116,16 +119,19 @@ fn impossible_initial_states_are_rejected() {
         ("[node.n1]\nvoted_for = \"n9\"", "line 5: voted_for: \"n9\" is not a node in this scenario"),
         ("[node.n1]\nheartbeat = \"9s\"", "line 4: "),
     ] {
-        let error = scenario(rest).expect_err(rest);
-        assert!(error.starts_with(expected), "{rest}: {error}");
+        let error = parse_scenario(extra_toml).expect_err(extra_toml);
+        assert!(error.starts_with(expected), "{extra_toml}: {error}");
     }
-    let pbft = |rest: &str| Scenario::from_toml(&format!("protocol = \"pbft\"\nnodes = 4\n{rest}")).expect_err(rest);
-    let error = pbft("[logs]\nn1 = \"1\"").to_string();
+
+    let pbft_error = |extra_toml: &str| {
+        Scenario::from_toml(&format!("protocol = \"pbft\"\nnodes = 4\n{extra_toml}")).expect_err(extra_toml)
+    };
+    let error = pbft_error("[logs]\nn1 = \"1\"").to_string();
     assert!(error.starts_with("line 3: [logs] is only supported for raft: a pbft log needs signatures"), "{error}");
-    let error = pbft("[node.n1]\nterm = 1").to_string();
+    let error = pbft_error("[node.n1]\nterm = 1").to_string();
     assert_eq!(error, "line 4: term: an initial term or vote requires raft");
     for table in ["[node.n1]", "[[node.n1.restart]]"] {
-        let error = pbft(&format!("{table}\nwindow = 1024")).to_string();
+        let error = pbft_error(&format!("{table}\nwindow = 1024")).to_string();
         assert_eq!(error, "line 4: window: all nodes must share this setting: move it to [protocol-config]");
     }
 }
