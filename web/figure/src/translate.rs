@@ -21,7 +21,7 @@ const BYZANTINE_VOTERS: usize = 4;
 pub fn translate(original: &Scenario, protocol: ProtocolName) -> Result<Scenario, String> {
     let has_initial_state =
         |setup: &NodeSetup| !setup.log.is_empty() || setup.term.is_some() || setup.voted_for.is_some();
-    if original.own.iter().any(has_initial_state) {
+    if original.node_overrides.iter().any(has_initial_state) {
         return Err(initial_state_error(protocol));
     }
     let mut translated = translate_setup(original, protocol);
@@ -62,11 +62,11 @@ fn translate_setup(original: &Scenario, protocol: ProtocolName) -> Scenario {
     let name = translated_name(&original.name, original.protocol, protocol);
     let mut translated = Scenario { name, about, protocol, settings, steps, expect, ..original.clone() };
     translated.rules_off.retain(|rule| protocol.has_rule(*rule));
-    for node_setup in &mut translated.own {
+    for node_setup in &mut translated.node_overrides {
         node_setup.settings = None;
         node_setup.restarts.clear();
     }
-    translated.own.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
+    translated.node_overrides.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
 
     if !protocol.is_bft() {
         translated.signer = Scenario::new(protocol, 1, 1).signer;

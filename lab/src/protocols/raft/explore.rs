@@ -131,7 +131,7 @@ impl Explore for Settings {
         config.max_bytes_in_flight = 8 * settings.chunk_bytes;
     }
 
-    fn covers(&self) -> RequiredCoverage {
+    fn required_coverage(&self) -> RequiredCoverage {
         REQUIRED_COVERAGE
     }
 
