@@ -26,7 +26,7 @@ macro_rules! attacks {
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$variant),+];
 
             /// The names of the attacks' coverage counters, in the order of `ALL`.
-            pub(crate) const COUNTERS: [&str; Self::ALL.len()] = [$(concat!("lies: ", $name)),+];
+            pub(crate) const COUNTER_NAMES: [&str; Self::ALL.len()] = [$(concat!("lies: ", $name)),+];
 
             /// The name in scenario files.
             #[must_use]
@@ -100,14 +100,14 @@ attacks! {
 impl Attack {
     /// Looks up an attack by its name in scenario files.
     #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|attack| attack.name() == name)
     }
 
     /// The name of the attack's coverage counter.
     #[must_use]
-    pub fn counter(self) -> &'static str {
-        Self::COUNTERS[self as usize]
+    pub fn counter_name(self) -> &'static str {
+        Self::COUNTER_NAMES[self as usize]
     }
 
     /// Returns whether a scenario can choose the attack's delay, as in `"fixed-delay 200ms"`.
@@ -117,8 +117,9 @@ impl Attack {
 
     /// Splits an attack as a scenario writes it into its name and its delay. The caller reports an unknown name.
     pub(crate) fn split_delay(text: &str) -> Result<(&str, TimeDelta), String> {
-        let parts = text.split_once(' ').and_then(|(name, delay)| Some((Self::named(name)?, delay)));
-        let Some((attack, delay)) = parts else { return Ok((text, DEFAULT_DELAY)) };
+        let Some((name, delay)) = text.split_once(' ') else { return Ok((text, DEFAULT_DELAY)) };
+        let Some(attack) = Self::from_name(name) else { return Ok((text, DEFAULT_DELAY)) };
+
         let name = attack.name();
         if !attack.takes_delay() {
             return Err(format!("\"{name}\" takes no delay; only \"fixed-delay\" and \"slow-state\" do"));
@@ -133,7 +134,7 @@ impl Attack {
     #[must_use]
     pub fn from_command(text: &str) -> Option<Self> {
         let (name, _) = Self::split_delay(text).ok()?;
-        Self::named(name)
+        Self::from_name(name)
     }
 
     /// Returns whether the attack applies to `protocol`. Crash-tolerant protocols such as Raft support none: their
@@ -171,7 +172,7 @@ impl Attack {
     }
 
     /// Returns the attacks that apply to `protocol`.
-    pub fn of(protocol: ProtocolName) -> impl Iterator<Item = Self> {
+    pub fn applicable_to(protocol: ProtocolName) -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter(move |attack| attack.applies_to(protocol))
     }
 }

@@ -19,13 +19,15 @@ use super::{Attack, Attackable, Attacker};
 impl<P: Instance + Attackable> Attackable for Epochs<P> {
     fn attack(attack: Attack, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
         match P::classify_ref(message) {
-            ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::attack(attack, message, attacker)),
+            ClassifiedRef::Own(message) => {
+                with_epoch_attacker(0, attacker, |attacker| P::attack(attack, message, attacker))
+            }
             ClassifiedRef::Later(epoch, message) => {
-                let forgeries = in_epoch(epoch, attacker, |attacker| P::attack(attack, message, attacker))?;
+                let forgeries = with_epoch_attacker(epoch, attacker, |attacker| P::attack(attack, message, attacker))?;
                 Some(forgeries.into_iter().map(|forgery| P::in_later_epoch(epoch, forgery)).collect())
             }
             ClassifiedRef::Epoch(message) => {
-                let forgeries = epoch_control(attack, message, attacker)?;
+                let forgeries = attack_control_message(attack, message, attacker)?;
                 Some(forgeries.into_iter().map(P::epoch_control).collect())
             }
         }
@@ -33,9 +35,12 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
 
     fn react(attack: Attack, received: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
         match P::classify_ref(received) {
-            ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::react(attack, message, attacker)),
+            ClassifiedRef::Own(message) => {
+                with_epoch_attacker(0, attacker, |attacker| P::react(attack, message, attacker))
+            }
             ClassifiedRef::Later(epoch, message) => {
-                let reactions = in_epoch(epoch, attacker, |attacker| P::react(attack, message, attacker)).into_iter();
+                let reactions =
+                    with_epoch_attacker(epoch, attacker, |attacker| P::react(attack, message, attacker)).into_iter();
                 reactions.map(|(to, message)| (to, P::in_later_epoch(epoch, message))).collect()
             }
             ClassifiedRef::Epoch(_) => Vec::new(),
@@ -61,7 +66,7 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
 }
 
 /// Runs `action` with an attacker for this epoch's instance.
-fn in_epoch<P, T>(
+fn with_epoch_attacker<P, T>(
     epoch: u64,
     attacker: &mut Attacker<'_, Epochs<P>>,
     action: impl FnOnce(&mut Attacker<'_, P>) -> T,
@@ -75,11 +80,11 @@ where
         plan: attacker.plan,
         me: attacker.me,
         rng: attacker.rng,
-        memory: attacker.memory,
+        history: attacker.history,
     })
 }
 
-fn epoch_control<P: Instance>(
+fn attack_control_message<P: Instance>(
     attack: Attack,
     message: &Message,
     attacker: &mut Attacker<'_, Epochs<P>>,
@@ -95,14 +100,14 @@ fn epoch_control<P: Instance>(
             let state = Checkpoint { bytes: vote.checkpoint.bytes ^ 1, ..vote.checkpoint };
             let signature = attacker.sign(&proof::statement(&state, &domain));
             let false_vote = Message::EndVote(Box::new(EndVote { checkpoint: state, signature, ..**vote }));
-            Some(vec![false_vote, false_proof(vote, &domain, attacker), message.clone()])
+            Some(vec![false_vote, forge_proof(vote, &domain, attacker), message.clone()])
         }
         (_, Message::EndVote(_) | Message::Proofs(_) | Message::Here { .. }) => None,
     }
 }
 
 /// Forges a proof that a quorum made the Byzantine nodes the only voters.
-fn false_proof<P: Instance>(vote: &EndVote, domain: &Domain, attacker: &mut Attacker<'_, Epochs<P>>) -> Message {
+fn forge_proof<P: Instance>(vote: &EndVote, domain: &Domain, attacker: &mut Attacker<'_, Epochs<P>>) -> Message {
     let members = Membership::of(attacker.plan.byzantine.clone());
     let checkpoint = Checkpoint { membership: Checkpoint::membership_hash(&members), ..vote.checkpoint };
     let certificate = attacker.certificate(|_| proof::statement(&checkpoint, domain));

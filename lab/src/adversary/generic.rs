@@ -24,6 +24,21 @@ const REPEAT_RANGE: u64 = 8;
 /// The maximum number of attempts to corrupt a message so that it still decodes. Most flips hit a signature.
 const MAX_CORRUPT_ATTEMPTS: u32 = 8;
 
+// Each of these attacks affects one message in so many, on average.
+const DELAY_ODDS: u64 = 2;
+const REPLAY_ODDS: u64 = 4;
+const CORRUPT_ODDS: u64 = 4;
+const REPEAT_ODDS: u64 = 8;
+const MUTATE_ODDS: u64 = 4;
+const FORGERY_ODDS: u64 = 2;
+const FALSE_REPLY_ODDS: u64 = 2;
+
+/// The maximum number of bits flipped in a corrupted message.
+const MAX_FLIPPED_BITS: u64 = 3;
+
+/// The maximum number of views by which a false reply is ahead.
+const MAX_VIEW_INFLATION: u64 = 1_000;
+
 /// Applies one attack to one message and appends the resulting messages to `out`.
 pub(super) fn apply_attack<P: Attackable>(
     node: &mut ByzantineNode<P>,
@@ -37,15 +52,15 @@ pub(super) fn apply_attack<P: Attackable>(
     match attack {
         Attack::Twins | Attack::Censor | Attack::FalseReply => out.push(outgoing),
         Attack::Silent => count_attack(attack),
-        Attack::Withhold if node.plan.is_against(outgoing.to) => count_attack(attack),
+        Attack::Withhold if node.plan.is_victim(outgoing.to) => count_attack(attack),
         Attack::Withhold => out.push(outgoing),
-        Attack::Delay if node.rng.below(2) == 0 => {
+        Attack::Delay if node.rng.below(DELAY_ODDS) == 0 => {
             count_attack(attack);
             let total_delay = TimeDelta(outgoing.delay.0 + node.rng.duration(DELAY_RANGE).0);
             out.push(Outgoing { delay: total_delay, ..outgoing });
         }
-        Attack::Replay if node.rng.below(4) == 0 => {
-            let replayed = node.memory.get(random_index(&mut node.rng, node.memory.len())).cloned();
+        Attack::Replay if node.rng.below(REPLAY_ODDS) == 0 => {
+            let replayed = node.history.get(random_index(&mut node.rng, node.history.len())).cloned();
             let replayed = replayed.map(|(_, message)| Outgoing { message, ..outgoing.clone() });
             out.push(outgoing);
             if let Some(replayed) = replayed {
@@ -53,20 +68,22 @@ pub(super) fn apply_attack<P: Attackable>(
                 out.push(replayed);
             }
         }
-        Attack::Corrupt if node.rng.below(4) == 0 => {
+        Attack::Corrupt if node.rng.below(CORRUPT_ODDS) == 0 => {
             if let Some(message) = P::corrupted(&outgoing.message, &mut node.rng) {
                 count_attack(attack);
                 out.push(Outgoing { message, ..outgoing });
             }
         }
-        Attack::Repeat if node.rng.below(8) == 0 => {
+        Attack::Repeat if node.rng.below(REPEAT_ODDS) == 0 => {
             count_attack(attack);
             for _ in 0..=MIN_REPEATS + node.rng.below(REPEAT_RANGE) {
                 out.push(outgoing.clone());
             }
         }
-        Attack::Mutate if node.rng.below(4) == 0 => {
-            let Some(message) = mutate(&outgoing.message, inspector.claims, &node.plan.signers, &mut node.rng) else {
+        Attack::Mutate if node.rng.below(MUTATE_ODDS) == 0 => {
+            let Some(message) =
+                mutate(&outgoing.message, inspector.signature_checks, &node.plan.signers, &mut node.rng)
+            else {
                 return out.push(outgoing);
             };
             count_attack(attack);
@@ -94,7 +111,7 @@ pub(super) fn apply_attack<P: Attackable>(
         | Attack::FalseOpening
         | Attack::FalseEnd
         | Attack::OmitBlock => {
-            let forgeries = if applies_always(attack) || node.rng.below(2) == 0 {
+            let forgeries = if must_apply_to_every_message(attack) || node.rng.below(FORGERY_ODDS) == 0 {
                 P::attack(attack, &outgoing.message, &mut node.attacker(config))
             } else {
                 None
@@ -107,7 +124,7 @@ pub(super) fn apply_attack<P: Attackable>(
 }
 
 /// Returns whether the attack only works if it is applied to every message.
-fn applies_always(attack: Attack) -> bool {
+fn must_apply_to_every_message(attack: Attack) -> bool {
     matches!(
         attack,
         Attack::ForgeRival
@@ -125,7 +142,7 @@ pub(super) fn corrupt<M: Serialize + DeserializeOwned + PartialEq>(message: &M, 
     let bytes = postcard::to_allocvec(message).ok()?;
     for _ in 0..MAX_CORRUPT_ATTEMPTS {
         let mut flipped = bytes.clone();
-        for _ in 0..=rng.below(3) {
+        for _ in 0..=rng.below(MAX_FLIPPED_BITS) {
             let position = random_index(rng, flipped.len());
             if let Some(byte) = flipped.get_mut(position) {
                 *byte ^= 1 << rng.below(8);
@@ -141,10 +158,10 @@ pub(super) fn corrupt<M: Serialize + DeserializeOwned + PartialEq>(message: &M, 
 }
 
 /// Falsifies a reply's result, index or view, and signs it again.
-pub(crate) fn false_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng: &mut Rng) -> Reply {
+pub(crate) fn falsify_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng: &mut Rng) -> Reply {
     let mut forgery = reply.clone();
     match rng.below(3) {
-        0 => forgery.view.0 = forgery.view.0.saturating_add(1 + rng.below(1_000)),
+        0 => forgery.view.0 = forgery.view.0.saturating_add(1 + rng.below(MAX_VIEW_INFLATION)),
         1 => forgery.index = forgery.index.next(),
         _ => {
             let mut result = forgery.result.to_vec();
@@ -159,11 +176,11 @@ pub(crate) fn false_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng:
 
 impl<P: Attackable> ByzantineNode<P> {
     /// Returns a falsified reply for the client, or `None` to send the correct one.
-    pub(crate) fn replies(&mut self, cluster: u64, reply: &Reply) -> Option<Reply> {
-        if !self.plan.has(Attack::FalseReply) || self.rng.below(2) == 0 {
+    pub(crate) fn maybe_falsify_reply(&mut self, cluster: u64, reply: &Reply) -> Option<Reply> {
+        if !self.plan.uses(Attack::FalseReply) || self.rng.below(FALSE_REPLY_ODDS) == 0 {
             return None;
         }
         let (_, signer) = self.plan.signers.iter().find(|(node, _)| *node == self.me)?;
-        Some(false_reply(cluster, reply, signer.as_ref(), &mut self.rng))
+        Some(falsify_reply(cluster, reply, signer.as_ref(), &mut self.rng))
     }
 }

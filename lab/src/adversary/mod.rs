@@ -54,7 +54,7 @@ pub(crate) struct AttackPlan {
     pub(crate) delays: Vec<TimeDelta>,
     /// The victims: nodes that talk to a twin's second copy, nodes from which messages are withheld, and censored
     /// clients.
-    pub(crate) against: Vec<Endpoint>,
+    pub(crate) victims: Vec<Endpoint>,
     /// The current voters and their quorum size.
     pub(crate) quorum: ByzantineQuorum,
     /// The keys of `byzantine`.
@@ -62,32 +62,32 @@ pub(crate) struct AttackPlan {
 }
 
 impl AttackPlan {
-    pub(crate) fn has(&self, attack: Attack) -> bool {
+    pub(crate) fn uses(&self, attack: Attack) -> bool {
         self.attacks.contains(&attack)
     }
 
-    pub(crate) fn is_against(&self, node: NodeId) -> bool {
-        self.against.contains(&Endpoint::Node(node))
+    pub(crate) fn is_victim(&self, node: NodeId) -> bool {
+        self.victims.contains(&Endpoint::Node(node))
     }
 
     fn censors(&self, client: ClientId) -> bool {
-        self.has(Attack::Censor) && self.against.contains(&Endpoint::Client(crate::session_ids::owner(client)))
+        self.uses(Attack::Censor) && self.victims.contains(&Endpoint::Client(crate::session_ids::owner(client)))
     }
 
     /// Picks random victims: some but not all of the other nodes, and one client.
-    pub(crate) fn victims(honest: &[NodeId], clients: &[ClientId], rng: &mut Rng) -> Vec<Endpoint> {
-        let mut pool = honest.to_vec();
-        let max_victims = (pool.len() as u64).saturating_sub(1).max(1);
-        let mut against = Vec::new();
+    pub(crate) fn pick_victims(honest: &[NodeId], clients: &[ClientId], rng: &mut Rng) -> Vec<Endpoint> {
+        let mut candidates = honest.to_vec();
+        let max_victims = (candidates.len() as u64).saturating_sub(1).max(1);
+        let mut victims = Vec::new();
         for _ in 0..1 + rng.below(max_victims) {
-            if !pool.is_empty() {
-                against.push(Endpoint::Node(pool.swap_remove(random_index(rng, pool.len()))));
+            if !candidates.is_empty() {
+                victims.push(Endpoint::Node(candidates.swap_remove(random_index(rng, candidates.len()))));
             }
         }
         if let Some(client) = pick(rng, clients) {
-            against.push(Endpoint::Client(*client));
+            victims.push(Endpoint::Client(*client));
         }
-        small_sort::distinct(against)
+        small_sort::distinct(victims)
     }
 }
 
@@ -99,13 +99,13 @@ pub(crate) struct Outgoing<M> {
     /// The delay added to the network latency.
     pub(crate) delay: TimeDelta,
     /// Whether a twin's second copy sends it.
-    pub(crate) second: bool,
+    pub(crate) is_from_second_copy: bool,
 }
 
 /// Classifies messages for the attacks that do not know the protocol's message types.
 pub(crate) struct MessageInspector<'a, M> {
     /// Lists the signatures that the recipient would verify in a message.
-    pub(crate) claims: &'a dyn Fn(&M) -> Vec<SignatureCheck>,
+    pub(crate) signature_checks: &'a dyn Fn(&M) -> Vec<SignatureCheck>,
     /// Whether a message is a response in a state transfer.
     pub(crate) serves_state: fn(&M) -> bool,
 }
@@ -117,24 +117,24 @@ pub(crate) struct Attacker<'a, P: Protocol> {
     pub(crate) me: NodeId,
     pub(crate) rng: &'a mut Rng,
     /// Messages that the node sent, and proposals that it received.
-    pub(crate) memory: &'a dyn MessageHistory<P::Message>,
+    pub(crate) history: &'a dyn MessageHistory<P::Message>,
 }
 
 /// The messages that a Byzantine node has stored, oldest first.
 pub(crate) trait MessageHistory<M> {
     /// The message at this position, if any.
-    fn at(&self, index: usize) -> Option<&M>;
+    fn message_at(&self, index: usize) -> Option<&M>;
 
     /// The sender of the message at this position, if any.
-    fn sender(&self, index: usize) -> Option<NodeId>;
+    fn sender_at(&self, index: usize) -> Option<NodeId>;
 }
 
 impl<M> MessageHistory<M> for VecDeque<(NodeId, M)> {
-    fn at(&self, index: usize) -> Option<&M> {
+    fn message_at(&self, index: usize) -> Option<&M> {
         self.get(index).map(|(_, message)| message)
     }
 
-    fn sender(&self, index: usize) -> Option<NodeId> {
+    fn sender_at(&self, index: usize) -> Option<NodeId> {
         self.get(index).map(|(sender, _)| *sender)
     }
 }
@@ -217,9 +217,9 @@ pub(crate) struct ByzantineNode<P: Protocol> {
     pub(crate) plan: Arc<AttackPlan>,
     me: NodeId,
     rng: Rng,
-    memory: VecDeque<(NodeId, P::Message)>,
+    history: VecDeque<(NodeId, P::Message)>,
     /// A twin's second copy; `None` if the node is down or is not a twin.
-    pub(crate) copy: Option<TwinCopy<P>>,
+    pub(crate) second_copy: Option<TwinCopy<P>>,
 }
 
 /// A received message after the adversary has filtered it.
@@ -227,14 +227,14 @@ pub(crate) struct Incoming<M> {
     /// The message for the protocol; `None` if it was censored.
     pub(crate) message: Option<M>,
     /// Whether the second copy receives it.
-    pub(crate) second: bool,
+    pub(crate) is_for_second_copy: bool,
     /// Messages that the adversary sends in immediate response.
     pub(crate) reactions: Vec<Outgoing<M>>,
 }
 
 impl<P: Attackable> ByzantineNode<P> {
     pub(crate) fn new(plan: Arc<AttackPlan>, me: NodeId, rng: Rng) -> Self {
-        Self { plan, me, rng, memory: VecDeque::new(), copy: None }
+        Self { plan, me, rng, history: VecDeque::new(), second_copy: None }
     }
 
     /// Updates the voters used in forged certificates.
@@ -245,16 +245,16 @@ impl<P: Attackable> ByzantineNode<P> {
     /// Adopts `plan` if it has the same twins and attacks, so that only the partition changes. Returns whether it did.
     pub(crate) fn adopt_plan(&mut self, plan: &Arc<AttackPlan>) -> bool {
         let has_same_attacks = self.plan.byzantine == plan.byzantine && self.plan.attacks == plan.attacks;
-        let can_adopt = has_same_attacks && self.plan.has(Attack::Twins);
+        let can_adopt = has_same_attacks && self.plan.uses(Attack::Twins);
         if can_adopt {
             self.plan = Arc::clone(plan);
         }
         can_adopt
     }
 
-    /// Returns whether this node and `other` are colluding twins, which communicate regardless of the partition.
-    fn is_twin_of(&self, other: NodeId) -> bool {
-        self.copy.is_some() && self.plan.byzantine.contains(&other)
+    /// Returns whether this node and `peer` are colluding twins, which communicate regardless of the partition.
+    fn is_twin_of(&self, peer: NodeId) -> bool {
+        self.second_copy.is_some() && self.plan.byzantine.contains(&peer)
     }
 
     /// Applies the attacks to an outgoing message and returns the messages to send. Calls `count_attack` for each
@@ -266,52 +266,67 @@ impl<P: Attackable> ByzantineNode<P> {
         inspector: &MessageInspector<'_, P::Message>,
         count_attack: &mut dyn FnMut(Attack),
     ) -> Vec<Outgoing<P::Message>> {
-        if self.copy.is_some() && !self.is_twin_of(outgoing.to) {
-            let belongs_to_second = self.plan.is_against(outgoing.to);
-            if outgoing.second != belongs_to_second {
+        if self.second_copy.is_some() && !self.is_twin_of(outgoing.to) {
+            let is_peer_of_second_copy = self.plan.is_victim(outgoing.to);
+            if outgoing.is_from_second_copy != is_peer_of_second_copy {
                 return Vec::new(); // The other copy talks to that node.
             }
         }
-        if outgoing.second {
+        if outgoing.is_from_second_copy {
             count_attack(Attack::Twins);
         }
-        self.remember(self.me, &outgoing.message);
+
+        self.store_in_history(self.me, &outgoing.message);
         let plan = Arc::clone(&self.plan);
         let mut messages = vec![outgoing];
         for (attack, delay) in plan.attacks.iter().zip(&plan.delays) {
-            let mut next = Vec::new();
+            let mut attacked_messages = Vec::new();
             for outgoing in messages {
-                generic::apply_attack(self, config, (*attack, *delay), outgoing, inspector, &mut next, count_attack);
+                generic::apply_attack(
+                    self,
+                    config,
+                    (*attack, *delay),
+                    outgoing,
+                    inspector,
+                    &mut attacked_messages,
+                    count_attack,
+                );
             }
-            messages = next;
+            messages = attacked_messages;
         }
         messages
     }
 
-    /// Filters a received message. `is_from_second` is true if a twin's second copy sent it.
+    /// Filters a received message. `is_from_second_copy` is true if a twin's second copy sent it.
     pub(crate) fn on_receive(
         &mut self,
         config: &P::Config,
         from: NodeId,
         message: P::Message,
-        is_from_second: bool,
+        is_from_second_copy: bool,
         count_attack: &mut dyn FnMut(Attack),
     ) -> Incoming<P::Message> {
-        let second =
-            if self.is_twin_of(from) { is_from_second } else { self.copy.is_some() && self.plan.is_against(from) };
+        let is_for_second_copy = if self.is_twin_of(from) {
+            is_from_second_copy
+        } else {
+            self.second_copy.is_some() && self.plan.is_victim(from)
+        };
+
         // `OmitBlock` builds a certificate from the timeouts of other nodes.
-        if P::should_store(&message) || self.plan.has(Attack::OmitBlock) {
-            self.remember(from, &message);
+        if P::should_store(&message) || self.plan.uses(Attack::OmitBlock) {
+            self.store_in_history(from, &message);
         }
+
         let plan = Arc::clone(&self.plan);
         let mut reactions = Vec::new();
         for attack in &plan.attacks {
             for (to, message) in P::react(*attack, &message, &mut self.attacker(config)) {
                 count_attack(*attack);
-                reactions.push(Outgoing { to, message, delay: TimeDelta(0), second });
+                reactions.push(Outgoing { to, message, delay: TimeDelta(0), is_from_second_copy: is_for_second_copy });
             }
         }
-        let message = if plan.has(Attack::Censor) {
+
+        let message = if plan.uses(Attack::Censor) {
             let remainder = P::censor(message.clone(), &|client| plan.censors(client));
             if remainder.as_ref() != Some(&message) {
                 count_attack(Attack::Censor);
@@ -320,7 +335,7 @@ impl<P: Attackable> ByzantineNode<P> {
         } else {
             Some(message)
         };
-        Incoming { message, second, reactions }
+        Incoming { message, is_for_second_copy, reactions }
     }
 
     /// Returns whether the node accepts requests from `client`, rather than censoring them.
@@ -329,14 +344,14 @@ impl<P: Attackable> ByzantineNode<P> {
     }
 
     fn attacker<'a>(&'a mut self, config: &'a P::Config) -> Attacker<'a, P> {
-        Attacker { config, plan: &self.plan, me: self.me, rng: &mut self.rng, memory: &self.memory }
+        Attacker { config, plan: &self.plan, me: self.me, rng: &mut self.rng, history: &self.history }
     }
 
-    fn remember(&mut self, sender: NodeId, message: &P::Message) {
-        if self.memory.len() >= MAX_HISTORY {
+    fn store_in_history(&mut self, sender: NodeId, message: &P::Message) {
+        if self.history.len() >= MAX_HISTORY {
             // Evict at random, so that replayed messages can be of any age.
-            self.memory.remove(random_index(&mut self.rng, MAX_HISTORY));
+            self.history.remove(random_index(&mut self.rng, MAX_HISTORY));
         }
-        self.memory.push_back((sender, message.clone()));
+        self.history.push_back((sender, message.clone()));
     }
 }

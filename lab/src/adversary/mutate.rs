@@ -24,19 +24,19 @@ const MAX_PASSES: u32 = 4;
 /// hashes and signatures would otherwise get nearly all of them.
 const SMALL_BYTE: u8 = 16;
 
-/// Returns a message that differs in one field and has only valid signatures, or `None` if all attempts fail. `claims`
-/// lists the signatures that the recipient verifies, and `signers` has the attackers' keys.
+/// Returns a message that differs in one field and has only valid signatures, or `None` if all attempts fail.
+/// `signature_checks` lists the signatures that the recipient verifies, and `signers` has the attackers' keys.
 pub(super) fn mutate<M: Serialize + DeserializeOwned + PartialEq>(
     message: &M,
-    claims: &dyn Fn(&M) -> Vec<SignatureCheck>,
+    signature_checks: &dyn Fn(&M) -> Vec<SignatureCheck>,
     signers: &[(NodeId, Arc<dyn Signer>)],
     rng: &mut Rng,
 ) -> Option<M> {
     let bytes = postcard::to_allocvec(message).ok()?;
-    let genuine = claims(message);
+    let original_checks = signature_checks(message);
     for _ in 0..MAX_ATTEMPTS {
-        if let Some(changed) = change_byte(&bytes, rng)
-            && let Some(mutant) = repair_signatures(changed, &genuine, claims, signers)
+        if let Some(changed_bytes) = change_byte(&bytes, rng)
+            && let Some(mutant) = repair_signatures(changed_bytes, &original_checks, signature_checks, signers)
             && mutant != *message
         {
             return Some(mutant);
@@ -45,19 +45,19 @@ pub(super) fn mutate<M: Serialize + DeserializeOwned + PartialEq>(
     None
 }
 
-/// Decodes a changed message, and signs everything in it again that is not `genuine`. Returns `None` if it does not
-/// decode or needs an honest node's key.
+/// Decodes a changed message, and signs everything in it again that is not among the `original_checks`. Returns `None`
+/// if it does not decode or needs an honest node's key.
 fn repair_signatures<M: DeserializeOwned>(
     mut bytes: Vec<u8>,
-    genuine: &[SignatureCheck],
-    claims: &dyn Fn(&M) -> Vec<SignatureCheck>,
+    original_checks: &[SignatureCheck],
+    signature_checks: &dyn Fn(&M) -> Vec<SignatureCheck>,
     signers: &[(NodeId, Arc<dyn Signer>)],
 ) -> Option<M> {
     for _ in 0..MAX_PASSES {
         let mutant: M = postcard::from_bytes(&bytes).ok()?;
         let mut has_changed = false;
-        for claim in claims(&mutant).iter().filter(|claim| !genuine.contains(claim)) {
-            has_changed |= sign_again(&mut bytes, claim, signers)?;
+        for check in signature_checks(&mutant).iter().filter(|check| !original_checks.contains(check)) {
+            has_changed |= sign_again(&mut bytes, check, signers)?;
         }
         if !has_changed {
             return Some(mutant);
@@ -68,10 +68,11 @@ fn repair_signatures<M: DeserializeOwned>(
 
 /// Changes one byte. The first byte is kept, because it selects the protocol.
 fn change_byte(bytes: &[u8], rng: &mut Rng) -> Option<Vec<u8>> {
-    let any_byte = rng.below(2) == 0;
-    let positions: Vec<usize> = (1..bytes.len()).filter(|position| any_byte || bytes[*position] < SMALL_BYTE).collect();
-    let mut changed = bytes.to_vec();
-    let byte = changed.get_mut(*pick(rng, &positions)?)?;
+    let may_pick_any_byte = rng.below(2) == 0;
+    let positions: Vec<usize> =
+        (1..bytes.len()).filter(|position| may_pick_any_byte || bytes[*position] < SMALL_BYTE).collect();
+    let mut changed_bytes = bytes.to_vec();
+    let byte = changed_bytes.get_mut(*pick(rng, &positions)?)?;
     *byte = match rng.below(4) {
         0 => byte.wrapping_add(1),
         1 => byte.wrapping_sub(1),
@@ -79,16 +80,16 @@ fn change_byte(bytes: &[u8], rng: &mut Rng) -> Option<Vec<u8>> {
         // The highest bit of a varint's byte marks a continuation, so changing it would shift the later fields.
         _ => *byte ^ (1 << rng.below(7)),
     };
-    Some(changed)
+    Some(changed_bytes)
 }
 
-/// Replaces the claim's signature in `bytes` with a valid one. Returns whether that changed it, or `None` if the
+/// Replaces the signature of `check` in `bytes` with a valid one. Returns whether that changed it, or `None` if the
 /// attackers lack the key.
-fn sign_again(bytes: &mut [u8], claim: &SignatureCheck, signers: &[(NodeId, Arc<dyn Signer>)]) -> Option<bool> {
-    let (_, signer) = signers.iter().find(|(node, _)| Identity::Node(*node) == claim.by)?;
-    let stale = claim.signature.0;
-    let valid = signer.sign(&claim.statement).0;
-    let position = bytes.windows(stale.len()).position(|window| window == stale)?;
-    bytes.get_mut(position..position + valid.len())?.copy_from_slice(&valid);
-    Some(valid != stale)
+fn sign_again(bytes: &mut [u8], check: &SignatureCheck, signers: &[(NodeId, Arc<dyn Signer>)]) -> Option<bool> {
+    let (_, signer) = signers.iter().find(|(node, _)| Identity::Node(*node) == check.by)?;
+    let old_signature = check.signature.0;
+    let new_signature = signer.sign(&check.statement).0;
+    let position = bytes.windows(old_signature.len()).position(|window| window == old_signature)?;
+    bytes.get_mut(position..position + new_signature.len())?.copy_from_slice(&new_signature);
+    Some(new_signature != old_signature)
 }

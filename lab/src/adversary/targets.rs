@@ -33,25 +33,25 @@ pub(crate) fn check_targeted(attacks: &[Attack], name: &str, is_client: bool) ->
     Some(format!("\"against\" names {name}, but none of these attacks targets individual {explanation}"))
 }
 
-/// Returns an error message if an attack has no effect on the victims in `against`. `honest` are the honest nodes.
+/// Returns an error message if an attack has no effect on the `victims`. `honest` are the honest nodes.
 pub(crate) fn check_effective(
     attacks: &[Attack],
     byzantine: &[NodeId],
     honest: &[NodeId],
-    against: &[Endpoint],
+    victims: &[Endpoint],
 ) -> Option<String> {
-    if against.is_empty() {
+    if victims.is_empty() {
         return None; // The victims are picked at random.
     }
-    let is_victim = |node: &NodeId| against.contains(&Endpoint::Node(*node));
+    let is_victim = |node: &NodeId| victims.contains(&Endpoint::Node(*node));
     if let Some(node) = byzantine.iter().find(|node| is_victim(node)) {
         return Some(format!("{node} is the Byzantine node itself: remove it from \"against\""));
     }
 
-    let names_node = against.iter().any(|victim| matches!(victim, Endpoint::Node(_)));
-    let names_client = against.iter().any(|victim| matches!(victim, Endpoint::Client(_)));
+    let has_node_victim = victims.iter().any(|victim| matches!(victim, Endpoint::Node(_)));
+    let has_client_victim = victims.iter().any(|victim| matches!(victim, Endpoint::Client(_)));
     for attack in attacks {
-        if (attack.targets_nodes() && !names_node) || (attack.targets_clients() && !names_client) {
+        if (attack.targets_nodes() && !has_node_victim) || (attack.targets_clients() && !has_client_victim) {
             let kind = if attack.targets_nodes() { "node" } else { "client" };
             return Some(format!("\"{}\" targets {kind}s, but \"against\" names no {kind}", attack.name()));
         }

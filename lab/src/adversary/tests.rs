@@ -17,11 +17,14 @@ use crate::sim::Coverage;
 use crate::sweep;
 use crate::view::View;
 
+/// The smallest cluster that tolerates one Byzantine node.
+const NODES: u32 = 4;
+
 const PROTOCOLS: [ProtocolName; 3] = [ProtocolName::Pbft, ProtocolName::HotStuff, ProtocolName::Hybrid];
 
 fn generate_scenario(protocol: ProtocolName, byzantine: ByzantineCount, seed: u64) -> Scenario {
     let plan = FaultPlan { byzantine, ..Profile::Byzantine.plan() };
-    generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])
+    generate(protocol, NODES, seed, &plan, SHORTEST_RUN, &[])
 }
 
 /// With at most f Byzantine nodes no property is violated, and the runs exercise every attack.
@@ -35,14 +38,19 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
             assert!(!outcome.failed(), "{} seed {seed}: {:?}", protocol.name(), outcome.violations);
             coverage.add(&outcome.coverage);
         }
+
         let was_used = |attack: Attack, coverage: &Coverage| {
-            coverage.iter().any(|(counter, count)| counter == attack.counter() && count > 0)
+            coverage.iter().any(|(counter, count)| counter == attack.counter_name() && count > 0)
         };
+
         // Run each attack that the mixed runs missed on its own.
-        for attack in Attack::of(protocol).filter(|attack| sweep::is_whole() && !was_used(*attack, &coverage)) {
+        for attack in
+            Attack::applicable_to(protocol).filter(|attack| sweep::is_whole() && !was_used(*attack, &coverage))
+        {
             let plan = FaultPlan { attacks: vec![attack], ..Profile::Byzantine.plan() };
             let is_used = (0..60).any(|seed| {
-                let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("valid scenario");
+                let outcome =
+                    explore(&generate(protocol, NODES, seed, &plan, SHORTEST_RUN, &[])).expect("valid scenario");
                 assert!(!outcome.failed(), "{} {} seed {seed}", protocol.name(), attack.name());
                 was_used(attack, &outcome.coverage)
             });
@@ -54,11 +62,11 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
 #[test]
 fn more_than_f_twins_break_agreement() {
     for protocol in PROTOCOLS {
-        let breaks = |seed: &u64| {
+        let breaks_agreement = |seed: &u64| {
             explore(&generate_scenario(protocol, ByzantineCount::Exactly(2), *seed))
                 .is_ok_and(|outcome| outcome.violates(AGREEMENT))
         };
-        assert!((0..20).find(breaks).is_some(), "{}", protocol.name());
+        assert!((0..20).find(breaks_agreement).is_some(), "{}", protocol.name());
     }
 }
 
@@ -67,24 +75,26 @@ fn byzantine_run_is_deterministic_and_matches_records() {
     for protocol in PROTOCOLS {
         for seed in sweep::seeds(0..4) {
             let scenario = generate_scenario(protocol, ByzantineCount::UpToFaulty, seed);
-            let unrecorded = explore(&scenario).expect("valid scenario").digest;
+            let unrecorded_digest = explore(&scenario).expect("valid scenario").digest;
             let mut run = Run::new(&scenario).expect("valid scenario");
             let mut view = View::default();
             let mut is_attack_recorded = false;
+
             loop {
                 for record in run.take_records() {
                     view.fold(&record);
                     is_attack_recorded |=
                         matches!(&record.body, Body::BecameByzantine { attacks, .. } if !attacks.is_empty());
                 }
-                let world = run.simulation().view();
-                assert_eq!(view.nodes, world.nodes, "{} seed {seed}", protocol.name());
-                assert_eq!(view.convicted, world.convicted, "{} seed {seed}", protocol.name());
+                let simulator_view = run.simulation().view();
+                assert_eq!(view.nodes, simulator_view.nodes, "{} seed {seed}", protocol.name());
+                assert_eq!(view.convicted, simulator_view.convicted, "{} seed {seed}", protocol.name());
                 if !run.step() {
                     break;
                 }
             }
-            assert_eq!(run.simulation().digest(), unrecorded);
+
+            assert_eq!(run.simulation().digest(), unrecorded_digest);
             assert!(is_attack_recorded, "the start of an attack is recorded");
         }
     }
@@ -109,13 +119,13 @@ fn forged_signature_fails_verification() {
 
 #[test]
 fn victims_are_deterministic_subset_plus_one_client() {
-    let others: Vec<NodeId> = (2..=4).map(NodeId).collect();
+    let other_nodes: Vec<NodeId> = (2..=4).map(NodeId).collect();
     let clients = [ClientId(1), ClientId(2)];
     for seed in 0..50 {
-        let victims = AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1));
-        assert_eq!(victims, AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1)));
+        let victims = AttackPlan::pick_victims(&other_nodes, &clients, &mut Rng::new(seed, 1));
+        assert_eq!(victims, AttackPlan::pick_victims(&other_nodes, &clients, &mut Rng::new(seed, 1)));
         let nodes = victims.iter().filter(|victim| matches!(victim, Endpoint::Node(_))).count();
-        assert!((1..others.len()).contains(&nodes), "expected a proper subset: {victims:?}");
+        assert!((1..other_nodes.len()).contains(&nodes), "expected a proper subset: {victims:?}");
         assert_eq!(victims.len() - nodes, 1);
     }
 }
@@ -123,14 +133,14 @@ fn victims_are_deterministic_subset_plus_one_client() {
 #[test]
 fn attack_names_round_trip_and_exclude_raft() {
     for attack in Attack::ALL {
-        assert_eq!(Attack::named(attack.name()), Some(attack));
+        assert_eq!(Attack::from_name(attack.name()), Some(attack));
         assert!(PROTOCOLS.into_iter().any(|protocol| attack.applies_to(protocol)));
         assert!(!attack.applies_to(ProtocolName::Raft));
     }
     assert_eq!(ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false).max_faulty(), 1);
 }
 
-fn read(protocol: &str, step: &str) -> Result<Scenario, String> {
+fn parse_scenario_with_step(protocol: &str, step: &str) -> Result<Scenario, String> {
     let text = format!(
         "name = \"x\"\nprotocol = \"{protocol}\"\nnodes = 4\nseed = 1\nuntil = \"5s\"\n[[step]]\nat = \"1s\"\n{step}\n"
     );
@@ -140,7 +150,7 @@ fn read(protocol: &str, step: &str) -> Result<Scenario, String> {
 #[test]
 fn byzantine_step_round_trips_through_toml() {
     let step = "byzantine = { node = \"n1\", as = [\"twins\", \"withhold\"], against = [\"n3\", \"n4\"] }";
-    let scenario = read("pbft", step).expect("the input is readable");
+    let scenario = parse_scenario_with_step("pbft", step).expect("the input is readable");
     assert!(scenario.to_toml().contains(step), "{}", scenario.to_toml());
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
 }
@@ -153,7 +163,7 @@ fn unknown_or_unsupported_attack_gives_helpful_error() {
         ("pbft", "vote-twice", "pbft has no attack \"vote-twice\"; expected one of: twins, "),
         ("raft", "twins", "raft has no Byzantine nodes"),
     ] {
-        let error = read(protocol, &step(attack)).expect_err("the attack is unsupported");
+        let error = parse_scenario_with_step(protocol, &step(attack)).expect_err("the attack is unsupported");
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -182,6 +192,6 @@ byzantine = { node = "n3", as = ["twins"], against = ["n2", "n4"] }
     let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("valid scenario");
     run.run_to_end();
     assert_eq!((run.error(), run.simulation().violations()), (None, &[][..]));
-    assert_eq!(run.simulation().coverage().liars, 1, "the node is counted once");
-    assert!(run.simulation().coverage().lies[Attack::Twins as usize] > 0);
+    assert_eq!(run.simulation().coverage().byzantine_nodes, 1, "the node is counted once");
+    assert!(run.simulation().coverage().attacks_used[Attack::Twins as usize] > 0);
 }

@@ -27,11 +27,11 @@ impl<P: Protocol> TwinCopy<P> {
         config: &P::Config,
         node: NodeId,
         image: &DiskImage<P::Hard>,
-        blank: Sessions<AnyMachine>,
+        initial_machine: Sessions<AnyMachine>,
         seed: u64,
         now: Now,
     ) -> Self {
-        let executor = Executor::recover(config, node, image.clone(), blank, seed, with_offset(now));
+        let executor = Executor::recover(config, node, image.clone(), initial_machine, seed, with_clock_offset(now));
         Self(Arc::new(executor))
     }
 
@@ -51,11 +51,11 @@ impl<P: Protocol> TwinCopy<P> {
     pub(crate) fn step(&mut self, now: Now, input: Input<P::Message>) -> Vec<Output<P>> {
         let mut outputs = Vec::new();
         // A Byzantine node may violate its own invariants. It then stays silent.
-        let _ = Arc::make_mut(&mut self.0).step(with_offset(now), input, |output| outputs.push(output));
+        let _ = Arc::make_mut(&mut self.0).step(with_clock_offset(now), input, |output| outputs.push(output));
         outputs
     }
 }
 
-fn with_offset(now: Now) -> Now {
+fn with_clock_offset(now: Now) -> Now {
     Now { wall: WallTime(now.wall.0.saturating_add(CLOCK_OFFSET.0)), ..now }
 }

@@ -47,20 +47,20 @@ impl Calendar {
         WallTime(date.0.saturating_sub(self.offset.0))
     }
 
-    /// May jump ahead after step number `steps`, which happened at the date `now`.
-    pub(super) fn on_step(&mut self, steps: usize, now: WallTime, next_expiry: Option<WallTime>) {
+    /// Jumps to just before `next_expiry` after every `JUMP_INTERVAL` steps. `now` is the date of the latest step.
+    pub(super) fn on_step(&mut self, step_count: usize, now: WallTime, next_expiry: Option<WallTime>) {
         if let Some(due) = next_expiry
             && due <= HORIZON
-            && steps.is_multiple_of(JUMP_INTERVAL)
+            && step_count.is_multiple_of(JUMP_INTERVAL)
         {
             self.offset.0 += due.0.saturating_sub((now + JUMP_MARGIN).0);
         }
     }
 }
 
-/// The date of expiry `number` after the end of a run, or `None` if it is beyond the horizon.
-pub(super) fn final_expiry(number: u32, now: WallTime, due: WallTime) -> Option<WallTime> {
-    let min_gap = TimeDelta(1 << number.saturating_sub(PUNCTUAL_EXPIRIES));
+/// The date of expiry `expiry_number` after the end of a run, or `None` if it is beyond the horizon.
+pub(super) fn final_expiry_date(expiry_number: u32, now: WallTime, due: WallTime) -> Option<WallTime> {
+    let min_gap = TimeDelta(1 << expiry_number.saturating_sub(PUNCTUAL_EXPIRIES));
     let date = due.max(now + min_gap);
     (date <= HORIZON).then_some(date)
 }
@@ -68,7 +68,7 @@ pub(super) fn final_expiry(number: u32, now: WallTime, due: WallTime) -> Option<
 /// Returns the expiry that `command` sets on `snapshot`, if it follows the clock and yet lies years in the past.
 ///
 /// A `UserMachine` would remove such data before anything can observe it, so this calls the application directly.
-pub(super) fn truncated_expiry<S: StateMachine>(
+pub(super) fn probe_truncated_expiry<S: StateMachine>(
     factory: &dyn Fn() -> S,
     snapshot: &[u8],
     command: &[u8],
@@ -76,7 +76,8 @@ pub(super) fn truncated_expiry<S: StateMachine>(
 ) -> Option<WallTime> {
     let expiry_at = |time| {
         let mut state = factory();
-        state.restore(split_snapshot(snapshot)?.1).ok()?;
+        let (_, saved_state) = split_snapshot(snapshot)?;
+        state.restore(saved_state).ok()?;
         let context = Context::new(context.index, time).with_version(context.version);
         if state.next_expiry().is_some_and(|due| due <= time) {
             state.on_expiry(&context);
@@ -84,12 +85,18 @@ pub(super) fn truncated_expiry<S: StateMachine>(
         state.apply(decode_command::<S>(command).ok()?, &context);
         state.next_expiry()
     };
-    let probe = || {
+
+    let find_truncated_expiry = || {
         let due = expiry_at(context.time)?;
         let is_years_past = due + YEAR < START;
-        if is_years_past && expiry_at(context.time + DAY)? != due { Some(due) } else { None }
+        if !is_years_past {
+            return None;
+        }
+        let follows_clock = expiry_at(context.time + DAY)? != due;
+        if follows_clock { Some(due) } else { None }
     };
+
     // No replica takes these steps, so a panic is not a finding. WebAssembly cannot catch it, so the steps must still
     // be ones that a replica could take.
-    std::panic::catch_unwind(AssertUnwindSafe(probe)).ok()?
+    std::panic::catch_unwind(AssertUnwindSafe(find_truncated_expiry)).ok()?
 }

@@ -48,9 +48,9 @@ pub(super) struct Checker<S> {
     steps: Vec<Step>,
     reference: UserMachine,
     /// An instance of the old version, until the new one is active.
-    old: Option<UserMachine>,
+    old_version: Option<UserMachine>,
     /// The nodes that start with the new version.
-    pub(super) upgraded: BTreeSet<NodeId>,
+    pub(super) upgraded_nodes: BTreeSet<NodeId>,
     /// A new instance into which the reference's latest snapshot was restored.
     restored: UserMachine,
     /// An instance that restores each of the reference's snapshots over the previous one, like a lagging follower.
@@ -63,7 +63,7 @@ pub(super) struct Checker<S> {
     pub(super) restores: u64,
     /// The number of the application's commands, in all and under the old version.
     pub(super) commands: u64,
-    pub(super) old_commands: u64,
+    pub(super) commands_before_upgrade: u64,
     /// The number of the reference's expiries, including those within the step of a command.
     expiries: Arc<AtomicU64>,
 }
@@ -80,16 +80,16 @@ pub(super) struct NodeMachine {
     pub(super) node: NodeId,
     pub(super) machine: UserMachine,
     /// The number of steps that led to the current state, including those before a snapshot.
-    pub(super) steps: usize,
+    pub(super) step_count: usize,
     pub(super) was_restored: bool,
     pub(super) calendar: Calendar,
 }
 
 impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     pub(super) fn new(application: Application<S>) -> Self {
-        let reference = application.instance();
-        let restored = application.instance();
-        let overwritten = application.instance();
+        let reference = application.new_instance();
+        let restored = application.new_instance();
+        let overwritten = application.new_instance();
         let idle = UserMachine::new((application.factory)());
         let initial_snapshot = idle.snapshot();
 
@@ -101,8 +101,8 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
             }
         }));
         Self {
-            old: application.old_instance(),
-            upgraded: BTreeSet::new(),
+            old_version: application.new_old_version_instance(),
+            upgraded_nodes: BTreeSet::new(),
             application,
             steps: Vec::new(),
             reference,
@@ -113,7 +113,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
             finding: None,
             restores: 0,
             commands: 0,
-            old_commands: 0,
+            commands_before_upgrade: 0,
             expiries,
         }
     }
@@ -127,7 +127,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     }
 
     pub(super) fn is_upgrade_pending(&self) -> bool {
-        self.old.is_some()
+        self.old_version.is_some()
     }
 
     /// Yields the index and the response text of each request that was applied.
@@ -141,29 +141,34 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
 
     /// Creates a node's state machine, and checks its initial state.
     pub(super) fn start(&mut self, node: NodeId) -> NodeMachine {
-        let old = if self.upgraded.contains(&node) { None } else { self.application.old_instance() };
-        let machine = old.unwrap_or_else(|| self.application.instance());
-        let mut started = NodeMachine { node, machine, steps: 0, was_restored: false, calendar: Calendar::new() };
-        self.step(&mut started, &Input::Start);
-        started
+        let old_machine =
+            if self.upgraded_nodes.contains(&node) { None } else { self.application.new_old_version_instance() };
+        let machine = old_machine.unwrap_or_else(|| self.application.new_instance());
+        let mut node_machine =
+            NodeMachine { node, machine, step_count: 0, was_restored: false, calendar: Calendar::new() };
+        self.step(&mut node_machine, &Input::Start);
+        node_machine
     }
 
     /// Takes a step on a node, and checks the result. Returns the output text of a command.
     pub(super) fn step(&mut self, node: &mut NodeMachine, input: &Input) -> Option<String> {
-        let position = node.steps;
+        let position = node.step_count;
         if position == self.steps.len()
             && self.finding.is_none()
-            && let Err(finding) = self.extend(input)
+            && let Err(finding) = self.step_reference(input)
         {
             self.finding = Some(Finding { node: Some(node.node), ..finding });
         }
+
         let output = input.apply(&mut node.machine);
-        node.steps += 1;
-        node.calendar.on_step(node.steps, input.log_time(), node.machine.next_expiry());
+        node.step_count += 1;
+        node.calendar.on_step(node.step_count, input.log_time(), node.machine.next_expiry());
+
         // Nodes that apply different entries violate the protocol's safety, which the simulator itself reports.
         if self.steps.get(position).is_some_and(|step| step.input == *input) {
             self.check_node(node, output.clone());
         }
+
         if matches!(input, Input::Control { .. }) {
             return Some(CONTROL_TEXT.into());
         }
@@ -185,25 +190,25 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     }
 
     /// Advances the reference through the expiries that remain at the end of a run.
-    pub(super) fn expire_rest(&mut self) -> Result<(), Finding> {
-        let mut number = 0;
+    pub(super) fn run_remaining_expiries(&mut self) -> Result<(), Finding> {
+        let mut expiry_number = 0;
         while let Some(last) = self.steps.last()
             && let Some(due) = last.expected.next_expiry
-            && let Some(date) = calendar::final_expiry(number, last.input.log_time(), due)
+            && let Some(date) = calendar::final_expiry_date(expiry_number, last.input.log_time(), due)
         {
-            self.extend(&Input::Expiry(date))?;
-            number += 1;
+            self.step_reference(&Input::Expiry(date))?;
+            expiry_number += 1;
         }
         Ok(())
     }
 
     /// Takes all steps again on a new instance, which `subject` names in a finding.
     pub(super) fn replay(&self, subject: &str) -> Result<(), Finding> {
-        let mut machine = self.application.instance();
+        let mut machine = self.application.new_instance();
         for step in &self.steps {
             let output = step.input.apply(&mut machine);
             self.compare(step, &machine, output)
-                .map_err(|difference| nondeterminism::<S>(step, subject, &difference))?;
+                .map_err(|difference| nondeterminism_finding::<S>(step, subject, &difference))?;
         }
         Ok(())
     }
@@ -212,19 +217,20 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         if self.finding.is_some() {
             return;
         }
-        let Some(step) = node.steps.checked_sub(1).and_then(|position| self.steps.get(position)) else { return };
+        let Some(step) = node.step_count.checked_sub(1).and_then(|position| self.steps.get(position)) else { return };
         let Err(difference) = self.compare(step, &node.machine, output) else { return };
         let finding = if node.was_restored {
             self.diagnose(step, &format!("{}, restored from a snapshot,", node.node), &difference, SNAPSHOT_ADVICE)
         } else {
-            nondeterminism::<S>(step, &node.node.to_string(), &difference)
+            nondeterminism_finding::<S>(step, &node.node.to_string(), &difference)
         };
         self.finding = Some(Finding { node: Some(node.node), ..finding });
     }
 
     /// Takes a new step on the reference, and runs the checks that need no node.
-    fn extend(&mut self, input: &Input) -> Result<(), Finding> {
-        let finding_of = |kind, text: String| Finding::new(kind, format!("{}: {text}", describe::moment::<S>(input)));
+    fn step_reference(&mut self, input: &Input) -> Result<(), Finding> {
+        let finding_of =
+            |kind, text: String| Finding::new(kind, format!("{}: {text}", describe::step_prefix::<S>(input)));
         let frozen = self.reference.freeze();
         let earlier_expiries = self.expiries();
         let output = input.apply(&mut self.reference);
@@ -256,7 +262,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         if matches!(input, Input::Command { .. }) {
             self.commands += 1;
             if self.is_upgrade_pending() {
-                self.old_commands += 1;
+                self.commands_before_upgrade += 1;
             }
         }
         let output_text = expected.output.as_deref().map(describe::output::<S>).map(describe::shorten);
@@ -273,7 +279,8 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         {
             let context = Context::new(*index, *log_time).with_version(S::VERSION);
             let factory = &*self.application.factory;
-            if let Some(due) = calendar::truncated_expiry(factory, &previous.expected.snapshot, command, context) {
+            if let Some(due) = calendar::probe_truncated_expiry(factory, &previous.expected.snapshot, command, context)
+            {
                 return Err(format!(
                     "at log time {} µs, the next expiry is at {} µs, which is years earlier.\n`next_expiry` returns \
                      microseconds since 1970. Check its unit, and store times in 64 bits.",
@@ -286,17 +293,17 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
 
     /// Checks that the old version takes the newest step like the reference, unless the step has replaced it.
     fn check_old_version(&mut self) -> Result<(), Finding> {
-        let (Some(mut old), Some(step)) = (self.old.take(), self.steps.last()) else { return Ok(()) };
+        let (Some(mut old_machine), Some(step)) = (self.old_version.take(), self.steps.last()) else { return Ok(()) };
         if self.reference.version() == Some(S::VERSION) {
             return Ok(());
         }
-        let output = step.input.apply(&mut old);
-        if let Err(difference) = self.compare(step, &old, output) {
+        let output = step.input.apply(&mut old_machine);
+        if let Err(difference) = self.compare(step, &old_machine, output) {
             self.check_determinism()?;
-            let detail = explain::<S>(step, "a replica of the old version", &difference, UPGRADE_ADVICE);
+            let detail = explain_difference::<S>(step, "a replica of the old version", &difference, UPGRADE_ADVICE);
             return Err(Finding::new(FailureKind::Upgrade, detail));
         }
-        self.old = Some(old);
+        self.old_version = Some(old_machine);
         Ok(())
     }
 
@@ -308,7 +315,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
         self.compare(step, &self.restored, output)
             .map_err(|difference| self.diagnose(step, subject, &difference, SNAPSHOT_ADVICE))?;
 
-        self.restored = self.application.restored(&step.expected.snapshot);
+        self.restored = self.application.restored_instance(&step.expected.snapshot);
         let subject = "a replica restored from a snapshot of this state";
         self.compare(step, &self.restored, None)
             .map_err(|difference| self.diagnose(step, subject, &difference, SNAPSHOT_ADVICE))?;
@@ -333,26 +340,30 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Checker<S> {
     /// Explains a difference of a restored instance. The snapshot is to blame only if replays without one match.
     fn diagnose(&self, step: &Step, subject: &str, difference: &Difference, advice: &str) -> Finding {
         if matches!(difference, Difference::Order { .. }) {
-            return nondeterminism::<S>(step, subject, difference);
+            return nondeterminism_finding::<S>(step, subject, difference);
         }
         match self.check_determinism() {
-            Ok(()) => Finding::new(FailureKind::Snapshot, explain::<S>(step, subject, difference, advice)),
+            Ok(()) => Finding::new(FailureKind::Snapshot, explain_difference::<S>(step, subject, difference, advice)),
             Err(finding) => finding,
         }
     }
 }
 
-fn nondeterminism<S>(step: &Step, subject: &str, difference: &Difference) -> Finding
+fn nondeterminism_finding<S>(step: &Step, subject: &str, difference: &Difference) -> Finding
 where
     S: StateMachine<Command: Debug, Output: Debug>,
 {
     let advice = if matches!(difference, Difference::Order { .. }) { ORDER_ADVICE } else { DETERMINISM_ADVICE };
-    Finding::new(FailureKind::Determinism, explain::<S>(step, subject, difference, advice))
+    Finding::new(FailureKind::Determinism, explain_difference::<S>(step, subject, difference, advice))
 }
 
-fn explain<S>(step: &Step, subject: &str, difference: &Difference, advice: &str) -> String
+fn explain_difference<S>(step: &Step, subject: &str, difference: &Difference, advice: &str) -> String
 where
     S: StateMachine<Command: Debug, Output: Debug>,
 {
-    format!("{}: {}.\n{advice}", describe::moment::<S>(&step.input), describe::difference::<S>(subject, difference))
+    format!(
+        "{}: {}.\n{advice}",
+        describe::step_prefix::<S>(&step.input),
+        describe::difference::<S>(subject, difference)
+    )
 }

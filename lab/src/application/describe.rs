@@ -35,8 +35,8 @@ pub(super) fn output<S: StateMachine<Output: Debug>>(result: &[u8]) -> String {
     }
 }
 
-/// The moment after a step, as the start of a sentence.
-pub(super) fn moment<S: StateMachine<Command: Debug>>(input: &Input) -> String {
+/// Names a step, as the start of a sentence about the state after it.
+pub(super) fn step_prefix<S: StateMachine<Command: Debug>>(input: &Input) -> String {
     match input {
         Input::Start => "In the initial state".into(),
         Input::Command { index, command, .. } => match decode_command::<S>(command) {
@@ -63,28 +63,44 @@ pub(super) fn difference<S: StateMachine<Output: Debug>>(subject: &str, differen
             )
         }
         Difference::State { expected, actual } => {
-            format!("{subject} has a different state than another replica ({})", snapshots(actual, expected))
+            format!(
+                "{subject} has a different state than another replica ({})",
+                describe_snapshot_difference(actual, expected)
+            )
         }
         Difference::Order { expected, actual } => {
-            format!("{subject} has another replica's state in another order ({})", snapshots(actual, expected))
+            format!(
+                "{subject} has another replica's state in another order ({})",
+                describe_snapshot_difference(actual, expected)
+            )
         }
         Difference::Expiry { expected, actual } => {
-            format!("{subject} has {}, but another replica has {}", expiry(*actual), expiry(*expected))
+            format!(
+                "{subject} has {}, but another replica has {}",
+                describe_expiry(*actual),
+                describe_expiry(*expected)
+            )
         }
     }
 }
 
-fn expiry(at: Option<WallTime>) -> String {
-    at.map_or_else(|| "no expiry".into(), |at| format!("its next expiry at {} µs", at.0))
+fn describe_expiry(at: Option<WallTime>) -> String {
+    match at {
+        Some(at) => format!("its next expiry at {} µs", at.0),
+        None => "no expiry".into(),
+    }
 }
 
 /// Shows where two snapshots first differ.
-fn snapshots(first: &[u8], second: &[u8]) -> String {
-    let [first, second] = [first, second].map(|snapshot| split_snapshot(snapshot).map_or(snapshot, |(_, state)| state));
+fn describe_snapshot_difference(first: &[u8], second: &[u8]) -> String {
+    let first = application_state(first);
+    let second = application_state(second);
+
     // The path is `.` if the snapshots have the application's own format.
     if let Some(path) = first_difference(first, second).filter(|path| path != ".") {
         return format!("first at `{path}`");
     }
+
     let offset = first.iter().zip(second).take_while(|(first, second)| first == second).count();
     let excerpt = |snapshot: &[u8]| format!("{:02x?}", &snapshot[offset..snapshot.len().min(offset + EXCERPT_BYTES)]);
     format!(
@@ -94,4 +110,12 @@ fn snapshots(first: &[u8], second: &[u8]) -> String {
         excerpt(first),
         excerpt(second)
     )
+}
+
+/// The part of a snapshot that the application wrote.
+fn application_state(snapshot: &[u8]) -> &[u8] {
+    match split_snapshot(snapshot) {
+        Some((_, state)) => state,
+        None => snapshot,
+    }
 }

@@ -8,26 +8,27 @@ use quorumscope_core::types::{ClientId, RequestNumber};
 use crate::check::execution::describe_content;
 
 /// Checks the `applied` entries, each with its output, against the clients' `responses`. An error is a description of
-/// the first violation. `origin` names the client's request in an entry.
+/// the first violation. `request_of` names the client's request in an entry.
 pub(super) fn check<'a>(
     applied: impl IntoIterator<Item = (&'a Entry, &'a str)>,
     responses: impl IntoIterator<Item = ((ClientId, RequestNumber), Option<&'a str>)>,
-    origin: impl Fn(&Entry) -> (ClientId, RequestNumber),
+    request_of: impl Fn(&Entry) -> (ClientId, RequestNumber),
 ) -> Result<(), String> {
-    let mut requests = BTreeMap::new();
+    let mut applied_requests = BTreeMap::new();
     for (entry, output) in applied {
-        if let Some((first, _)) = requests.insert(origin(entry), (entry, output)) {
+        if let Some((first_entry, _)) = applied_requests.insert(request_of(entry), (entry, output)) {
             return Err(format!(
                 "{} was applied at entries {} and {}",
                 describe_content(entry),
-                first.index,
+                first_entry.index,
                 entry.index
             ));
         }
     }
+
     for ((client, number), response) in responses {
         let response = response.unwrap_or("no output");
-        match requests.get(&(client, number)) {
+        match applied_requests.get(&(client, number)) {
             None => {
                 return Err(format!("{client} received {response} for request {}, which was never applied", number.0));
             }

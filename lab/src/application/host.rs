@@ -14,7 +14,7 @@ use super::TestFailure;
 const IS_NATIVE: bool = cfg!(not(target_family = "wasm"));
 
 /// Slightly more than a second, so that the system clock shows another second even if it runs slow.
-const CLOCK_CHANGE: Duration = Duration::from_millis(1_050);
+const CLOCK_CHANGE_DELAY: Duration = Duration::from_millis(1_050);
 
 /// The number of file names to try. Earlier failures and other tests may have taken some.
 const MAX_FILE_NAMES: u32 = 10_000;
@@ -24,7 +24,7 @@ pub(super) struct ClockChange(Option<Instant>);
 
 impl ClockChange {
     pub(super) fn from_now() -> Self {
-        if IS_NATIVE { Self(Some(Instant::now() + CLOCK_CHANGE)) } else { Self(None) }
+        if IS_NATIVE { Self(Some(Instant::now() + CLOCK_CHANGE_DELAY)) } else { Self(None) }
     }
 
     /// Sleeps until that moment, unless it has passed.
@@ -42,7 +42,7 @@ pub(super) fn save_trace(failure: &TestFailure) -> String {
         return "\ntrace:  WebAssembly has no files. Run this test with `cargo test` to write the trace.".into();
     }
     let Some(trace) = failure.trace() else { return String::new() };
-    match write_new(seed, &trace) {
+    match write_new_trace_file(seed, &trace) {
         Ok(path) => format!(
             "\ntrace:  {}\n        Drop the file on the Quorumscope page, or run `quorumscope trace show` on it.",
             path.display()
@@ -52,7 +52,7 @@ pub(super) fn save_trace(failure: &TestFailure) -> String {
 }
 
 /// Writes to a new file in the temporary directory. Never overwrites a file, and never follows a link.
-fn write_new(seed: u64, trace: &str) -> io::Result<PathBuf> {
+fn write_new_trace_file(seed: u64, trace: &str) -> io::Result<PathBuf> {
     for number in 1..=MAX_FILE_NAMES {
         let path = std::env::temp_dir().join(format!("quorumscope-seed-{seed}-{number}.qs-trace"));
         match File::create_new(&path) {

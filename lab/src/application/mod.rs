@@ -104,7 +104,7 @@ struct OldVersion {
     generate: Generator,
 }
 
-/// What a passing test covered, summed over its runs.
+/// The coverage of a passing test, summed over its runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TestReport {
@@ -149,7 +149,7 @@ where
                 cluster: None,
                 is_signed: false,
             },
-            generate: schedule::generator::<S>(generate),
+            generate: schedule::encoding_generator::<S>(generate),
             old: None,
             seeds: 0..20,
             on_seed: Box::new(|_| {}),
@@ -179,7 +179,7 @@ where
             name: Old::name(),
             announcement: Announcement::of::<Old>(),
             factory: Arc::new(move |replica| UserMachine::in_cluster(factory(), replica)),
-            generate: schedule::generator::<Old>(generate),
+            generate: schedule::encoding_generator::<Old>(generate),
         });
         self
     }
@@ -237,16 +237,17 @@ where
     /// A panic in the factory or in the command generator is not caught. In WebAssembly, no panic is caught.
     pub fn run(&self) -> Result<TestReport, TestFailure> {
         let mut report = TestReport::default();
-        let mut first = None;
+        let mut first_trial = None;
         for seed in self.seeds.clone() {
             (self.on_seed)(seed);
             let trial = Trial::run(self, seed)?;
             trial.add_to(&mut report);
-            if first.is_none() {
-                first = Some((trial, host::ClockChange::from_now()));
+            if first_trial.is_none() {
+                first_trial = Some((trial, host::ClockChange::from_now()));
             }
         }
-        let Some((trial, clock_change)) = first else {
+
+        let Some((trial, clock_change)) = first_trial else {
             return Err(TestFailure::setup::<S>(format!("no command was applied: seeds {:?} is empty", self.seeds)));
         };
         clock_change.wait();

@@ -1,5 +1,6 @@
 //! The inputs of a state machine, and what can be observed of it after each.
 
+use core::any::Any;
 use core::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -88,7 +89,7 @@ pub(super) enum Difference {
 
 impl<S: StateMachine> Application<S> {
     /// A new instance in the initial state.
-    pub(super) fn instance(&self) -> UserMachine {
+    pub(super) fn new_instance(&self) -> UserMachine {
         match &self.cluster {
             Some((replica, _)) => UserMachine::in_cluster((self.factory)(), replica.clone()),
             None => UserMachine::new((self.factory)()).with_signed_snapshots(self.is_signed),
@@ -96,7 +97,7 @@ impl<S: StateMachine> Application<S> {
     }
 
     /// A new instance of the old version, in the run of an upgrade.
-    pub(super) fn old_instance(&self) -> Option<UserMachine> {
+    pub(super) fn new_old_version_instance(&self) -> Option<UserMachine> {
         self.cluster.as_ref().map(|(replica, factory)| factory(replica.clone()))
     }
 
@@ -131,6 +132,7 @@ impl<S: StateMachine> Application<S> {
         if self.is_signed || !is_permutation(first, second) {
             return false;
         }
+
         let decode = |result| decode_output::<S>(result).and_then(Result::ok);
         let encoded = encoding::encode(&decode(first));
         let keeps_order = (0..ORDER_PROBES).all(|_| encoding::encode(&decode(first)) == encoded);
@@ -144,25 +146,25 @@ impl<S: StateMachine> Application<S> {
         }
         let must_be_equal = self.is_signed || (self.keeps_order(expected) && self.keeps_order(&actual));
         if !must_be_equal {
-            if self.restored(expected).fingerprint() == self.restored(&actual).fingerprint() {
+            if self.restored_instance(expected).fingerprint() == self.restored_instance(&actual).fingerprint() {
                 return Ok(());
             }
             // A message names the first difference, which should not be the harmless one of a hash table.
-            let copies = (0..ORDER_PROBES).map(|_| self.restored(&actual).snapshot());
-            let common_prefix = |copy: &Bytes| copy.iter().zip(expected).take_while(|(a, b)| a == b).count();
-            actual = copies.filter(|copy| copy != expected).max_by_key(common_prefix).unwrap_or(actual);
+            let copies = (0..ORDER_PROBES).map(|_| self.restored_instance(&actual).snapshot());
+            let common_prefix_length = |copy: &Bytes| copy.iter().zip(expected).take_while(|(a, b)| a == b).count();
+            actual = copies.filter(|copy| copy != expected).max_by_key(common_prefix_length).unwrap_or(actual);
         }
         Err(Difference::Order { expected: expected.clone(), actual })
     }
 
     /// Whether the order of a snapshot's bytes survives a restore. It does not if the state has a `HashMap`.
     fn keeps_order(&self, snapshot: &Bytes) -> bool {
-        (0..ORDER_PROBES).all(|_| self.restored(snapshot).snapshot() == snapshot)
+        (0..ORDER_PROBES).all(|_| self.restored_instance(snapshot).snapshot() == snapshot)
     }
 
     /// A new instance that has restored `snapshot`. It remembers a failed restore, which a comparison reports.
-    pub(super) fn restored(&self, snapshot: &[u8]) -> UserMachine {
-        let mut machine = self.instance();
+    pub(super) fn restored_instance(&self, snapshot: &[u8]) -> UserMachine {
+        let mut machine = self.new_instance();
         let _ = machine.restore(snapshot);
         machine
     }
@@ -185,11 +187,10 @@ impl<S: StateMachine> Application<S> {
     fn check_invariants(&self, state: &S) -> Result<(), Fault> {
         for invariant in &self.invariants {
             // The run ends after a panic.
-            let result = std::panic::catch_unwind(AssertUnwindSafe(|| invariant(state))).unwrap_or_else(|panic| {
-                let text = panic.downcast_ref::<String>().map(String::as_str);
-                Err(text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("it panicked").into())
-            });
-            result.map_err(Fault::Invariant)?;
+            match std::panic::catch_unwind(AssertUnwindSafe(|| invariant(state))) {
+                Ok(result) => result.map_err(Fault::Invariant)?,
+                Err(payload) => return Err(Fault::Invariant(panic_message(&*payload).into())),
+            }
         }
         Ok(())
     }
@@ -229,6 +230,13 @@ impl Input {
             }
         }
     }
+}
+
+fn panic_message(payload: &(dyn Any + Send)) -> &str {
+    if let Some(message) = payload.downcast_ref::<String>() {
+        return message;
+    }
+    payload.downcast_ref::<&str>().copied().unwrap_or("it panicked")
 }
 
 /// Whether two snapshots have the same bytes in any order.

@@ -44,23 +44,23 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> SharedChecker<S> {
         let checker = Self(Arc::clone(&self.0));
         Arc::new(move |node| {
             let state = checker.lock().start(node);
-            AnyMachine::User(checker.replica(state))
+            AnyMachine::User(checker.new_replica(state))
         })
     }
 
-    fn replica(&self, state: NodeMachine) -> SharedMachine {
+    fn new_replica(&self, state: NodeMachine) -> SharedMachine {
         let checker = Self(Arc::clone(&self.0));
         SharedMachine(Arc::new(Replica { checker, state: Mutex::new(state), failure: OnceLock::new() }))
     }
 }
 
 impl<S: StateMachine<Command: Debug, Output: Debug>> Replica<S> {
-    fn state(&self) -> MutexGuard<'_, NodeMachine> {
+    fn lock_state(&self) -> MutexGuard<'_, NodeMachine> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn step(&self, input: &Input) -> Option<String> {
-        let mut state = self.state();
+        let mut state = self.lock_state();
         let output_text = self.checker.lock().step(&mut state, input);
         if let Some(failure) = state.machine.failure() {
             self.failure.get_or_init(|| failure.into());
@@ -71,7 +71,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Replica<S> {
 
 impl<S: StateMachine<Command: Debug, Output: Debug>> DynMachine for Replica<S> {
     fn apply(&self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
-        let log_time = self.state().calendar.date_of(log_time);
+        let log_time = self.lock_state().calendar.date_of(log_time);
         let input = match decode_control(command) {
             Some((from, control)) => Input::Control { index, log_time, from, control },
             None => Input::Command { index, log_time, command: Bytes::copy_from_slice(command) },
@@ -80,19 +80,19 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> DynMachine for Replica<S> {
     }
 
     fn digest(&self) -> Digest {
-        self.state().machine.digest()
+        self.lock_state().machine.digest()
     }
 
     fn snapshot(&self) -> Bytes {
-        let state = self.state();
-        let header = [state.steps as u64, state.calendar.offset.0].map(u64::to_le_bytes);
+        let state = self.lock_state();
+        let header = [state.step_count as u64, state.calendar.offset.0].map(u64::to_le_bytes);
         [header.as_flattened(), &state.machine.snapshot()].concat().into()
     }
 
     fn restore(&self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let (steps, calendar, snapshot) = split_header(bytes).ok_or(InvalidSnapshot)?;
-        let mut state = self.state();
-        state.steps = steps;
+        let (step_count, calendar, snapshot) = split_header(bytes).ok_or(InvalidSnapshot)?;
+        let mut state = self.lock_state();
+        state.step_count = step_count;
         state.calendar = calendar;
         state.was_restored = true;
         let result = state.machine.restore(snapshot);
@@ -101,9 +101,9 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> DynMachine for Replica<S> {
     }
 
     fn freeze(&self) -> SharedMachine {
-        let state = self.state();
+        let state = self.lock_state();
         let machine = state.machine.freeze().expect("a `UserMachine` always has a frozen copy");
-        self.checker.replica(NodeMachine { machine, ..*state })
+        self.checker.new_replica(NodeMachine { machine, ..*state })
     }
 
     fn failure(&self) -> Option<&str> {
@@ -112,13 +112,13 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> DynMachine for Replica<S> {
 
     fn advance(&self, log_time: WallTime) {
         if self.next_expiry().is_some_and(|due| due <= log_time) {
-            let date = self.state().calendar.date_of(log_time);
+            let date = self.lock_state().calendar.date_of(log_time);
             self.step(&Input::Expiry(date));
         }
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        let state = self.state();
+        let state = self.lock_state();
         state.machine.next_expiry().map(|due| state.calendar.log_time_of(due))
     }
 }
@@ -134,7 +134,7 @@ fn decode_control(payload: &[u8]) -> Option<(NodeId, Control)> {
 }
 
 /// The agreement that a replica has applied.
-pub(super) fn agreement(replica: &AnyMachine) -> Option<Agreement> {
+pub(super) fn applied_agreement(replica: &AnyMachine) -> Option<Agreement> {
     let AnyMachine::User(replica) = replica else { return None };
     let bytes = replica.0.snapshot();
     let (_, _, snapshot) = split_header(&bytes)?;
@@ -144,8 +144,8 @@ pub(super) fn agreement(replica: &AnyMachine) -> Option<Agreement> {
 /// A replica's snapshot starts with the number of its steps, so that the checker knows which state to expect after a
 /// restore, and with its calendar.
 fn split_header(bytes: &[u8]) -> Option<(usize, Calendar, &[u8])> {
-    let (steps, rest) = bytes.split_first_chunk()?;
-    let (offset, snapshot) = rest.split_first_chunk()?;
+    let (step_count, after_step_count) = bytes.split_first_chunk()?;
+    let (offset, snapshot) = after_step_count.split_first_chunk()?;
     let calendar = Calendar { offset: TimeDelta(u64::from_le_bytes(*offset)) };
-    Some((usize::try_from(u64::from_le_bytes(*steps)).ok()?, calendar, snapshot))
+    Some((usize::try_from(u64::from_le_bytes(*step_count)).ok()?, calendar, snapshot))
 }

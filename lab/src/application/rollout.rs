@@ -58,12 +58,13 @@ struct Process {
     /// The index that the node must apply before it has caught up.
     catch_up_to: LogIndex,
     reporter: Reporter,
-    proposed: Option<(Control, Time)>,
+    last_proposal: Option<(Control, Time)>,
 }
 
 impl Rollout {
-    pub(super) fn new(plan: UpgradePlan, old: &Announcement, seed: u64) -> Self {
-        let program = |(node, at)| Program { node, upgrade_at: Some(at), announcement: old.clone(), process: None };
+    pub(super) fn new(plan: UpgradePlan, old_announcement: &Announcement, seed: u64) -> Self {
+        let program =
+            |(node, at)| Program { node, upgrade_at: Some(at), announcement: old_announcement.clone(), process: None };
         Self {
             requests: plan.requests.into(),
             programs: plan.restarts.into_iter().map(program).collect(),
@@ -84,27 +85,27 @@ impl Rollout {
         }
         self.next_poll = now + POLL_INTERVAL;
 
-        let mut serving = Vec::new();
+        let mut serving_programs = Vec::new();
         for program in &mut self.programs {
-            let Some(agreement) = program.report(simulation)? else { continue };
+            let Some(agreement) = program.run_reporter(simulation)? else { continue };
             if agreement.version().is_none() {
                 continue;
             }
             if program.upgrade_at.is_some_and(|at| at <= now) {
                 program.upgrade_at = None;
                 program.announcement = Announcement::of::<S>();
-                checker.lock().upgraded.insert(program.node);
+                checker.lock().upgraded_nodes.insert(program.node);
                 execute(simulation, &Command::Crash(program.node))?;
                 execute(simulation, &Command::Restart(program.node))?;
             } else {
-                serving.push((&*program, agreement));
+                serving_programs.push((&*program, agreement));
             }
         }
 
-        while !serving.is_empty()
+        while !serving_programs.is_empty()
             && let Some((request, old_command)) = self.requests.pop_front_if(|(request, _)| request.at <= now)
         {
-            let (program, agreement) = &serving[self.rng.below(serving.len() as u64) as usize];
+            let (program, agreement) = &serving_programs[self.rng.below(serving_programs.len() as u64) as usize];
             let admitted = match program.upgrade_at {
                 Some(_) => Ok(old_command),
                 None => admit::<S>(agreement, &request.command),
@@ -124,31 +125,40 @@ impl Rollout {
 
 impl Program {
     /// Runs the node's reporter. Returns the node's agreement, unless the node is down or still catching up.
-    fn report(&mut self, simulation: &mut Simulation) -> Result<Option<Agreement>, Finding> {
+    fn run_reporter(&mut self, simulation: &mut Simulation) -> Result<Option<Agreement>, Finding> {
         let Some(node) = simulation.node(self.node).filter(|node| node.liveness == Liveness::Up) else {
             return Ok(None);
         };
         if self.process.as_ref().is_some_and(|process| process.incarnation != node.incarnation) {
             self.process = None;
         }
+
         let process = self.process.get_or_insert_with(|| {
             let catch_up_to = simulation.decided().last().map_or(LogIndex::ZERO, |(index, _)| *index);
             let reporter = Reporter::new(self.node, self.announcement.clone(), catch_up_to);
-            Process { incarnation: node.incarnation, catch_up_to, reporter, proposed: None }
+            Process { incarnation: node.incarnation, catch_up_to, reporter, last_proposal: None }
         });
-        let Some(agreement) = replica::agreement(node.machine.machine()) else { return Ok(None) };
+        let Some(agreement) = replica::applied_agreement(node.machine.machine()) else { return Ok(None) };
         let has_caught_up = node.applied >= process.catch_up_to;
 
         // The reporter's clock stands still, so it requests no periodic checks. The checker compares every step anyway.
         let action = process.reporter.next_action(&agreement, LogIndex::ZERO, MonoTime(0));
         let now = simulation.now();
         if let ReporterAction::Propose(control) = action
-            && process.proposed.as_ref().is_none_or(|(earlier, at)| *earlier != control || *at + RETRY_INTERVAL <= now)
+            && process.should_propose(&control, now)
         {
             propose(simulation, CONTROL_CLIENT, self.node, replica::encode_control(self.node, &control))?;
-            process.proposed = Some((control, now));
+            process.last_proposal = Some((control, now));
         }
         Ok(if has_caught_up { Some(agreement) } else { None })
+    }
+}
+
+impl Process {
+    /// Whether `control` is a new command, or is due for a retry.
+    fn should_propose(&self, control: &Control, now: Time) -> bool {
+        let Some((last_control, proposed_at)) = &self.last_proposal else { return true };
+        last_control != control || *proposed_at + RETRY_INTERVAL <= now
     }
 }
 

@@ -71,7 +71,7 @@ pub(super) struct UpgradePlan {
     pub(super) restarts: Vec<(NodeId, Time)>,
 }
 
-pub(super) fn generator<S: StateMachine<Command: Debug>>(
+pub(super) fn encoding_generator<S: StateMachine<Command: Debug>>(
     generate: impl Fn(&mut Rng) -> S::Command + 'static,
 ) -> Generator {
     Box::new(move |rng| {
@@ -82,12 +82,12 @@ pub(super) fn generator<S: StateMachine<Command: Debug>>(
 }
 
 /// Generates the scenario of `seed`, without commands. An error explains why the test is invalid.
-pub(super) fn faults(name: &str, options: &Options, seed: u64) -> Result<Scenario, String> {
+pub(super) fn fault_scenario(name: &str, options: &Options, seed: u64) -> Result<Scenario, String> {
     let nodes = options.nodes.unwrap_or(if options.protocol.signs() { 4 } else { 3 });
     if !(1..=MAX_NODES).contains(&nodes) {
         return Err(format!("the number of nodes must be from 1 to {MAX_NODES}, but is {nodes}"));
     }
-    let plan = plan();
+    let plan = fault_plan();
     let mut scenario = generate(options.protocol, nodes, seed, &plan, SHORTEST_RUN, &options.rules_off);
     scenario.name = format!("{name}, seed {seed}");
 
@@ -104,59 +104,66 @@ pub(super) fn faults(name: &str, options: &Options, seed: u64) -> Result<Scenari
 
 /// Completes the scenario of a run with one version.
 pub(super) fn add_commands(scenario: &mut Scenario, count: u32, generate: &Generator) -> Result<(), String> {
-    for Request { at, client, command } in requests(scenario, count, generate, LAST_COMMAND_PERCENT)? {
+    for Request { at, client, command } in generate_requests(scenario, count, generate, LAST_COMMAND_PERCENT)? {
         let step_command = StepCommand::Ask { client, to: None, operation: command, class: None, consistency: None };
         scenario.steps.push(Step::new(at, step_command));
     }
     scenario.steps.sort_by_key(|step| step.at);
-    scenario.end_at(time_at(scenario, END_PERCENT));
+    scenario.end_at(time_at_percent(scenario, END_PERCENT));
     Ok(())
 }
 
 /// Plans the commands and the restarts of a rolling upgrade.
-pub(super) fn upgrade(
+pub(super) fn plan_upgrade(
     scenario: &Scenario,
     count: u32,
-    old: &Generator,
-    new: &Generator,
+    generate_old: &Generator,
+    generate_new: &Generator,
 ) -> Result<UpgradePlan, String> {
     let mut rng = Rng::new(scenario.seed, UPGRADE_RNG_STREAM);
     let mut plan = UpgradePlan { requests: Vec::new(), restarts: Vec::new() };
-    let mut at = time_at(scenario, RESTART_PERCENT.start);
-    let interval = TimeDelta((time_at(scenario, RESTART_PERCENT.end) - at).0 / scenario.nodes.len() as u64);
+
+    let mut at = time_at_percent(scenario, RESTART_PERCENT.start);
+    let interval = TimeDelta((time_at_percent(scenario, RESTART_PERCENT.end) - at).0 / scenario.nodes.len() as u64);
     let mut nodes = scenario.nodes.clone();
     while !nodes.is_empty() {
         at = at + interval;
         let node = nodes.swap_remove(rng.below(nodes.len() as u64) as usize);
         plan.restarts.push((node, at));
     }
-    for request in requests(scenario, count, new, LAST_UPGRADE_COMMAND_PERCENT)? {
-        plan.requests.push((request, old(&mut rng)?));
+
+    for request in generate_requests(scenario, count, generate_new, LAST_UPGRADE_COMMAND_PERCENT)? {
+        plan.requests.push((request, generate_old(&mut rng)?));
     }
     plan.requests.sort_by_key(|(request, _)| request.at);
     Ok(plan)
 }
 
-fn requests(scenario: &Scenario, count: u32, generate: &Generator, last_percent: u64) -> Result<Vec<Request>, String> {
+fn generate_requests(
+    scenario: &Scenario,
+    count: u32,
+    generate: &Generator,
+    last_percent: u64,
+) -> Result<Vec<Request>, String> {
     let seed = scenario.seed;
     let mut command_rng = Rng::new(seed, COMMAND_RNG_STREAM);
     let mut timing_rng = Rng::new(seed, TIMING_RNG_STREAM);
     let mut requests = Vec::new();
     for _ in 0..count {
         let command = generate(&mut command_rng).map_err(|error| format!("with seed {seed}, {error}"))?;
-        let at = Time(timing_rng.below(time_at(scenario, last_percent).0));
+        let at = Time(timing_rng.below(time_at_percent(scenario, last_percent).0));
         let client = ClientId(1 + timing_rng.below(scenario.clients.len() as u64));
         requests.push(Request { at, client, command });
     }
     Ok(requests)
 }
 
-fn time_at(scenario: &Scenario, percent: u64) -> Time {
+fn time_at_percent(scenario: &Scenario, percent: u64) -> Time {
     Time(scenario.until.0 / 100 * percent)
 }
 
 /// Faults that make nodes restart, fall behind and install snapshots, and that make drivers retry.
-fn plan() -> FaultPlan {
+fn fault_plan() -> FaultPlan {
     let mut plan = FaultPlan {
         drop_ppm: 30_000,
         duplicate_ppm: 20_000,

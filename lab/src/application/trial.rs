@@ -26,16 +26,16 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
     /// Runs `seed` to its end.
     pub(super) fn run(test: &StateMachineTest<S>, seed: u64) -> Result<Self, TestFailure> {
         let mut trial = Self::new(test, seed).map_err(TestFailure::setup::<S>)?;
-        match trial.run_steps().and_then(|()| trial.check_end()) {
+        match trial.run_steps().and_then(|()| trial.check_whole_run()) {
             Ok(()) => Ok(trial),
-            Err(finding) => Err(trial.fail(&finding)),
+            Err(finding) => Err(trial.into_failure(&finding)),
         }
     }
 
     /// Applies the run's commands to a new instance, and compares it with the run.
     pub(super) fn replay(self) -> Result<(), TestFailure> {
         let replayed = self.checker.lock().replay("a replica that applied the same commands later");
-        replayed.map_err(|finding| self.fail(&finding))
+        replayed.map_err(|finding| self.into_failure(&finding))
     }
 
     pub(super) fn add_to(&self, report: &mut TestReport) {
@@ -44,7 +44,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         report.runs += 1;
         report.commands += checker.commands;
         report.expiries += checker.expiries();
-        report.commands_before_upgrade += checker.old_commands;
+        report.commands_before_upgrade += checker.commands_before_upgrade;
         report.rejected_before_upgrade += self.rollout.as_ref().map_or(0, |rollout| rollout.rejected);
         report.interrupted += coverage.operations_unknown;
         report.crashes += coverage.crashes;
@@ -56,7 +56,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
     /// An error explains why the test is invalid.
     fn new(test: &StateMachineTest<S>, seed: u64) -> Result<Self, String> {
         let commands = test.options.commands;
-        let mut scenario = schedule::faults(S::name(), &test.options, seed)?;
+        let mut scenario = schedule::fault_scenario(S::name(), &test.options, seed)?;
         let is_signed = scenario.protocol.signs();
         let mut application = test.application.clone();
         let mut rollout = None;
@@ -73,11 +73,12 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
             // A replica's results do not depend on its own ID.
             let replica = ReplicaInfo::new(scenario.nodes[0], scenario.nodes.clone(), is_signed);
             application.cluster = Some((replica, Arc::clone(&old.factory)));
-            let plan = schedule::upgrade(&scenario, commands, &old.generate, &test.generate)?;
+            let plan = schedule::plan_upgrade(&scenario, commands, &old.generate, &test.generate)?;
             rollout = Some(Rollout::new(plan, &old.announcement, seed));
         } else {
             schedule::add_commands(&mut scenario, commands, &test.generate)?;
         }
+
         application.is_signed = is_signed;
         let checker = SharedChecker::new(Checker::new(application));
         link_driver();
@@ -108,7 +109,7 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
     }
 
     /// The checks that need the whole run.
-    fn check_end(&self) -> Result<(), Finding> {
+    fn check_whole_run(&self) -> Result<(), Finding> {
         if let Some(error) = self.run.error() {
             return Err(Finding::new(FailureKind::Setup, format!("The run stopped at {error}.")));
         }
@@ -121,15 +122,16 @@ impl<S: StateMachine<Command: Debug, Output: Debug>> Trial<S> {
         if checker.is_upgrade_pending() {
             return Err(Finding::new(FailureKind::Upgrade, format!("Version {} was never activated.", S::VERSION)));
         }
-        checker.expire_rest()?;
+
+        checker.run_remaining_expiries()?;
         let simulation = self.run.simulation();
         let applied =
             checker.responses().filter_map(|(index, output)| Some((simulation.decided_entry(index)?, output)));
-        exactly_once::check(applied, simulation.history().responses(), |entry| simulation.origin(entry))
+        exactly_once::check(applied, simulation.history().responses(), |entry| simulation.client_request_of(entry))
             .map_err(|detail| Finding::new(FailureKind::ExactlyOnce, detail))
     }
 
-    fn fail(mut self, finding: &Finding) -> TestFailure {
+    fn into_failure(mut self, finding: &Finding) -> TestFailure {
         // The simulator has already recorded its own violations.
         if finding.kind != FailureKind::Protocol {
             self.run.report(finding.node, finding.kind.property(), finding.detail.replace('\n', " "));

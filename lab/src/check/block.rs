@@ -11,29 +11,29 @@ use quorumscope_core::types::WallTime;
 pub(super) type ValueId = u32;
 
 /// The key has no value.
-pub(super) const NOTHING: ValueId = 0;
+pub(super) const ABSENT: ValueId = 0;
 /// A value that no client observed.
-pub(super) const UNSEEN: ValueId = ValueId::MAX;
+pub(super) const UNOBSERVED: ValueId = ValueId::MAX;
 /// The expiry time of a value without a TTL.
 pub(super) const NEVER: WallTime = WallTime(u64::MAX);
 
 /// The value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Value {
-    pub(super) text: ValueId,
+    pub(super) id: ValueId,
     /// The log time at which the value expires.
     pub(super) expires_at: WallTime,
 }
 
 impl Value {
     /// Creates a value that never expires.
-    pub(super) fn permanent(text: ValueId) -> Self {
-        Self { text, expires_at: NEVER }
+    pub(super) fn permanent(id: ValueId) -> Self {
+        Self { id, expires_at: NEVER }
     }
 
-    /// Returns the value as of `log_time`, or `NOTHING` if it has expired by then.
-    pub(super) fn at(self, log_time: WallTime) -> Self {
-        if log_time >= self.expires_at { Self::permanent(NOTHING) } else { self }
+    /// Returns the value as of `log_time`, or `ABSENT` if it has expired by then.
+    pub(super) fn as_of(self, log_time: WallTime) -> Self {
+        if log_time >= self.expires_at { Self::permanent(ABSENT) } else { self }
     }
 }
 
@@ -45,37 +45,40 @@ pub(super) struct Block {
     /// The value after the last operation; `None` if the block does not change it.
     pub(super) final_value: Option<Value>,
     /// Whether the block must be part of the linearization. Otherwise it may never have taken effect.
-    pub(super) required: bool,
+    pub(super) is_required: bool,
     /// The latest invocation, as a position in the sequence of all invocations and responses.
-    pub(super) invoked: u64,
+    pub(super) invoked_at: u64,
     /// The earliest response, as a position in the same sequence.
-    pub(super) responded: u64,
-    /// The log times of the first and the last operation; both 0 if the search ignores log time.
-    pub(super) log_time: (WallTime, WallTime),
+    pub(super) responded_at: u64,
+    /// The log time of the first operation; 0 if the search ignores log time.
+    pub(super) first_log_time: WallTime,
+    /// The log time of the last operation; 0 if the search ignores log time.
+    pub(super) last_log_time: WallTime,
 }
 
 impl Block {
     /// The initial state: the key has no value.
     pub(super) const START: Self = Self {
         observed: None,
-        final_value: Some(Value { text: NOTHING, expires_at: NEVER }),
-        required: true,
-        invoked: 0,
-        responded: 0,
-        log_time: (WallTime(0), WallTime(0)),
+        final_value: Some(Value { id: ABSENT, expires_at: NEVER }),
+        is_required: true,
+        invoked_at: 0,
+        responded_at: 0,
+        first_log_time: WallTime(0),
+        last_log_time: WallTime(0),
     };
 
     /// Appends operations that may run in any order. Returns whether they can follow this block.
-    fn append<'a>(&mut self, steps: impl Iterator<Item = &'a Self>) -> bool {
-        let before = *self;
-        for step in steps {
-            if step.responded < before.invoked || step.log_time.0 < before.log_time.1 {
+    fn append<'a>(&mut self, operations: impl Iterator<Item = &'a Self>) -> bool {
+        let preceding = *self;
+        for operation in operations {
+            if operation.responded_at < preceding.invoked_at || operation.first_log_time < preceding.last_log_time {
                 return false;
             }
-            self.required |= step.required;
-            self.invoked = self.invoked.max(step.invoked);
-            self.responded = self.responded.min(step.responded);
-            self.log_time.1 = self.log_time.1.max(step.log_time.1);
+            self.is_required |= operation.is_required;
+            self.invoked_at = self.invoked_at.max(operation.invoked_at);
+            self.responded_at = self.responded_at.min(operation.responded_at);
+            self.last_log_time = self.last_log_time.max(operation.last_log_time);
         }
         true
     }
@@ -100,25 +103,25 @@ impl ValueUses {
 }
 
 /// Joins a key's operations into blocks; `None` if they have no valid order. `max_value_id` is the highest value id.
-pub(super) fn join(steps: &[Block], max_value_id: usize) -> Option<Vec<Block>> {
+pub(super) fn join_operations(operations: &[Block], max_value_id: usize) -> Option<Vec<Block>> {
     let mut uses = vec![ValueUses::default(); max_value_id + 1];
-    for step in steps {
-        if let Some(value) = step.final_value {
-            uses[to_index(value.text)].writers += 1;
+    for operation in operations {
+        if let Some(value) = operation.final_value {
+            uses[to_index(value.id)].writers += 1;
             if value.expires_at < NEVER {
-                uses[to_index(value.text)].expires = true;
-                uses[to_index(NOTHING)].expires = true;
+                uses[to_index(value.id)].expires = true;
+                uses[to_index(ABSENT)].expires = true;
             }
         }
-        if let Some(observed) = step.observed
-            && !step.required
+        if let Some(observed) = operation.observed
+            && !operation.is_required
         {
             uses[to_index(observed)].expires = true;
         }
     }
 
-    for (position, step) in steps.iter().enumerate() {
-        let Some(observed) = step.observed else { continue };
+    for (position, operation) in operations.iter().enumerate() {
+        let Some(observed) = operation.observed else { continue };
         let value_uses = &mut uses[to_index(observed)];
         if value_uses.writers == 0 && !value_uses.expires {
             return None;
@@ -126,7 +129,7 @@ pub(super) fn join(steps: &[Block], max_value_id: usize) -> Option<Vec<Block>> {
         if !value_uses.has_one_source() {
             continue;
         }
-        if step.final_value.is_none() {
+        if operation.final_value.is_none() {
             value_uses.gets.push(position);
         } else if value_uses.replaced_by.is_some() {
             return None;
@@ -135,36 +138,36 @@ pub(super) fn join(steps: &[Block], max_value_id: usize) -> Option<Vec<Block>> {
         }
     }
 
-    let source = |text: ValueId| uses.get(to_index(text)).filter(|value_uses| value_uses.has_one_source());
+    let single_source_uses = |id: ValueId| uses.get(to_index(id)).filter(|value_uses| value_uses.has_one_source());
     let mut blocks = Vec::new();
-    let mut joined = 0;
-    for step in steps.iter().filter(|step| step.observed.and_then(source).is_none()) {
-        let mut block = *step;
-        joined += 1;
-        while let Some(value_uses) = block.final_value.and_then(|value| source(value.text)) {
-            if !block.append(value_uses.gets.iter().map(|position| &steps[*position])) {
+    let mut joined_count = 0;
+    for operation in operations.iter().filter(|operation| operation.observed.and_then(single_source_uses).is_none()) {
+        let mut block = *operation;
+        joined_count += 1;
+        while let Some(value_uses) = block.final_value.and_then(|value| single_source_uses(value.id)) {
+            if !block.append(value_uses.gets.iter().map(|position| &operations[*position])) {
                 return None;
             }
-            joined += value_uses.gets.len();
+            joined_count += value_uses.gets.len();
 
             let Some(position) = value_uses.replaced_by else {
-                block.final_value = Some(Value::permanent(UNSEEN));
+                block.final_value = Some(Value::permanent(UNOBSERVED));
                 continue;
             };
-            let next_write = &steps[position];
+            let next_write = &operations[position];
             if !block.append(std::iter::once(next_write)) {
                 return None;
             }
-            joined += 1;
+            joined_count += 1;
             block.final_value = next_write.final_value;
         }
         blocks.push(block);
     }
     // Leftover operations form a cycle: each observed a value that another of them wrote.
-    if joined == steps.len() { Some(blocks) } else { None }
+    if joined_count == operations.len() { Some(blocks) } else { None }
 }
 
 /// Converts a value id to a vector index.
-pub(super) fn to_index(text: ValueId) -> usize {
-    usize::try_from(text).unwrap_or(usize::MAX)
+pub(super) fn to_index(id: ValueId) -> usize {
+    usize::try_from(id).unwrap_or(usize::MAX)
 }

@@ -17,7 +17,7 @@ use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber,
 
 use super::early::{CommittedLog, RequestKey};
 use super::execution::{Execution, describe, describe_both};
-use super::oracle::{Finding, position};
+use super::oracle::{Finding, vec_index};
 use super::property::{AGREEMENT, COMMIT_IS_DECIDED, DURABILITY, INTEGRITY, LOG_TIME, VALIDITY};
 use super::{AfterStep, Checks, StoredLog};
 use crate::view::Violation;
@@ -26,7 +26,7 @@ use crate::view::Violation;
 #[derive(Clone, Debug)]
 struct Decided {
     entry: Arc<Entry>,
-    by: NodeId,
+    first_node: NodeId,
 }
 
 /// The safety checker for Byzantine protocols: agreement, validity and integrity among honest nodes.
@@ -38,9 +38,9 @@ pub struct ByzantineChecks {
     unreported: Vec<(LogIndex, Term)>,
     /// The client requests, with the hashes of their payloads. A Byzantine client may use a number for several.
     /// The number comes first, so that a new key belongs near the end.
-    requested: Arc<LiteMap<(RequestNumber, ClientId, Hash256), ()>>,
+    sent_requests: Arc<LiteMap<(RequestNumber, ClientId, Hash256), ()>>,
     /// The last durable log index of each node.
-    durable: LiteMap<NodeId, LogIndex>,
+    last_durable_index: LiteMap<NodeId, LogIndex>,
     execution: Execution,
 }
 
@@ -51,33 +51,35 @@ impl ByzantineChecks {
 
     /// Compares an honest node's entry with the decided one at its index. If there is none, the entry becomes decided.
     fn decide(&mut self, node: NodeId, entry: &Arc<Entry>) -> Option<Finding> {
-        if let Some(decided) = self.decided.get(position(entry.index)) {
+        if let Some(decided) = self.decided.get(vec_index(entry.index)) {
             if Arc::ptr_eq(&decided.entry, entry) || decided.entry == *entry {
                 return None;
             }
             let (description, decided_description) = describe_both(entry, &decided.entry);
             let detail = format!(
                 "{node} decided {description} at index {}, but {} decided {decided_description}",
-                entry.index, decided.by
+                entry.index, decided.first_node
             );
             return Some((AGREEMENT, detail));
         }
-        if self.decided.len() != position(entry.index) {
+
+        if self.decided.len() != vec_index(entry.index) {
             let detail = format!("{node} decided index {}, but no node has decided the previous index", entry.index);
             return Some((INTEGRITY, detail));
         }
-        let finding = self.find_unrequested(node, entry).or_else(|| self.check_log_time(node, entry));
-        Arc::make_mut(&mut self.decided).push(Decided { entry: Arc::clone(entry), by: node });
+
+        let finding = self.check_validity(node, entry).or_else(|| self.check_log_time(node, entry));
+        Arc::make_mut(&mut self.decided).push(Decided { entry: Arc::clone(entry), first_node: node });
         self.unreported.push((entry.index, entry.term));
         finding
     }
 
     /// Finds a command that its client never sent. Ignores the replicas' own requests.
-    fn find_unrequested(&self, node: NodeId, entry: &Entry) -> Option<Finding> {
+    fn check_validity(&self, node: NodeId, entry: &Entry) -> Option<Finding> {
         if entry.kind != EntryKind::Command || matches!(identity(entry.client), Identity::Node(_)) {
             return None;
         }
-        if self.requested.contains_key(&(entry.number, entry.client, Hash256::of(&entry.payload))) {
+        if self.sent_requests.contains_key(&(entry.number, entry.client, Hash256::of(&entry.payload))) {
             return None;
         }
         let detail =
@@ -100,11 +102,12 @@ impl ByzantineChecks {
     /// Checks that a disk lost no entry and agrees with the decided entries.
     fn check_disk(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
         let last = image.last_index();
-        let previous_last = self.durable.insert(node, last).unwrap_or_default();
+        let previous_last = self.last_durable_index.insert(node, last).unwrap_or_default();
         if last < previous_last {
             let detail = format!("{node} had entries up to index {previous_last} on disk, but now only up to {last}");
             self.report(at, node, (DURABILITY, detail));
         }
+
         let from = from.0.max(image.base.index.next().0);
         let entries = (from..=last.0).filter_map(|index| image.get(LogIndex(index)));
         for entry in entries {
@@ -116,14 +119,14 @@ impl ByzantineChecks {
 }
 
 impl Checks for ByzantineChecks {
-    fn requested(&mut self, proposal: &Proposal) {
+    fn on_request(&mut self, proposal: &Proposal) {
         let key = (proposal.number, proposal.client, Hash256::of(&proposal.payload));
-        if !self.requested.contains_key(&key) {
-            Arc::make_mut(&mut self.requested).insert(key, ());
+        if !self.sent_requests.contains_key(&key) {
+            Arc::make_mut(&mut self.sent_requests).insert(key, ());
         }
     }
 
-    fn log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+    fn on_log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
         let AfterStep { at, node, .. } = *step;
         if let Some(from) = truncate {
             let detail = format!("{node} removed decided entries starting at index {from}");
@@ -136,9 +139,9 @@ impl Checks for ByzantineChecks {
         }
     }
 
-    fn status_changed(&mut self, _at: Time, _node: NodeId, _role: Role, _term: Term, _log: &Log) {}
+    fn on_status_changed(&mut self, _at: Time, _node: NodeId, _role: Role, _term: Term, _log: &Log) {}
 
-    fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
+    fn on_commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
         // The node is about to write the entries that it considers committed, and never retracts them.
         let first_undecided = LogIndex(self.decided.len() as u64).next();
         for entry in log.entries(first_undecided.max(log.base().index.next()), commit).shared() {
@@ -146,9 +149,10 @@ impl Checks for ByzantineChecks {
                 self.report(at, node, finding);
             }
         }
-        let own_term = log.term_at(commit);
-        let decided = self.decided.get(position(commit)).map(|decided| decided.entry.term);
-        if commit == LogIndex::ZERO || (decided.is_some() && decided == own_term) {
+
+        let local_term = log.term_at(commit);
+        let decided_term = self.decided.get(vec_index(commit)).map(|decided| decided.entry.term);
+        if commit == LogIndex::ZERO || (decided_term.is_some() && decided_term == local_term) {
             return;
         }
         let detail =
@@ -156,28 +160,28 @@ impl Checks for ByzantineChecks {
         self.report(at, node, (COMMIT_IS_DECIDED, detail));
     }
 
-    fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
+    fn on_durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
         self.check_disk(at, node, image, from);
     }
 
-    fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
+    fn on_crash(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
         self.check_disk(at, node, image, image.base.index.next());
     }
 
-    fn store_lost(&mut self, node: NodeId) {
-        self.durable.remove(&node);
+    fn on_disk_lost(&mut self, node: NodeId) {
+        self.last_durable_index.remove(&node);
     }
 
-    fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
-        self.execution.applied(at, node, entry);
+    fn on_applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
+        self.execution.on_applied(at, node, entry);
     }
 
-    fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
-        self.execution.state(at, node, index, state);
+    fn on_snapshot_state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
+        self.execution.on_snapshot_state(at, node, index, state);
     }
 
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
-        self.decided.get(position(index)).map(|decided| decided.entry.as_ref())
+        self.decided.get(vec_index(index)).map(|decided| decided.entry.as_ref())
     }
 
     fn has_updates(&self) -> bool {
@@ -198,7 +202,7 @@ impl CommittedLog for ByzantineChecks {
         self.decided_entry(index).map(|entry| (entry.client, entry.number))
     }
 
-    fn through(&self) -> LogIndex {
+    fn last_index(&self) -> LogIndex {
         LogIndex(self.decided.len() as u64)
     }
 }

@@ -8,7 +8,7 @@ use quorumscope_core::types::WallTime;
 
 use super::*;
 
-const AT: Time = Time(7);
+const NOW: Time = Time(7);
 
 fn proposal(number: u64, payload: &'static [u8]) -> Proposal {
     Proposal {
@@ -42,23 +42,23 @@ struct Fixture(ByzantineChecks);
 impl Fixture {
     fn new() -> Self {
         let mut checks = ByzantineChecks::default();
-        checks.requested(&proposal(1, b"a"));
-        checks.requested(&proposal(2, b"b"));
+        checks.on_request(&proposal(1, b"a"));
+        checks.on_request(&proposal(2, b"b"));
         Self(checks)
     }
 
-    fn decides(&mut self, node: u32, entries: &[Arc<Entry>]) -> &mut Self {
+    fn append_to_log(&mut self, node: u32, entries: &[Arc<Entry>]) -> &mut Self {
         let log = Log::new(entries);
         let node = NodeId(node);
-        let step = AfterStep { at: AT, node, leads: false, term: Term(0), log: &log, members: None };
-        self.0.log_changed(&step, None, entries);
+        let step = AfterStep { at: NOW, node, is_leader: false, term: Term(0), log: &log, members: None };
+        self.0.on_log_changed(&step, None, entries);
         self
     }
 
-    fn stores(&mut self, node: u32, entries: &[Arc<Entry>]) -> &mut Self {
+    fn write_to_disk(&mut self, node: u32, entries: &[Arc<Entry>]) -> &mut Self {
         let mut image = DiskImage::<HardState>::formatted(1, NodeId(node), Membership::default());
         image.log = entries.to_vec();
-        self.0.durable(AT, NodeId(node), StoredLog::of(&image), LogIndex(1));
+        self.0.on_durable(NOW, NodeId(node), StoredLog::from_image(&image), LogIndex(1));
         self
     }
 
@@ -78,32 +78,37 @@ impl Fixture {
 fn checker_accepts_matching_logs() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b"), entry(3, 1, b"a")];
     let mut fixture = Fixture::new();
-    fixture.decides(1, &log).decides(2, &log[..2]).stores(1, &log[..1]).stores(1, &log).assert_no_violation();
+    fixture
+        .append_to_log(1, &log)
+        .append_to_log(2, &log[..2])
+        .write_to_disk(1, &log[..1])
+        .write_to_disk(1, &log)
+        .assert_no_violation();
     assert_eq!(fixture.0.take_decided(), [1, 2, 3].map(|index| (LogIndex(index), Term(0))));
 }
 
 #[test]
 fn conflicting_entries_violate_agreement() {
     let mut fixture = Fixture::new();
-    fixture.decides(1, &[entry(1, 1, b"a")]).decides(2, &[entry(1, 2, b"b")]);
+    fixture.append_to_log(1, &[entry(1, 1, b"a")]).append_to_log(2, &[entry(1, 2, b"b")]);
     fixture.assert_violates(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, but n1 decided c1 #1 (t0)");
 }
 
 #[test]
 fn unsent_or_altered_request_violates_validity() {
-    Fixture::new().decides(1, &[entry(1, 3, b"c")]).assert_violates(VALIDITY, "never sent");
-    Fixture::new().decides(1, &[entry(1, 1, b"x")]).assert_violates(VALIDITY, "never sent");
+    Fixture::new().append_to_log(1, &[entry(1, 3, b"c")]).assert_violates(VALIDITY, "never sent");
+    Fixture::new().append_to_log(1, &[entry(1, 1, b"x")]).assert_violates(VALIDITY, "never sent");
 }
 
 #[test]
 fn gap_or_truncation_violates_integrity() {
     Fixture::new()
-        .decides(1, &[entry(2, 1, b"a")])
+        .append_to_log(1, &[entry(2, 1, b"a")])
         .assert_violates(INTEGRITY, "no node has decided the previous index");
     let mut fixture = Fixture::new();
     let log = Log::default();
-    let step = AfterStep { at: AT, node: NodeId(1), leads: false, term: Term(0), log: &log, members: None };
-    fixture.0.log_changed(&step, Some(LogIndex(1)), &[]);
+    let step = AfterStep { at: NOW, node: NodeId(1), is_leader: false, term: Term(0), log: &log, members: None };
+    fixture.0.on_log_changed(&step, Some(LogIndex(1)), &[]);
     fixture.assert_violates(INTEGRITY, "removed");
 }
 
@@ -111,20 +116,22 @@ fn gap_or_truncation_violates_integrity() {
 fn lost_entry_violates_durability_unless_disk_lost() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b")];
     let mut fixture = Fixture::new();
-    fixture.decides(1, &log).stores(1, &log).stores(1, &log[..1]);
+    fixture.append_to_log(1, &log).write_to_disk(1, &log).write_to_disk(1, &log[..1]);
     fixture.assert_violates(DURABILITY, "now only up to 1");
-    fixture.stores(1, &log).0.store_lost(NodeId(1));
-    fixture.stores(1, &[]).assert_no_violation();
+
+    fixture.write_to_disk(1, &log);
+    fixture.0.on_disk_lost(NodeId(1));
+    fixture.write_to_disk(1, &[]).assert_no_violation();
 }
 
 #[test]
 fn commit_decides_entries_only_within_log() {
     let mut fixture = Fixture::new();
     let log = Log::new(&[entry(1, 1, b"a")]);
-    fixture.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);
+    fixture.0.on_commit_changed(NOW, NodeId(1), LogIndex(1), &log);
     fixture.assert_no_violation();
-    fixture.0.commit_changed(AT, NodeId(1), LogIndex(2), &log);
+    fixture.0.on_commit_changed(NOW, NodeId(1), LogIndex(2), &log);
     fixture.assert_violates(COMMIT_IS_DECIDED, "does not match a decided entry");
-    fixture.decides(2, &[entry(1, 2, b"b")]);
+    fixture.append_to_log(2, &[entry(1, 2, b"b")]);
     fixture.assert_violates(AGREEMENT, "but n1 decided");
 }

@@ -6,7 +6,7 @@ use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::types::NodeId;
 
 /// Describes the violation if `node` applied a conviction of an honest node.
-pub(crate) fn honest_conviction(
+pub(crate) fn check_conviction(
     node: NodeId,
     conviction: &Conviction,
     is_honest: impl Fn(NodeId) -> bool,

@@ -20,7 +20,7 @@ fn only_conviction_of_honest_node_is_violation() {
     let evidence = Hash256::of(b"two words");
     let conviction = Conviction { culprit: NodeId(2), offence: Offence::TwoValues, evidence, instance: 0 };
     let violation_if_byzantine =
-        |byzantine: u32| honest_conviction(NodeId(1), &conviction, |node| node != NodeId(byzantine));
+        |byzantine: u32| check_conviction(NodeId(1), &conviction, |node| node != NodeId(byzantine));
     assert_eq!(violation_if_byzantine(2), None);
     assert_eq!(violation_if_byzantine(3).as_deref(), Some("n1 records the honest node n2 as convicted (two-values)"));
 }
@@ -36,7 +36,7 @@ impl Verifier for AcceptAll {
 }
 
 /// A scenario in which n2 spreads evidence with forged signatures.
-fn framing(protocol: &str) -> Scenario {
+fn framing_scenario(protocol: &str) -> Scenario {
     let text = format!(
         "protocol = \"{protocol}\"\nnodes = 4\nseed = 3\nuntil = \"10s\"\nsigner = \"cheap\"\n\
          [[client]]\nid = \"c1\"\noperations = 100\nkeys = 2\nthink = \"50ms\"\n\
@@ -48,22 +48,22 @@ fn framing(protocol: &str) -> Scenario {
 #[test]
 fn checker_detects_framing_without_signature_checks() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
-        let scenario = framing(protocol);
-        let mut honest = Run::new(&scenario).expect("valid scenario");
-        honest.run_to_end();
-        let coverage = honest.simulation().coverage();
+        let scenario = framing_scenario(protocol);
+        let mut verifying_run = Run::new(&scenario).expect("valid scenario");
+        verifying_run.run_to_end();
+        let coverage = verifying_run.simulation().coverage();
         assert!(
-            coverage.lies[crate::adversary::Attack::Forge as usize] > 0 && coverage.forged > 0,
+            coverage.attacks_used[crate::adversary::Attack::Forge as usize] > 0 && coverage.forged > 0,
             "{protocol}: forgeries are sent and detected"
         );
-        assert_eq!((honest.simulation().violations(), coverage.convictions), (&[][..], 0), "{protocol}");
+        assert_eq!((verifying_run.simulation().violations(), coverage.convictions), (&[][..], 0), "{protocol}");
 
-        let deceived = |setup| {
+        let without_signature_checks = |setup| {
             let mut simulation = Simulation::new(setup)?;
             simulation.set_verifier(Arc::new(AcceptAll));
             Ok(simulation)
         };
-        let mut run = Run::by(deceived, &scenario).expect("valid scenario");
+        let mut run = Run::by(without_signature_checks, &scenario).expect("valid scenario");
         run.run_to_end();
         let violations = run.simulation().violations();
         let Some(violation) = violations.iter().find(|violation| violation.property == NO_HONEST_CONVICTED) else {

@@ -20,11 +20,11 @@ pub trait CommittedLog {
     fn request_at(&self, index: LogIndex) -> Option<RequestKey>;
 
     /// The last committed index.
-    fn through(&self) -> LogIndex;
+    fn last_index(&self) -> LogIndex;
 
     /// Returns whether the request is committed at any index.
-    fn holds(&self, name: RequestKey) -> bool {
-        (1..=self.through().0).rev().any(|index| self.request_at(LogIndex(index)) == Some(name))
+    fn contains(&self, request_key: RequestKey) -> bool {
+        (1..=self.last_index().0).rev().any(|index| self.request_at(LogIndex(index)) == Some(request_key))
     }
 }
 
@@ -55,18 +55,18 @@ impl EarlyAcks {
     /// an entry is already committed at that index.
     pub fn record_ack(
         &mut self,
-        name: RequestKey,
+        request_key: RequestKey,
         index: LogIndex,
         term: Term,
         committed: &dyn CommittedLog,
     ) -> Option<EarlyOutcome> {
-        self.open.insert(name, (index, term));
+        self.open.insert(request_key, (index, term));
         let committed_request = committed.request_at(index)?;
-        self.settle(name, committed_request, committed)
+        self.resolve(request_key, committed_request, committed)
     }
 
     /// Returns the outcomes that the commit at `index` determines.
-    pub fn committed(&mut self, index: LogIndex, committed: &dyn CommittedLog) -> Vec<EarlyOutcome> {
+    pub fn on_commit(&mut self, index: LogIndex, committed: &dyn CommittedLog) -> Vec<EarlyOutcome> {
         if self.open.is_empty() && self.lost.is_empty() {
             return Vec::new();
         }
@@ -77,13 +77,13 @@ impl EarlyAcks {
         }
 
         let mut resolved = Vec::new();
-        for (name, (acknowledged_index, _)) in self.open.iter() {
-            if *name == committed_request || *acknowledged_index == index {
-                resolved.push(*name);
+        for (request_key, (acknowledged_index, _)) in self.open.iter() {
+            if *request_key == committed_request || *acknowledged_index == index {
+                resolved.push(*request_key);
             }
         }
-        for name in resolved {
-            if let Some(outcome) = self.settle(name, committed_request, committed) {
+        for request_key in resolved {
+            if let Some(outcome) = self.resolve(request_key, committed_request, committed) {
                 outcomes.push(outcome);
             }
         }
@@ -91,18 +91,18 @@ impl EarlyAcks {
     }
 
     /// Resolves an open request. `committed_request` is the request committed at its index, or the request itself.
-    fn settle(
+    fn resolve(
         &mut self,
-        name: RequestKey,
+        request_key: RequestKey,
         committed_request: RequestKey,
         committed: &dyn CommittedLog,
     ) -> Option<EarlyOutcome> {
-        let position = self.open.remove(&name)?;
-        if name == committed_request || committed.holds(name) {
-            return Some(outcome_of(name, position, EarlyAckOutcome::Safe));
+        let position = self.open.remove(&request_key)?;
+        if request_key == committed_request || committed.contains(request_key) {
+            return Some(outcome_of(request_key, position, EarlyAckOutcome::Safe));
         }
-        self.lost.insert(name, position);
-        Some(outcome_of(name, position, EarlyAckOutcome::Lost))
+        self.lost.insert(request_key, position);
+        Some(outcome_of(request_key, position, EarlyAckOutcome::Lost))
     }
 }
 
@@ -121,7 +121,7 @@ mod tests {
             self.get(usize::try_from(index.0).ok()?.checked_sub(1)?).copied()
         }
 
-        fn through(&self) -> LogIndex {
+        fn last_index(&self) -> LogIndex {
             LogIndex(self.len() as u64)
         }
     }
@@ -130,50 +130,68 @@ mod tests {
         (ClientId(1), RequestNumber(number))
     }
 
-    fn fates(outcomes: impl IntoIterator<Item = EarlyOutcome>) -> Vec<(u64, EarlyAckOutcome)> {
+    fn numbered_outcomes(outcomes: impl IntoIterator<Item = EarlyOutcome>) -> Vec<(u64, EarlyAckOutcome)> {
         outcomes.into_iter().map(|outcome| (outcome.number.0, outcome.fate)).collect()
     }
 
     /// Commits `entries` in order. Returns the outcomes of requests acknowledged early at indexes 2 and 3 of term 1.
-    fn run(entries: &[RequestKey]) -> Vec<(u64, EarlyAckOutcome)> {
-        let mut early = EarlyAcks::default();
+    fn outcomes_after_committing(entries: &[RequestKey]) -> Vec<(u64, EarlyAckOutcome)> {
+        let mut early_acks = EarlyAcks::default();
         let mut committed = vec![NO_REQUEST];
-        assert_eq!(early.record_ack(request(7), LogIndex(2), Term(1), &committed), None);
-        assert_eq!(early.record_ack(request(8), LogIndex(3), Term(1), &committed), None);
+        assert_eq!(early_acks.record_ack(request(7), LogIndex(2), Term(1), &committed), None);
+        assert_eq!(early_acks.record_ack(request(8), LogIndex(3), Term(1), &committed), None);
         let mut outcomes = Vec::new();
         for entry in entries {
             committed.push(*entry);
-            outcomes.extend(fates(early.committed(committed.through(), &committed)));
+            outcomes.extend(numbered_outcomes(early_acks.on_commit(committed.last_index(), &committed)));
         }
         outcomes
     }
 
     #[test]
     fn request_committed_at_acknowledged_index_is_safe() {
-        assert_eq!(run(&[request(7), request(8)]), [(7, EarlyAckOutcome::Safe), (8, EarlyAckOutcome::Safe)]);
+        assert_eq!(
+            outcomes_after_committing(&[request(7), request(8)]),
+            [(7, EarlyAckOutcome::Safe), (8, EarlyAckOutcome::Safe)]
+        );
     }
 
     #[test]
     fn request_replaced_by_other_entry_is_lost() {
-        assert_eq!(run(&[NO_REQUEST, request(9)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost)]);
+        assert_eq!(
+            outcomes_after_committing(&[NO_REQUEST, request(9)]),
+            [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost)]
+        );
     }
 
     #[test]
     fn duplicate_committed_at_other_index_is_safe() {
-        assert_eq!(run(&[request(8), request(9)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Safe)]);
         assert_eq!(
-            run(&[NO_REQUEST, NO_REQUEST, request(7)]),
+            outcomes_after_committing(&[request(8), request(9)]),
+            [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Safe)]
+        );
+        assert_eq!(
+            outcomes_after_committing(&[NO_REQUEST, NO_REQUEST, request(7)]),
             [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost), (7, EarlyAckOutcome::Safe)]
         );
     }
 
     #[test]
     fn acknowledgement_after_commit_resolves_immediately() {
-        let mut early = EarlyAcks::default();
+        let mut early_acks = EarlyAcks::default();
         let committed = vec![NO_REQUEST, request(7), NO_REQUEST];
-        assert_eq!(fates(early.record_ack(request(7), LogIndex(2), Term(1), &committed)), [(7, EarlyAckOutcome::Safe)]);
-        assert_eq!(fates(early.record_ack(request(8), LogIndex(3), Term(1), &committed)), [(8, EarlyAckOutcome::Lost)]);
-        assert_eq!(fates(early.record_ack(request(7), LogIndex(3), Term(1), &committed)), [(7, EarlyAckOutcome::Safe)]);
-        assert_eq!(early.record_ack(request(9), LogIndex(4), Term(1), &committed), None);
+        assert_eq!(
+            numbered_outcomes(early_acks.record_ack(request(7), LogIndex(2), Term(1), &committed)),
+            [(7, EarlyAckOutcome::Safe)]
+        );
+        assert_eq!(
+            numbered_outcomes(early_acks.record_ack(request(8), LogIndex(3), Term(1), &committed)),
+            [(8, EarlyAckOutcome::Lost)]
+        );
+        assert_eq!(
+            numbered_outcomes(early_acks.record_ack(request(7), LogIndex(3), Term(1), &committed)),
+            [(7, EarlyAckOutcome::Safe)]
+        );
+        assert_eq!(early_acks.record_ack(request(9), LogIndex(4), Term(1), &committed), None);
     }
 }

@@ -13,13 +13,13 @@ use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::{LogIndex, NodeId};
 
-use super::oracle::{Decided, Finding, position};
+use super::oracle::{Decided, Finding, vec_index};
 use super::property::EDGE_STATE;
 
 /// The full state at an edge's applied index.
 #[derive(Clone, Debug)]
 pub(super) struct ReferenceState {
-    through: LogIndex,
+    applied: LogIndex,
     machine: Sessions<AnyMachine>,
     members: Membership,
 }
@@ -27,17 +27,17 @@ pub(super) struct ReferenceState {
 impl ReferenceState {
     /// Creates the reference state before the first entry. `machine` must be empty.
     pub(super) fn new(machine: Sessions<AnyMachine>) -> Self {
-        Self { through: LogIndex::ZERO, machine, members: Membership::default() }
+        Self { applied: LogIndex::ZERO, machine, members: Membership::default() }
     }
 
     /// Returns whether the reference state has not advanced past `index`.
-    pub(super) fn is_before(&self, index: LogIndex) -> bool {
-        self.through <= index
+    pub(super) fn is_at_or_before(&self, index: LogIndex) -> bool {
+        self.applied <= index
     }
 
     /// Applies the committed entries up to `through`. Returns false if the oracle lacks some.
     pub(super) fn advance(&mut self, decided: &[Decided], through: LogIndex) -> bool {
-        let Some(unapplied) = decided.get(position(self.through.next())..position(through.next())) else {
+        let Some(unapplied) = decided.get(vec_index(self.applied.next())..vec_index(through.next())) else {
             return false;
         };
         for entry in unapplied.iter().map(|decided| &decided.entry) {
@@ -52,23 +52,23 @@ impl ReferenceState {
                 }
             }
         }
-        self.through = through;
+        self.applied = through;
         true
     }
 
     /// Compares an edge's state with its part of the full state, if the configuration lists the edge.
     pub(super) fn compare(&self, node: NodeId, state: &Sessions<AnyMachine>) -> Option<Finding> {
         let edge = self.members.edge(node)?;
-        let part = self.machine.project(&edge.ranges);
-        if part.digest() == state.digest() {
+        let projection = self.machine.project(&edge.ranges);
+        if projection.digest() == state.digest() {
             return None;
         }
-        let component = if part.machine() == state.machine() { "sessions" } else { "state" };
+        let component = if projection.machine() == state.machine() { "sessions" } else { "state" };
         let detail = format!(
             "the {component} of {node} at index {} is {}, but its subscribed part of the full state is {}",
-            self.through,
+            self.applied,
             state.digest(),
-            part.digest()
+            projection.digest()
         );
         Some((EDGE_STATE, detail))
     }
@@ -86,20 +86,20 @@ mod tests {
     use quorumscope_core::machine::session::Payload;
     use quorumscope_core::types::RequestNumber;
 
-    use super::super::raft::testing::log_of;
+    use super::super::raft::testing::log_with_terms;
     use super::*;
 
     const EDGE: NodeId = NodeId(4);
 
     /// Builds a committed log that opens a session, sets x and y, and adds n4 as an edge node subscribed to x.
-    fn committed() -> Vec<Decided> {
+    fn committed_log() -> Vec<Decided> {
         let set = |key: &str| AnyCommand::Kv(Operation::Set { key: key.into(), value: "1".into() }).encode();
         let command =
             |key| Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command: set(key) }.encode();
         let edges = vec![Edge::new(EDGE, [range_of("x")])];
         let members = Membership { edges, ..Membership::of(vec![NodeId(1)]) };
         let payloads = [Payload::Open.encode(), command("x"), command("y"), members.encode()];
-        let entries = log_of(&[1, 1, 1, 1]);
+        let entries = log_with_terms(&[1, 1, 1, 1]);
         let entries = entries.iter().zip(payloads).map(|(entry, payload)| {
             let kind = if entry.index == LogIndex(4) { EntryKind::Configuration } else { EntryKind::Command };
             Entry { kind, payload, client: quorumscope_core::types::ClientId(1), ..Entry::clone(entry) }
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn edge_state_must_equal_its_projection() {
-        let committed = committed();
+        let committed = committed_log();
         let mut reference = ReferenceState::new(Sessions::default());
         assert!(!reference.advance(&committed, LogIndex(5)), "entries unknown to the oracle are not compared");
         assert!(reference.advance(&committed, LogIndex(4)));
@@ -125,6 +125,6 @@ mod tests {
         );
         assert_eq!(violation(&[]), Some(EDGE_STATE));
         assert_eq!(reference.compare(NodeId(5), &full_state).map(|(property, _)| property), None, "n5 is not an edge");
-        assert!(reference.is_before(LogIndex(4)) && !reference.is_before(LogIndex(3)));
+        assert!(reference.is_at_or_before(LogIndex(4)) && !reference.is_at_or_before(LogIndex(3)));
     }
 }

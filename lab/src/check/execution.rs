@@ -11,7 +11,7 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Time};
 
-use super::oracle::{Finding, position};
+use super::oracle::{Finding, vec_index};
 use super::property::STATE_MACHINE_SAFETY;
 use crate::view::Violation;
 
@@ -25,7 +25,7 @@ const MAX_COMMAND_CHARS: usize = 60;
 #[derive(Clone, Debug)]
 struct FirstApplied {
     entry: Arc<Entry>,
-    by: NodeId,
+    first_node: NodeId,
 }
 
 /// The first entry and state at each index, and the violations found.
@@ -36,48 +36,52 @@ pub(crate) struct Execution {
     /// By index: the state of the first node that took or installed a snapshot there.
     states: Arc<LiteMap<LogIndex, (Digest, NodeId)>>,
     findings: Vec<Violation>,
-    reported: LiteMap<&'static str, u32>,
+    counts_by_property: LiteMap<&'static str, u32>,
 }
 
 impl Execution {
     /// Checks an applied entry against the first entry that any node applied at the same index.
-    pub(crate) fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
+    pub(crate) fn on_applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
         if entry.kind == EntryKind::Elided {
             return; // An elided entry has only a digest; the edge's log and state are checked instead.
         }
-        let slot = position(entry.index);
-        if let Some(Some(FirstApplied { entry: first, by })) = self.applied.get(slot) {
+        let slot = vec_index(entry.index);
+        if let Some(Some(FirstApplied { entry: first, first_node })) = self.applied.get(slot) {
             if Arc::ptr_eq(first, entry) || first == entry {
                 return;
             }
             let (description, first_description) = describe_both(entry, first);
-            let detail =
-                format!("{node} applied {description} at index {}, but {by} applied {first_description}", entry.index);
+            let detail = format!(
+                "{node} applied {description} at index {}, but {first_node} applied {first_description}",
+                entry.index
+            );
             self.report(at, Some(node), (STATE_MACHINE_SAFETY, detail));
             return;
         }
+
         let applied = Arc::make_mut(&mut self.applied);
         if applied.len() <= slot {
             applied.resize(slot + 1, None);
         }
-        applied[slot] = Some(FirstApplied { entry: Arc::clone(entry), by: node });
+        applied[slot] = Some(FirstApplied { entry: Arc::clone(entry), first_node: node });
     }
 
     /// Checks the node's state at `index` after it took or installed a snapshot.
-    pub(crate) fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
-        let Some((first, by)) = self.states.get(&index) else {
+    pub(crate) fn on_snapshot_state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
+        let Some((first, first_node)) = self.states.get(&index) else {
             Arc::make_mut(&mut self.states).insert(index, (state, node));
             return;
         };
         if *first != state {
-            let detail = format!("the state of {node} at index {index} is {state}, but that of {by} was {first}");
+            let detail =
+                format!("the state of {node} at index {index} is {state}, but that of {first_node} was {first}");
             self.report(at, Some(node), (STATE_MACHINE_SAFETY, detail));
         }
     }
 
     /// Records a violation.
     pub(crate) fn report(&mut self, at: Time, node: Option<NodeId>, (property, detail): Finding) {
-        let count = self.reported.entry(property).or_default();
+        let count = self.counts_by_property.entry(property).or_default();
         *count += 1;
         if *count <= MAX_FINDINGS_PER_PROPERTY {
             self.findings.push(Violation { at, node, property: property.into(), detail });
@@ -95,11 +99,11 @@ impl Execution {
     }
 }
 
-/// Describes the content of an entry: `c1's “set x = 1”`. A payload that is not a command goes by its request number.
+/// Describes the content of an entry: `c1's “set x = 1”`. Other payloads are named by their request number.
 pub(crate) fn describe_content(entry: &Entry) -> String {
     let Entry { client, number, .. } = entry;
     match entry.kind {
-        EntryKind::Command => match command(entry) {
+        EntryKind::Command => match command_text(entry) {
             Some(command) => format!("{client}'s “{command}”"),
             None => format!("{client} {number}"),
         },
@@ -111,7 +115,7 @@ pub(crate) fn describe_content(entry: &Entry) -> String {
 }
 
 /// The command in an entry's payload, cut to `MAX_COMMAND_CHARS`.
-fn command(entry: &Entry) -> Option<String> {
+fn command_text(entry: &Entry) -> Option<String> {
     let Payload::Command { command, .. } = Payload::decode(&entry.payload)? else { return None };
     let text = AnyCommand::decode(&command)?.to_string();
     Some(match text.char_indices().nth(MAX_COMMAND_CHARS) {

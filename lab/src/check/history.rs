@@ -12,10 +12,10 @@ use quorumscope_core::types::{ClientId, RequestNumber, Time, WallTime};
 /// An operation's outcome, as its client knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// Pending: the operation may have taken effect, or may still do so.
-    Open,
+    /// The operation may have taken effect, or may still do so.
+    Pending,
     /// The operation took effect and returned the key's value (the previous value for a set or delete).
-    Completed { order: u64, at: Time, before: Option<String> },
+    Completed { order: u64, at: Time, returned: Option<String> },
     /// The operation did not take effect and never will.
     Rejected,
 }
@@ -26,12 +26,13 @@ pub(super) struct Invocation {
     pub(super) client: ClientId,
     pub(super) number: RequestNumber,
     pub(super) operation: AnyCommand,
+    /// The position in the sequence of all invocations and responses.
     pub(super) order: u64,
     pub(super) at: Time,
     /// The log time at which the operation took effect, if known.
     pub(super) log_time: Option<WallTime>,
     /// When the client learned that its entry was applied, regardless of the result.
-    pub(super) notified: Option<Time>,
+    pub(super) notified_at: Option<Time>,
     pub(super) outcome: Outcome,
     /// The full response to a conditional update or a revision read.
     pub(super) response: Option<CommandResult>,
@@ -41,7 +42,7 @@ pub(super) struct Invocation {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     pub(super) operations: Arc<Vec<Invocation>>,
-    events: u64,
+    event_count: u64,
 }
 
 impl History {
@@ -55,16 +56,16 @@ impl History {
             order,
             at,
             log_time: None,
-            notified: None,
-            outcome: Outcome::Open,
+            notified_at: None,
+            outcome: Outcome::Pending,
             response: None,
         });
     }
 
     /// Records the log time at which the operation took effect or was read, unless one is already recorded. Returns
     /// whether one was already recorded, or `None` if no client invoked the operation.
-    pub fn executed(&mut self, client: ClientId, number: RequestNumber, log_time: WallTime) -> Option<bool> {
-        let position = self.find(client, number)?;
+    pub fn record_execution(&mut self, client: ClientId, number: RequestNumber, log_time: WallTime) -> Option<bool> {
+        let position = self.position_of(client, number)?;
         let was_recorded = self.operations.get(position)?.log_time.is_some();
         if !was_recorded {
             Arc::make_mut(&mut self.operations)[position].log_time = Some(log_time);
@@ -74,8 +75,8 @@ impl History {
 
     /// Records the log time of the execution whose result the client accepted. Only a `Get` is affected: sessions do
     /// not store its result, so each retry reads again. A write takes effect at its first execution.
-    pub(crate) fn accepted_execution(&mut self, client: ClientId, number: RequestNumber, log_time: WallTime) {
-        if let Some(position) = self.find(client, number)
+    pub(crate) fn record_accepted_execution(&mut self, client: ClientId, number: RequestNumber, log_time: WallTime) {
+        if let Some(position) = self.position_of(client, number)
             && matches!(self.operations[position].operation, AnyCommand::Kv(Operation::Get { .. }))
         {
             Arc::make_mut(&mut self.operations)[position].log_time = Some(log_time);
@@ -83,22 +84,22 @@ impl History {
     }
 
     /// Records that the client learned that its entry was applied, regardless of the result.
-    pub fn notified(&mut self, at: Time, client: ClientId, number: RequestNumber) {
-        if let Some(position) = self.find(client, number) {
-            Arc::make_mut(&mut self.operations)[position].notified = Some(at);
+    pub fn record_notification(&mut self, at: Time, client: ClientId, number: RequestNumber) {
+        if let Some(position) = self.position_of(client, number) {
+            Arc::make_mut(&mut self.operations)[position].notified_at = Some(at);
         }
     }
 
-    /// Records a response. `before` is the key's value, or its previous value for a set or delete.
-    pub fn respond(&mut self, at: Time, client: ClientId, number: RequestNumber, before: Option<&str>) {
+    /// Records a response. `returned` is the key's value, or its previous value for a set or delete.
+    pub fn respond(&mut self, at: Time, client: ClientId, number: RequestNumber, returned: Option<&str>) {
         let order = self.next_order();
-        self.settle(client, number, Outcome::Completed { order, at, before: before.map(str::to_owned) });
+        self.set_outcome(client, number, Outcome::Completed { order, at, returned: returned.map(str::to_owned) });
     }
 
     /// Records the response to a conditional update or a revision read.
     pub fn respond_with(&mut self, at: Time, client: ClientId, number: RequestNumber, response: CommandResult) {
-        if let Some(position) = self.find(client, number)
-            && self.operations[position].outcome == Outcome::Open
+        if let Some(position) = self.position_of(client, number)
+            && self.operations[position].outcome == Outcome::Pending
         {
             Arc::make_mut(&mut self.operations)[position].response = Some(response);
             self.respond(at, client, number, None);
@@ -107,7 +108,7 @@ impl History {
 
     /// Records that the operation was rejected and will never take effect.
     pub fn reject(&mut self, client: ClientId, number: RequestNumber) {
-        self.settle(client, number, Outcome::Rejected);
+        self.set_outcome(client, number, Outcome::Rejected);
     }
 
     /// Returns the number of invoked operations.
@@ -132,13 +133,12 @@ impl History {
     /// Yields the operations invoked at or after `since`, in order, with their response time (`None` if pending). Skips
     /// rejected operations.
     pub fn completed_since(&self, since: Time) -> impl Iterator<Item = (&AnyCommand, Option<Time>)> {
-        self.operations.iter().filter(move |invocation| invocation.at >= since).filter_map(
-            |invocation| match invocation.outcome {
-                Outcome::Open => Some((&invocation.operation, None)),
-                Outcome::Completed { at, .. } => Some((&invocation.operation, Some(at))),
-                Outcome::Rejected => None,
-            },
-        )
+        let recent = self.operations.iter().filter(move |invocation| invocation.at >= since);
+        recent.filter_map(|invocation| match invocation.outcome {
+            Outcome::Pending => Some((&invocation.operation, None)),
+            Outcome::Completed { at, .. } => Some((&invocation.operation, Some(at))),
+            Outcome::Rejected => None,
+        })
     }
 
     /// For each operation invoked at or after `since`, yields the time at which its client learned that it was applied.
@@ -147,31 +147,31 @@ impl History {
         let recent = self.operations.iter().filter(move |invocation| invocation.at >= since);
         recent.filter(|invocation| invocation.outcome != Outcome::Rejected).map(|invocation| match invocation.outcome {
             Outcome::Completed { at, .. } => Some(at),
-            Outcome::Open | Outcome::Rejected => invocation.notified,
+            Outcome::Pending | Outcome::Rejected => invocation.notified_at,
         })
     }
 
     /// Yields each completed request with the value that its client received.
     pub(crate) fn responses(&self) -> impl Iterator<Item = ((ClientId, RequestNumber), Option<&str>)> {
         self.operations.iter().filter_map(|invocation| match &invocation.outcome {
-            Outcome::Completed { before, .. } => Some(((invocation.client, invocation.number), before.as_deref())),
-            Outcome::Open | Outcome::Rejected => None,
+            Outcome::Completed { returned, .. } => Some(((invocation.client, invocation.number), returned.as_deref())),
+            Outcome::Pending | Outcome::Rejected => None,
         })
     }
 
-    fn find(&self, client: ClientId, number: RequestNumber) -> Option<usize> {
+    fn position_of(&self, client: ClientId, number: RequestNumber) -> Option<usize> {
         self.operations.iter().rposition(|invocation| invocation.client == client && invocation.number == number)
     }
 
     fn next_order(&mut self) -> u64 {
-        self.events += 1;
-        self.events
+        self.event_count += 1;
+        self.event_count
     }
 
-    fn settle(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
-        let Some(position) = self.find(client, number) else { return };
+    fn set_outcome(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
+        let Some(position) = self.position_of(client, number) else { return };
         let invocation = &mut Arc::make_mut(&mut self.operations)[position];
-        if invocation.outcome == Outcome::Open {
+        if invocation.outcome == Outcome::Pending {
             invocation.outcome = outcome;
         }
     }

@@ -28,13 +28,13 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::types::{TimeDelta, WallTime};
 
-use super::block::{self, Block, NEVER, NOTHING, Value, ValueId};
+use super::block::{self, ABSENT, Block, NEVER, Value, ValueId};
 pub use super::history::History;
 use super::history::{Invocation, Outcome};
 use super::{order, swap};
 
 /// The maximum number of alternative values to try when explaining an invalid response.
-const MAX_TRIED: usize = 16;
+const MAX_ALTERNATIVE_VALUES: usize = 16;
 
 /// The result of a linearizability check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,29 +57,30 @@ pub fn check(history: &History, budget: u64) -> Verdict {
             keys.entry(operation.key()).or_default().push(invocation);
         }
     }
+
     let mut steps_left = budget;
-    let mut undecided = false;
-    for (name, operations) in keys {
+    let mut is_undecided = false;
+    for (key_name, operations) in keys {
         if operations.iter().any(|invocation| swap::has_revision(invocation)) {
-            match swap::check(name, &operations, &mut steps_left) {
+            match swap::check(key_name, &operations, &mut steps_left) {
                 Verdict::Linearizable => {}
-                Verdict::Undecided => undecided = true,
+                Verdict::Undecided => is_undecided = true,
                 verdict @ Verdict::NotLinearizable(_) => return verdict,
             }
             continue;
         }
-        let key = KeyHistory::new(name, operations);
-        match key.has_order(Prefix::ALL, &mut steps_left) {
+        let key = KeyHistory::new(key_name, operations);
+        match key.is_linearizable(Prefix::ALL, &mut steps_left) {
             Some(true) => {}
             Some(false) => return Verdict::NotLinearizable(key.explain(budget)),
-            None => undecided = true,
+            None => is_undecided = true,
         }
     }
-    if undecided { Verdict::Undecided } else { Verdict::Linearizable }
+    if is_undecided { Verdict::Undecided } else { Verdict::Linearizable }
 }
 
 /// The value that an operation writes; `None` if it only reads.
-fn written(invocation: &Invocation) -> Option<Option<&str>> {
+fn written_value(invocation: &Invocation) -> Option<Option<&str>> {
     match &invocation.operation {
         AnyCommand::Kv(Operation::Set { value, .. } | Operation::SetFor { value, .. }) => Some(Some(value)),
         AnyCommand::Kv(Operation::Delete { .. }) => Some(None),
@@ -110,10 +111,10 @@ fn expiring_write(invocation: &Invocation) -> Option<(&str, TimeDelta)> {
 }
 
 /// Whether some values expire and every completed operation has a log time.
-fn knows_log_time(operations: &[&Invocation]) -> bool {
-    let is_completed = |invocation: &&&Invocation| matches!(invocation.outcome, Outcome::Completed { .. });
-    operations.iter().any(|invocation| expiring_write(invocation).is_some())
-        && operations.iter().filter(is_completed).all(|invocation| invocation.log_time.is_some())
+fn can_use_log_time(operations: &[&Invocation]) -> bool {
+    let has_expiring_write = operations.iter().any(|invocation| expiring_write(invocation).is_some());
+    let mut completed = operations.iter().filter(|invocation| matches!(invocation.outcome, Outcome::Completed { .. }));
+    has_expiring_write && completed.all(|invocation| invocation.log_time.is_some())
 }
 
 /// The prefix of the history that a search considers.
@@ -131,47 +132,49 @@ impl Prefix {
 
 /// The operations on one key, in invocation order.
 struct KeyHistory<'a> {
-    name: &'a str,
+    key_name: &'a str,
     operations: Vec<&'a Invocation>,
     /// The distinct values, sorted. A value's id is its index plus 1.
-    texts: Vec<&'a str>,
+    values: Vec<&'a str>,
     /// Whether some values expire.
-    expires: bool,
+    has_expiring_values: bool,
     /// Whether the expiry times are known.
     has_log_time: bool,
 }
 
 impl<'a> KeyHistory<'a> {
-    fn new(name: &'a str, operations: Vec<&'a Invocation>) -> Self {
-        let mut texts: Vec<&'a str> = operations.iter().flat_map(|invocation| texts_of(invocation)).collect();
-        texts.sort_unstable();
-        texts.dedup();
-        let expires = operations.iter().any(|invocation| expiring_write(invocation).is_some());
-        let has_log_time = knows_log_time(&operations);
-        Self { name, operations, texts, expires, has_log_time }
+    fn new(key_name: &'a str, operations: Vec<&'a Invocation>) -> Self {
+        let mut values: Vec<&'a str> = operations.iter().flat_map(|invocation| values_of(invocation)).collect();
+        values.sort_unstable();
+        values.dedup();
+        let has_expiring_values = operations.iter().any(|invocation| expiring_write(invocation).is_some());
+        let has_log_time = can_use_log_time(&operations);
+        Self { key_name, operations, values, has_expiring_values, has_log_time }
     }
 
-    /// Returns whether the prefix `prefix` is linearizable, or `None` if the budget runs out.
-    fn has_order(&self, prefix: Prefix, steps_left: &mut u64) -> Option<bool> {
-        let Some(blocks) = block::join(&self.steps(prefix), self.texts.len()) else { return Some(false) };
-        order::exists(&blocks, self.texts.len(), steps_left)
+    /// Returns whether `prefix` is linearizable, or `None` if the budget runs out.
+    fn is_linearizable(&self, prefix: Prefix, steps_left: &mut u64) -> Option<bool> {
+        let Some(blocks) = block::join_operations(&self.operation_blocks(prefix), self.values.len()) else {
+            return Some(false);
+        };
+        order::linearization_exists(&blocks, self.values.len(), steps_left)
     }
 
     fn value_id(&self, text: Option<&str>) -> ValueId {
-        let index = text.and_then(|text| self.texts.binary_search(&text).ok());
-        index.and_then(|index| ValueId::try_from(index + 1).ok()).unwrap_or(NOTHING)
+        let index = text.and_then(|text| self.values.binary_search(&text).ok());
+        index.and_then(|index| ValueId::try_from(index + 1).ok()).unwrap_or(ABSENT)
     }
 
     fn describe_value(&self, id: ValueId) -> String {
-        match block::to_index(id).checked_sub(1).and_then(|index| self.texts.get(index)) {
+        match block::to_index(id).checked_sub(1).and_then(|index| self.values.get(index)) {
             Some(text) => format!("\"{text}\""),
             None => "nothing".into(),
         }
     }
 
     /// One block for each operation, as input for the search.
-    fn steps(&self, prefix: Prefix) -> Vec<Block> {
-        let mut steps = Vec::new();
+    fn operation_blocks(&self, prefix: Prefix) -> Vec<Block> {
+        let mut blocks = Vec::new();
         for invocation in self.operations.iter().take_while(|invocation| invocation.order <= prefix.through) {
             let log_time = match invocation.log_time {
                 _ if !self.has_log_time => WallTime(0),
@@ -180,106 +183,113 @@ impl<'a> KeyHistory<'a> {
             };
 
             let mut observed = None;
-            let mut responded = u64::MAX;
-            if let Outcome::Completed { order, before, .. } = &invocation.outcome
+            let mut responded_at = u64::MAX;
+            if let Outcome::Completed { order, returned, .. } = &invocation.outcome
                 && *order <= prefix.through
             {
                 observed = match prefix.substitute {
                     Some(substitute) if *order == prefix.through => Some(substitute),
-                    _ => Some(self.value_id(before.as_deref())),
+                    _ => Some(self.value_id(returned.as_deref())),
                 };
-                responded = *order;
+                responded_at = *order;
             }
 
-            let mut final_value = written(invocation).map(|value| Value::permanent(self.value_id(value)));
+            let mut final_value = written_value(invocation).map(|value| Value::permanent(self.value_id(value)));
             let expiring = expiring_write(invocation).map(|(value, ttl)| (self.value_id(Some(value)), ttl));
-            if let Some((text, ttl)) = expiring
+            if let Some((id, ttl)) = expiring
                 && self.has_log_time
             {
-                final_value = Some(Value { text, expires_at: log_time + ttl });
-            } else if !self.expires && observed.is_some() && observed == final_value.map(|value| value.text) {
+                final_value = Some(Value { id, expires_at: log_time + ttl });
+            } else if !self.has_expiring_values && observed.is_some() && observed == final_value.map(|value| value.id) {
                 final_value = None; // The write did not change the value.
             }
 
-            let step = Block {
+            let operation_block = Block {
                 observed,
                 final_value,
-                required: observed.is_some(),
-                invoked: invocation.order,
-                responded,
-                log_time: (log_time, log_time),
+                is_required: observed.is_some(),
+                invoked_at: invocation.order,
+                responded_at,
+                first_log_time: log_time,
+                last_log_time: log_time,
             };
-            steps.push(step);
+            blocks.push(operation_block);
 
             // Without log time, a value may expire at any time or never. Model this as a pending delete of that value.
-            if let Some((text, _)) = expiring
+            if let Some((id, _)) = expiring
                 && !self.has_log_time
             {
-                let final_value = Some(Value::permanent(NOTHING));
-                steps.push(Block { observed: Some(text), final_value, required: false, responded: u64::MAX, ..step });
+                let final_value = Some(Value::permanent(ABSENT));
+                blocks.push(Block {
+                    observed: Some(id),
+                    final_value,
+                    is_required: false,
+                    responded_at: u64::MAX,
+                    ..operation_block
+                });
             }
         }
-        drop_unseen(&mut steps, self.texts.len());
-        steps.push(Block::START);
-        steps
+        drop_unobserved(&mut blocks, self.values.len());
+        blocks.push(Block::START);
+        blocks
     }
 
     fn explain(&self, mut steps_left: u64) -> String {
         let contradiction = self.first_contradiction(&mut steps_left);
-        contradiction.unwrap_or_else(|| format!("the operations on {} have no valid linearization", self.name))
+        contradiction.unwrap_or_else(|| format!("the operations on {} have no valid linearization", self.key_name))
     }
 
     /// Describes the first response that no linearization explains, and the values that would have been valid.
     fn first_contradiction(&self, steps_left: &mut u64) -> Option<String> {
-        let response = |invocation: &Invocation| match invocation.outcome {
+        let response_order = |invocation: &Invocation| match invocation.outcome {
             Outcome::Completed { order, .. } => Some(order),
-            Outcome::Open | Outcome::Rejected => None,
+            Outcome::Pending | Outcome::Rejected => None,
         };
 
         // Binary search works because every prefix of a linearizable history is linearizable.
         let mut from = 0;
-        let mut through = self.operations.iter().filter_map(|invocation| response(invocation)).max()?;
+        let mut through = self.operations.iter().filter_map(|invocation| response_order(invocation)).max()?;
         while from < through {
             let middle = u64::midpoint(from, through);
-            if self.has_order(Prefix { through: middle, substitute: None }, steps_left)? {
+            if self.is_linearizable(Prefix { through: middle, substitute: None }, steps_left)? {
                 from = middle + 1;
             } else {
                 through = middle;
             }
         }
-        let culprit = self.operations.iter().find(|invocation| response(invocation) == Some(through))?;
-        let Invocation { client, number, operation, outcome: Outcome::Completed { before, .. }, .. } = culprit else {
+        let culprit = self.operations.iter().find(|invocation| response_order(invocation) == Some(through))?;
+        let Invocation { client, number, operation, outcome: Outcome::Completed { returned, .. }, .. } = culprit else {
             return None;
         };
-        let returned = self.value_id(before.as_deref());
-        let summary = format!("{client}{number} {operation} returned {}", self.describe_value(returned));
+        let returned_id = self.value_id(returned.as_deref());
+        let summary = format!("{client}{number} {operation} returned {}", self.describe_value(returned_id));
 
         // Skip the values that were certainly overwritten before the invocation.
-        let writes = || self.operations.iter().filter(|write| written(write).is_some());
-        let completed_writes = writes().filter(|write| response(write).is_some_and(|order| order < culprit.order));
+        let writes = || self.operations.iter().filter(|write| written_value(write).is_some());
+        let completed_writes =
+            writes().filter(|write| response_order(write).is_some_and(|order| order < culprit.order));
         let last_overwrite = completed_writes.map(|write| write.order).max().unwrap_or(0);
         let visible_writes = writes()
             .filter(|write| write.order < through && write.order != culprit.order)
-            .filter(|write| response(write).is_none_or(|order| order > last_overwrite));
-        let candidates = small_sort::distinct(
-            visible_writes.filter_map(|write| written(write)?).map(|text| self.value_id(Some(text))),
-        );
-        if candidates.len() > MAX_TRIED {
-            return Some(format!("{summary}, which no linearization of the operations on {} allows", self.name));
+            .filter(|write| response_order(write).is_none_or(|order| order > last_overwrite));
+        let visible_values = visible_writes.filter_map(|write| written_value(write)?);
+        let candidates = small_sort::distinct(visible_values.map(|text| self.value_id(Some(text))));
+        if candidates.len() > MAX_ALTERNATIVE_VALUES {
+            return Some(format!("{summary}, which no linearization of the operations on {} allows", self.key_name));
         }
 
         let mut valid_values = Vec::new();
-        for candidate in [NOTHING].iter().chain(&candidates).filter(|candidate| **candidate != returned) {
-            if self.has_order(Prefix { through, substitute: Some(*candidate) }, steps_left)? {
+        for candidate in [ABSENT].iter().chain(&candidates).filter(|candidate| **candidate != returned_id) {
+            if self.is_linearizable(Prefix { through, substitute: Some(*candidate) }, steps_left)? {
                 valid_values.push(self.describe_value(*candidate));
             }
         }
         let reason = if valid_values.is_empty() {
-            format!("which leaves no linearization for what other clients read from {}", self.name)
+            format!("which leaves no linearization for what other clients read from {}", self.key_name)
         } else {
             format!(
                 "but in every linearization of the earlier operations, {} held {}",
-                self.name,
+                self.key_name,
                 valid_values.join(" or ")
             )
         };
@@ -287,27 +297,27 @@ impl<'a> KeyHistory<'a> {
     }
 }
 
-fn texts_of(invocation: &Invocation) -> impl Iterator<Item = &str> {
-    let read = match &invocation.outcome {
-        Outcome::Completed { before, .. } => before.as_deref(),
-        Outcome::Open | Outcome::Rejected => None,
+fn values_of(invocation: &Invocation) -> impl Iterator<Item = &str> {
+    let returned_value = match &invocation.outcome {
+        Outcome::Completed { returned, .. } => returned.as_deref(),
+        Outcome::Pending | Outcome::Rejected => None,
     };
-    written(invocation).flatten().into_iter().chain(read)
+    written_value(invocation).flatten().into_iter().chain(returned_value)
 }
 
 /// Drops pending operations that no client can have observed: gets, and sets or deletes whose value appears in no
 /// response. Any linearization remains valid without them, because the next completed operation either follows another
 /// pending one or would have returned their value.
-fn drop_unseen(steps: &mut Vec<Block>, texts: usize) {
-    let mut is_observed = vec![false; texts + 1];
-    for value in steps.iter().filter_map(|step| step.observed) {
+fn drop_unobserved(blocks: &mut Vec<Block>, max_value_id: usize) {
+    let mut is_observed = vec![false; max_value_id + 1];
+    for value in blocks.iter().filter_map(|block| block.observed) {
         is_observed[block::to_index(value)] = true;
     }
     // A write with a TTL can be observed through its value or, after expiry, through the key's absence.
-    let is_absence_observed = is_observed[block::to_index(NOTHING)];
+    let is_absence_observed = is_observed[block::to_index(ABSENT)];
     let is_seen =
-        |value: Value| is_observed[block::to_index(value.text)] || (value.expires_at < NEVER && is_absence_observed);
-    steps.retain(|step| step.observed.is_some() || step.final_value.is_some_and(is_seen));
+        |value: Value| is_observed[block::to_index(value.id)] || (value.expires_at < NEVER && is_absence_observed);
+    blocks.retain(|block| block.observed.is_some() || block.final_value.is_some_and(is_seen));
 }
 
 #[cfg(test)]

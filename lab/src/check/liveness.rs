@@ -15,18 +15,28 @@ use crate::view::Violation;
 /// The liveness bound of a fault-free Raft cluster, in multiples of the maximum election timeout.
 pub const ELECTION_TIMEOUTS: u64 = 10;
 
+/// The number of link delays that a Byzantine cluster's bound allows for each node.
+const LINK_DELAYS_PER_NODE: u64 = 5;
+
 /// Returns the liveness bound of a fault-free Byzantine cluster: 2f+3 times the longest view timeout on the slowest
 /// clock, plus the client's retry delay, plus five link delays per node.
 #[must_use]
-pub fn byzantine_bound(nodes: u32, view_timer: TimeDelta, client_retry: TimeDelta, link: TimeDelta) -> TimeDelta {
-    let timers = u64::from(2 * max_faulty(nodes) + 3).saturating_mul(view_timer.0);
-    TimeDelta(timers.saturating_add(client_retry.0).saturating_add(5 * u64::from(nodes) * link.0))
+pub fn byzantine_bound(
+    nodes: u32,
+    view_timeout: TimeDelta,
+    client_retry: TimeDelta,
+    link_latency: TimeDelta,
+) -> TimeDelta {
+    let view_count = u64::from(2 * max_faulty(nodes) + 3);
+    let view_timeouts_us = view_count.saturating_mul(view_timeout.0);
+    let link_delays_us = LINK_DELAYS_PER_NODE * u64::from(nodes) * link_latency.0;
+    TimeDelta(view_timeouts_us.saturating_add(client_retry.0).saturating_add(link_delays_us))
 }
 
 /// Doubles `bound` for the hybrid protocol, which may switch to PBFT in the meantime. A switch must first decide PBFT's
 /// initial state, which can take one full `bound`.
 #[must_use]
-pub fn with_switch(bound: TimeDelta) -> TimeDelta {
+pub fn allow_for_protocol_switch(bound: TimeDelta) -> TimeDelta {
     TimeDelta(bound.0.saturating_mul(2))
 }
 
@@ -77,13 +87,13 @@ impl FaultFreePeriod {
         self.begins + self.within
     }
 
-    /// Checks liveness at the deadline. `leader` is the running leader with the highest term, and `waiting` is the
-    /// number of pending client requests. Returns `None` if the check passes. If no client sent a request and none is
-    /// pending, liveness was not tested, and the violation names `CLIENT_REQUEST` instead.
+    /// Checks liveness at the deadline. `leader` is the running leader with the highest term, and `pending_requests` is
+    /// the number of pending client requests. Returns `None` if the check passes. If no client sent a request and none
+    /// is pending, liveness was not tested, and the violation names `CLIENT_REQUEST` instead.
     #[must_use]
-    pub fn check(&self, leader: Option<NodeId>, history: &History, waiting: usize) -> Option<Violation> {
-        let begins = millis(self.begins);
-        let deadline = millis(self.deadline());
+    pub fn check(&self, leader: Option<NodeId>, history: &History, pending_requests: usize) -> Option<Violation> {
+        let begins = as_millis(self.begins);
+        let deadline = as_millis(self.deadline());
         let mut requests = 0;
         let mut timely_responses = 0;
         for response_time in history.notified_since(self.begins) {
@@ -97,9 +107,9 @@ impl FaultFreePeriod {
         let mut property = LIVENESS;
         let detail = if leader.is_none() && self.transfer.is_some() {
             format!("fault-free since {begins} ms, but there is no leader at {deadline} ms")
-        } else if requests == 0 && waiting > 0 {
+        } else if requests == 0 && pending_requests > 0 {
             format!(
-                "fault-free since {begins} ms,{leader_text} but the pending requests ({waiting}) got no response by \
+                "fault-free since {begins} ms,{leader_text} but the pending requests ({pending_requests}) got no response by \
                  {deadline} ms"
             )
         } else if requests == 0 {
@@ -117,7 +127,7 @@ impl FaultFreePeriod {
     }
 }
 
-fn millis(time: Time) -> u64 {
+fn as_millis(time: Time) -> u64 {
     time.0 / 1_000
 }
 
@@ -132,7 +142,7 @@ mod tests {
         FaultFreePeriod { begins: Time(1_000_000), within: TimeDelta(3_000_000), transfer: Some(TimeDelta(300_000)) };
     const LEADER: Option<NodeId> = Some(NodeId(2));
 
-    fn history_of(invoked_us: u64, responded_us: Option<u64>) -> History {
+    fn history_with_one_request(invoked_us: u64, responded_us: Option<u64>) -> History {
         let mut history = History::default();
         history.invoke(Time(invoked_us), ClientId(1), RequestNumber(1), Operation::Get { key: "x".into() }.into());
         if let Some(at) = responded_us {
@@ -147,20 +157,20 @@ mod tests {
 
     #[test]
     fn liveness_holds_with_leader_and_timely_response() {
-        assert_eq!(PERIOD.check(LEADER, &history_of(1_000_000, Some(4_000_000)), 0), None);
+        assert_eq!(PERIOD.check(LEADER, &history_with_one_request(1_000_000, Some(4_000_000)), 0), None);
     }
 
     #[test]
     fn liveness_fails_without_leader() {
-        let history = history_of(1_000_000, Some(1_100_000));
+        let history = history_with_one_request(1_000_000, Some(1_100_000));
         assert_eq!(violation_detail(None, &history), "fault-free since 1000 ms, but there is no leader at 4000 ms");
     }
 
     #[test]
     fn response_suffices_if_no_leader_required() {
         let fault_free = FaultFreePeriod { transfer: None, ..PERIOD };
-        assert_eq!(fault_free.check(None, &history_of(1_000_000, Some(4_000_000)), 0), None);
-        assert!(fault_free.check(None, &history_of(1_000_000, None), 1).is_some());
+        assert_eq!(fault_free.check(None, &history_with_one_request(1_000_000, Some(4_000_000)), 0), None);
+        assert!(fault_free.check(None, &history_with_one_request(1_000_000, None), 1).is_some());
     }
 
     #[test]
@@ -173,15 +183,16 @@ mod tests {
     fn liveness_fails_on_late_or_missing_response() {
         for responded_us in [None, Some(4_000_001)] {
             assert!(
-                violation_detail(LEADER, &history_of(1_000_000, responded_us)).contains("new requests got a response")
+                violation_detail(LEADER, &history_with_one_request(1_000_000, responded_us))
+                    .contains("new requests got a response")
             );
         }
     }
 
     #[test]
     fn liveness_distinguishes_idle_from_waiting_clients() {
-        let before = history_of(999_999, Some(1_100_000));
-        let violation_with = |waiting| PERIOD.check(LEADER, &before, waiting).expect("no progress was seen");
+        let earlier_history = history_with_one_request(999_999, Some(1_100_000));
+        let violation_with = |waiting| PERIOD.check(LEADER, &earlier_history, waiting).expect("no progress was seen");
         assert_eq!(violation_with(0).property, CLIENT_REQUEST);
         assert!(violation_with(0).detail.contains("no client sent a request"));
         assert_eq!(violation_with(2).property, LIVENESS);

@@ -36,7 +36,7 @@ mod swap;
 use std::sync::Arc;
 
 pub use byzantine::ByzantineChecks;
-pub(crate) use conviction::honest_conviction;
+pub(crate) use conviction::check_conviction;
 pub use raft::RaftChecks;
 
 use quorumscope_core::entry::{Entry, Proposal};
@@ -59,7 +59,7 @@ pub struct AfterStep<'a> {
     /// The node's id.
     pub node: NodeId,
     /// Whether the node is the leader.
-    pub leads: bool,
+    pub is_leader: bool,
     /// The node's current term or view.
     pub term: Term,
     /// The node's in-memory log.
@@ -82,7 +82,7 @@ pub struct StoredLog<'a> {
 impl<'a> StoredLog<'a> {
     /// Borrows the log and snapshot of a disk image.
     #[must_use]
-    pub fn of<H>(image: &'a DiskImage<H>) -> Self {
+    pub fn from_image<H>(image: &'a DiskImage<H>) -> Self {
         Self { base: image.base, log: &image.log, snapshot: image.snapshot.as_deref() }
     }
 
@@ -91,7 +91,8 @@ impl<'a> StoredLog<'a> {
     }
 
     pub(crate) fn get(self, index: LogIndex) -> Option<&'a Arc<Entry>> {
-        self.log.get(usize::try_from(index.0.checked_sub(self.base.index.next().0)?).ok()?)
+        let offset = index.0.checked_sub(self.base.index.next().0)?;
+        self.log.get(usize::try_from(offset).ok()?)
     }
 }
 
@@ -100,39 +101,39 @@ dyn_clone::clone_trait_object!(Checks);
 /// The safety checkers of a protocol. The simulator calls these hooks as events occur.
 pub trait Checks: dyn_clone::DynClone + early::CommittedLog + Send + Sync {
     /// Records a client's request or retry. The default ignores it, for protocols that trust clients.
-    fn requested(&mut self, _proposal: &Proposal) {}
+    fn on_request(&mut self, _proposal: &Proposal) {}
 
     /// Called after a step that changed the node's in-memory log, with the truncation point and the appended entries.
-    fn log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]);
+    fn on_log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]);
 
     /// Called after a step that changed the node's role or term.
-    fn status_changed(&mut self, at: Time, node: NodeId, role: Role, term: Term, log: &Log);
+    fn on_status_changed(&mut self, at: Time, node: NodeId, role: Role, term: Term, log: &Log);
 
     /// Called after a step that advanced the node's commit index.
-    fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log);
+    fn on_commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log);
 
     /// Called after writes became durable. `from` is the lowest index that may have changed in `image`.
-    fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex);
+    fn on_durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex);
 
     /// Called for each write whose hard state became durable, through a sync or by surviving a crash. Calls are in
-    /// write order and precede [`durable`](Self::durable) or [`crashed`](Self::crashed).
-    fn hard_state_durable(&mut self, _at: Time, _node: NodeId, _hard: &AnyHard) {}
+    /// write order and precede [`on_durable`](Self::on_durable) or [`on_crash`](Self::on_crash).
+    fn on_hard_state_durable(&mut self, _at: Time, _node: NodeId, _hard: &AnyHard) {}
 
     /// Called after the node crashed. `image` is the data that survived on its disk.
-    fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>);
+    fn on_crash(&mut self, at: Time, node: NodeId, image: StoredLog<'_>);
 
     /// Called when a crashed node loses its disk.
-    fn store_lost(&mut self, node: NodeId);
+    fn on_disk_lost(&mut self, node: NodeId);
 
     /// Called after the node applied an entry.
-    fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>);
+    fn on_applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>);
 
     /// Called after the node took or installed a snapshot at `index`. `state` is the state machine's digest.
-    fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest);
+    fn on_snapshot_state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest);
 
     /// Called after an edge node applied or restored all entries up to `through`. `empty` builds the initial state
     /// machine.
-    fn edge(
+    fn on_edge_state(
         &mut self,
         _at: Time,
         _node: NodeId,
@@ -143,7 +144,7 @@ pub trait Checks: dyn_clone::DynClone + early::CommittedLog + Send + Sync {
     }
 
     /// Declares the entries, starting at index 1, that were committed before the run began.
-    fn initial_entries(&mut self, _committed: &[Arc<Entry>]) {}
+    fn set_initial_entries(&mut self, _committed: &[Arc<Entry>]) {}
 
     /// Returns the entry that the checkers consider committed at `index`.
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry>;

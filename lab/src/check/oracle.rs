@@ -53,9 +53,9 @@ pub(super) struct Oracle {
     /// The quorum system of each term, from its leader's active configuration.
     quorums: LiteMap<Term, Majority>,
     initial_quorum: Majority,
-    members: LiteMap<NodeId, VoterRecord>,
+    voters: LiteMap<NodeId, VoterRecord>,
     /// For each undecided entry, the nodes that appended it in its term and made it durable.
-    attested: LiteMap<(LogIndex, Term), Vec<NodeId>>,
+    durable_holders: LiteMap<(LogIndex, Term), Vec<NodeId>>,
     decided: Arc<Vec<Decided>>,
     /// Decided entries that are not yet reported.
     unreported: Vec<(LogIndex, Term)>,
@@ -65,7 +65,7 @@ pub(super) struct Oracle {
 pub(crate) type Finding = (&'static str, String);
 
 /// Converts a 1-based log index to a 0-based vector index.
-pub(crate) fn position(index: LogIndex) -> usize {
+pub(crate) fn vec_index(index: LogIndex) -> usize {
     usize::try_from(index.0.saturating_sub(1)).unwrap_or(usize::MAX)
 }
 
@@ -74,8 +74,8 @@ impl Oracle {
         Self {
             quorums: LiteMap::new(),
             initial_quorum: Majority::of(&Membership::of(voters.to_vec()), false),
-            members: LiteMap::new(),
-            attested: LiteMap::new(),
+            voters: LiteMap::new(),
+            durable_holders: LiteMap::new(),
             decided: Arc::default(),
             unreported: Vec::new(),
         }
@@ -95,7 +95,7 @@ impl Oracle {
     }
 
     /// Records the entries committed before the run began, as committed in the last one's term.
-    pub(super) fn initial_entries(&mut self, committed: &[Arc<Entry>]) {
+    pub(super) fn set_initial_entries(&mut self, committed: &[Arc<Entry>]) {
         let in_term = committed.last().map(|last| last.term).unwrap_or_default();
         self.unreported.extend(committed.iter().map(|entry| (entry.index, entry.term)));
         let decided = committed.iter().map(|entry| Decided { entry: Arc::clone(entry), in_term });
@@ -103,7 +103,7 @@ impl Oracle {
     }
 
     /// Records that a node in `term`, whose log starts after `base`, truncated it at `truncate` and appended `entries`.
-    pub(super) fn appended(
+    pub(super) fn on_append(
         &mut self,
         node: NodeId,
         term: Term,
@@ -111,29 +111,30 @@ impl Oracle {
         truncate: Option<LogIndex>,
         entries: &[Arc<Entry>],
     ) -> Option<Finding> {
-        let member = record_of(&mut self.members, node);
-        let terms = Arc::make_mut(&mut member.memory_terms);
-        let compacted = position(base.index.next());
+        let voter = voter_record(&mut self.voters, node);
+        let terms = Arc::make_mut(&mut voter.memory_terms);
+        let compacted = vec_index(base.index.next());
         if compacted > 0 && terms.get(compacted - 1) != Some(&base.term) {
             // A snapshot replaced a log that lacked the snapshot's last entry.
-            *terms = covered(&self.decided, 0..compacted).collect();
+            *terms = committed_terms(&self.decided, 0..compacted).collect();
         }
+
         let removed_terms = match truncate {
-            Some(from) => terms.split_off(position(from).min(terms.len())),
+            Some(from) => terms.split_off(vec_index(from).min(terms.len())),
             None => Vec::new(),
         };
         let first_removed = terms.len();
         terms.extend(entries.iter().map(|entry| entry.term));
 
         let current_entries = entries.iter().filter(|entry| entry.term == term);
-        member.unsynced.extend(current_entries.map(|entry| (entry.index, entry.term)));
+        voter.unsynced.extend(current_entries.map(|entry| (entry.index, entry.term)));
 
         for (decided, removed_term) in self.decided.iter().skip(first_removed).zip(&removed_terms) {
             // A leader from a term before the commit may not know about it, and may still overwrite follower entries.
-            let is_known = decided.in_term <= term;
-            let is_appended_again = terms.get(position(decided.entry.index)) == Some(removed_term);
-            if is_known && decided.entry.term == *removed_term && !is_appended_again {
-                return Some(lost(decided, "the node has removed it"));
+            let is_known_to_leader = decided.in_term <= term;
+            let is_appended_again = terms.get(vec_index(decided.entry.index)) == Some(removed_term);
+            if is_known_to_leader && decided.entry.term == *removed_term && !is_appended_again {
+                return Some(durability_violation(decided, "the node has removed it"));
             }
         }
         None
@@ -141,16 +142,17 @@ impl Oracle {
 
     /// Records the active configuration of the leader of `term`, whose log is `log`. Decides the entries that a quorum
     /// of the new configuration already holds.
-    pub(super) fn configured(&mut self, term: Term, members: &Membership, log: &Log) -> Vec<Finding> {
+    pub(super) fn on_configuration(&mut self, term: Term, members: &Membership, log: &Log) -> Vec<Finding> {
         let quorum = Majority::of(members, false);
         if self.quorums.get(&term).unwrap_or(&self.initial_quorum) == &quorum {
             return Vec::new();
         }
+
         let has_quorum = |(index, entry_term): &(LogIndex, Term), holders: &[NodeId]| {
             let is_own_entry = *entry_term == term && log.term_at(*index) == Some(term);
             is_own_entry && quorum.is_quorum(|voter| holders.contains(&voter))
         };
-        let last = self.attested.iter().rev().find(|(key, holders)| has_quorum(key, holders));
+        let last = self.durable_holders.iter().rev().find(|(key, holders)| has_quorum(key, holders));
         let last_index = last.map(|((index, _), _)| *index);
         self.quorums.insert(term, quorum);
 
@@ -160,32 +162,32 @@ impl Oracle {
     }
 
     /// Records that a node's disk now holds `image`. `from` is the lowest index that may have changed.
-    pub(super) fn durable(&mut self, node: NodeId, image: StoredLog<'_>, from: LogIndex) -> Vec<Finding> {
+    pub(super) fn on_durable(&mut self, node: NodeId, image: StoredLog<'_>, from: LogIndex) -> Vec<Finding> {
         let mut findings = Vec::new();
-        let member = record_of(&mut self.members, node);
-        if let Some(finding) = lost_decided(&self.decided, member, image, from) {
+        let voter = voter_record(&mut self.voters, node);
+        if let Some(finding) = check_no_committed_entry_lost(&self.decided, voter, image, from) {
             findings.push(finding);
         }
         let snapshot = image.snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
-        if snapshot != member.snapshot || image.base.index > snapshot {
-            member.snapshot = snapshot;
-            if let Some(finding) = false_snapshot(&self.decided, image) {
+        if snapshot != voter.snapshot || image.base.index > snapshot {
+            voter.snapshot = snapshot;
+            if let Some(finding) = check_snapshot(&self.decided, image) {
                 findings.push(finding);
             }
         }
 
         // Update the terms on disk, and find the entries that now count as copies.
-        let base = position(image.base.index.next());
-        let terms = Arc::make_mut(&mut member.disk_terms);
-        terms.extend(covered(&self.decided, terms.len()..base));
-        let start = position(from).min(terms.len()).max(base);
+        let base = vec_index(image.base.index.next());
+        let terms = Arc::make_mut(&mut voter.disk_terms);
+        terms.extend(committed_terms(&self.decided, terms.len()..base));
+        let start = vec_index(from).min(terms.len()).max(base);
         terms.truncate(start);
         let mut copies = SmallVec::<[_; 1]>::new();
         for entry in image.log.iter().skip(start - base) {
             terms.push(entry.term);
-            let unsynced_count = member.unsynced.len();
-            member.unsynced.retain(|unsynced| *unsynced != (entry.index, entry.term));
-            if member.unsynced.len() < unsynced_count {
+            let unsynced_count = voter.unsynced.len();
+            voter.unsynced.retain(|unsynced| *unsynced != (entry.index, entry.term));
+            if voter.unsynced.len() < unsynced_count {
                 copies.push(Arc::clone(entry));
             }
         }
@@ -194,7 +196,7 @@ impl Oracle {
         }
 
         for entry in &copies {
-            if let Some(finding) = self.attest(node, entry, image) {
+            if let Some(finding) = self.count_durable_copy(node, entry, image) {
                 findings.push(finding);
             }
         }
@@ -202,39 +204,41 @@ impl Oracle {
     }
 
     /// Handles a crash: entries that survived in `image` count, and unwritten ones never will.
-    pub(super) fn crashed(&mut self, node: NodeId, image: StoredLog<'_>) -> Vec<Finding> {
-        let Some(member) = self.members.get(&node) else { return Vec::new() };
-        let base = position(image.base.index.next());
-        let pairs = image.log.iter().zip(member.disk_terms.iter().skip(base));
+    pub(super) fn on_crash(&mut self, node: NodeId, image: StoredLog<'_>) -> Vec<Finding> {
+        let Some(voter) = self.voters.get(&node) else { return Vec::new() };
+        let base = vec_index(image.base.index.next());
+        let pairs = image.log.iter().zip(voter.disk_terms.iter().skip(base));
         let matching = pairs.take_while(|(entry, term)| entry.term == **term).count();
-        let has_changed = matching < image.log.len() || base + matching != member.disk_terms.len();
+        let has_changed = matching < image.log.len() || base + matching != voter.disk_terms.len();
         let from = LogIndex((base + matching) as u64).next();
-        let findings = if has_changed { self.durable(node, image, from) } else { Vec::new() };
-        if let Some(member) = self.members.get_mut(&node) {
-            member.unsynced.clear();
-            member.memory_terms = Arc::clone(&member.disk_terms);
+
+        let findings = if has_changed { self.on_durable(node, image, from) } else { Vec::new() };
+        if let Some(voter) = self.voters.get_mut(&node) {
+            voter.unsynced.clear();
+            voter.memory_terms = Arc::clone(&voter.disk_terms);
         }
         findings
     }
 
     /// Forgets a node's lost disk. This is not a violation, because the protocol did not remove any entry.
-    pub(super) fn store_lost(&mut self, node: NodeId) {
-        if let Some(member) = self.members.get_mut(&node) {
-            *member = VoterRecord::default();
+    pub(super) fn on_disk_lost(&mut self, node: NodeId) {
+        if let Some(voter) = self.voters.get_mut(&node) {
+            *voter = VoterRecord::default();
         }
     }
 
     /// Counts one more durable copy that was appended in the entry's term. Decides the entry at a quorum.
-    fn attest(&mut self, node: NodeId, entry: &Arc<Entry>, image: StoredLog<'_>) -> Option<Finding> {
-        let decided = self.decided.get(position(entry.index));
+    fn count_durable_copy(&mut self, node: NodeId, entry: &Arc<Entry>, image: StoredLog<'_>) -> Option<Finding> {
+        let decided = self.decided.get(vec_index(entry.index));
         if decided.is_some_and(|decided| decided.entry.term == entry.term) {
             return None;
         }
-        let holders = self.attested.entry((entry.index, entry.term)).or_default();
+        let holders = self.durable_holders.entry((entry.index, entry.term)).or_default();
         if !holders.contains(&node) {
             holders.push(node);
         }
-        if !self.quorums.get(&entry.term).unwrap_or(&self.initial_quorum).is_quorum(|voter| holders.contains(&voter)) {
+        let quorum = self.quorums.get(&entry.term).unwrap_or(&self.initial_quorum);
+        if !quorum.is_quorum(|voter| holders.contains(&voter)) {
             return None;
         }
         self.decide(entry, image.base, |index| image.get(index).cloned())
@@ -248,7 +252,7 @@ impl Oracle {
         entry_at: impl Fn(LogIndex) -> Option<Arc<Entry>>,
     ) -> Option<Finding> {
         let decided_count = self.decided.len();
-        let start = position(base.index.next());
+        let start = vec_index(base.index.next());
         if decided_count < start {
             return None; // A snapshot of uncommitted entries was reported when it was written.
         }
@@ -278,7 +282,7 @@ impl Oracle {
         let decided = Arc::make_mut(&mut self.decided);
         let next = LogIndex(decided_count as u64).next();
         for new_entry in (next.0..=entry.index.0).map_while(|index| entry_at(LogIndex(index))) {
-            self.attested.remove(&(new_entry.index, new_entry.term));
+            self.durable_holders.remove(&(new_entry.index, new_entry.term));
             self.unreported.push((new_entry.index, new_entry.term));
             decided.push(Decided { entry: new_entry, in_term: entry.term });
         }
@@ -287,12 +291,12 @@ impl Oracle {
 }
 
 /// The terms of the committed entries at these positions, for the range that a snapshot covers.
-fn covered(decided: &[Decided], positions: Range<usize>) -> impl Iterator<Item = Term> {
+fn committed_terms(decided: &[Decided], positions: Range<usize>) -> impl Iterator<Item = Term> {
     positions.map(|position| decided.get(position).map_or(Term(0), |decided| decided.entry.term))
 }
 
 /// Returns the term at `index` in a durable log. This also works for the last compacted entry.
-fn term_in(image: StoredLog<'_>, index: LogIndex) -> Option<Term> {
+fn stored_term_at(image: StoredLog<'_>, index: LogIndex) -> Option<Term> {
     if index == image.base.index {
         return Some(image.base.term);
     }
@@ -300,7 +304,7 @@ fn term_in(image: StoredLog<'_>, index: LogIndex) -> Option<Term> {
 }
 
 /// Checks that a snapshot covers only committed entries, and that there is no gap between it and the log.
-fn false_snapshot(decided: &[Decided], image: StoredLog<'_>) -> Option<Finding> {
+fn check_snapshot(decided: &[Decided], image: StoredLog<'_>) -> Option<Finding> {
     let (index, term) = match image.snapshot {
         Some(snapshot) => (snapshot.meta.index, snapshot.meta.term),
         None => (LogIndex::ZERO, Term(0)),
@@ -309,18 +313,26 @@ fn false_snapshot(decided: &[Decided], image: StoredLog<'_>) -> Option<Finding> 
         let base = image.base.index;
         return Some((DURABILITY, format!("the log starts after index {base}, but the snapshot ends at {index}")));
     }
-    let committed = decided.get(position(index)).map(|decided| decided.entry.term);
+    let committed = decided.get(vec_index(index)).map(|decided| decided.entry.term);
     if index == LogIndex::ZERO || committed == Some(term) {
         return None;
     }
-    let found = committed.map_or_else(|| "nothing".to_owned(), |term| term.to_string());
-    Some((COMMIT_IS_DECIDED, format!("the snapshot ends at index {index} ({term}), but {found} is committed there")))
+    let committed_text = committed.map_or_else(|| "nothing".to_owned(), |term| term.to_string());
+    Some((
+        COMMIT_IS_DECIDED,
+        format!("the snapshot ends at index {index} ({term}), but {committed_text} is committed there"),
+    ))
 }
 
 /// Finds the first committed entry that vanished from the disk although it is still in the node's in-memory log.
-fn lost_decided(decided: &[Decided], member: &VoterRecord, image: StoredLog<'_>, from: LogIndex) -> Option<Finding> {
-    let start = position(from);
-    let terms = member.disk_terms.get(start..)?.iter().zip(member.memory_terms.get(start..)?);
+fn check_no_committed_entry_lost(
+    decided: &[Decided],
+    voter: &VoterRecord,
+    image: StoredLog<'_>,
+    from: LogIndex,
+) -> Option<Finding> {
+    let start = vec_index(from);
+    let terms = voter.disk_terms.get(start..)?.iter().zip(voter.memory_terms.get(start..)?);
     for (committed, (disk_term, memory_term)) in decided.get(start..)?.iter().zip(terms) {
         let entry = &committed.entry;
         let must_be_on_disk = entry.term == *disk_term && entry.term == *memory_term;
@@ -328,17 +340,17 @@ fn lost_decided(decided: &[Decided], member: &VoterRecord, image: StoredLog<'_>,
         if !must_be_on_disk || entry.index < image.base.index {
             continue;
         }
-        let cause = match term_in(image, entry.index) {
+        let cause = match stored_term_at(image, entry.index) {
             Some(term) if term == entry.term => continue,
             Some(term) => format!("the store now holds {term} there"),
             None => format!("the store now ends at index {}", image.last_index()),
         };
-        return Some(lost(committed, &cause));
+        return Some(durability_violation(committed, &cause));
     }
     None
 }
 
-fn lost(decided: &Decided, cause: &str) -> Finding {
+fn durability_violation(decided: &Decided, cause: &str) -> Finding {
     let Decided { entry, in_term } = decided;
     let detail =
         format!("index {} ({}) was committed in {in_term} and durable on this node; {cause}", entry.index, entry.term);
@@ -347,8 +359,8 @@ fn lost(decided: &Decided, cause: &str) -> Finding {
 
 /// Returns the state of `node`, creating it on first use.
 #[expect(clippy::unwrap_or_default, reason = "litemap's `or_default` builds a value even where there is one")]
-fn record_of(members: &mut LiteMap<NodeId, VoterRecord>, node: NodeId) -> &mut VoterRecord {
-    members.entry(node).or_insert_with(VoterRecord::default)
+fn voter_record(voters: &mut LiteMap<NodeId, VoterRecord>, node: NodeId) -> &mut VoterRecord {
+    voters.entry(node).or_insert_with(VoterRecord::default)
 }
 
 #[cfg(test)]

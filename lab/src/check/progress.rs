@@ -60,7 +60,7 @@ pub(crate) struct ClientSample {
     /// The number of operations that the client has begun. It begins each after the previous one has ended.
     pub(crate) operations: u64,
     /// The maximum pause between two operations.
-    pub(crate) think: TimeDelta,
+    pub(crate) max_think_time: TimeDelta,
 }
 
 /// A replica that is not current.
@@ -75,7 +75,7 @@ struct Lagging {
 
 /// A client's operation count at an earlier instant.
 #[derive(Clone, Copy, Debug)]
-struct Mark {
+struct ClientSnapshot {
     at: Time,
     operations: u64,
     committed: LogIndex,
@@ -85,36 +85,37 @@ struct Mark {
 #[derive(Clone, Debug)]
 pub(crate) struct ProgressChecks {
     bounds: Bounds,
-    began: Time,
+    began_at: Time,
     /// The committed index of the latest samples, oldest first.
     committed: VecDeque<LogIndex>,
     /// By replica: its state if it is not current.
     lagging: Vec<Option<Lagging>>,
     /// By client: the sample at which its operation count last changed.
-    waiting: Vec<Mark>,
+    last_progress: Vec<ClientSnapshot>,
     /// By client: the sample at which its latency window began.
-    windows: Vec<Mark>,
+    latency_windows: Vec<ClientSnapshot>,
     view: Term,
     view_changes: u64,
     /// The violated properties. Each is reported once in a period.
-    reported: Vec<&'static str>,
+    reported_properties: Vec<&'static str>,
     findings: Vec<Violation>,
 }
 
 impl ProgressChecks {
     /// Begins a period at its first sample.
     pub(crate) fn new(bounds: Bounds, first: &Sample) -> Self {
-        let marks: Vec<Mark> = first.clients.iter().map(|client| Mark::of(first, client)).collect();
+        let snapshots: Vec<ClientSnapshot> =
+            first.clients.iter().map(|client| ClientSnapshot::new(first, client)).collect();
         Self {
             bounds,
-            began: first.at,
+            began_at: first.at,
             committed: VecDeque::new(),
             lagging: vec![None; first.replicas.len()],
-            waiting: marks.clone(),
-            windows: marks,
+            last_progress: snapshots.clone(),
+            latency_windows: snapshots,
             view: first.view,
             view_changes: 0,
-            reported: Vec::new(),
+            reported_properties: Vec::new(),
             findings: Vec::new(),
         }
     }
@@ -131,23 +132,23 @@ impl ProgressChecks {
 
     /// Whether `property` has a bound in this period, and the period has lasted longer than a response may take. A
     /// replica that still has time to catch up leaves its convergence open.
-    pub(crate) fn covers(&self, property: &str, now: Time) -> bool {
-        let is_judged = match property {
+    pub(crate) fn has_tested(&self, property: &str, now: Time) -> bool {
+        let has_bound = match property {
             VIEWS_STABILIZE => self.bounds.view_changes.is_some(),
             LATENCY_UNDER_LOAD => self.bounds.latency.is_some(),
-            REPLICAS_CONVERGE => self.all_are_current(),
-            _ => !self.waiting.is_empty(),
+            REPLICAS_CONVERGE => self.are_all_replicas_current(),
+            _ => !self.last_progress.is_empty(),
         };
-        is_judged && now - self.began > self.bounds.response
+        has_bound && now - self.began_at > self.bounds.response
     }
 
     /// Whether every replica is current.
-    pub(crate) fn all_are_current(&self) -> bool {
+    pub(crate) fn are_all_replicas_current(&self) -> bool {
         self.lagging.iter().all(Option::is_none)
     }
 
     /// Does not count the changes up to `view`.
-    pub(crate) fn forgive_view(&mut self, view: Term) {
+    pub(crate) fn ignore_view_changes_through(&mut self, view: Term) {
         self.view = view;
     }
 
@@ -165,21 +166,21 @@ impl ProgressChecks {
         let Some(target) = self.committed.pop_front() else { return 0 };
         let mut caught_up = 0;
         for (position, ReplicaSample { node, applied, .. }) in sample.replicas.iter().copied().enumerate() {
-            let state = &mut self.lagging[position];
+            let lag_state = &mut self.lagging[position];
             if applied >= target {
-                if state.take().is_some() {
+                if lag_state.take().is_some() {
                     caught_up += 1;
                 }
                 continue;
             }
             let lagging =
-                *state.get_or_insert_with(|| Lagging { since: sample.at, applied, allowance: allowance(applied) });
+                *lag_state.get_or_insert_with(|| Lagging { since: sample.at, applied, allowance: allowance(applied) });
             if sample.at - lagging.since > lagging.allowance {
                 let detail = format!(
                     "{node} is reachable, but has been behind since {} ms, and its links allow it to catch up in {} \
                      ms: it went from index {} to {applied}, and the cluster has committed {}",
-                    millis(lagging.since.0),
-                    millis(lagging.allowance.0),
+                    micros_to_millis(lagging.since.0),
+                    micros_to_millis(lagging.allowance.0),
                     lagging.applied,
                     sample.committed
                 );
@@ -192,19 +193,19 @@ impl ProgressChecks {
     /// Requests may wait while the quorum needs a replica that is catching up. `check_convergence` bounds that time.
     fn check_responses(&mut self, sample: &Sample) {
         let replicas = sample.replicas.iter().zip(&self.lagging);
-        let current = replicas.filter(|(replica, lagging)| replica.is_voter && lagging.is_none()).count();
+        let current_voters = replicas.filter(|(replica, lagging)| replica.is_voter && lagging.is_none()).count();
         for (position, client) in sample.clients.iter().enumerate() {
-            let mark = self.waiting[position];
-            if client.operations != mark.operations || current < self.bounds.quorum {
-                self.waiting[position] = Mark::of(sample, client);
-            } else if sample.at - (mark.at + client.think) > self.bounds.response {
+            let earlier = self.last_progress[position];
+            if client.operations != earlier.operations || current_voters < self.bounds.quorum {
+                self.last_progress[position] = ClientSnapshot::new(sample, client);
+            } else if sample.at - (earlier.at + client.max_think_time) > self.bounds.response {
                 let detail = format!(
-                    "{current} honest voters are connected and current, but {} has had no response since {} ms, and \
+                    "{current_voters} honest voters are connected and current, but {} has had no response since {} ms, and \
                      the bound is {} ms: the committed index went from {} to {}",
                     client.client,
-                    millis(mark.at.0),
-                    millis(self.bounds.response.0),
-                    mark.committed,
+                    micros_to_millis(earlier.at.0),
+                    micros_to_millis(self.bounds.response.0),
+                    earlier.committed,
                     sample.committed
                 );
                 self.report(sample, None, COMMITS_UNDER_LOAD, detail);
@@ -227,7 +228,7 @@ impl ProgressChecks {
             let detail = format!(
                 "the conditions have been steady since {} ms, but {} views or terms have failed since then, and the \
                  bound is {bound}: the cluster is now in number {}, and has committed index {}",
-                millis(self.began.0),
+                micros_to_millis(self.began_at.0),
                 self.view_changes,
                 sample.view.within_instance().0,
                 sample.committed
@@ -239,22 +240,22 @@ impl ProgressChecks {
     /// A window begins again while a replica lags, because it may be the leader or be needed for the quorum.
     fn check_latency(&mut self, sample: &Sample) {
         let Some(bound) = self.bounds.latency else { return };
-        let is_settled = sample.at - self.began > self.bounds.response && self.all_are_current();
+        let is_settled = sample.at - self.began_at > self.bounds.response && self.are_all_replicas_current();
         for (position, client) in sample.clients.iter().enumerate() {
-            let mark = self.windows[position];
-            let operations = client.operations - mark.operations;
-            let elapsed = sample.at - mark.at;
+            let earlier = self.latency_windows[position];
+            let operations = client.operations - earlier.operations;
+            let elapsed = sample.at - earlier.at;
             if !is_settled || operations >= LATENCY_OPERATIONS {
-                self.windows[position] = Mark::of(sample, client);
-            } else if elapsed.0 > (bound.0 + client.think.0) * (LATENCY_OPERATIONS + 1) {
+                self.latency_windows[position] = ClientSnapshot::new(sample, client);
+            } else if elapsed.0 > (bound.0 + client.max_think_time.0) * (LATENCY_OPERATIONS + 1) {
                 let detail = format!(
                     "{} has completed only {operations} operations since {} ms, one in {} ms with pauses of up to {} \
                      ms, but the links and disks allow a mean latency of {} ms",
                     client.client,
-                    millis(mark.at.0),
-                    millis(elapsed.0 / operations.max(1)),
-                    millis(client.think.0),
-                    millis(bound.0)
+                    micros_to_millis(earlier.at.0),
+                    micros_to_millis(elapsed.0 / operations.max(1)),
+                    micros_to_millis(client.max_think_time.0),
+                    micros_to_millis(bound.0)
                 );
                 self.report(sample, None, LATENCY_UNDER_LOAD, detail);
             }
@@ -262,20 +263,20 @@ impl ProgressChecks {
     }
 
     fn report(&mut self, sample: &Sample, node: Option<NodeId>, property: &'static str, detail: String) {
-        if !self.reported.contains(&property) {
-            self.reported.push(property);
+        if !self.reported_properties.contains(&property) {
+            self.reported_properties.push(property);
             self.findings.push(Violation { at: sample.at, node, property: property.into(), detail });
         }
     }
 }
 
-impl Mark {
-    fn of(sample: &Sample, client: &ClientSample) -> Self {
+impl ClientSnapshot {
+    fn new(sample: &Sample, client: &ClientSample) -> Self {
         Self { at: sample.at, operations: client.operations, committed: sample.committed }
     }
 }
 
-fn millis(micros: u64) -> u64 {
+fn micros_to_millis(micros: u64) -> u64 {
     micros / 1_000
 }
 

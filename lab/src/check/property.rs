@@ -106,7 +106,7 @@ pub const ALL: [&str; 21] = [
 
 /// The properties that the checkers test after every event of a protocol's run.
 #[must_use]
-pub fn of(protocol: ProtocolName) -> &'static [&'static str] {
+pub fn checked_in(protocol: ProtocolName) -> &'static [&'static str] {
     macro_rules! dispatch {
         ($($variant:ident $module:ident,)+) => {
             match protocol {
@@ -145,7 +145,7 @@ pub(crate) const BYZANTINE: &[&str] = &[
 
 /// Looks up a property by name, ignoring case, spaces, hyphens and underscores.
 #[must_use]
-pub fn named(name: &str) -> Option<&'static str> {
+pub fn find_by_name(name: &str) -> Option<&'static str> {
     let normalize = |text: &str| -> String {
         text.chars().filter(|c| c.is_alphanumeric()).map(|c| c.to_ascii_lowercase()).collect()
     };
@@ -159,8 +159,8 @@ mod tests {
 
     #[test]
     fn property_lookup_ignores_case_and_separators() {
-        assert_eq!(named("state-machine-safety"), Some(STATE_MACHINE_SAFETY));
-        assert_eq!(named("LeaderAppendOnly"), Some(LEADER_APPEND_ONLY));
-        assert_eq!(named("safety"), None);
+        assert_eq!(find_by_name("state-machine-safety"), Some(STATE_MACHINE_SAFETY));
+        assert_eq!(find_by_name("LeaderAppendOnly"), Some(LEADER_APPEND_ONLY));
+        assert_eq!(find_by_name("safety"), None);
     }
 }

@@ -23,7 +23,7 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 use super::early::{CommittedLog, RequestKey};
 use super::edge::ReferenceState;
 use super::execution::{Execution, describe_both, describe_content};
-use super::oracle::{Finding, Oracle, position};
+use super::oracle::{Finding, Oracle, vec_index};
 use super::property::{
     COMMIT_IS_DECIDED, ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, LOG_TIME,
 };
@@ -36,7 +36,7 @@ struct FirstCopy {
     entry: Arc<Entry>,
     /// Term of the entry before it.
     previous_term: Term,
-    by: NodeId,
+    first_holder: NodeId,
 }
 
 /// The checker for Raft's safety properties over one run.
@@ -44,9 +44,9 @@ struct FirstCopy {
 pub struct RaftChecks {
     oracle: Oracle,
     /// The first leader of each term.
-    leaders: LiteMap<Term, NodeId>,
+    first_leaders: LiteMap<Term, NodeId>,
     /// The term of each node that is currently a leader.
-    leading: LiteMap<NodeId, Term>,
+    current_leaders: LiteMap<NodeId, Term>,
     /// By index: every entry that any log ever held.
     first_copies: Arc<Vec<Vec<FirstCopy>>>,
     execution: Execution,
@@ -60,8 +60,8 @@ impl RaftChecks {
     pub fn new(voters: &[NodeId]) -> Self {
         Self {
             oracle: Oracle::new(voters),
-            leaders: LiteMap::new(),
-            leading: LiteMap::new(),
+            first_leaders: LiteMap::new(),
+            current_leaders: LiteMap::new(),
             first_copies: Arc::default(),
             execution: Execution::default(),
             edges: LiteMap::new(),
@@ -70,8 +70,8 @@ impl RaftChecks {
 }
 
 impl Checks for RaftChecks {
-    fn log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
-        let AfterStep { at, node, leads: is_leader, term, log, members } = *step;
+    fn on_log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+        let AfterStep { at, node, is_leader, term, log, members } = *step;
         if let Some(from) = truncate
             && is_leader
         {
@@ -80,31 +80,32 @@ impl Checks for RaftChecks {
         }
         for entry in append {
             let previous_term = log.term_at(entry.index.previous()).unwrap_or_default();
-            if let Some(finding) = self.match_entry(node, entry, previous_term) {
+            if let Some(finding) = self.check_log_matching(node, entry, previous_term) {
                 self.report(at, Some(node), finding);
             }
         }
-        if let Some(finding) = self.oracle.appended(node, term, log.base(), truncate, append) {
+        if let Some(finding) = self.oracle.on_append(node, term, log.base(), truncate, append) {
             self.report(at, Some(node), finding);
         }
         if is_leader && let Some(members) = members {
-            for finding in self.oracle.configured(term, members, log) {
+            for finding in self.oracle.on_configuration(term, members, log) {
                 self.report(at, Some(node), finding);
             }
         }
     }
 
-    fn status_changed(&mut self, at: Time, node: NodeId, role: Role, term: Term, log: &Log) {
+    fn on_status_changed(&mut self, at: Time, node: NodeId, role: Role, term: Term, log: &Log) {
         if role != Role::Leader {
-            self.leading.remove(&node);
+            self.current_leaders.remove(&node);
             return;
         }
-        if self.leading.insert(node, term) == Some(term) {
+        if self.current_leaders.insert(node, term) == Some(term) {
             return;
         }
-        match self.leaders.get(&term) {
+
+        match self.first_leaders.get(&term) {
             None => {
-                self.leaders.insert(term, node);
+                self.first_leaders.insert(term, node);
             }
             Some(first) => {
                 let detail = if *first == node {
@@ -115,66 +116,69 @@ impl Checks for RaftChecks {
                 self.report(at, Some(node), (ELECTION_SAFETY, detail));
             }
         }
-        if let Some(finding) = self.missing_at_leader(node, term, log) {
+        if let Some(finding) = self.check_leader_completeness(node, term, log) {
             self.report(at, Some(node), finding);
         }
     }
 
-    fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
-        let own_term = log.term_at(commit);
+    fn on_commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
+        let local_term = log.term_at(commit);
         let decided = self.oracle.decided();
-        let committed_term = decided.get(position(commit)).map(|decided| decided.entry.term);
-        if commit == LogIndex::ZERO || (committed_term.is_some() && committed_term == own_term) {
+        let committed_term = decided.get(vec_index(commit)).map(|decided| decided.entry.term);
+        if commit == LogIndex::ZERO || (committed_term.is_some() && committed_term == local_term) {
             return;
         }
-        let own_term = own_term.map_or_else(|| "no entry".to_owned(), |term| term.to_string());
+
+        let local_term = local_term.map_or_else(|| "no entry".to_owned(), |term| term.to_string());
         let detail = match committed_term {
             Some(term) => {
-                format!("{node} considers index {commit} committed with {own_term}, but the committed entry has {term}")
+                format!(
+                    "{node} considers index {commit} committed with {local_term}, but the committed entry has {term}"
+                )
             }
             None => format!(
-                "{node} considers index {commit} ({own_term}) committed, but only entries up to {} are committed",
+                "{node} considers index {commit} ({local_term}) committed, but only entries up to {} are committed",
                 decided.len()
             ),
         };
         self.report(at, Some(node), (COMMIT_IS_DECIDED, detail));
     }
 
-    fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
-        for finding in self.oracle.durable(node, image, from) {
+    fn on_durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
+        for finding in self.oracle.on_durable(node, image, from) {
             self.report(at, Some(node), finding);
         }
     }
 
-    fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
-        self.leading.remove(&node);
-        for finding in self.oracle.crashed(node, image) {
+    fn on_crash(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
+        self.current_leaders.remove(&node);
+        for finding in self.oracle.on_crash(node, image) {
             self.report(at, Some(node), finding);
         }
     }
 
-    fn store_lost(&mut self, node: NodeId) {
-        self.oracle.store_lost(node);
+    fn on_disk_lost(&mut self, node: NodeId) {
+        self.oracle.on_disk_lost(node);
     }
 
-    fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
-        self.execution.applied(at, node, entry);
+    fn on_applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
+        self.execution.on_applied(at, node, entry);
     }
 
-    fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
-        self.execution.state(at, node, index, state);
+    fn on_snapshot_state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
+        self.execution.on_snapshot_state(at, node, index, state);
     }
 
-    fn edge(
+    fn on_edge_state(
         &mut self,
         at: Time,
         node: NodeId,
         through: LogIndex,
         state: &Sessions<AnyMachine>,
-        empty: &dyn Fn() -> Sessions<AnyMachine>,
+        new_machine: &dyn Fn() -> Sessions<AnyMachine>,
     ) {
-        let previous = self.edges.remove(&node).filter(|reference| reference.is_before(through));
-        let mut reference = previous.unwrap_or_else(|| Arc::new(ReferenceState::new(empty())));
+        let previous = self.edges.remove(&node).filter(|reference| reference.is_at_or_before(through));
+        let mut reference = previous.unwrap_or_else(|| Arc::new(ReferenceState::new(new_machine())));
         // If the oracle is behind the edge, another check reports it.
         if Arc::make_mut(&mut reference).advance(self.oracle.decided(), through)
             && let Some(finding) = reference.compare(node, state)
@@ -184,12 +188,12 @@ impl Checks for RaftChecks {
         self.edges.insert(node, reference);
     }
 
-    fn initial_entries(&mut self, committed: &[Arc<Entry>]) {
-        self.oracle.initial_entries(committed);
+    fn set_initial_entries(&mut self, committed: &[Arc<Entry>]) {
+        self.oracle.set_initial_entries(committed);
     }
 
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
-        self.oracle.decided().get(position(index)).map(|decided| decided.entry.as_ref())
+        self.oracle.decided().get(vec_index(index)).map(|decided| decided.entry.as_ref())
     }
 
     fn has_updates(&self) -> bool {
@@ -211,14 +215,14 @@ impl RaftChecks {
     }
 
     /// Checks Log Matching: compares an entry with the first copy seen with the same index and term.
-    fn match_entry(&mut self, node: NodeId, entry: &Arc<Entry>, previous_term: Term) -> Option<Finding> {
-        let slot = position(entry.index);
+    fn check_log_matching(&mut self, node: NodeId, entry: &Arc<Entry>, previous_term: Term) -> Option<Finding> {
+        let slot = vec_index(entry.index);
         let Some(first) = self.first_copy(slot, entry.term) else {
             let copies = Arc::make_mut(&mut self.first_copies);
             if copies.len() <= slot {
                 copies.resize_with(slot + 1, Vec::new);
             }
-            copies[slot].push(FirstCopy { entry: Arc::clone(entry), previous_term, by: node });
+            copies[slot].push(FirstCopy { entry: Arc::clone(entry), previous_term, first_holder: node });
             return self.check_log_time(node, entry, previous_term);
         };
 
@@ -226,7 +230,7 @@ impl RaftChecks {
         if first.previous_term != previous_term {
             let detail = format!(
                 "index {index} ({}) follows {previous_term} in {node}'s log, but {} in {}'s",
-                entry.term, first.previous_term, first.by
+                entry.term, first.previous_term, first.first_holder
             );
             return Some((LOG_MATCHING, detail));
         }
@@ -236,8 +240,10 @@ impl RaftChecks {
             return None;
         }
         let (description, first_description) = describe_both(entry, &first.entry);
-        let detail =
-            format!("index {index} is {description} in {node}'s log, but {first_description} in {}'s", first.by);
+        let detail = format!(
+            "index {index} is {description} in {node}'s log, but {first_description} in {}'s",
+            first.first_holder
+        );
         Some((LOG_MATCHING, detail))
     }
 
@@ -248,7 +254,7 @@ impl RaftChecks {
 
     /// Checks an entry's log time against its predecessor's, if some log held the predecessor.
     fn check_log_time(&self, node: NodeId, entry: &Entry, previous_term: Term) -> Option<Finding> {
-        let previous_slot = position(entry.index).checked_sub(1)?;
+        let previous_slot = vec_index(entry.index).checked_sub(1)?;
         let previous = self.first_copy(previous_slot, previous_term)?.entry.log_time;
         if previous <= entry.log_time {
             return None;
@@ -261,7 +267,7 @@ impl RaftChecks {
     }
 
     /// Checks Leader Completeness: finds the first entry committed in an earlier term that the new leader lacks.
-    fn missing_at_leader(&self, node: NodeId, term: Term, log: &Log) -> Option<Finding> {
+    fn check_leader_completeness(&self, node: NodeId, term: Term, log: &Log) -> Option<Finding> {
         let base = log.base().index;
         // Compacted entries are in the leader's snapshot, which is checked when it is written.
         let decided = self.oracle.decided().iter().skip_while(|decided| decided.entry.index < base);
@@ -282,7 +288,7 @@ impl CommittedLog for RaftChecks {
         self.decided_entry(index).map(|entry| (entry.client, entry.number))
     }
 
-    fn through(&self) -> LogIndex {
+    fn last_index(&self) -> LogIndex {
         LogIndex(self.oracle.decided().len() as u64)
     }
 }

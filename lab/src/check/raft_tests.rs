@@ -13,7 +13,7 @@ use super::*;
 use crate::check::property::{DECIDED_IS_FINAL, DURABILITY};
 
 const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-const AT: Time = Time(5);
+const NOW: Time = Time(5);
 
 pub(in crate::check) fn entry(index: u64, term: u64) -> Arc<Entry> {
     Arc::new(Entry {
@@ -29,18 +29,18 @@ pub(in crate::check) fn entry(index: u64, term: u64) -> Arc<Entry> {
     })
 }
 
-pub(in crate::check) fn log_of(terms: &[u64]) -> Vec<Arc<Entry>> {
+pub(in crate::check) fn log_with_terms(terms: &[u64]) -> Vec<Arc<Entry>> {
     terms.iter().zip(1..).map(|(term, index)| entry(index, *term)).collect()
 }
 
-pub(in crate::check) fn image(term: u64, terms: &[u64]) -> DiskImage<HardState> {
+pub(in crate::check) fn disk_image(term: u64, terms: &[u64]) -> DiskImage<HardState> {
     let mut image = DiskImage::formatted(1, NodeId(1), members());
     image.hard = HardState { current_term: Term(term), voted_for: None, ..HardState::default() };
-    image.log = log_of(terms);
+    image.log = log_with_terms(terms);
     image
 }
 
-pub(in crate::check) fn positions(terms: &[u64]) -> Vec<(LogIndex, Term)> {
+pub(in crate::check) fn indexed_terms(terms: &[u64]) -> Vec<(LogIndex, Term)> {
     terms.iter().zip(1..).map(|(term, index)| (LogIndex(index), Term(*term))).collect()
 }
 
@@ -48,8 +48,8 @@ fn members() -> Membership {
     Membership::of(VOTERS.to_vec())
 }
 
-fn after_step<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Membership) -> AfterStep<'a> {
-    AfterStep { at: AT, node: NodeId(node), leads, term: Term(term), log, members: Some(members) }
+fn follower_step<'a>(node: NodeId, term: Term, log: &'a Log, members: &'a Membership) -> AfterStep<'a> {
+    AfterStep { at: NOW, node, is_leader: false, term, log, members: Some(members) }
 }
 
 /// A test fixture that describes each node's log as a list of terms.
@@ -61,31 +61,31 @@ impl Fixture {
     }
 
     /// Reports that a node in `term` now has the log `terms`, with new entries starting at index `from`.
-    fn appends(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
-        let entries = log_of(terms);
+    fn append(&mut self, node: NodeId, term: Term, from: LogIndex, terms: &[u64]) -> &mut Self {
+        let entries = log_with_terms(terms);
         let log = Log::new(&entries);
-        let new = &entries[position(LogIndex(from))..];
-        self.0.log_changed(&after_step(node, false, term, &log, &members()), None, new);
+        let new_entries = &entries[vec_index(from)..];
+        self.0.on_log_changed(&follower_step(node, term, &log, &members()), None, new_entries);
         self
     }
 
-    fn syncs(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
-        let image = image(term, terms);
-        self.0.durable(AT, NodeId(node), StoredLog::of(&image), LogIndex(from));
+    fn sync(&mut self, node: NodeId, term: Term, from: LogIndex, terms: &[u64]) -> &mut Self {
+        let image = disk_image(term.0, terms);
+        self.0.on_durable(NOW, node, StoredLog::from_image(&image), from);
         self
     }
 
-    fn stores(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
-        self.appends(node, term, from, terms).syncs(node, term, from, terms)
+    fn append_and_sync(&mut self, node: NodeId, term: Term, from: LogIndex, terms: &[u64]) -> &mut Self {
+        self.append(node, term, from, terms).sync(node, term, from, terms)
     }
 
-    fn leads(&mut self, node: u32, term: u64, terms: &[u64]) -> &mut Self {
-        self.0.status_changed(AT, NodeId(node), Role::Leader, Term(term), &Log::new(&log_of(terms)));
+    fn become_leader(&mut self, node: NodeId, term: Term, terms: &[u64]) -> &mut Self {
+        self.0.on_status_changed(NOW, node, Role::Leader, term, &Log::new(&log_with_terms(terms)));
         self
     }
 
-    fn commits(&mut self, node: u32, through: u64, terms: &[u64]) -> &mut Self {
-        self.0.commit_changed(AT, NodeId(node), LogIndex(through), &Log::new(&log_of(terms)));
+    fn commit(&mut self, node: NodeId, through: LogIndex, terms: &[u64]) -> &mut Self {
+        self.0.on_commit_changed(NOW, node, through, &Log::new(&log_with_terms(terms)));
         self
     }
 
@@ -111,80 +111,94 @@ impl Fixture {
 #[test]
 fn two_leaders_in_term_violate_election_safety() {
     Fixture::new()
-        .leads(1, 2, &[1])
-        .leads(3, 2, &[1])
+        .become_leader(NodeId(1), Term(2), &[1])
+        .become_leader(NodeId(3), Term(2), &[1])
         .assert_violates(ELECTION_SAFETY, "n1 and n3 were both elected in t2");
 }
 
 #[test]
 fn reelection_in_same_term_violates_election_safety() {
     let mut fixture = Fixture::new();
-    fixture.leads(1, 2, &[]);
-    fixture.0.crashed(AT, NodeId(1), StoredLog::of(&image(0, &[])));
-    fixture.leads(1, 2, &[]).assert_violates(ELECTION_SAFETY, "a second time");
+    fixture.become_leader(NodeId(1), Term(2), &[]);
+    fixture.0.on_crash(NOW, NodeId(1), StoredLog::from_image(&disk_image(0, &[])));
+    fixture.become_leader(NodeId(1), Term(2), &[]).assert_violates(ELECTION_SAFETY, "a second time");
 }
 
 #[test]
 fn repeated_leader_report_satisfies_election_safety() {
-    Fixture::new().leads(1, 2, &[1]).leads(1, 2, &[1, 2]).leads(3, 3, &[1]).leads(1, 4, &[1, 2]).assert_no_violation();
+    Fixture::new()
+        .become_leader(NodeId(1), Term(2), &[1])
+        .become_leader(NodeId(1), Term(2), &[1, 2])
+        .become_leader(NodeId(3), Term(3), &[1])
+        .become_leader(NodeId(1), Term(4), &[1, 2])
+        .assert_no_violation();
 }
 
 #[test]
 fn only_leader_truncation_violates_append_only() {
     let mut fixture = Fixture::new();
-    let log = Log::new(&log_of(&[1]));
-    fixture.0.log_changed(&after_step(2, false, 2, &log, &members()), Some(LogIndex(2)), &[]);
+    let log = Log::new(&log_with_terms(&[1]));
+    fixture.0.on_log_changed(&follower_step(NodeId(2), Term(2), &log, &members()), Some(LogIndex(2)), &[]);
     fixture.assert_no_violation();
-    fixture.0.log_changed(&after_step(1, true, 2, &log, &members()), Some(LogIndex(2)), &[]);
+
+    let members = members();
+    let leader_step = AfterStep { is_leader: true, ..follower_step(NodeId(1), Term(2), &log, &members) };
+    fixture.0.on_log_changed(&leader_step, Some(LogIndex(2)), &[]);
     fixture.assert_violates(LEADER_APPEND_ONLY, "n1 removed its own entries starting at index 2 while leading t2");
 }
 
 #[test]
 fn different_predecessors_violate_log_matching() {
     let mut fixture = Fixture::new();
-    fixture.appends(1, 3, 1, &[1, 3]).appends(2, 3, 1, &[2, 3]);
+    fixture.append(NodeId(1), Term(3), LogIndex(1), &[1, 3]).append(NodeId(2), Term(3), LogIndex(1), &[2, 3]);
     fixture.assert_violates(LOG_MATCHING, "index 2 (t3) follows t2 in n2's log, but t1 in n1's");
 }
 
 #[test]
 fn different_contents_violate_log_matching() {
     let mut fixture = Fixture::new();
-    fixture.appends(1, 1, 1, &[1]);
-    let other = Arc::new(Entry { client: ClientId(9), ..(*entry(1, 1)).clone() });
-    let log = Log::new(std::slice::from_ref(&other));
-    fixture.0.log_changed(&after_step(2, false, 1, &log, &members()), None, &[other]);
+    fixture.append(NodeId(1), Term(1), LogIndex(1), &[1]);
+    let conflicting_entry = Arc::new(Entry { client: ClientId(9), ..(*entry(1, 1)).clone() });
+    let log = Log::new(std::slice::from_ref(&conflicting_entry));
+    fixture.0.on_log_changed(&follower_step(NodeId(2), Term(1), &log, &members()), None, &[conflicting_entry]);
     fixture.assert_violates(LOG_MATCHING, "c9 #1 (t1) in n2's log, but c1 #1 (t1) in n1's");
 }
 
 #[test]
 fn logs_with_different_terms_satisfy_log_matching() {
     Fixture::new()
-        .appends(1, 3, 1, &[1, 3])
-        .appends(2, 4, 1, &[1, 2, 4])
-        .appends(3, 4, 1, &[1, 2, 4])
+        .append(NodeId(1), Term(3), LogIndex(1), &[1, 3])
+        .append(NodeId(2), Term(4), LogIndex(1), &[1, 2, 4])
+        .append(NodeId(3), Term(4), LogIndex(1), &[1, 2, 4])
         .assert_no_violation();
 }
 
 #[test]
 fn missing_committed_entry_violates_leader_completeness() {
     let mut fixture = Fixture::new();
-    fixture.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
+    fixture
+        .append_and_sync(NodeId(1), Term(1), LogIndex(1), &[1])
+        .append_and_sync(NodeId(2), Term(1), LogIndex(1), &[1])
+        .become_leader(NodeId(3), Term(2), &[]);
     fixture.assert_violates(LEADER_COMPLETENESS, "n3 leads t2 without c1 #1, which was committed at index 1 in t1");
 }
 
 #[test]
 fn leader_with_committed_entries_satisfies_leader_completeness() {
     let mut fixture = Fixture::new();
-    fixture.leads(1, 1, &[]).stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]);
-    assert_eq!(fixture.0.take_decided(), positions(&[1]));
-    fixture.leads(2, 2, &[1, 2]).assert_no_violation();
+    fixture
+        .become_leader(NodeId(1), Term(1), &[])
+        .append_and_sync(NodeId(1), Term(1), LogIndex(1), &[1])
+        .append_and_sync(NodeId(2), Term(1), LogIndex(1), &[1]);
+    assert_eq!(fixture.0.take_decided(), indexed_terms(&[1]));
+    fixture.become_leader(NodeId(2), Term(2), &[1, 2]).assert_no_violation();
 }
 
 #[test]
 fn conflicting_applies_violate_state_machine_safety() {
     let mut fixture = Fixture::new();
-    fixture.0.applied(AT, NodeId(1), &entry(1, 1));
-    fixture.0.applied(AT, NodeId(2), &entry(1, 2));
+    fixture.0.on_applied(NOW, NodeId(1), &entry(1, 1));
+    fixture.0.on_applied(NOW, NodeId(2), &entry(1, 2));
     fixture.assert_violates(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, but n1 applied c1 #1 (t1)");
 }
 
@@ -192,7 +206,7 @@ fn conflicting_applies_violate_state_machine_safety() {
 fn conflicting_snapshots_violate_state_machine_safety() {
     let mut fixture = Fixture::new();
     for (node, state) in [(1, 7), (2, 7), (3, 8)] {
-        fixture.0.state(AT, NodeId(node), LogIndex(4), Digest(state));
+        fixture.0.on_snapshot_state(NOW, NodeId(node), LogIndex(4), Digest(state));
     }
     fixture.assert_violates(
         STATE_MACHINE_SAFETY,
@@ -204,8 +218,8 @@ fn conflicting_snapshots_violate_state_machine_safety() {
 fn reapplying_same_entries_satisfies_state_machine_safety() {
     let mut fixture = Fixture::new();
     for node in [1, 2, 1] {
-        fixture.0.applied(AT, NodeId(node), &entry(1, 1));
-        fixture.0.applied(AT, NodeId(node), &entry(2, 1));
+        fixture.0.on_applied(NOW, NodeId(node), &entry(1, 1));
+        fixture.0.on_applied(NOW, NodeId(node), &entry(2, 1));
     }
     fixture.assert_no_violation();
 }
@@ -213,49 +227,62 @@ fn reapplying_same_entries_satisfies_state_machine_safety() {
 #[test]
 fn commit_index_must_agree_with_oracle() {
     let mut fixture = Fixture::new();
-    fixture.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1]).commits(1, 1, &[1, 1]).assert_no_violation();
-    fixture.commits(1, 2, &[1, 1]).assert_violates(COMMIT_IS_DECIDED, "n1 considers index 2 (t1) committed");
     fixture
-        .commits(3, 1, &[2])
+        .append_and_sync(NodeId(1), Term(1), LogIndex(1), &[1, 1])
+        .append_and_sync(NodeId(2), Term(1), LogIndex(1), &[1])
+        .commit(NodeId(1), LogIndex(1), &[1, 1])
+        .assert_no_violation();
+    fixture
+        .commit(NodeId(1), LogIndex(2), &[1, 1])
+        .assert_violates(COMMIT_IS_DECIDED, "n1 considers index 2 (t1) committed");
+    fixture
+        .commit(NodeId(3), LogIndex(1), &[2])
         .assert_violates(COMMIT_IS_DECIDED, "n3 considers index 1 committed with t2, but the committed entry has t1");
 }
 
 #[test]
 fn removing_committed_entry_violates_durability() {
     let mut fixture = Fixture::new();
-    fixture.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1, 1]).assert_no_violation();
     fixture
-        .syncs(2, 1, 2, &[1])
+        .append_and_sync(NodeId(1), Term(1), LogIndex(1), &[1, 1])
+        .append_and_sync(NodeId(2), Term(1), LogIndex(1), &[1, 1])
+        .assert_no_violation();
+    fixture
+        .sync(NodeId(2), Term(1), LogIndex(2), &[1])
         .assert_violates(DURABILITY, "index 2 (t1) was committed in t1 and durable on this node");
 }
 
 #[test]
 fn uncommitted_entry_may_be_replaced() {
     Fixture::new()
-        .stores(1, 1, 1, &[1, 1])
-        .stores(2, 1, 1, &[1])
-        .stores(1, 2, 2, &[1, 2])
-        .stores(2, 2, 2, &[1, 2])
+        .append_and_sync(NodeId(1), Term(1), LogIndex(1), &[1, 1])
+        .append_and_sync(NodeId(2), Term(1), LogIndex(1), &[1])
+        .append_and_sync(NodeId(1), Term(2), LogIndex(2), &[1, 2])
+        .append_and_sync(NodeId(2), Term(2), LogIndex(2), &[1, 2])
         .assert_no_violation();
 }
 
 #[test]
 fn second_commit_at_index_is_detected() {
     let mut fixture = Fixture::new();
-    fixture.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).stores(3, 2, 1, &[2]).assert_no_violation();
-    fixture.stores(2, 2, 1, &[2]);
-    let names: Vec<_> = fixture.violations().into_iter().map(|(name, _)| name).collect();
-    assert_eq!(names, [DURABILITY, DECIDED_IS_FINAL]);
+    fixture
+        .append_and_sync(NodeId(1), Term(1), LogIndex(1), &[1])
+        .append_and_sync(NodeId(2), Term(1), LogIndex(1), &[1])
+        .append_and_sync(NodeId(3), Term(2), LogIndex(1), &[2])
+        .assert_no_violation();
+    fixture.append_and_sync(NodeId(2), Term(2), LogIndex(1), &[2]);
+    let properties: Vec<_> = fixture.violations().into_iter().map(|(name, _)| name).collect();
+    assert_eq!(properties, [DURABILITY, DECIDED_IS_FINAL]);
 }
 
 #[test]
 fn decreasing_log_time_is_detected() {
-    for (first, second, is_violation) in [(5, 5, false), (5, 4, true), (5, 1 << 40, false)] {
+    for (first_time_us, second_time_us, is_violation) in [(5, 5, false), (5, 4, true), (5, 1 << 40, false)] {
         let mut fixture = Fixture::new();
         let entry_at = |index: u64, at| Arc::new(Entry { log_time: WallTime(at), ..(*entry(index, 1)).clone() });
-        let entries = [entry_at(1, first), entry_at(2, second)];
-        for (new, log) in [(&entries[..1], Log::new(&entries[..1])), (&entries[1..], Log::new(&entries))] {
-            fixture.0.log_changed(&after_step(1, false, 1, &log, &members()), None, new);
+        let entries = [entry_at(1, first_time_us), entry_at(2, second_time_us)];
+        for (new_entries, log) in [(&entries[..1], Log::new(&entries[..1])), (&entries[1..], Log::new(&entries))] {
+            fixture.0.on_log_changed(&follower_step(NodeId(1), Term(1), &log, &members()), None, new_entries);
         }
         if is_violation {
             fixture.assert_violates(LOG_TIME, "index 2 in n1's log");
@@ -269,7 +296,7 @@ fn decreasing_log_time_is_detected() {
 fn violations_per_property_are_capped() {
     let mut fixture = Fixture::new();
     for term in 0..100 {
-        fixture.leads(1, term, &[]).leads(2, term, &[]);
+        fixture.become_leader(NodeId(1), Term(term), &[]).become_leader(NodeId(2), Term(term), &[]);
     }
     assert_eq!(fixture.violations().len(), MAX_FINDINGS_PER_PROPERTY as usize);
 }

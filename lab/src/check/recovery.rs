@@ -46,6 +46,7 @@ pub(crate) struct Sample {
     pub(crate) at: Time,
     /// The earliest agreed time of any healthy voter. It can only make an expiry due sooner, as after a forward jump.
     pub(crate) wall: WallTime,
+    /// The inputs of the lower bound on log time.
     pub(crate) time: TimeSample,
     pub(crate) committed: LogIndex,
     /// The committed membership.
@@ -70,7 +71,7 @@ pub(crate) struct VoterSample {
     /// A lower bound on the log time at which the next key or session expires.
     pub(crate) next_expiry: Option<WallTime>,
     /// Whether the node should vote, and has sent no vote since the previous sample.
-    pub(crate) owes_vote: bool,
+    pub(crate) is_vote_missing: bool,
     /// Whether the node's driver reports it as ready. True in a run without drivers.
     pub(crate) is_ready: bool,
     /// The invocation time of the oldest request that is pending in the node's driver.
@@ -81,17 +82,17 @@ pub(crate) struct VoterSample {
 #[derive(Clone, Debug)]
 pub(crate) struct RecoveryChecks {
     guarantees: Guarantees,
-    begins: Time,
+    began_at: Time,
     previous: Sample,
     /// The lower bound on the cluster's time that follows from the committed timestamps and the elapsed time.
     min_time: WallTime,
-    /// The commit index at `begins`, and the longest backlog since then.
+    /// The commit index at `began_at`, and the longest backlog since then.
     first_commit: LogIndex,
     max_backlog: u64,
     /// The time since which the membership is unchanged.
     members_since: Time,
     /// The number of samples since then that have shown a new term.
-    new_terms: u64,
+    new_term_count: u64,
     voters: Vec<VoterState>,
     changes: Vec<PendingChange>,
 }
@@ -104,8 +105,8 @@ struct VoterState {
     applied: LogIndex,
     /// An expiry that is due, and the time since which it is.
     overdue: Option<(WallTime, Time)>,
-    not_voting: Absence,
-    not_applying: Absence,
+    voting_absence: Absence,
+    applying_absence: Absence,
     /// The time since which the node has kept up without being ready.
     unready_since: Option<Time>,
 }
@@ -129,13 +130,13 @@ impl RecoveryChecks {
     pub(crate) fn new(guarantees: Guarantees, first: &Sample) -> Self {
         Self {
             guarantees,
-            begins: first.at,
+            began_at: first.at,
             previous: first.clone(),
             min_time: WallTime(0),
             first_commit: first.committed,
             max_backlog: first.backlog,
             members_since: first.at,
-            new_terms: 0,
+            new_term_count: 0,
             voters: Vec::new(),
             changes: Vec::new(),
         }
@@ -166,6 +167,7 @@ impl RecoveryChecks {
         let mut expiries = self.previous.voters.iter().filter_map(|voter| voter.next_expiry);
         let has_change =
             !sample.changes.is_empty() || sample.members.is_joint() || sample.members != self.previous.members;
+
         let mut properties = vec![REQUESTS_COMPLETE];
         if expiries.any(|expiry| expiry <= time) {
             properties.push(KEYS_EXPIRE);
@@ -184,9 +186,9 @@ impl RecoveryChecks {
 
     /// The extra time that a request may spend behind a backlog, as of the last sample.
     ///
-    /// If leaders rotate, each of f Byzantine voters costs two timeouts in a rotation with 2f+1 honest blocks. So a block
-    /// may take a timeout. Only committed blocks count, so a halted cluster gains no time. No more count than were
-    /// queued at once, so a request cannot be overtaken forever.
+    /// If leaders rotate, each of f Byzantine voters costs two timeouts in a rotation with 2f+1 honest blocks. So a
+    /// block may take a timeout. Only committed blocks count, so a halted cluster gains no time. No more count than
+    /// were queued at once, so a request cannot be overtaken forever.
     pub(crate) fn queueing_time(&self) -> TimeDelta {
         let committed = self.previous.committed.0.saturating_sub(self.first_commit.0);
         let blocks = committed.min(self.max_backlog) / self.guarantees.block_requests.max(1);
@@ -195,7 +197,7 @@ impl RecoveryChecks {
 
     fn check_requests(&self, sample: &Sample) -> Option<Violation> {
         let (invoked, client) = sample.oldest_request?;
-        let since = invoked.max(self.begins);
+        let since = invoked.max(self.began_at);
         if sample.at <= since + self.guarantees.response + self.queueing_time() {
             return None;
         }
@@ -208,19 +210,18 @@ impl RecoveryChecks {
         let previous_states = std::mem::take(&mut self.voters);
         for voter in &sample.voters {
             let node = voter.node;
-            let mut state = previous_states
-                .iter()
-                .find(|state| state.node == node)
-                .copied()
-                .unwrap_or(VoterState::new(voter, sample.at));
+            let previous_state = previous_states.iter().find(|state| state.node == node);
+            let mut state = previous_state.copied().unwrap_or(VoterState::new(voter, sample.at));
             state.update(voter, sample, self.min_time, has_commits);
+
             if let Some((_, since)) = state.overdue
                 && sample.at - since > within
             {
                 let problem = format!("a key or session on {node} has been due to expire");
                 violations.push(sample.violation(KEYS_EXPIRE, Some(node), &problem, since));
             }
-            for (absence, action) in [(state.not_voting, "voted"), (state.not_applying, "applied an entry")] {
+
+            for (absence, action) in [(state.voting_absence, "voted"), (state.applying_absence, "applied an entry")] {
                 if let Some(since) = absence.since
                     && has_commits
                     && absence.samples >= MISSED_SAMPLES
@@ -230,6 +231,7 @@ impl RecoveryChecks {
                     violations.push(sample.violation(VOTERS_VOTE, Some(node), &problem, since));
                 }
             }
+
             self.check_driver(voter, &mut state, sample, violations);
             self.voters.push(state);
         }
@@ -253,6 +255,7 @@ impl RecoveryChecks {
                 violations.push(sample.violation(REQUESTS_COMPLETE, Some(node), &problem, since));
             }
         }
+
         if voter.is_ready || voter.applied < self.previous.committed {
             state.unready_since = None;
             return;
@@ -279,16 +282,18 @@ impl RecoveryChecks {
                 self.members_since,
             ));
         }
+
         for (node, change) in &sample.changes {
             self.record_request(*node, change, sample.at);
         }
+
         // It takes f+1 replicas to replace a leader that ignores the request.
-        let needed = if self.guarantees.is_byzantine {
+        let needed_requests = if self.guarantees.is_byzantine {
             ByzantineQuorum::of(&sample.members.voters, false).one_honest() as usize
         } else {
             LEADER_REQUESTS
         };
-        let deciding_requests = self.changes.iter().filter_map(|pending| pending.requests.get(needed - 1));
+        let deciding_requests = self.changes.iter().filter_map(|pending| pending.requests.get(needed_requests - 1));
         let since = deciding_requests.map(|(_, at)| *at).min()?;
         if sample.at <= since + self.guarantees.within + self.queueing_time() {
             return None;
@@ -301,16 +306,17 @@ impl RecoveryChecks {
         let term = sample.term?;
         let previous = self.previous.term?;
         if sample.members != self.previous.members || term.instance() != previous.instance() {
-            self.new_terms = 0;
+            self.new_term_count = 0;
         } else if term > previous {
-            self.new_terms += 1;
+            self.new_term_count += 1;
         }
+
         let elapsed_bounds = (sample.at - self.members_since).0 / self.guarantees.within.0.max(1);
         let doublings = u64::from(elapsed_bounds.max(1).ilog2());
-        if self.new_terms <= self.guarantees.terms + TERMS_PER_DOUBLING * doublings {
+        if self.new_term_count <= self.guarantees.terms + TERMS_PER_DOUBLING * doublings {
             return None;
         }
-        let problem = format!("at least {} terms or views have begun", self.new_terms);
+        let problem = format!("at least {} terms or views have begun", self.new_term_count);
         Some(sample.violation(TERMS_SETTLE, None, &problem, self.members_since))
     }
 
@@ -344,8 +350,8 @@ impl VoterState {
             node: voter.node,
             applied: voter.applied,
             overdue: None,
-            not_voting: Absence::default(),
-            not_applying: Absence::default(),
+            voting_absence: Absence::default(),
+            applying_absence: Absence::default(),
             unready_since: None,
         }
     }
@@ -355,8 +361,8 @@ impl VoterState {
         if due != self.overdue.map(|(expiry, _)| expiry) {
             self.overdue = due.map(|expiry| (expiry, sample.at));
         }
-        self.not_voting.update(voter.owes_vote, has_commits, sample.at);
-        self.not_applying.update(voter.applied == self.applied, has_commits, sample.at);
+        self.voting_absence.update(voter.is_vote_missing, has_commits, sample.at);
+        self.applying_absence.update(voter.applied == self.applied, has_commits, sample.at);
         self.applied = voter.applied;
     }
 }
@@ -376,22 +382,28 @@ impl Absence {
 mod tests {
     use super::*;
 
-    const SECOND: u64 = 1_000_000;
+    const SECOND_US: u64 = 1_000_000;
 
-    /// Samples a healthy cluster each second, after `edit`. Returns the first violated property and its second.
-    fn first_violation(is_byzantine: bool, edit: impl Fn(u64, &mut Sample)) -> Option<(String, u64)> {
+    #[derive(PartialEq)]
+    enum FaultModel {
+        Crash,
+        Byzantine,
+    }
+
+    /// Samples a healthy cluster each second, after `edit_sample`. Returns the first violated property and its second.
+    fn first_violation(fault_model: FaultModel, edit_sample: impl Fn(u64, &mut Sample)) -> Option<(String, u64)> {
         let sample = |second: u64| {
             let voter = VoterSample {
                 node: NodeId(1),
                 applied: LogIndex(second),
                 next_expiry: None,
-                owes_vote: false,
+                is_vote_missing: false,
                 is_ready: true,
                 oldest_call: None,
             };
             let mut sample = Sample {
-                at: Time(second * SECOND),
-                wall: WallTime(second * SECOND),
+                at: Time(second * SECOND_US),
+                wall: WallTime(second * SECOND_US),
                 time: TimeSample::default(),
                 committed: LogIndex(second),
                 members: Membership::of((1..=4).map(NodeId).collect()),
@@ -401,20 +413,21 @@ mod tests {
                 changes: Vec::new(),
                 term: Some(Term(1)),
             };
-            edit(second, &mut sample);
+            edit_sample(second, &mut sample);
             sample
         };
+
         let guarantees = Guarantees {
-            within: TimeDelta(10 * SECOND),
-            response: TimeDelta(12 * SECOND),
-            is_byzantine,
+            within: TimeDelta(10 * SECOND_US),
+            response: TimeDelta(12 * SECOND_US),
+            is_byzantine: fault_model == FaultModel::Byzantine,
             block_requests: 2,
-            block_time: TimeDelta(SECOND),
+            block_time: TimeDelta(SECOND_US),
             terms: 4,
         };
         let mut checks = RecoveryChecks::new(guarantees, &sample(1));
         let violation = (1..40).find_map(|second| checks.observe(sample(second)).pop())?;
-        Some((violation.property, violation.at.0 / SECOND))
+        Some((violation.property, violation.at.0 / SECOND_US))
     }
 
     fn request_removal(sample: &mut Sample, receiver: u64) {
@@ -424,14 +437,15 @@ mod tests {
 
     #[test]
     fn request_deadline_excludes_time_under_faults() {
-        let violation = first_violation(false, |_, sample| sample.oldest_request = Some((Time(0), ClientId(1))));
+        let violation =
+            first_violation(FaultModel::Crash, |_, sample| sample.oldest_request = Some((Time(0), ClientId(1))));
         assert_eq!(violation, Some((REQUESTS_COMPLETE.into(), 14)));
     }
 
     #[test]
     fn backlog_extends_deadline_only_while_it_commits() {
         for (backlog, last_commit, deadline) in [(1, 99, 14), (10, 99, 19), (10, 5, 16), (10, 1, 14)] {
-            let violation = first_violation(true, |second, sample| {
+            let violation = first_violation(FaultModel::Byzantine, |second, sample| {
                 sample.oldest_request = Some((Time(0), ClientId(1)));
                 sample.backlog = backlog;
                 sample.committed = LogIndex(second.min(last_commit));
@@ -442,19 +456,24 @@ mod tests {
 
     #[test]
     fn expiry_deadline_counts_from_due_time() {
-        let stuck = first_violation(false, |_, sample| sample.voters[0].next_expiry = Some(WallTime(5 * SECOND)));
-        assert_eq!(stuck, Some((KEYS_EXPIRE.into(), 16)));
-        assert_eq!(first_violation(false, |_, sample| sample.voters[0].next_expiry = Some(sample.wall)), None);
+        let overdue_violation = first_violation(FaultModel::Crash, |_, sample| {
+            sample.voters[0].next_expiry = Some(WallTime(5 * SECOND_US))
+        });
+        assert_eq!(overdue_violation, Some((KEYS_EXPIRE.into(), 16)));
+        assert_eq!(
+            first_violation(FaultModel::Crash, |_, sample| sample.voters[0].next_expiry = Some(sample.wall)),
+            None
+        );
     }
 
     /// Log time stands an hour ahead of the agreed time, and a key has 8 s to live.
     #[test]
     fn expiry_is_due_by_elapsed_time() {
         for (slowest_rate_ppm, deadline) in [(1_000_000, 22), (500_000, 32)] {
-            let violation = first_violation(false, |_, sample| {
-                let committed = WallTime(3_600 * SECOND);
-                sample.time = TimeSample { committed, tolerance: TimeDelta(SECOND), slowest_rate_ppm };
-                sample.voters[0].next_expiry = Some(committed + TimeDelta(8 * SECOND));
+            let violation = first_violation(FaultModel::Crash, |_, sample| {
+                let committed = WallTime(3_600 * SECOND_US);
+                sample.time = TimeSample { committed, tolerance: TimeDelta(SECOND_US), slowest_rate_ppm };
+                sample.voters[0].next_expiry = Some(committed + TimeDelta(8 * SECOND_US));
             });
             assert_eq!(violation, Some((KEYS_EXPIRE.into(), deadline)));
         }
@@ -462,40 +481,57 @@ mod tests {
 
     #[test]
     fn voter_must_vote_and_apply() {
-        let absent = Some((VOTERS_VOTE.into(), 13));
-        assert_eq!(first_violation(false, |_, sample| sample.voters[0].owes_vote = true), absent);
-        assert_eq!(first_violation(false, |_, sample| sample.voters[0].applied = LogIndex(0)), absent);
-        assert_eq!(first_violation(false, |second, sample| sample.voters[0].owes_vote = second % 9 > 0), None);
+        let absence_violation = Some((VOTERS_VOTE.into(), 13));
+        assert_eq!(
+            first_violation(FaultModel::Crash, |_, sample| sample.voters[0].is_vote_missing = true),
+            absence_violation
+        );
+        assert_eq!(
+            first_violation(FaultModel::Crash, |_, sample| sample.voters[0].applied = LogIndex(0)),
+            absence_violation
+        );
+        assert_eq!(
+            first_violation(FaultModel::Crash, |second, sample| sample.voters[0].is_vote_missing = second % 9 > 0),
+            None
+        );
     }
 
     #[test]
     fn term_changes_must_become_rarer() {
-        let periodic = first_violation(false, |second, sample| sample.term = Some(Term(second / 5)));
-        assert_eq!(periodic, Some((TERMS_SETTLE.into(), 35)));
-        assert_eq!(first_violation(false, |second, sample| sample.term = Some(Term(second.ilog2().into()))), None);
+        let periodic_violation =
+            first_violation(FaultModel::Crash, |second, sample| sample.term = Some(Term(second / 5)));
+        assert_eq!(periodic_violation, Some((TERMS_SETTLE.into(), 35)));
+        assert_eq!(
+            first_violation(FaultModel::Crash, |second, sample| sample.term = Some(Term(second.ilog2().into()))),
+            None
+        );
     }
 
     #[test]
     fn rare_commits_require_no_vote() {
-        let violation = first_violation(false, |second, sample| {
+        let violation = first_violation(FaultModel::Crash, |second, sample| {
             sample.committed = LogIndex(second / 12);
-            sample.voters[0].owes_vote = true;
+            sample.voters[0].is_vote_missing = true;
         });
         assert_eq!(violation, None);
     }
 
     #[test]
     fn change_is_due_after_enough_requests() {
-        assert_eq!(first_violation(false, |_, sample| request_removal(sample, 1)), Some((CHANGES_FINISH.into(), 14)));
-        assert_eq!(first_violation(true, |_, sample| request_removal(sample, 1)), None);
-        let at_two_voters = first_violation(true, |second, sample| request_removal(sample, 1 + second % 2));
+        assert_eq!(
+            first_violation(FaultModel::Crash, |_, sample| request_removal(sample, 1)),
+            Some((CHANGES_FINISH.into(), 14))
+        );
+        assert_eq!(first_violation(FaultModel::Byzantine, |_, sample| request_removal(sample, 1)), None);
+        let at_two_voters =
+            first_violation(FaultModel::Byzantine, |second, sample| request_removal(sample, 1 + second % 2));
         assert_eq!(at_two_voters, Some((CHANGES_FINISH.into(), 13)));
     }
 
     #[test]
     fn change_finishes_after_joint_configuration() {
-        let ending_with = |outgoing: &[NodeId]| {
-            first_violation(false, |second, sample| {
+        let violation_with_outgoing = |outgoing: &[NodeId]| {
+            first_violation(FaultModel::Crash, |second, sample| {
                 if second < 8 {
                     request_removal(sample, 1);
                 } else {
@@ -504,7 +540,7 @@ mod tests {
                 }
             })
         };
-        assert_eq!(ending_with(&[]), None);
-        assert_eq!(ending_with(&[NodeId(4)]), Some((CHANGES_FINISH.into(), 19)));
+        assert_eq!(violation_with_outgoing(&[]), None);
+        assert_eq!(violation_with_outgoing(&[NodeId(4)]), Some((CHANGES_FINISH.into(), 19)));
     }
 }

@@ -23,9 +23,12 @@ use super::history::{Invocation, Outcome};
 use super::linearizable::Verdict;
 
 /// A placeholder for an unknown revision that no condition lists.
-const UNLISTED: u64 = u64::MAX;
+const UNLISTED_REVISION: u64 = u64::MAX;
 
-static ALWAYS: Condition = Condition { one_of: None, none_of: None };
+/// The response position of a pending call.
+const NO_RESPONSE: u64 = u64::MAX;
+
+static NO_CONDITION: Condition = Condition { one_of: None, none_of: None };
 
 /// The state of the key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -35,26 +38,25 @@ struct Register<'a> {
     revision: Option<u64>,
     may_expire: bool,
     /// The highest revision that is known so far.
-    highest: u64,
+    highest_revision: u64,
 }
 
 /// A key-value operation, normalized for the register model.
 #[derive(Clone, Copy)]
 struct Call<'a> {
     invocation: &'a Invocation,
-    change: Mutation<'a>,
+    mutation: Mutation<'a>,
     condition: &'a Condition,
-    /// The position of the response among all invocations and responses; `u64::MAX` if the call is pending.
-    responded: u64,
+    /// The position of the response among all invocations and responses; `NO_RESPONSE` if the call is pending.
+    responded_at: u64,
     /// The revision of a pending write whose value no other call writes, if a client has read that value.
-    read_at: Option<u64>,
+    observed_revision: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
 enum Mutation<'a> {
-    Nothing,
-    /// The value to write, and whether it may expire.
-    Put(&'a [u8], bool),
+    Read,
+    Put { value: &'a [u8], may_expire: bool },
     Remove,
     Renew,
 }
@@ -74,11 +76,11 @@ struct Frame<'a> {
     /// The register before `call`, if `call` is pending.
     before_pending: Option<Register<'a>>,
     /// The index of the first completed call that is not yet linearized.
-    first: usize,
+    first_remaining: usize,
     /// The next call must have been invoked before this position.
     deadline: u64,
     /// A hash of the set of linearized calls.
-    taken: u64,
+    linearized_hash: u64,
     /// The stack of moves still to try.
     moves: Vec<Move<'a>>,
     has_tried_pending: bool,
@@ -88,8 +90,8 @@ struct Search<'a> {
     /// The completed calls, followed by the pending writes. Both groups are in invocation order.
     calls: Vec<Call<'a>>,
     /// The number of completed calls.
-    completed: usize,
-    is_taken: Vec<bool>,
+    completed_count: usize,
+    is_linearized: Vec<bool>,
     /// The value of each revision that a client has read.
     values: BTreeMap<u64, &'a [u8]>,
 }
@@ -103,20 +105,20 @@ pub(super) fn has_revision(invocation: &Invocation) -> bool {
 pub(super) fn check(key: &str, operations: &[&Invocation], steps_left: &mut u64) -> Verdict {
     let mut search = Search::new(operations);
     let mut visited = BTreeMap::new();
-    let mut stack = vec![search.frame(None, Register::default(), None, 0, 0)];
-    let mut furthest = 0;
+    let mut stack = vec![search.new_frame(None, Register::default(), None, 0, 0)];
+    let mut furthest_deadline = 0;
     while let Some(frame) = stack.last_mut() {
-        if frame.first == search.completed {
+        if frame.first_remaining == search.completed_count {
             return Verdict::Linearizable;
         }
-        furthest = furthest.max(frame.deadline);
+        furthest_deadline = furthest_deadline.max(frame.deadline);
         if frame.moves.is_empty() && !frame.has_tried_pending {
             frame.has_tried_pending = true;
             frame.moves = search.pending_moves(frame);
         }
         let Some(Move { call, register }) = frame.moves.pop() else {
             if let Some(call) = frame.call {
-                search.is_taken[call] = false;
+                search.is_linearized[call] = false;
             }
             stack.pop();
             continue;
@@ -126,26 +128,26 @@ pub(super) fn check(key: &str, operations: &[&Invocation], steps_left: &mut u64)
             return Verdict::Undecided;
         }
         *steps_left -= 1;
-        let taken = frame.taken ^ digest(&call);
-        let before_pending = if call >= search.completed { Some(frame.register) } else { None };
-        if visited.insert(digest(&(taken, register, before_pending)), 0_u64).is_none() {
-            search.is_taken[call] = true;
-            let next = search.frame(Some(call), register, before_pending, frame.first, taken);
+        let linearized_hash = frame.linearized_hash ^ hash_of(&call);
+        let before_pending = if call >= search.completed_count { Some(frame.register) } else { None };
+        if visited.insert(hash_of(&(linearized_hash, register, before_pending)), 0_u64).is_none() {
+            search.is_linearized[call] = true;
+            let next = search.new_frame(Some(call), register, before_pending, frame.first_remaining, linearized_hash);
             stack.push(next);
         }
     }
 
-    let culprit = search.calls.iter().find(|call| call.responded == furthest);
-    let description = culprit.map(|call| describe(call.invocation)).unwrap_or_default();
+    let culprit = search.calls.iter().find(|call| call.responded_at == furthest_deadline);
+    let description = culprit.map(|call| describe_response(call.invocation)).unwrap_or_default();
     Verdict::NotLinearizable(format!("{description}, which no linearization of the operations on {key} allows"))
 }
 
 impl<'a> Search<'a> {
     fn new(operations: &[&'a Invocation]) -> Self {
-        let all_calls = || operations.iter().filter_map(|invocation| Call::of(invocation));
-        let mut calls: Vec<_> = all_calls().filter(|call| call.responded < u64::MAX).collect();
-        let completed = calls.len();
-        calls.extend(all_calls().filter(|call| call.responded == u64::MAX && call.change != Mutation::Nothing));
+        let all_calls = || operations.iter().filter_map(|invocation| Call::from_invocation(invocation));
+        let mut calls: Vec<_> = all_calls().filter(|call| call.responded_at < NO_RESPONSE).collect();
+        let completed_count = calls.len();
+        calls.extend(all_calls().filter(|call| call.responded_at == NO_RESPONSE && call.mutation != Mutation::Read));
 
         let mut values = BTreeMap::new();
         for invocation in operations {
@@ -154,59 +156,62 @@ impl<'a> Search<'a> {
             }
         }
 
-        for pending in completed..calls.len() {
-            let Mutation::Put(value, _) = calls[pending].change else { continue };
-            let writes_value = |call: &&Call<'_>| matches!(call.change, Mutation::Put(other, _) if other == value);
+        for pending in completed_count..calls.len() {
+            let Mutation::Put { value, .. } = calls[pending].mutation else { continue };
+            let writes_value =
+                |call: &&Call<'_>| matches!(call.mutation, Mutation::Put { value: other, .. } if other == value);
             if let Some((revision, _)) = values.iter().find(|(_, read)| **read == value)
                 && calls.iter().filter(writes_value).count() == 1
             {
-                calls[pending].read_at = Some(*revision);
+                calls[pending].observed_revision = Some(*revision);
             }
         }
-        Self { is_taken: vec![false; calls.len()], calls, completed, values }
+        Self { is_linearized: vec![false; calls.len()], calls, completed_count, values }
     }
 
     /// Builds a search frame with the moves of the completed calls.
-    fn frame(
+    fn new_frame(
         &self,
         call: Option<usize>,
         register: Register<'a>,
         before_pending: Option<Register<'a>>,
-        first: usize,
-        taken: u64,
+        first_remaining: usize,
+        linearized_hash: u64,
     ) -> Frame<'a> {
-        let mut waiting = (first..self.completed).filter(|call| !self.is_taken[*call]).peekable();
-        let first = waiting.peek().copied().unwrap_or(self.completed);
+        let mut remaining =
+            (first_remaining..self.completed_count).filter(|call| !self.is_linearized[*call]).peekable();
+        let first_remaining = remaining.peek().copied().unwrap_or(self.completed_count);
         let mut deadline = u64::MAX;
         let mut moves: Vec<Move<'a>> = Vec::new();
-        let mut is_too_late = false;
-        while let Some(next) = waiting.next_if(|next| self.calls[*next].invocation.order < deadline) {
-            deadline = deadline.min(self.calls[next].responded);
-            is_too_late |= self.calls[next].revision().is_some_and(|revision| revision < register.highest);
+        let mut has_outdated_call = false;
+        while let Some(next) = remaining.next_if(|next| self.calls[*next].invocation.order < deadline) {
+            deadline = deadline.min(self.calls[next].responded_at);
+            has_outdated_call |=
+                self.calls[next].revision().is_some_and(|revision| revision < register.highest_revision);
             self.add_moves(next, register, before_pending, &mut moves);
         }
         // Revisions never decrease, so a call with an outdated revision can never be linearized later.
-        if is_too_late {
+        if has_outdated_call {
             moves.clear();
         }
 
         // A read-only call that is valid now can always go first.
-        let forced =
+        let forced_move =
             moves.iter().copied().find(|next| next.register == register && self.calls[next.call].is_read_only());
-        match forced {
-            Some(forced) => moves = vec![forced],
-            None => small_sort::sort(&mut moves, |a, b| a.register.highest > b.register.highest),
+        match forced_move {
+            Some(forced_move) => moves = vec![forced_move],
+            None => small_sort::sort(&mut moves, |a, b| a.register.highest_revision > b.register.highest_revision),
         }
-        let has_tried_pending = forced.is_some() || is_too_late;
-        Frame { call, register, before_pending, first, deadline, taken, moves, has_tried_pending }
+        let has_tried_pending = forced_move.is_some() || has_outdated_call;
+        Frame { call, register, before_pending, first_remaining, deadline, linearized_hash, moves, has_tried_pending }
     }
 
     /// Returns the moves of the pending calls. Only one of several identical operations is tried.
     fn pending_moves(&self, frame: &Frame<'a>) -> Vec<Move<'a>> {
         let mut moves: Vec<Move<'a>> = Vec::new();
-        for (index, call) in self.calls.iter().enumerate().skip(self.completed) {
+        for (index, call) in self.calls.iter().enumerate().skip(self.completed_count) {
             let is_same = |other: &Move<'_>| self.calls[other.call].invocation.operation == call.invocation.operation;
-            if !self.is_taken[index] && call.invocation.order < frame.deadline && !moves.iter().any(is_same) {
+            if !self.is_linearized[index] && call.invocation.order < frame.deadline && !moves.iter().any(is_same) {
                 self.add_moves(index, frame.register, frame.before_pending, &mut moves);
             }
         }
@@ -221,29 +226,30 @@ impl<'a> Search<'a> {
         moves: &mut Vec<Move<'a>>,
     ) {
         let call = &self.calls[index];
-        let overwrites = !call.is_read_only() && call.change != Mutation::Renew;
+        let overwrites = !call.is_read_only() && call.mutation != Mutation::Renew;
         // If this call is valid without the preceding pending write, that write was unnecessary.
-        if overwrites && before_pending.is_some_and(|before| !self.outcomes(call, before).is_empty()) {
+        if overwrites && before_pending.is_some_and(|earlier| !self.possible_registers(call, earlier).is_empty()) {
             return;
         }
-        for after in self.outcomes(call, register) {
-            moves.push(Move { call: index, register: after });
+        for next_register in self.possible_registers(call, register) {
+            moves.push(Move { call: index, register: next_register });
         }
     }
 
     /// Returns the possible register states after `call`. The value may have expired beforehand, and an unknown
     /// revision may be any revision that the call mentions.
-    fn outcomes(&self, call: &Call<'a>, register: Register<'a>) -> Vec<Register<'a>> {
+    fn possible_registers(&self, call: &Call<'a>, register: Register<'a>) -> Vec<Register<'a>> {
         let mut candidates = vec![register];
         if register.may_expire {
-            candidates.push(register.emptied());
+            candidates.push(register.without_value());
         }
         if let (Some(value), None) = (register.value, register.revision) {
             for revision in call.named_revisions() {
-                if revision > register.highest && self.values.get(&revision).is_none_or(|read| *read == value) {
+                if revision > register.highest_revision && self.values.get(&revision).is_none_or(|read| *read == value)
+                {
                     candidates.push(Register {
                         revision: Some(revision),
-                        highest: register.highest.max(revision),
+                        highest_revision: register.highest_revision.max(revision),
                         ..register
                     });
                 }
@@ -254,19 +260,23 @@ impl<'a> Search<'a> {
 }
 
 impl Register<'_> {
-    fn emptied(self) -> Self {
-        Self { highest: self.highest, ..Self::default() }
+    fn without_value(self) -> Self {
+        Self { highest_revision: self.highest_revision, ..Self::default() }
     }
 }
 
 impl<'a> Call<'a> {
-    fn of(invocation: &'a Invocation) -> Option<Self> {
+    fn from_invocation(invocation: &'a Invocation) -> Option<Self> {
         let AnyCommand::Kv(operation) = &invocation.operation else { return None };
         let put = |value, ttl: Option<TimeDelta>| {
-            if ttl == Some(TimeDelta(0)) { Mutation::Remove } else { Mutation::Put(value, ttl.is_some()) }
+            if ttl == Some(TimeDelta(0)) {
+                Mutation::Remove
+            } else {
+                Mutation::Put { value, may_expire: ttl.is_some() }
+            }
         };
-        let change = match operation {
-            Operation::Get { .. } | Operation::Read { .. } => Mutation::Nothing,
+        let mutation = match operation {
+            Operation::Get { .. } | Operation::Read { .. } => Mutation::Read,
             Operation::Set { value, .. } => put(value.as_bytes(), None),
             Operation::SetFor { value, ttl, .. } => put(value.as_bytes(), Some(*ttl)),
             Operation::Delete { .. } => Mutation::Remove,
@@ -276,18 +286,18 @@ impl<'a> Call<'a> {
                 Action::Renew { .. } => Mutation::Renew,
             },
         };
-        let condition = if let Operation::Update(update) = operation { &update.condition } else { &ALWAYS };
-        let responded = if let Outcome::Completed { order, .. } = invocation.outcome { order } else { u64::MAX };
-        Some(Self { invocation, change, condition, responded, read_at: None })
+        let condition = if let Operation::Update(update) = operation { &update.condition } else { &NO_CONDITION };
+        let responded_at = if let Outcome::Completed { order, .. } = invocation.outcome { order } else { NO_RESPONSE };
+        Some(Self { invocation, mutation, condition, responded_at, observed_revision: None })
     }
 
-    fn written(&self) -> Option<WriteResult> {
+    fn write_result(&self) -> Option<WriteResult> {
         if let Some(CommandResult::Written { written, .. }) = self.invocation.response { Some(written) } else { None }
     }
 
     /// Returns the revision in the response.
     fn revision(&self) -> Option<u64> {
-        match (&self.invocation.response, self.written()) {
+        match (&self.invocation.response, self.write_result()) {
             (Some(CommandResult::Item(Some(item))), _) => Some(item.revision),
             (_, Some(WriteResult::Done { revision, .. } | WriteResult::Unmet { current: Some(revision) })) => {
                 Some(revision)
@@ -297,16 +307,16 @@ impl<'a> Call<'a> {
     }
 
     fn is_read_only(&self) -> bool {
-        self.change == Mutation::Nothing
-            || self.written().is_some_and(|written| !matches!(written, WriteResult::Done { .. }))
+        self.mutation == Mutation::Read
+            || self.write_result().is_some_and(|written| !matches!(written, WriteResult::Done { .. }))
     }
 
     /// Returns the revisions that the call's condition or response may attribute to the preceding value.
     fn named_revisions(&self) -> Vec<u64> {
-        match (&self.invocation.response, self.written()) {
+        match (&self.invocation.response, self.write_result()) {
             (Some(CommandResult::Item(Some(item))), _) => vec![item.revision],
             (_, Some(WriteResult::Unmet { current: Some(revision) })) => vec![revision],
-            (_, Some(WriteResult::Done { revision, .. })) if self.change == Mutation::Renew => vec![revision],
+            (_, Some(WriteResult::Done { revision, .. })) if self.mutation == Mutation::Renew => vec![revision],
             _ => match &self.condition.one_of {
                 Some(Revisions::These(revisions)) => revisions.clone(),
                 Some(Revisions::Any) | None => Vec::new(),
@@ -317,9 +327,9 @@ impl<'a> Call<'a> {
     /// Returns the register after the call, or `None` if `register` contradicts the response. A pending call must take
     /// effect.
     fn apply(&self, register: Register<'a>) -> Option<Register<'a>> {
-        let current = register.value.map(|_| register.revision.unwrap_or(UNLISTED));
+        let current = register.value.map(|_| register.revision.unwrap_or(UNLISTED_REVISION));
         let condition_holds = self.condition.holds(current);
-        let takes_effect = condition_holds && (current.is_some() || self.change != Mutation::Renew);
+        let takes_effect = condition_holds && (current.is_some() || self.mutation != Mutation::Renew);
         let (matches_response, revision) = match (&self.invocation.outcome, &self.invocation.response) {
             (_, Some(CommandResult::Item(item))) => {
                 let read = item.as_ref().map(|item| (&item.value[..], item.revision));
@@ -329,17 +339,21 @@ impl<'a> Call<'a> {
                 WriteResult::Unmet { current: reported } => (!condition_holds && reported == current, None),
                 WriteResult::NoKey => (condition_holds && current.is_none(), None),
                 WriteResult::Full => (condition_holds, None),
-                WriteResult::Done { revision, .. } if self.change == Mutation::Renew => {
+                WriteResult::Done { revision, .. } if self.mutation == Mutation::Renew => {
                     (takes_effect && current == Some(revision), None)
                 }
-                WriteResult::Done { revision, existed } => {
-                    (takes_effect && existed == current.is_some() && revision > register.highest, Some(revision))
-                }
+                WriteResult::Done { revision, existed } => (
+                    takes_effect && existed == current.is_some() && revision > register.highest_revision,
+                    Some(revision),
+                ),
             },
-            (Outcome::Completed { before, .. }, _) => (before.as_deref().map(str::as_bytes) == register.value, None),
-            (Outcome::Open | Outcome::Rejected, _) => {
-                (takes_effect && self.read_at.is_none_or(|revision| revision > register.highest), self.read_at)
+            (Outcome::Completed { returned, .. }, _) => {
+                (returned.as_deref().map(str::as_bytes) == register.value, None)
             }
+            (Outcome::Pending | Outcome::Rejected, _) => (
+                takes_effect && self.observed_revision.is_none_or(|revision| revision > register.highest_revision),
+                self.observed_revision,
+            ),
         };
         if !matches_response {
             return None;
@@ -348,27 +362,29 @@ impl<'a> Call<'a> {
             return Some(register);
         }
 
-        let highest = register.highest.max(revision.unwrap_or(0));
-        Some(match self.change {
-            Mutation::Put(value, may_expire) => Register { value: Some(value), revision, may_expire, highest },
-            Mutation::Remove => Register { highest, ..Register::default() },
+        let highest_revision = register.highest_revision.max(revision.unwrap_or(0));
+        Some(match self.mutation {
+            Mutation::Put { value, may_expire } => {
+                Register { value: Some(value), revision, may_expire, highest_revision }
+            }
+            Mutation::Remove => Register { highest_revision, ..Register::default() },
             Mutation::Renew => Register { may_expire: true, ..register },
-            Mutation::Nothing => register,
+            Mutation::Read => register,
         })
     }
 }
 
-fn digest(value: &impl Hash) -> u64 {
+fn hash_of(value: &impl Hash) -> u64 {
     let mut chain = DigestChain::new();
     value.hash(&mut chain);
     chain.finish()
 }
 
-fn describe(Invocation { client, number, operation, outcome, response, .. }: &Invocation) -> String {
+fn describe_response(Invocation { client, number, operation, outcome, response, .. }: &Invocation) -> String {
     let result = match (response, outcome) {
         (Some(CommandResult::Written { written, .. }), _) => written.to_string(),
         (Some(CommandResult::Item(Some(item))), _) => item.to_string(),
-        (_, Outcome::Completed { before: Some(value), .. }) => value.clone(),
+        (_, Outcome::Completed { returned: Some(value), .. }) => value.clone(),
         _ => "nothing".into(),
     };
     format!("{client}{number} {operation} returned \"{result}\"")

@@ -147,7 +147,7 @@ fn outcome(run: &Run, progress: ProgressResult) -> Outcome {
         digest: simulation.digest(),
         coverage: simulation.coverage().clone(),
         remaining_faults,
-        has_lasting_faults: simulation.active_faults().is_any(run.scenario().disk.1),
+        has_lasting_faults: simulation.active_faults().has_lasting_fault(run.scenario().disk.1),
     }
 }
 

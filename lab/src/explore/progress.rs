@@ -113,7 +113,7 @@ impl ProgressMonitor {
             while run.leader().is_none() && run.simulation().now() < transfer_deadline && run.step() {}
         }
         if run.error().is_none()
-            && let Some(violation) = period.check(run.leader(), run.simulation().history(), run.simulation().waiting())
+            && let Some(violation) = period.check(run.leader(), run.simulation().history(), run.simulation().pending_request_count())
         {
             if HAS_RECOVERY_CHECKS && violation.property != CLIENT_REQUEST && self.postpone_liveness(run, period) {
                 return;
@@ -183,7 +183,7 @@ fn guarantees(run: &Run) -> Guarantees {
     let mut attempts = scenario.nodes.len();
     // A leader with a short queue admits only a few of the accumulated requests at a time.
     if run.simulation().coverage().overloaded > 0 {
-        attempts += run.simulation().waiting() / 2;
+        attempts += run.simulation().pending_request_count() / 2;
     }
     let search_time = attempt_time.0.saturating_mul(attempts as u64);
     // Each node may fail once as leader, and once more because its timer lags. A step may also force a timeout.

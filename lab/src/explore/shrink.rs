@@ -386,8 +386,8 @@ mod tests {
         let outcome = explore(&shrunk).expect("it can run");
         assert!(outcome.violates(property::LIVENESS), "{}", shrunk.to_toml());
         let faults = outcome.remaining_faults.expect("it was judged");
-        assert_eq!((faults.cut, faults.duplicate_ppm), (0, 0), "{}", shrunk.to_toml());
-        assert!(faults.away <= 1, "n4 has crashed for good: {}", shrunk.to_toml());
+        assert_eq!((faults.cut_links, faults.duplicate_ppm), (0, 0), "{}", shrunk.to_toml());
+        assert!(faults.unavailable_nodes <= 1, "n4 has crashed for good: {}", shrunk.to_toml());
         let mut with_all_rules = shrunk.clone();
         with_all_rules.rules_off.clear();
         assert!(!explore(&with_all_rules).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());

@@ -105,7 +105,7 @@ impl View {
     /// The properties that are checked after every event of a simulated run.
     #[must_use]
     pub fn checked_properties(&self) -> &'static [&'static str] {
-        property::of(self.protocol_name())
+        property::checked_in(self.protocol_name())
     }
 
     /// The run's mechanism for membership changes.

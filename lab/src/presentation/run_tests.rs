@@ -15,7 +15,7 @@ use crate::trace;
 fn faulty_run() -> Vec<Record> {
     let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
     let think = (TimeDelta::from_millis(5), TimeDelta::from_millis(50));
-    let workload = Some(Workload::of(20, 3, think));
+    let workload = Some(Workload::new(20, 3, think));
     let setup = Setup {
         name: "a run".into(),
         protocol: ProtocolName::Raft,
@@ -35,7 +35,7 @@ fn faulty_run() -> Vec<Record> {
         },
         disk: (TimeDelta::from_millis(1), TimeDelta::from_millis(4)),
         machine: MachineSetup::default(),
-        own: Vec::new(),
+        node_overrides: Vec::new(),
         committed: LogIndex(0),
     };
     let mut simulation = Simulation::new(setup).expect("the setup is sound");

@@ -10,7 +10,7 @@ use crate::view::View;
 
 fn run() -> Simulation {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
-    let workload = Workload::of(100, 2, (TimeDelta(1_000), TimeDelta(9_000)));
+    let workload = Workload::new(100, 2, (TimeDelta(1_000), TimeDelta(9_000)));
     let setup = Setup {
         name: "test".into(),
         protocol: crate::protocols::ProtocolName::Raft,
@@ -25,7 +25,7 @@ fn run() -> Simulation {
         network: Network { duplicate_ppm: 50_000, ..Network::default() },
         disk: (TimeDelta(500), TimeDelta(2_000)),
         machine: MachineSetup::default(),
-        own: Vec::new(),
+        node_overrides: Vec::new(),
         committed: LogIndex(0),
     };
     let mut simulation = Simulation::new(setup).expect("valid");

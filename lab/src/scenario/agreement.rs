@@ -29,7 +29,7 @@ impl FactContext<'_> {
     }
 
     fn current_members(&self) -> Vec<NodeId> {
-        if let Some(voters) = self.simulation.directory() {
+        if let Some(voters) = self.simulation.published_voters() {
             return voters.to_vec();
         }
         let source = select::leader(self.simulation).or_else(|| self.most_up_to_date_node());

@@ -296,7 +296,7 @@ impl FactContext<'_> {
         }
         match property {
             None => Ok(()),
-            Some(CLIENT_REQUEST) if self.is_past_liveness_deadline() && self.simulation.waiting() > 0 => Ok(()),
+            Some(CLIENT_REQUEST) if self.is_past_liveness_deadline() && self.simulation.pending_request_count() > 0 => Ok(()),
             Some(LIVENESS | CLIENT_REQUEST) => self.live().map_err(|reason| Unmet::unchecked(&reason.text())),
             Some(name) => match self.simulation.why_unchecked(name) {
                 Some(reason) => Err(Unmet::unchecked(reason)),
@@ -436,7 +436,7 @@ impl FactContext<'_> {
     }
 
     fn check_liveness(&self, period: FaultFreePeriod) -> Option<Violation> {
-        period.check(select::leader(self.simulation), self.simulation.history(), self.simulation.waiting())
+        period.check(select::leader(self.simulation), self.simulation.history(), self.simulation.pending_request_count())
     }
 }
 

@@ -150,7 +150,7 @@ impl Scenario {
             network: self.network.clone(),
             disk: self.disk,
             machine: self.machine,
-            own: self.own.clone(),
+            node_overrides: self.own.clone(),
             committed: self.committed,
         }
     }

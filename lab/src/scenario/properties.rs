@@ -33,7 +33,7 @@ pub fn slug(property: &str) -> String {
 /// The property with this name.
 #[must_use]
 pub fn named(word: &str) -> Option<&'static str> {
-    property::named(word).or_else(|| SIMULATOR_CONTRACTS.into_iter().find(|known| slug(known) == slug(word)))
+    property::find_by_name(word).or_else(|| SIMULATOR_CONTRACTS.into_iter().find(|known| slug(known) == slug(word)))
 }
 
 #[cfg(test)]

@@ -380,7 +380,7 @@ impl Run {
     /// Evaluates the expectations due before `next`, each at its own time. No events remain at those instants.
     fn evaluate_instants(&mut self, next: Time) {
         while let Some(instant) = self.evaluator.next_instant(&self.scenario.expect).filter(|instant| *instant < next) {
-            self.simulation.reach(instant);
+            self.simulation.advance_clock_to(instant);
             self.with_evaluator(|evaluator, expect, context| evaluator.instant(expect, instant, context));
         }
     }
@@ -466,11 +466,11 @@ impl Run {
         if self.active_patterns.is_empty() {
             return;
         }
-        let mut departures: Vec<&MessageEvent> = events.iter().filter(|event| !event.arrived).collect();
-        small_sort::sort(&mut departures, |a, b| a.name < b.name);
+        let mut departures: Vec<&MessageEvent> = events.iter().filter(|event| !event.is_delivery).collect();
+        small_sort::sort(&mut departures, |a, b| a.copy_id < b.copy_id);
         for departure in departures {
             if let Some(pattern) = self.active_patterns.iter().find(|pattern| pattern.filter.matches(departure)) {
-                let (message_id, _) = departure.name;
+                let (message_id, _) = departure.copy_id;
                 let command = (pattern.command)(message_id);
                 // The command fails harmlessly if the message is already gone.
                 let _ = self.simulation.command(&command);

@@ -150,7 +150,7 @@ impl Profile {
                 counters.push("replicas caught up under load");
             }
             if self.is_byzantine() {
-                counters.extend([Attack::SlowState.counter(), "lies of clients"]);
+                counters.extend([Attack::SlowState.counter_name(), "lies of clients"]);
             }
             return counters;
         }
@@ -161,7 +161,7 @@ impl Profile {
         counters.retain(|counter| !common.contains(counter));
         counters.extend(common);
         if self == Self::Byzantine {
-            counters.extend(Attack::of(protocol).map(Attack::counter));
+            counters.extend(Attack::applicable_to(protocol).map(Attack::counter_name));
         }
         counters
     }

@@ -404,10 +404,10 @@ fn interactive_commands_replay_as_steps() {
     let scenario = Scenario::from_toml(CUT_OFF).expect("the input is valid");
     let mut interactive = Run::new(&scenario).expect("valid scenario");
     interactive.run_until(Time(1_500_000));
-    while interactive.simulation().messages().next().is_none() {
+    while interactive.simulation().messages_in_flight().next().is_none() {
         interactive.step();
     }
-    let message = interactive.simulation().messages().next().expect("a message is in flight");
+    let message = interactive.simulation().messages_in_flight().next().expect("a message is in flight");
     interactive.command(Command::Drop(message)).expect("the message can be dropped");
     interactive.command(Command::Crash(NodeId(1))).expect("the node can crash");
     let rejected = interactive.command(Command::Crash(NodeId(1)));

@@ -53,7 +53,7 @@ pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), ScenarioErr
 
 pub(super) fn attack(protocol: ProtocolName, word: &str) -> Result<(), ScenarioError> {
     let (name, _) = Attack::split_delay(word)?;
-    find(protocol, "attack", name, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
+    find(protocol, "attack", name, |protocol| Attack::applicable_to(protocol).map(Attack::name).collect()).map(drop)
 }
 
 /// The protocol with this name. The error suggests valid names.
@@ -110,8 +110,8 @@ fn has_property(protocol: ProtocolName, name: &str) -> bool {
     if name == property::LATENCY_UNDER_LOAD {
         return protocol.signs();
     }
-    let is_protocol_specific = ProtocolName::ALL.into_iter().any(|protocol| property::of(protocol).contains(&name));
-    property::of(protocol).contains(&name) || !is_protocol_specific
+    let is_protocol_specific = ProtocolName::ALL.into_iter().any(|protocol| property::checked_in(protocol).contains(&name));
+    property::checked_in(protocol).contains(&name) || !is_protocol_specific
 }
 
 /// The counters that all Byzantine protocols share.
@@ -134,7 +134,7 @@ const BYZANTINE_COUNTERS: &[&str] = &[
 
 /// Whether a run of this protocol can increment `counter`.
 fn has_counter(protocol: ProtocolName, counter: &str) -> bool {
-    if let Some(attack) = Attack::ALL.into_iter().find(|attack| attack.counter() == counter) {
+    if let Some(attack) = Attack::ALL.into_iter().find(|attack| attack.counter_name() == counter) {
         return attack.applies_to(protocol);
     }
     if BYZANTINE_COUNTERS.contains(&counter) {
@@ -203,7 +203,7 @@ mod tests {
                     protocol.name()
                 );
             }
-            assert!(property::of(protocol).iter().all(|name| has_property(protocol, name)));
+            assert!(property::checked_in(protocol).iter().all(|name| has_property(protocol, name)));
             assert!(has_property(protocol, property::LIVENESS) && has_property(protocol, property::LINEARIZABILITY));
         }
         assert!(!has_property(ProtocolName::Pbft, property::ELECTION_SAFETY));

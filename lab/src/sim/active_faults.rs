@@ -13,9 +13,9 @@ use crate::view::Liveness;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ActiveFaults {
     /// The number of cut links. Each direction counts separately.
-    pub cut: u64,
+    pub cut_links: u64,
     /// The number of crashed or paused nodes, excluding those halted by an invariant violation.
-    pub away: u64,
+    pub unavailable_nodes: u64,
     /// The message loss rate on all links, in parts per million.
     pub drop_ppm: u32,
     /// The message duplication rate on all links, in parts per million.
@@ -23,41 +23,41 @@ pub struct ActiveFaults {
     /// The maximum latency of any link.
     pub latency: TimeDelta,
     /// The maximum sync latency of any disk.
-    pub disk: TimeDelta,
+    pub max_disk_latency: TimeDelta,
 }
 
 impl ActiveFaults {
-    /// Returns whether a link is cut, a node is away, or a disk is slower than `usual_sync`.
+    /// Returns whether a link is cut, a node is unavailable, or a disk is slower than `normal_sync_latency`.
     #[must_use]
-    pub fn is_any(&self, usual_sync: TimeDelta) -> bool {
-        self.cut > 0 || self.away > 0 || self.disk > usual_sync
+    pub fn has_lasting_fault(&self, normal_sync_latency: TimeDelta) -> bool {
+        self.cut_links > 0 || self.unavailable_nodes > 0 || self.max_disk_latency > normal_sync_latency
     }
 
     /// Returns whether each fault is at most as severe as in `other`.
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {
-        let Self { cut, away, drop_ppm, duplicate_ppm, latency, disk } = *self;
-        cut <= other.cut
-            && away <= other.away
+        let Self { cut_links, unavailable_nodes, drop_ppm, duplicate_ppm, latency, max_disk_latency } = *self;
+        cut_links <= other.cut_links
+            && unavailable_nodes <= other.unavailable_nodes
             && drop_ppm <= other.drop_ppm
             && duplicate_ppm <= other.duplicate_ppm
             && latency <= other.latency
-            && disk <= other.disk
+            && max_disk_latency <= other.max_disk_latency
     }
 }
 
 impl<P: SimProtocol> World<P> {
     pub(super) fn active_faults(&self) -> ActiveFaults {
         let conditions = &self.links.conditions;
-        let is_away = |liveness| matches!(liveness, Liveness::Crashed | Liveness::Paused);
+        let is_unavailable = |liveness| matches!(liveness, Liveness::Crashed | Liveness::Paused);
         let zone_latencies = conditions.between.iter().map(|pair| pair.latency.1);
         ActiveFaults {
-            cut: self.links.cut.len() as u64,
-            away: self.nodes.iter().filter(|node| is_away(node.liveness)).count() as u64,
+            cut_links: self.links.cut.len() as u64,
+            unavailable_nodes: self.nodes.iter().filter(|node| is_unavailable(node.liveness)).count() as u64,
             drop_ppm: conditions.drop_ppm,
             duplicate_ppm: conditions.duplicate_ppm,
             latency: zone_latencies.chain([conditions.latency.1]).max().unwrap_or_default(),
-            disk: self.nodes.iter().map(|node| node.disk.latency.1).max().unwrap_or_default(),
+            max_disk_latency: self.nodes.iter().map(|node| node.disk.latency.1).max().unwrap_or_default(),
         }
     }
 }

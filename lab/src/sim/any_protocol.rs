@@ -46,12 +46,12 @@ fn recover<P: Registered>(config: &P::Config, node: NodeId, image: &DiskImage<An
 
 fn step<P: Registered>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out: &mut EffectsOf<AnyProtocol>) {
     let Some(input) = input.with_message(P::into_message) else { return };
-    let mut inner = out.empty_like();
-    protocol.step(now, input, &mut inner);
-    for effect in inner.drain() {
+    let mut typed_effects = out.empty_like();
+    protocol.step(now, input, &mut typed_effects);
+    for effect in typed_effects.drain() {
         match effect {
             Effect::Send { to, message, after } => out.send(to, message.into(), after),
-            Effect::Write(write) => out.write(|| any_write(write)),
+            Effect::Write(write) => out.write(|| erase_write_type(write)),
             Effect::Apply { from, through } => out.apply(from, through),
             Effect::Snapshot { index } => out.snapshot(index),
             Effect::Checkpoint { index, is_final } => out.checkpoint(index, is_final),
@@ -61,8 +61,8 @@ fn step<P: Registered>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out
             Effect::Respond { client, number, outcome } => out.respond(client, number, outcome),
             Effect::RespondToOperator(response) => out.respond_to_operator(response),
             Effect::Diverged(index) => out.diverged(index),
-            Effect::Fatal(fact) => {
-                out.check(false, fact);
+            Effect::Fatal(invariant) => {
+                out.check(false, invariant);
             }
             Effect::Note(event) => out.note(|| event.into()),
             Effect::Evaluated(evaluation) => out.evaluated(evaluation),
@@ -71,7 +71,7 @@ fn step<P: Registered>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out
     }
 }
 
-fn any_write<H: Hard + Into<AnyHard>>(write: Write<H>) -> Write<AnyHard> {
+fn erase_write_type<H: Hard + Into<AnyHard>>(write: Write<H>) -> Write<AnyHard> {
     let Write { write_id, hard, truncate, append, snapshot, compact } = write;
     Write { write_id, hard: hard.map(Into::into), truncate, append, snapshot, compact }
 }
@@ -80,12 +80,12 @@ fn any_write<H: Hard + Into<AnyHard>>(write: Write<H>) -> Write<AnyHard> {
 struct TypedHistory<'a, P>(&'a dyn MessageHistory<AnyMessage>, PhantomData<P>);
 
 impl<P: Registered> MessageHistory<P::Message> for TypedHistory<'_, P> {
-    fn at(&self, index: usize) -> Option<&P::Message> {
-        self.0.at(index).and_then(P::as_message)
+    fn message_at(&self, index: usize) -> Option<&P::Message> {
+        self.0.message_at(index).and_then(P::as_message)
     }
 
-    fn sender(&self, index: usize) -> Option<NodeId> {
-        self.0.sender(index)
+    fn sender_at(&self, index: usize) -> Option<NodeId> {
+        self.0.sender_at(index)
     }
 }
 
@@ -95,13 +95,13 @@ fn with_typed_attacker<P: Registered, T>(
     attacker: &mut Attacker<'_, AnyProtocol>,
     action: impl FnOnce(&mut Attacker<'_, P>) -> T,
 ) -> T {
-    let memory = &TypedHistory(attacker.memory, PhantomData::<P>);
-    action(&mut Attacker { config, plan: attacker.plan, me: attacker.me, rng: attacker.rng, memory })
+    let history = &TypedHistory(attacker.history, PhantomData::<P>);
+    action(&mut Attacker { config, plan: attacker.plan, me: attacker.me, rng: attacker.rng, history })
 }
 
 /// Defines `AnyProtocol` and `AnyConfig`. Each argument pairs a variant name, which must match the variants of
 /// `AnyMessage` and `AnyHard`, with the protocol's type.
-macro_rules! one_of {
+macro_rules! define_any_protocol {
     ($($name:ident: $protocol:ty),+ $(,)?) => {
         /// An instance of any registered protocol.
         #[derive(Clone)]
@@ -334,7 +334,7 @@ macro_rules! one_of {
                 }
             }
 
-            fn own_config(config: AnyConfig) -> Option<AnyConfig> {
+            fn extract_config(config: AnyConfig) -> Option<AnyConfig> {
                 Some(config)
             }
 
@@ -399,7 +399,7 @@ macro_rules! one_of {
 
 macro_rules! all_protocols {
     ($($variant:ident $module:ident,)+) => {
-        one_of! { $($variant: crate::protocols::$module::adapter::ProtocolNode),+ }
+        define_any_protocol! { $($variant: crate::protocols::$module::adapter::ProtocolNode),+ }
     };
 }
 

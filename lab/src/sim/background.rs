@@ -11,7 +11,7 @@ use super::execute::tag;
 use super::machine::SimMachine;
 use super::protocol::SimProtocol;
 use super::queue::Event;
-use super::world::{World, number};
+use super::world::{World, event_index};
 
 /// The virtual time that a background job takes. It is constant, so a node's jobs finish in order.
 const JOB_TIME: TimeDelta = TimeDelta::from_millis(10);
@@ -57,7 +57,8 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn start_job(&mut self, index: usize, job: Job<P::Message>, cause: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.jobs.push((job, cause));
-        self.queue.push(self.now + JOB_TIME, Event::JobFinished { node: number(index), incarnation: node.incarnation });
+        self.queue
+            .push(self.now + JOB_TIME, Event::JobFinished { node: event_index(index), incarnation: node.incarnation });
     }
 
     /// Reports the node's oldest job to its protocol.
@@ -69,13 +70,13 @@ impl<P: SimProtocol> World<P> {
         let (job, mut cause) = node.jobs.remove(0);
         let report = match job {
             Job::Snapshot(state, digest) => {
-                let snapshot = match state.make(node.blank.clone()) {
+                let snapshot = match state.make(node.initial_state.clone()) {
                     Ok(snapshot) => snapshot,
                     Err(reason) => return self.halt(index, cause, reason),
                 };
                 let bytes = snapshot.data.len() as u64;
                 self.coverage.snapshots_taken += 1;
-                (tag::SNAPSHOT, number(index), snapshot.index, snapshot.digest, bytes).hash(&mut self.chain);
+                (tag::SNAPSHOT, event_index(index), snapshot.index, snapshot.digest, bytes).hash(&mut self.run_digest);
                 let stamp = self.stamp(index, Some(cause));
                 cause = self.recorder.emit(stamp, || Body::SnapshotTaken { index: snapshot.index, bytes });
                 self.watch_state(index, snapshot.index, digest);
@@ -86,7 +87,7 @@ impl<P: SimProtocol> World<P> {
         if let Input::Projected { index: through, digest, data } = &report {
             let bytes = data.len() as u64;
             self.coverage.projections += 1;
-            (tag::PROJECTED, number(index), through, digest, bytes).hash(&mut self.chain);
+            (tag::PROJECTED, event_index(index), through, digest, bytes).hash(&mut self.run_digest);
             let stamp = self.stamp(index, Some(cause));
             cause = self.recorder.emit(stamp, || Body::SnapshotTaken { index: *through, bytes });
         }
@@ -100,8 +101,8 @@ impl<P: SimProtocol> World<P> {
         let count = node.executor.as_ref().map_or(0, |executor| executor.pending_tasks());
         if count > 0 && node.running_tasks.is_none() {
             node.running_tasks = Some(TaskBatch { count, cause, started_at: self.now });
-            let event = Event::TasksFinished { node: number(index), incarnation: node.incarnation };
-            self.queue.push(self.now + self.disks.duration(latency), event);
+            let event = Event::TasksFinished { node: event_index(index), incarnation: node.incarnation };
+            self.queue.push(self.now + self.disk_rng.duration(latency), event);
         }
     }
 
@@ -110,9 +111,9 @@ impl<P: SimProtocol> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(TaskBatch { count, cause, .. }) = node.running_tasks.take() else { return };
         for _ in 0..count {
-            let counted = self.counted;
+            let highest_applied = self.highest_applied;
             let Some(executor) = self.executor_mut(index) else { return };
-            executor.hook.counted = counted;
+            executor.hook.highest_applied = highest_applied;
             executor.run_next_task();
             self.take_outputs(index, cause);
         }

@@ -6,7 +6,7 @@ use crate::protocols::ProtocolName;
 use crate::scenario::{Run, Scenario};
 
 /// Starts a run in which 60 operations with values of 2 kB must complete, and all nodes must reach the same state.
-fn start(protocol: ProtocolName, settings: &str, steps: &str) -> Run {
+fn start_run(protocol: ProtocolName, settings: &str, steps: &str) -> Run {
     let name = protocol.name();
     let signer = if protocol.signs() { "signer = \"cheap\"" } else { "" };
     let text = format!(
@@ -39,11 +39,14 @@ fn hung_disk_bounds_backlog_and_node_catches_up() {
         { at = "60s", disk = { node = "n4", latency = ["1ms", "1ms"] } },
     "#;
     for protocol in ProtocolName::ALL {
-        let mut run = start(protocol, "max_backlog_bytes = 8192", steps);
+        let mut run = start_run(protocol, "max_backlog_bytes = 8192", steps);
         run.run_until(Time(59_000_000));
         assert!(run.simulation().decided().len() > 60, "{protocol:?} continues without the node");
-        let pending = run.simulation().view().nodes[&NodeId(4)].writing.len();
-        assert!((1..=17).contains(&pending), "{protocol:?} has {pending} pending writes of at least 1 KiB");
+        let pending_writes = run.simulation().view().nodes[&NodeId(4)].writing.len();
+        assert!(
+            (1..=17).contains(&pending_writes),
+            "{protocol:?} has {pending_writes} pending writes of at least 1 KiB"
+        );
         assert_succeeds(run);
     }
 }
@@ -51,7 +54,7 @@ fn hung_disk_bounds_backlog_and_node_catches_up() {
 #[test]
 fn slow_state_machine_delays_responses() {
     for protocol in ProtocolName::ALL {
-        let mut run = start(protocol, "apply_latency = [\"150ms\", \"200ms\"]\nchange_history = true", "");
+        let mut run = start_run(protocol, "apply_latency = [\"150ms\", \"200ms\"]\nchange_history = true", "");
         run.run_until(Time(6_000_000));
         assert!((1..=42).contains(&run.simulation().decided().len()), "{protocol:?}");
         assert_succeeds(run);
@@ -76,11 +79,11 @@ fn full_task_queue_causes_no_election() {
         let mut run = Run::new(&Scenario::from_toml(&text).unwrap()).unwrap();
         let terms = |run: &Run| Vec::from_iter(run.simulation().view().nodes.values().map(|node| node.status.term));
         run.run_until(Time(1_000_000));
-        let before = terms(&run);
+        let initial_terms = terms(&run);
         run.set_recording(false);
         run.run_to_end();
         assert!(run.simulation().coverage().overloaded > 0, "{protocol:?} never filled its backlog");
-        assert_eq!(terms(&run), before, "{protocol:?}");
+        assert_eq!(terms(&run), initial_terms, "{protocol:?}");
         assert_succeeds(run);
     }
 }

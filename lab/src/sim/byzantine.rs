@@ -17,16 +17,16 @@ use super::epochs::is_operator;
 use super::execute::tag;
 use super::network::Packet;
 use super::protocol::SimProtocol;
-use super::world::{SimNode, World, number, rng_stream};
+use super::world::{SimNode, World, event_index, rng_stream};
 use crate::adversary::{Attack, ByzantineNode, MessageInspector, Outgoing, TwinCopy};
 
 impl<P: SimProtocol> SimNode<P> {
     /// The node's next deadline; for a twin, the earlier one of its two copies.
     #[inline]
     pub(super) fn next_deadline(&self) -> Option<MonoTime> {
-        let first_deadline = self.running().and_then(|executor| executor.next_deadline());
+        let first_deadline = self.running_executor().and_then(|executor| executor.next_deadline());
         let Some(adversary) = &self.adversary else { return first_deadline };
-        let second_deadline = adversary.copy.as_ref().and_then(TwinCopy::deadline);
+        let second_deadline = adversary.second_copy.as_ref().and_then(TwinCopy::deadline);
         match (first_deadline, second_deadline) {
             (Some(first), Some(second)) => Some(first.min(second)),
             _ => first_deadline.or(second_deadline),
@@ -55,17 +55,18 @@ impl<P: SimProtocol> World<P> {
     /// Resets the adversary when a node starts or turns Byzantine. A twin's second copy recovers from the first copy's
     /// disk.
     pub(crate) fn start_adversary(&mut self, index: usize) {
-        let blank = P::machine(&self.config, self.setup.machine);
+        let initial_state = P::machine(&self.config, self.setup.machine);
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.agreed_time(self.now);
         let Some(adversary) = &mut node.adversary else { return };
-        if !adversary.plan.has(Attack::Twins) {
-            adversary.copy = None;
+        if !adversary.plan.uses(Attack::Twins) {
+            adversary.second_copy = None;
             return;
         }
         let mut rng = Rng::new(self.setup.seed, rng_stream::BYZANTINE + u64::from(node.id.0));
         let seed = rng.bits() ^ u64::from(node.incarnation.0);
-        adversary.copy = Some(TwinCopy::recover(self.config.as_ref(), node.id, &node.disk.image, blank, seed, now));
+        adversary.second_copy =
+            Some(TwinCopy::recover(self.config.as_ref(), node.id, &node.disk.image, initial_state, seed, now));
     }
 
     /// Applies a Byzantine node's attacks to an outgoing message and sends the resulting messages.
@@ -76,21 +77,22 @@ impl<P: SimProtocol> World<P> {
         cause: RecordId,
         to: NodeId,
         message: P::Message,
-        second: bool,
+        is_from_second_copy: bool,
     ) {
-        let outgoing = Outgoing { to, message, delay: TimeDelta(0), second };
-        // The adversary leaves its node for a moment, so that it can consult the recipient's protocol.
+        let outgoing = Outgoing { to, message, delay: TimeDelta(0), is_from_second_copy };
+        // Take the adversary out of its node, so that the recipient's protocol can be borrowed at the same time.
         let Some(mut adversary) = self.nodes[index].adversary.take() else { return };
         let from = self.nodes[index].id;
-        let recipient = self.position(to).and_then(|recipient| self.nodes[recipient].protocol());
-        let claims = |message: &P::Message| {
+        let recipient = self.node_index(to).and_then(|recipient| self.nodes[recipient].protocol());
+        let list_signatures = |message: &P::Message| {
             let mut claims = Vec::new();
             if let Some(recipient) = recipient {
                 recipient.claims(from, message, &mut claims);
             }
             claims
         };
-        let inspector = MessageInspector { claims: &claims, serves_state: P::serves_state };
+
+        let inspector = MessageInspector { signature_checks: &list_signatures, serves_state: P::serves_state };
         let messages =
             adversary.on_send(&self.config, outgoing, &inspector, &mut |attack| self.coverage.count_attack(attack));
         self.nodes[index].adversary = Some(adversary);
@@ -100,16 +102,16 @@ impl<P: SimProtocol> World<P> {
     /// Sends a Byzantine node's messages without waiting for its disk.
     fn send_unsynced(&mut self, index: usize, cause: RecordId, messages: Vec<Outgoing<P::Message>>) {
         let Some(from) = self.nodes.get(index).map(|node| Endpoint::Node(node.id)) else { return };
-        for Outgoing { to, message, delay, second } in messages {
-            (tag::SEND, number(index), to, delay, second).hash(&mut self.chain);
-            message.hash(&mut self.chain);
+        for Outgoing { to, message, delay, is_from_second_copy } in messages {
+            (tag::SEND, event_index(index), to, delay, is_from_second_copy).hash(&mut self.run_digest);
+            message.hash(&mut self.run_digest);
             let id = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::Sent {
                 to,
                 message: message.clone().into(),
                 after: None,
             });
-            let packet = if second { Packet::Twin(message) } else { Packet::Peer(message) };
-            self.depart_late(id, from, Endpoint::Node(to), packet, delay, cause);
+            let packet = if is_from_second_copy { Packet::Twin(message) } else { Packet::Peer(message) };
+            self.depart_with_delay(id, from, Endpoint::Node(to), packet, delay, cause);
         }
     }
 
@@ -119,41 +121,43 @@ impl<P: SimProtocol> World<P> {
         index: usize,
         from: NodeId,
         message: P::Message,
-        is_from_second: bool,
+        is_from_second_copy: bool,
         cause: RecordId,
     ) {
         if !self.is_byzantine(index) {
             return self.receive_verified(index, from, message, cause);
         }
         let incoming = self.with_adversary(index, |adversary, config, count_attack| {
-            adversary.on_receive(config, from, message, is_from_second, count_attack)
+            adversary.on_receive(config, from, message, is_from_second_copy, count_attack)
         });
         let Some(incoming) = incoming else { return };
         self.send_unsynced(index, cause, incoming.reactions);
         match incoming.message {
-            Some(message) if incoming.second => self.receive_second(index, from, message, cause),
+            Some(message) if incoming.is_for_second_copy => self.receive_on_second_copy(index, from, message, cause),
             Some(message) => self.receive_verified(index, from, message, cause),
             None => {}
         }
     }
 
     /// Delivers a message to the second copy, which verifies signatures like an honest node.
-    fn receive_second(&mut self, index: usize, from: NodeId, message: P::Message, cause: RecordId) {
+    fn receive_on_second_copy(&mut self, index: usize, from: NodeId, message: P::Message, cause: RecordId) {
         let mut claims = Vec::new();
-        let copy = self.nodes.get(index).and_then(|node| node.adversary.as_ref()?.copy.as_ref());
-        if let Some(copy) = copy {
-            copy.protocol().claims(from, &message, &mut claims);
+        let second_copy = self.nodes.get(index).and_then(|node| node.adversary.as_ref()?.second_copy.as_ref());
+        if let Some(second_copy) = second_copy {
+            second_copy.protocol().claims(from, &message, &mut claims);
         }
         let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
-        self.step_second(index, cause, input);
+        self.step_second_copy(index, cause, input);
     }
 
     /// Steps a twin's second copy with `input`. Does nothing if the node is not a twin.
-    pub(super) fn step_second(&mut self, index: usize, cause: RecordId, input: Input<P::Message>) {
+    pub(super) fn step_second_copy(&mut self, index: usize, cause: RecordId, input: Input<P::Message>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.agreed_time(self.now);
-        let Some(copy) = node.adversary.as_mut().and_then(|adversary| adversary.copy.as_mut()) else { return };
-        for output in copy.step(now, input) {
+        let Some(second_copy) = node.adversary.as_mut().and_then(|adversary| adversary.second_copy.as_mut()) else {
+            return;
+        };
+        for output in second_copy.step(now, input) {
             match output {
                 Output::Send(to, message) => self.send_byzantine(index, cause, to, message, true),
                 Output::Response(client, ..) if is_operator(client) => {}
@@ -162,18 +166,18 @@ impl<P: SimProtocol> World<P> {
             }
         }
         if let Some(node) = self.nodes.get_mut(index) {
-            node.armed_by = cause;
+            node.timer_cause = cause;
         }
-        self.arm(index);
+        self.arm_timer(index);
     }
 
     /// Wakes a twin's second copy if its deadline has passed.
-    pub(super) fn wake_second(&mut self, index: usize, cause: RecordId) {
+    pub(super) fn wake_second_copy(&mut self, index: usize, cause: RecordId) {
         let Some(node) = self.nodes.get(index) else { return };
         let Some(adversary) = &node.adversary else { return };
-        let Some(deadline) = adversary.copy.as_ref().and_then(TwinCopy::deadline) else { return };
+        let Some(deadline) = adversary.second_copy.as_ref().and_then(TwinCopy::deadline) else { return };
         if node.clock.time_of(deadline) <= self.now {
-            self.step_second(index, cause, Input::DeadlineReached);
+            self.step_second_copy(index, cause, Input::DeadlineReached);
         }
     }
 
@@ -183,7 +187,7 @@ impl<P: SimProtocol> World<P> {
         let Outcome::Replied(reply) = &outcome else { return outcome };
         let cluster = signing.cluster();
         let false_reply: Option<Reply> =
-            self.with_adversary(index, |adversary, _, _| adversary.replies(cluster, reply)).flatten();
+            self.with_adversary(index, |adversary, _, _| adversary.maybe_falsify_reply(cluster, reply)).flatten();
         let Some(false_reply) = false_reply else { return outcome };
         self.coverage.count_attack(Attack::FalseReply);
         Outcome::Replied(Box::new(false_reply))

@@ -41,17 +41,18 @@ impl<P: SimProtocol> World<P> {
         let honest = Proposal::new(proposal.client, number, proposal.payload.clone());
         let honest_operation = Arc::clone(&request.operation);
         let primary = request.to;
+
         let attack = *pick(&mut client.rng, &client.setup.attacks)?;
-        let first_half = usize::from(client.rng.below(2) == 0);
+        let honest_parity = usize::from(client.rng.below(2) == 0);
         let (payload, operation) = match attack {
             ClientAttack::Equivocate => {
                 let Payload::Command { session, acknowledged, .. } = Payload::decode(&honest.payload)? else {
                     return None;
                 };
                 let workload = client.setup.workload?;
-                let other = client.generate_command(self.setup.machine.kind, &workload);
-                let payload = Payload::Command { session, acknowledged, command: other.encode() };
-                (payload.encode(), Arc::new(ClientOperation::new(other, None)))
+                let other_command = client.generate_command(self.setup.machine.kind, &workload);
+                let payload = Payload::Command { session, acknowledged, command: other_command.encode() };
+                (payload.encode(), Arc::new(ClientOperation::new(other_command, None)))
             }
             ClientAttack::Malformed => {
                 let length = client.rng.below(MAX_MALFORMED_BYTES + 1);
@@ -62,29 +63,33 @@ impl<P: SimProtocol> World<P> {
                 (honest.payload.clone(), Arc::clone(&honest_operation))
             }
         };
-        let lie = Proposal { payload, ..honest.clone() };
-        self.watch_request(&lie);
-        lie.hash(&mut self.chain);
-        self.coverage.client_lies += 1;
+
+        let malicious = Proposal { payload, ..honest.clone() };
+        self.watch_request(&malicious);
+        malicious.hash(&mut self.run_digest);
+        self.coverage.client_attacks += 1;
+
         let signing = self.signing.as_ref()?;
-        let packet = |bundle: Arc<Bundle>, operation: &Arc<ClientOperation>| Packet::Signed {
+        let signed_packet = |bundle: Arc<Bundle>, operation: &Arc<ClientOperation>| Packet::Signed {
             bundle,
             operation: Arc::clone(operation),
         };
-        let honest = packet(signing.sign(honest), &honest_operation);
+        let honest_packet = signed_packet(signing.sign(honest), &honest_operation);
         let is_forged = attack == ClientAttack::BadSignature;
-        let lie = packet(if is_forged { signing.sign_for_other_cluster(lie) } else { signing.sign(lie) }, &operation);
+        let bundle = if is_forged { signing.sign_for_other_cluster(malicious) } else { signing.sign(malicious) };
+        let malicious_packet = signed_packet(bundle, &operation);
+
         let mut copies = Vec::new();
         for (position, to) in self.voters().iter().copied().enumerate() {
             match attack {
                 ClientAttack::BypassPrimary if to == primary => {}
-                ClientAttack::Equivocate | ClientAttack::BadSignature if position % 2 == first_half => {
-                    copies.push((to, honest.clone(), Arc::clone(&honest_operation)));
+                ClientAttack::Equivocate | ClientAttack::BadSignature if position % 2 == honest_parity => {
+                    copies.push((to, honest_packet.clone(), Arc::clone(&honest_operation)));
                 }
                 ClientAttack::Equivocate
                 | ClientAttack::BypassPrimary
                 | ClientAttack::BadSignature
-                | ClientAttack::Malformed => copies.push((to, lie.clone(), Arc::clone(&operation))),
+                | ClientAttack::Malformed => copies.push((to, malicious_packet.clone(), Arc::clone(&operation))),
             }
         }
         Some(copies)

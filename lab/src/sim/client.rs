@@ -43,13 +43,13 @@ pub(crate) struct SimClient {
     /// Its clock is global time. Its ID differs from `setup.id` once it has closed a session (see `session_ids`).
     pub(crate) session: Client<SimOperation>,
     /// The record of the client's last action. It is recorded as the cause of the next timeout or operation.
-    pub(crate) acted: Option<RecordId>,
+    pub(crate) last_action: Option<RecordId>,
     /// The number of workload operations that remain to be issued.
-    pub(crate) left: u32,
+    pub(crate) remaining_operations: u32,
     /// The number of workload operations issued since the client last closed a session.
     pub(crate) session_operations: u32,
     /// The queue stamp of the event that starts the next workload operation; 0 if none is scheduled.
-    pub(crate) think: u64,
+    pub(crate) think_stamp: u64,
     /// Recent operations, for display.
     pub(crate) view: ClientView,
     /// The latest version or revision of each key, as learned from responses.
@@ -70,10 +70,10 @@ impl SimClient {
         Self {
             rng: Rng::new(seed, CLIENT_RNG_STREAM + setup.id.0),
             session: Client::new(setup.id, nodes, config),
-            acted: None,
-            left: setup.workload.map_or(0, |workload| workload.operations),
+            last_action: None,
+            remaining_operations: setup.workload.map_or(0, |workload| workload.operations),
             session_operations: 0,
-            think: 0,
+            think_stamp: 0,
             view: ClientView::default(),
             versions: LiteMap::new(),
             setup,
@@ -88,11 +88,11 @@ impl SimClient {
 
     /// Whether an operation of the workload is scheduled, queued or awaited.
     pub(crate) fn is_workload_busy(&self) -> bool {
-        self.think != 0 || self.session.tags().any(|operation| operation.from_workload)
+        self.think_stamp != 0 || self.session.tags().any(|operation| operation.from_workload)
     }
 
     /// The displayed operation with this number, if it is recent.
-    pub(crate) fn displayed(&mut self, number: RequestNumber) -> Option<&mut OperationView> {
+    pub(crate) fn operation_view_mut(&mut self, number: RequestNumber) -> Option<&mut OperationView> {
         self.view.operations.iter_mut().rfind(|operation| operation.number == number)
     }
 }

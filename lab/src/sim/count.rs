@@ -30,7 +30,7 @@ impl Coverage {
                     Event::Opening(event) => protocols::pbft::adapter::count(event, self),
                     Event::Rounds(event) => protocols::hybrid::adapter::count_rounds(event, self),
                     Event::Evidence(evidence::Event::Found(_)) => self.evidence_found += 1,
-                    Event::Evidence(evidence::Event::Received { .. }) => self.evidence_heard += 1,
+                    Event::Evidence(evidence::Event::Received { .. }) => self.evidence_received += 1,
                     Event::Evidence(evidence::Event::Unfounded { .. }) => self.evidence_unfounded += 1,
                     Event::Epoch(epoch::Event::Begun { with_state: false, votes: true, .. }) => {
                         self.epochs_without_state += 1;
@@ -55,7 +55,7 @@ pub(super) struct FirstExecution {
 
 impl FirstExecution {
     /// Counts the values and sessions that an entry with this log time is about to expire.
-    pub(super) fn before(state: &Sessions<AnyMachine>, log_time: WallTime) -> Self {
+    pub(super) fn before_applying(state: &Sessions<AnyMachine>, log_time: WallTime) -> Self {
         let is_due = |at: Option<WallTime>| at.is_some_and(|at| at <= log_time);
         // A clone of an application's machine shares its state, so advancing it would change the node.
         if !is_due(state.next_expiry()) || matches!(state.machine(), AnyMachine::User(_)) {
@@ -71,7 +71,7 @@ impl FirstExecution {
 impl<P: SimProtocol> World<P> {
     /// Counts an entry that was applied for the first time.
     pub(super) fn count_entry(&mut self, entry: &Entry, execution: &FirstExecution) {
-        self.counted = entry.index;
+        self.highest_applied = entry.index;
         if execution.expires_value {
             self.coverage.values_expired += 1;
         }
@@ -82,12 +82,12 @@ impl<P: SimProtocol> World<P> {
                 MachineKind::Workflow => self.coverage.workflow_commands += 1,
                 MachineKind::Cluster => self.coverage.cluster_commands += 1,
             },
-            EntryKind::Configuration => self.count_members(entry),
+            EntryKind::Configuration => self.count_membership_change(entry),
             EntryKind::Tick => self.coverage.ticks += 1,
             EntryKind::NoOp | EntryKind::Elided => {}
         }
         if let Some(SessionResponse::Result(_)) = execution.response.as_deref().and_then(SessionResponse::decode) {
-            let was_executed = self.history.executed(entry.client, entry.number, entry.log_time);
+            let was_executed = self.history.record_execution(entry.client, entry.number, entry.log_time);
             if was_executed == Some(true) {
                 self.coverage.duplicates += 1;
             }
@@ -95,25 +95,25 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    fn count_members(&mut self, entry: &Entry) {
+    fn count_membership_change(&mut self, entry: &Entry) {
         let Some(members) = Membership::decode(&entry.payload) else { return };
-        let old = std::mem::replace(&mut self.members, members);
-        let new = &self.members;
+        let old_members = std::mem::replace(&mut self.members, members);
+        let new_members = &self.members;
 
-        let promoted = new.voters.iter().filter(|node| old.learners.contains(node));
+        let promoted = new_members.voters.iter().filter(|node| old_members.learners.contains(node));
         let is_spare = |node: &&NodeId| !P::voters(&self.config).contains(node);
         self.coverage.promoted += promoted.clone().count() as u64;
         if self.coverage.lost_disks > 0 {
             self.coverage.replaced += promoted.filter(is_spare).count() as u64;
         }
-        if new.is_joint() {
+        if new_members.is_joint() {
             self.coverage.joint += 1;
         }
 
         let leaders = self.nodes.iter().filter(|node| node.role == Role::Leader);
         if let Some(leader) = leaders.max_by_key(|node| node.term)
-            && old.voters.contains(&leader.id)
-            && !new.voters.contains(&leader.id)
+            && old_members.voters.contains(&leader.id)
+            && !new_members.voters.contains(&leader.id)
         {
             self.coverage.leaders_removed += 1;
         }

@@ -13,7 +13,7 @@ macro_rules! counters {
         pub struct Coverage {
             $($(#[$doc])* pub $field: u64,)*
             /// The number of uses of each Byzantine attack, indexed by [`Attack`].
-            pub lies: [u64; Attack::ALL.len()],
+            pub attacks_used: [u64; Attack::ALL.len()],
         }
 
         impl Coverage {
@@ -23,19 +23,19 @@ macro_rules! counters {
                 let mut names = [""; FIELD_NAMES.len() + Attack::ALL.len()];
                 let (field_names, attack_names) = names.split_at_mut(FIELD_NAMES.len());
                 field_names.copy_from_slice(FIELD_NAMES);
-                attack_names.copy_from_slice(&Attack::COUNTERS);
+                attack_names.copy_from_slice(&Attack::COUNTER_NAMES);
                 names
             };
 
             /// All counters with their names, in a fixed order.
             pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
-                Self::NAMES.iter().copied().zip([$(self.$field),*].into_iter().chain(self.lies))
+                Self::NAMES.iter().copied().zip([$(self.$field),*].into_iter().chain(self.attacks_used))
             }
 
             /// Adds the counters of another run.
             pub fn add(&mut self, other: &Self) {
                 $(self.$field += other.$field;)*
-                for (total, count) in self.lies.iter_mut().zip(other.lies) {
+                for (total, count) in self.attacks_used.iter_mut().zip(other.attacks_used) {
                     *total += count;
                 }
             }
@@ -73,7 +73,7 @@ counters! {
     /// Disk faults that made a disk hang.
     hung_disks = "disks hung",
     /// Times that a node gave up or declined leadership because its disk hung.
-    left_to_others = "leadership left for a hung disk",
+    leadership_declined = "leadership left for a hung disk",
     /// Completed disk syncs.
     syncs = "syncs",
     /// PreVote rounds started.
@@ -87,13 +87,13 @@ counters! {
     /// Evidence of misbehaviour that nodes found in other nodes' signed statements.
     evidence_found = "evidence found",
     /// Evidence of misbehaviour that nodes received from peers.
-    evidence_heard = "evidence heard",
+    evidence_received = "evidence heard",
     /// Received evidence that proves no misbehaviour.
     evidence_unfounded = "evidence unfounded",
     /// Convictions that honest nodes applied.
     convictions = "convictions applied",
     /// Times that a leader's commit index advanced past the end of its own durable log.
-    ahead_of_disk = "commits ahead of the leader's disk",
+    commits_ahead_of_disk = "commits ahead of the leader's disk",
     /// Entries sent in a batch of more than one.
     batched = "entries sent in batches",
     /// AppendEntries messages that hit the entry limit while more entries were pending.
@@ -101,7 +101,7 @@ counters! {
     /// AppendEntries messages that hit the byte limit while more entries were pending.
     full_by_bytes = "appends full by bytes",
     /// Times that a leader decreased a follower's `nextIndex` after a rejection.
-    back_ups = "next indexes moved back",
+    next_index_decrements = "next indexes moved back",
     /// Log truncations caused by a conflict with the leader's log.
     truncations = "logs truncated",
     /// Entries that nodes applied.
@@ -153,7 +153,7 @@ counters! {
     /// Snapshots triggered by the time since the last snapshot.
     snapshots_by_interval = "snapshots by interval",
     /// Snapshot chunks sent to followers.
-    snapshot_parts = "snapshot parts sent",
+    snapshot_chunks = "snapshot parts sent",
     /// Snapshots received from a peer and installed.
     snapshots_installed = "snapshots installed",
     /// Snapshot transfers resumed after message loss.
@@ -181,7 +181,7 @@ counters! {
     /// Entries that edge nodes applied.
     edge_entries = "entries at edges",
     /// Entries that edge nodes applied with the payload elided.
-    bodies_left_out = "bodies left out",
+    elided_entries = "bodies left out",
     /// AppendEntries messages relayed on behalf of a leader.
     relayed = "appends by feeders",
     /// Partial snapshots (projections) built for edge nodes.
@@ -191,7 +191,7 @@ counters! {
     /// Times that a follower's replication window was full.
     windows_full = "windows full",
     /// Requests acknowledged before a quorum had them.
-    answered_early = "answered early",
+    early_acks = "answered early",
     /// Early-acknowledged requests that were judged lost. A late duplicate may still commit afterwards.
     early_lost = "early answers lost",
     /// Batches that primaries proposed.
@@ -203,7 +203,7 @@ counters! {
     /// New views announced by a primary.
     new_views = "views begun",
     /// Sequence numbers re-proposed in a new view.
-    reordered_again = "batches ordered again in a new view",
+    reproposed = "batches ordered again in a new view",
     /// Checkpoints that became stable at a replica.
     stable_checkpoints = "checkpoints stable",
     /// Quorum certificates (QCs) formed by leaders.
@@ -211,7 +211,7 @@ counters! {
     /// Votes that were counted from a timeout message.
     late_votes = "votes counted out of timeouts",
     /// Views in which a replica timed out.
-    views_given_up = "views given up",
+    views_timed_out = "views given up",
     /// Timeout certificates formed from a quorum of timeouts for one view.
     timeout_certificates = "timeout certificates formed",
     /// Commits withheld because three certified blocks did not have consecutive views.
@@ -237,7 +237,7 @@ counters! {
     /// Times that a replica switched to PBFT.
     switches = "switches to PBFT",
     /// Switches that had to wait for a later state because PBFT's initial state was no longer available.
-    rescues = "switches by a later state",
+    delayed_switches = "switches by a later state",
     /// Times that a replica switched from PBFT back to the two-round protocol.
     returns = "returns to two rounds",
     /// Batches that a replica fetched with a proof after it missed the votes.
@@ -251,20 +251,20 @@ counters! {
     /// Messages, requests and replies with invalid signatures.
     forged = "forged signatures refused",
     /// Results that clients accepted after f+1 matching replies.
-    replies_believed = "results believed by equal replies",
+    results_accepted = "results believed by equal replies",
     /// Samples that the checks of progress under load judged.
     progress_checks = "progress checks",
     /// Times that a lagging replica caught up while those checks applied.
     converged = "replicas caught up under load",
     /// Nodes that became Byzantine.
-    liars = "liars",
+    byzantine_nodes = "liars",
     /// Attempts of requests in which a Byzantine client attacked.
-    client_lies = "lies of clients",
+    client_attacks = "lies of clients",
 }
 
 impl Coverage {
     /// Counts one use of a Byzantine attack.
     pub(crate) fn count_attack(&mut self, attack: Attack) {
-        self.lies[attack as usize] += 1;
+        self.attacks_used[attack as usize] += 1;
     }
 }

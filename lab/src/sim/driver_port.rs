@@ -40,7 +40,7 @@ pub(crate) trait DriverLayer<P: SimProtocol>: DynClone + Send + Sync {
     fn is_ready(&self, index: usize) -> bool;
 
     /// The client's operation that a gateway has proposed under `name`.
-    fn origin(&self, name: RequestName) -> Option<RequestName>;
+    fn client_request_of(&self, name: RequestName) -> Option<RequestName>;
 }
 
 dyn_clone::clone_trait_object!(<P> DriverLayer<P> where P: SimProtocol);

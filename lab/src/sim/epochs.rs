@@ -45,12 +45,12 @@ impl<P: SimProtocol> World<P> {
     /// Signs the operator's membership change for `epoch` and submits it to node `index`.
     pub(crate) fn change_voters(&mut self, index: usize, cause: RecordId, epoch: u64, change: MembershipChange) {
         let Some(signing) = &self.signing else { return };
-        self.changes += 1;
-        let bundle = signing.sign_change(&ChangeRequest { epoch, change }, RequestNumber(self.changes));
+        self.change_requests += 1;
+        let bundle = signing.sign_change(&ChangeRequest { epoch, change }, RequestNumber(self.change_requests));
         for proposal in bundle.proposals() {
             self.watch_request(proposal);
         }
-        self.step_second(index, cause, Input::Requests(vec![bundle.clone()]));
+        self.step_second_copy(index, cause, Input::Requests(vec![bundle.clone()]));
         self.step_node(index, cause, Input::Requests(vec![bundle]));
     }
 }

@@ -23,14 +23,14 @@ use super::network::Packet;
 use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::recorder::RecordingLevel;
-use super::world::{World, number};
+use super::world::{World, event_index};
 use crate::check::property::BROKEN_INVARIANT;
 use crate::view::Liveness;
 
 /// The number of events between two checks of the buffers. It is prime, so that a periodic run samples every node.
 pub(super) const BUFFER_CHECK_INTERVAL: u64 = 251;
 
-const APPLIED_FROM_DISK: StopReason = StopReason::Invariant("only locally durable entries are applied, in order");
+const NON_DURABLE_APPLY: StopReason = StopReason::Invariant("only locally durable entries are applied, in order");
 
 /// Tags that distinguish the kinds of item hashed into the run's digest.
 pub(crate) mod tag {
@@ -41,7 +41,7 @@ pub(crate) mod tag {
     pub(crate) const SEND: u8 = 5;
     pub(crate) const WRITE: u8 = 6;
     pub(crate) const RESPONSE: u8 = 7;
-    pub(crate) const BROKEN: u8 = 8;
+    pub(crate) const HALTED: u8 = 8;
     pub(crate) const REQUESTED: u8 = 9;
     pub(crate) const COMMAND: u8 = 10;
     pub(crate) const LOST: u8 = 11;
@@ -56,12 +56,12 @@ impl<P: SimProtocol> World<P> {
     /// Handles the expiry of the node's timer.
     pub(crate) fn on_deadline(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        node.armed = None;
-        let cause = node.armed_by;
-        (tag::DEADLINE, number(index)).hash(&mut self.chain);
+        node.timer_event = None;
+        let cause = node.timer_cause;
+        (tag::DEADLINE, event_index(index)).hash(&mut self.run_digest);
         let timeout_record = self.recorder.emit(self.stamp(index, Some(cause)), || Body::DeadlineReached);
         self.step_node(index, timeout_record, Input::DeadlineReached);
-        self.wake_second(index, timeout_record);
+        self.wake_second_copy(index, timeout_record);
     }
 
     /// Handles the completion of a disk sync.
@@ -72,12 +72,13 @@ impl<P: SimProtocol> World<P> {
         let completed = match completed {
             Ok(completed) => completed,
             Err(gap) => {
-                let last = self.recorder.last();
+                let last = self.recorder.last_id();
                 return self.halt(index, last, StopReason::Storage(gap.to_string()));
             }
         };
+
         let write_id = completed.write_id;
-        (tag::WRITTEN, number(index), write_id).hash(&mut self.chain);
+        (tag::WRITTEN, event_index(index), write_id).hash(&mut self.run_digest);
         let written_record =
             self.recorder.emit_routine(self.stamp(index, Some(completed.began)), || Body::Written { write_id });
         self.watch_durable(index, completed.from);
@@ -94,7 +95,7 @@ impl<P: SimProtocol> World<P> {
             && node.disk.durable.is_none_or(|durable| durable < after)
         {
             let detail = format!("a message to {to} was sent before write {} was durable", after.sequence);
-            self.violate(Some(index), Some(cause), "a promise waits for its write", detail);
+            self.report_violation(Some(index), Some(cause), "a promise waits for its write", detail);
         }
         self.depart(id, from, Endpoint::Node(to), Packet::Peer(message), cause);
     }
@@ -143,15 +144,16 @@ impl<P: SimProtocol> World<P> {
         input: Input<P::Message>,
         effects: &mut EffectsOf<P>,
     ) {
-        let counted = self.counted;
+        let highest_applied = self.highest_applied;
         let Some(executor) = self.executor_mut(index) else { return };
-        executor.hook.counted = counted;
+        executor.hook.highest_applied = highest_applied;
         executor.begin_step(now, input, effects);
         // Before its first effect, a step can only have released held messages or halted the node.
         let mut is_running = true;
         if !executor.outbox.messages.is_empty() || executor.stop_reason().is_some() {
             is_running = self.take_outputs(index, cause);
         }
+
         self.watch_role(index);
         let is_byzantine = self.is_byzantine(index);
         for effect in effects.drain() {
@@ -171,7 +173,7 @@ impl<P: SimProtocol> World<P> {
                         self.send(index, cause, to, message, after);
                     }
                 }
-                Effect::Evaluated(evaluation) => self.recorder.attach(cause, self.now, evaluation),
+                Effect::Evaluated(evaluation) => self.recorder.attach_evaluation(cause, self.now, evaluation),
                 _ => {
                     self.watch_effect(index, cause, &effect);
                     let Some(executor) = self.executor_mut(index) else { return };
@@ -192,15 +194,15 @@ impl<P: SimProtocol> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         match effect {
             Effect::Apply { from, through } => {
-                let durable = node.disk.image.entries(*from, *through);
-                if !durable.is_empty() {
-                    node.unapplied.extend(durable.iter().cloned());
+                let durable_entries = node.disk.image.entries(*from, *through);
+                if !durable_entries.is_empty() {
+                    node.unapplied.extend(durable_entries.iter().cloned());
                 } else if let Some(executor) = &node.executor
                     && executor.protocol().applies_unsynced()
                 {
                     node.unapplied.extend(executor.log().entries(*from, *through).shared());
                 } else {
-                    self.halt(index, cause, APPLIED_FROM_DISK);
+                    self.halt(index, cause, NON_DURABLE_APPLY);
                 }
             }
             Effect::Restore { index: through } => {
@@ -210,7 +212,7 @@ impl<P: SimProtocol> World<P> {
                 self.coverage.snapshots_installed += 1;
             }
             Effect::Read { index: read_index, consistency, .. } => {
-                (tag::READ, number(index), read_index, consistency).hash(&mut self.chain);
+                (tag::READ, event_index(index), read_index, consistency).hash(&mut self.run_digest);
                 match consistency {
                     ReadConsistency::Index => {
                         self.coverage.index_reads += 1;
@@ -276,14 +278,15 @@ impl<P: SimProtocol> World<P> {
             return self.notify_drivers(DriverInput::Response { node: index, name: (client, request), outcome });
         }
         let outcome = self.client_outcome(index, outcome);
-        (tag::RESPONSE, number(index), client, request).hash(&mut self.chain);
-        outcome.hash(&mut self.chain);
+        (tag::RESPONSE, event_index(index), client, request).hash(&mut self.run_digest);
+        outcome.hash(&mut self.run_digest);
         if outcome == Outcome::Overloaded {
             self.coverage.overloaded += 1;
         }
         if let Outcome::Accepted { index: entry_index, term } = outcome {
             self.watch_early_ack(index, cause, entry_index, term);
         }
+
         let client = crate::session_ids::owner(client);
         let id = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::ResponseSent {
             client,
@@ -301,15 +304,15 @@ impl<P: SimProtocol> World<P> {
             self.nodes.get(index).and_then(|node| node.disk.image.entries(entry_index, entry_index).first());
         if stored_entry.map(|entry| entry.term) != Some(term) {
             let detail = format!("entry {entry_index} of term {} was acknowledged early before it was durable", term.0);
-            self.violate(Some(index), Some(cause), "a promise waits for its write", detail);
+            self.report_violation(Some(index), Some(cause), "a promise waits for its write", detail);
         }
     }
 
     /// Records a message, and transmits it unless the executor holds it.
     #[inline]
     fn send(&mut self, index: usize, cause: RecordId, to: NodeId, message: P::Message, after: Option<WriteId>) {
-        (tag::SEND, number(index), to, after).hash(&mut self.chain);
-        message.hash(&mut self.chain);
+        (tag::SEND, event_index(index), to, after).hash(&mut self.run_digest);
+        message.hash(&mut self.run_digest);
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
             protocol.count_sent(&message, &self.config, &mut self.coverage);
         }
@@ -327,8 +330,8 @@ impl<P: SimProtocol> World<P> {
     }
 
     fn start_write(&mut self, index: usize, cause: RecordId, write: Write<P::Hard>) {
-        (tag::WRITE, number(index)).hash(&mut self.chain);
-        write.hash(&mut self.chain);
+        (tag::WRITE, event_index(index)).hash(&mut self.run_digest);
+        write.hash(&mut self.run_digest);
         let began = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::WriteBegan(write.recorded()));
         self.watch_log(index, &write);
         let Some(node) = self.nodes.get_mut(index) else { return };
@@ -337,22 +340,22 @@ impl<P: SimProtocol> World<P> {
 
     fn on_observation(&mut self, index: usize, cause: RecordId, observation: Observation) {
         match observation {
-            Observation::Entry { index: applied, term, first } => {
-                self.on_entry_applied(index, cause, (applied, term), first);
+            Observation::Entry { index: applied, term, first_execution } => {
+                self.on_entry_applied(index, cause, (applied, term), first_execution);
             }
             Observation::Applied { through, results } => {
-                (tag::APPLIED, number(index), through, results).hash(&mut self.chain);
+                (tag::APPLIED, event_index(index), through, results).hash(&mut self.run_digest);
                 self.record_applied(index, cause, through);
             }
             Observation::Restored(through) => {
                 let Some(state) = self.nodes.get(index).map(|node| node.machine().digest()) else { return };
-                (tag::RESTORED, number(index), through, state).hash(&mut self.chain);
+                (tag::RESTORED, event_index(index), through, state).hash(&mut self.run_digest);
                 self.watch_state(index, through, state);
                 self.record_applied(index, cause, through);
             }
             Observation::Dropped(message) => {
                 let number = self.links.next_number();
-                self.lose(message, number, DropReason::Loss, cause);
+                self.record_drop(message, number, DropReason::Loss, cause);
             }
             Observation::Halted(reason) => self.on_halted(index, cause, &reason),
         }
@@ -367,11 +370,11 @@ impl<P: SimProtocol> World<P> {
     ) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(entry) = node.unapplied.pop_front_if(|entry| (entry.index, entry.term) == position) else {
-            return self.halt(index, cause, APPLIED_FROM_DISK);
+            return self.halt(index, cause, NON_DURABLE_APPLY);
         };
         self.coverage.applied += 1;
         if entry.kind == EntryKind::Elided {
-            self.coverage.bodies_left_out += 1;
+            self.coverage.elided_entries += 1;
         }
         if node.role == Role::Observer {
             self.coverage.observer_entries += 1;
@@ -406,17 +409,17 @@ impl<P: SimProtocol> World<P> {
     fn on_halted(&mut self, index: usize, cause: RecordId, reason: &StopReason) {
         let Some(node) = self.nodes.get_mut(index).filter(|node| node.adversary.is_none()) else { return };
         node.liveness = Liveness::Halted;
-        node.armed = None;
+        node.timer_event = None;
         let detail = if let StopReason::Invariant(invariant) = reason { (*invariant).into() } else { reason.fault() };
-        (tag::BROKEN, number(index), &detail).hash(&mut self.chain);
-        let halted = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Halted { fault: reason.fault() });
-        self.violate(Some(index), Some(halted), BROKEN_INVARIANT, detail);
+        (tag::HALTED, event_index(index), &detail).hash(&mut self.run_digest);
+        let halt_record = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Halted { fault: reason.fault() });
+        self.report_violation(Some(index), Some(halt_record), BROKEN_INVARIANT, detail);
     }
 
     /// Records that the node begins or ceases to drop its input.
     fn record_backlog(&mut self, index: usize, cause: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let is_backlogged = node.running().is_some_and(SimExecutor::is_backlogged);
+        let is_backlogged = node.running_executor().is_some_and(SimExecutor::is_backlogged);
         if is_backlogged == node.is_backlogged {
             return;
         }
@@ -431,18 +434,19 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn after_step(&mut self, index: usize, cause: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         if node.liveness == Liveness::Up {
-            if node.running().is_some_and(|executor| executor.may_defer_writes(node.disk.pending.len())) {
+            if node.running_executor().is_some_and(|executor| executor.may_defer_writes(node.disk.pending.len())) {
                 node.disk.defer_sync(self.now);
-            } else if let Some(at) = node.disk.begin_sync(self.now, &mut self.disks) {
-                let event = Event::Synced { node: number(index), incarnation: node.incarnation };
+            } else if let Some(at) = node.disk.begin_sync(self.now, &mut self.disk_rng) {
+                let event = Event::Synced { node: event_index(index), incarnation: node.incarnation };
                 self.queue.push(at, event);
             }
             node.follow_log_time(self.now);
-            node.armed_by = cause;
-            self.arm(index);
+            node.timer_cause = cause;
+            self.arm_timer(index);
             self.start_tasks(index, cause);
             self.record_backlog(index, cause);
         }
+
         if self.events.is_multiple_of(BUFFER_CHECK_INTERVAL) {
             self.watch_buffers(index, cause);
         }
@@ -467,18 +471,18 @@ impl<P: SimProtocol> World<P> {
         let executor = node.executor.as_deref_mut()?;
         if self.recorder.level() == RecordingLevel::Outline {
             let (role, term) = executor.protocol().role_and_term();
-            return node.recorded.update_role(role, term);
+            return node.recorded_status.update_role(role, term);
         }
-        node.recorded.update(executor.take_status(), executor.protocol())
+        node.recorded_status.update(executor.take_status(), executor.protocol())
     }
 
     /// Sets the recording level. If statuses were incomplete so far, each node's next one is complete.
     pub(crate) fn set_recording_level(&mut self, level: RecordingLevel) {
         if self.recorder.level() < RecordingLevel::Records {
             for node in &mut self.nodes {
-                node.recorded = StatusTracker::default();
+                node.recorded_status = StatusTracker::default();
             }
         }
-        self.recorder.set(level);
+        self.recorder.set_level(level);
     }
 }

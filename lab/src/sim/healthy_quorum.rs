@@ -52,7 +52,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Whether a leader that has a quorum of its own lacks a timely link to `node`. No protocol replaces such a leader,
     /// and none forwards its messages.
-    pub(super) fn is_left_out(&self, node: &SimNode<P>) -> bool {
+    pub(super) fn is_cut_off_from_leader(&self, node: &SimNode<P>) -> bool {
         let Some(leader) = self.stable_leader() else { return false };
         self.link_latency(leader, node).is_none_or(|latency| !self.is_timely(latency, node))
     }
@@ -75,9 +75,9 @@ impl<P: SimProtocol> World<P> {
     fn keeps_slow_leader(&self) -> bool {
         let Some(leader) = self.stable_leader() else { return false };
         let protocol = self.setup.protocol;
-        let is_kept =
+        let avoids_timeout =
             self.all_settings().any(|settings| leader.disk.latency.0 <= settings.of(protocol).longest_timeout());
-        !protocol.signs() && is_kept && !self.is_timely(self.links.conditions.latency.1, leader)
+        !protocol.signs() && avoids_timeout && !self.is_timely(self.links.conditions.latency.1, leader)
     }
 
     /// Finds a quorum of `nodes` that are all linked to each other. Under Raft, it suffices that they are linked to one
@@ -119,12 +119,12 @@ impl<P: SimProtocol> World<P> {
         voter_sets.iter().all(|voters| voters.is_empty() || self.can_commit(voters, nodes))
     }
 
-    fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+    fn can_send_to(&self, from: NodeId, to: NodeId) -> bool {
         !self.links.is_cut(Endpoint::Node(from), Endpoint::Node(to))
     }
 
     fn are_linked(&self, a: NodeId, b: NodeId) -> bool {
-        self.reaches(a, b) && self.reaches(b, a)
+        self.can_send_to(a, b) && self.can_send_to(b, a)
     }
 
     /// The longest delay between two nodes, or `None` if either direction is cut.
@@ -141,9 +141,9 @@ impl<P: SimProtocol> World<P> {
     fn is_timely(&self, latency: TimeDelta, node: &SimNode<P>) -> bool {
         let protocol = self.setup.protocol;
         let (_, apply_latency) = self.setup.machine.apply_latency.unwrap_or_default();
-        let hop = latency.0.saturating_add(node.disk.latency.1.max(apply_latency).0);
+        let hop_us = latency.0.saturating_add(node.disk.latency.1.max(apply_latency).0);
         let hops = if protocol.signs() { VIEW_HOPS } else { ELECTION_HOPS };
-        hop.saturating_mul(hops) <= self.setup.settings.of(protocol).longest_timeout().0
+        hop_us.saturating_mul(hops) <= self.setup.settings.of(protocol).longest_timeout().0
     }
 
     /// Whether a client is cut off from a node that could lead `healthy`.
@@ -159,7 +159,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     fn all_settings(&self) -> impl Iterator<Item = &Settings> {
-        self.setup.own.iter().flat_map(NodeSetup::all_settings).chain([&self.setup.settings])
+        self.setup.node_overrides.iter().flat_map(NodeSetup::all_settings).chain([&self.setup.settings])
     }
 
     fn resists_disruption(&self) -> bool {
@@ -170,7 +170,7 @@ impl<P: SimProtocol> World<P> {
     fn can_disrupt(&self, node: &SimNode<P>, healthy: &[&SimNode<P>]) -> bool {
         let can_campaign = |node: &SimNode<P>| {
             let is_working_voter = node.is_healthy() && self.members.is_voter(node.id);
-            is_working_voter && healthy.iter().any(|other| self.reaches(node.id, other.id))
+            is_working_voter && healthy.iter().any(|other| self.can_send_to(node.id, other.id))
         };
         can_campaign(node) && self.nodes.iter().any(|other| can_campaign(other) && !self.are_linked(node.id, other.id))
     }
@@ -182,28 +182,30 @@ fn find_clique<T: Copy>(
     are_linked: &dyn Fn(T, T) -> bool,
     is_enough: &dyn Fn(&[T]) -> bool,
 ) -> Option<Vec<T>> {
-    let linked = |a: usize, b: usize| a == b || are_linked(nodes[a], nodes[b]);
-    let select = |set: &[usize]| -> Vec<T> { set.iter().map(|index| nodes[*index]).collect() };
+    let are_positions_linked = |a: usize, b: usize| a == b || are_linked(nodes[a], nodes[b]);
+    let nodes_at = |set: &[usize]| -> Vec<T> { set.iter().map(|index| nodes[*index]).collect() };
     let mut candidates: Vec<Vec<usize>> = vec![(0..nodes.len()).collect()];
     for _ in 0..MAX_SEARCH_STEPS {
         let mut set = candidates.pop()?;
-        if !is_enough(&select(&set)) {
+        if !is_enough(&nodes_at(&set)) {
             continue;
         }
-        let missing_links = |node: usize| set.iter().filter(|other| !linked(node, **other)).count();
-        let worst = set.iter().copied().max_by_key(|node| missing_links(*node))?;
-        if missing_links(worst) > 0 {
+
+        let missing_links = |node: usize| set.iter().filter(|other| !are_positions_linked(node, **other)).count();
+        let least_linked = set.iter().copied().max_by_key(|node| missing_links(*node))?;
+        if missing_links(least_linked) > 0 {
             // A clique lacks either this node, or all nodes that have no link to it.
-            candidates.push(set.iter().copied().filter(|node| linked(worst, *node)).collect());
-            candidates.push(set.iter().copied().filter(|node| *node != worst).collect());
+            candidates.push(set.iter().copied().filter(|node| are_positions_linked(least_linked, *node)).collect());
+            candidates.push(set.iter().copied().filter(|node| *node != least_linked).collect());
             continue;
         }
+
         for node in 0..nodes.len() {
-            if set.iter().all(|other| *other != node && linked(node, *other)) {
+            if set.iter().all(|other| *other != node && are_positions_linked(node, *other)) {
                 set.push(node);
             }
         }
-        return Some(select(&set));
+        return Some(nodes_at(&set));
     }
     None
 }
@@ -217,13 +219,16 @@ mod tests {
     fn clique_is_found_whenever_one_exists() {
         let nodes = [0_u32, 1, 2, 3, 4];
         for graph in 0..1_u32 << 10 {
-            let are_linked = |a: u32, b: u32| graph >> (a.max(b) * (a.max(b) - 1) / 2 + a.min(b)) & 1 == 1;
+            // Each of the ten pairs of nodes has one bit in `graph`.
+            let pair_bit = |low: u32, high: u32| high * (high - 1) / 2 + low;
+            let are_linked = |a: u32, b: u32| graph >> pair_bit(a.min(b), a.max(b)) & 1 == 1;
             let is_clique = |set: &[u32]| set.iter().all(|a| set.iter().all(|b| a == b || are_linked(*a, *b)));
             let subset = |bits: u32| -> Vec<u32> { nodes.into_iter().filter(|node| bits >> node & 1 == 1).collect() };
+
             let exists = (0..32).map(subset).any(|set| set.len() >= 3 && is_clique(&set));
-            let found = find_clique(&nodes, &are_linked, &|set| set.len() >= 3);
-            assert_eq!(found.is_some(), exists, "graph {graph:b}");
-            assert!(found.is_none_or(|set| set.len() >= 3 && is_clique(&set)), "graph {graph:b}");
+            let clique = find_clique(&nodes, &are_linked, &|set| set.len() >= 3);
+            assert_eq!(clique.is_some(), exists, "graph {graph:b}");
+            assert!(clique.is_none_or(|set| set.len() >= 3 && is_clique(&set)), "graph {graph:b}");
         }
     }
 }

@@ -20,11 +20,11 @@ pub(crate) type SimExecutor<P> = DurableExecutor<P, SimMachine, SimHook>;
 /// Something that the executor did and that its outbox does not show.
 #[derive(Clone, Debug)]
 pub(super) enum Observation {
-    /// The state machine applied an entry. `first` is set if no node had applied it before.
+    /// The state machine applied an entry. `first_execution` is set if no node had applied it before.
     Entry {
         index: LogIndex,
         term: Term,
-        first: Option<FirstExecution>,
+        first_execution: Option<FirstExecution>,
     },
     /// The state machine finished a batch of entries, whose results have this digest.
     Applied {
@@ -43,7 +43,7 @@ pub(super) enum Observation {
 pub(crate) struct SimHook {
     pub(super) observations: VecDeque<Observation>,
     /// The highest index that any node has applied.
-    pub(super) counted: LogIndex,
+    pub(super) highest_applied: LogIndex,
     /// The results of the current batch.
     results: DigestChain,
 }
@@ -66,17 +66,18 @@ impl<P: Protocol> Hook<P, SimMachine> for SimHook {
 impl ApplyHook<SimMachine> for SimHook {
     fn apply(&mut self, machine: &mut SimMachine, entry: EntryRef<'_>) -> Option<ApplyResult> {
         // An edge does not count, because its state is partial.
-        let is_first = entry.index > self.counted && machine.0.subscription().is_none();
-        let mut first = if is_first { Some(FirstExecution::before(&machine.0, entry.log_time)) } else { None };
+        let is_first = entry.index > self.highest_applied && machine.0.subscription().is_none();
+        let mut first_execution =
+            if is_first { Some(FirstExecution::before_applying(&machine.0, entry.log_time)) } else { None };
         let applied = machine.apply(entry);
         if let Some(ApplyResult { result, .. }) = &applied {
             result.hash(&mut self.results);
-            if let Some(first) = &mut first {
-                first.response = Some(result.clone());
+            if let Some(first_execution) = &mut first_execution {
+                first_execution.response = Some(result.clone());
             }
         }
         if machine.failure().is_none() {
-            self.observations.push_back(Observation::Entry { index: entry.index, term: entry.term, first });
+            self.observations.push_back(Observation::Entry { index: entry.index, term: entry.term, first_execution });
         }
         applied
     }

@@ -47,10 +47,10 @@ pub(crate) fn check(nodes: &[NodeSetup], voters: &[NodeId], committed: LogIndex)
     for (index, node) in nodes.iter().enumerate() {
         check_node(node).map_err(|reason| InvalidStart { node: Some(node.node), reason })?;
         for other in nodes.iter().take(index) {
-            check_pair(other, node).map_err(|reason| InvalidStart { node: Some(node.node), reason })?;
+            check_log_matching(other, node).map_err(|reason| InvalidStart { node: Some(node.node), reason })?;
         }
     }
-    check_elections(nodes, voters)?;
+    check_election_safety(nodes, voters)?;
     check_committed(nodes, voters, committed).map_err(|reason| InvalidStart { node: None, reason })?;
     check_leaders_up_to_date(nodes, voters)
 }
@@ -103,7 +103,7 @@ fn term_starts(log: &[Term]) -> Vec<TermStart> {
 }
 
 /// Checks that two logs agree on where each term starts and on the term before it (Log Matching).
-fn check_pair(first: &NodeSetup, second: &NodeSetup) -> Result<(), String> {
+fn check_log_matching(first: &NodeSetup, second: &NodeSetup) -> Result<(), String> {
     let second_starts = term_starts(&second.log);
     for start in term_starts(&first.log) {
         let Some(other_start) = second_starts.iter().find(|other| other.term == start.term) else { continue };
@@ -125,7 +125,7 @@ fn check_pair(first: &NodeSetup, second: &NodeSetup) -> Result<(), String> {
 }
 
 /// Checks that no second leader can be elected in a term that already has entries (Election Safety).
-fn check_elections(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
+fn check_election_safety(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
     let highest_term = highest_term(nodes);
     let setup_of = |voter: NodeId| nodes.iter().find(|node| node.node == voter);
     let term_of = |voter: NodeId| setup_of(voter).and_then(|node| node.term).unwrap_or(highest_term);
@@ -176,7 +176,7 @@ fn check_leaders_up_to_date(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<()
 }
 
 /// Returns the first node whose entry at `index` is stored on a quorum.
-fn holder<'a>(nodes: &'a [NodeSetup], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup> {
+fn find_quorum_entry_holder<'a>(nodes: &'a [NodeSetup], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup> {
     let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
     let has_same_entry = |node: &NodeSetup, voter: NodeId| {
         let other = nodes.iter().find(|other| other.node == voter);
@@ -196,7 +196,7 @@ fn check_committed(nodes: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> R
     if index == LogIndex::ZERO {
         return Ok(());
     }
-    let Some(term) = holder(nodes, voters, index).and_then(|node| term_at(node, index)) else {
+    let Some(term) = find_quorum_entry_holder(nodes, voters, index).and_then(|node| term_at(node, index)) else {
         return Err(format!("index {index} cannot be committed: no quorum of voters has the same entry there"));
     };
     for node in nodes {
@@ -213,7 +213,8 @@ fn check_committed(nodes: &[NodeSetup], voters: &[NodeId], index: LogIndex) -> R
     Ok(())
 }
 
-/// Creates a no-op entry with the given index and term. Its request number tells it from a leader's no-op, which has 0.
+/// Creates a no-op entry with the given index and term. Its request number distinguishes it from a leader's no-op,
+/// which has 0.
 fn no_op_entry(index: u64, term: Term) -> Arc<Entry> {
     Arc::new(Entry {
         index: LogIndex(index),
@@ -231,23 +232,25 @@ fn no_op_entry(index: u64, term: Term) -> Arc<Entry> {
 impl<P: SimProtocol> World<P> {
     /// Writes the initial state to a node's disk. Returns the emitted record, or `cause` if there is no such state.
     pub(super) fn write_initial_state(&mut self, index: usize, cause: RecordId) -> RecordId {
-        if !has_initial_state(&self.setup.own) {
+        if !has_initial_state(&self.setup.node_overrides) {
             return cause;
         }
-        let highest_term = highest_term(&self.setup.own);
+        let highest_term = highest_term(&self.setup.node_overrides);
         let Some(node) = self.nodes.get_mut(index) else { return cause };
-        let overrides = self.setup.own.iter().find(|overrides| overrides.node == node.id);
+        let overrides = self.setup.node_overrides.iter().find(|overrides| overrides.node == node.id);
         let term = overrides.and_then(|overrides| overrides.term).unwrap_or(highest_term);
         let Some(hard) = P::initial_hard_state(term, overrides.and_then(|overrides| overrides.voted_for)) else {
             return cause;
         };
+
         let terms = overrides.map_or(&[][..], |overrides| &overrides.log);
         let log: Vec<_> = (1..).zip(terms).map(|(index, term)| no_op_entry(index, *term)).collect();
         let image = Arc::make_mut(&mut node.disk.image);
         image.log = log.clone();
         image.hard = hard.clone();
         node.disk.has_hard = true;
-        (tag::INITIAL, &log, &hard).hash(&mut self.chain);
+        (tag::INITIAL, &log, &hard).hash(&mut self.run_digest);
+
         let incarnation = node.incarnation;
         let hard = hard.into();
         let stamp = self.stamp(index, Some(cause));
@@ -267,17 +270,19 @@ impl<P: SimProtocol> World<P> {
 
     /// Passes the initial state to the checkers, which assume that it is valid.
     pub(super) fn watch_initial_state(&mut self, cause: RecordId) {
-        if !self.checking || !has_initial_state(&self.setup.own) {
+        if !self.is_checking || !has_initial_state(&self.setup.node_overrides) {
             return;
         }
         for index in 0..self.nodes.len() {
-            self.watch_store(index);
+            self.watch_initial_disk(index);
         }
         let committed = self.setup.committed;
-        let holder =
-            holder(&self.setup.own, P::voters(&self.config), committed).and_then(|own| self.position(own.node));
-        if let Some(node) = holder.and_then(|holder| self.nodes.get(holder)) {
-            self.checks.initial_entries(node.disk.image.entries(LogIndex(1), committed));
+        if let Some(overrides) =
+            find_quorum_entry_holder(&self.setup.node_overrides, P::voters(&self.config), committed)
+            && let Some(index) = self.node_index(overrides.node)
+            && let Some(node) = self.nodes.get(index)
+        {
+            self.checks.set_initial_entries(node.disk.image.entries(LogIndex(1), committed));
         }
         self.watch_findings(cause);
     }

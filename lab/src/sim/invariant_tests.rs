@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{Term, Time};
 
-use super::Inner;
+use super::WorldVariant;
 use crate::scenario::{Run, Scenario};
 
 #[test]
@@ -13,7 +13,7 @@ fn forgotten_term_breaks_an_invariant() {
                 step = [{ at = '1s', crash = 'all' }, { at = '2s', restart = 'n1' }]";
     let mut run = Run::new(&Scenario::from_toml(text).unwrap()).unwrap();
     run.run_until(Time(1_500_000));
-    let Inner::Raft(world) = &mut run.simulation_mut().0 else { panic!("a Raft run") };
+    let WorldVariant::Raft(world) = &mut run.simulation_mut().0 else { panic!("a Raft run") };
     Arc::make_mut(&mut world.nodes[0].disk.image).hard.current_term = Term(0);
     run.run_to_end();
     let details: Vec<_> = run.simulation().violations().iter().map(|violation| &violation.detail).collect();

@@ -35,7 +35,7 @@ impl<P: SimProtocol> World<P> {
 
     /// The kind of the run's state machine; `None` for an application's.
     pub(super) fn machine_kind(&self) -> Option<MachineKind> {
-        self.factory.is_none().then_some(self.setup.machine.kind)
+        if self.factory.is_some() { None } else { Some(self.setup.machine.kind) }
     }
 }
 

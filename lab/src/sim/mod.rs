@@ -91,12 +91,12 @@ use crate::view::{Liveness, OperationView, View, Violation};
 
 /// A simulation run. Cloning forks the run; unchanged state is shared between the forks.
 #[derive(Clone)]
-pub struct Simulation(Inner);
+pub struct Simulation(WorldVariant);
 
 /// `Any` runs every protocol through enum dispatch. Raft's steps are so cheap that the dispatch overhead is measurable,
 /// so Raft also has a monomorphized variant.
 #[derive(Clone)]
-enum Inner {
+enum WorldVariant {
     #[cfg(not(feature = "one-world"))]
     Raft(Box<World<crate::protocols::raft::adapter::ProtocolNode>>),
     Any(Box<World<AnyProtocol>>),
@@ -138,20 +138,20 @@ fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Signing>), SetupError> 
     Ok((setup.settings.of(setup.protocol).configure(setup), signing))
 }
 
-/// Evaluates an expression on the `World` of either `Inner` variant.
+/// Evaluates an expression on the `World` of either `WorldVariant` variant.
 macro_rules! world {
-    ($self:ident, $world:ident => $do:expr) => {
+    ($self:ident, $world:ident => $body:expr) => {
         match &$self.0 {
             #[cfg(not(feature = "one-world"))]
-            Inner::Raft($world) => $do,
-            Inner::Any($world) => $do,
+            WorldVariant::Raft($world) => $body,
+            WorldVariant::Any($world) => $body,
         }
     };
-    (mut $self:ident, $world:ident => $do:expr) => {
+    (mut $self:ident, $world:ident => $body:expr) => {
         match &mut $self.0 {
             #[cfg(not(feature = "one-world"))]
-            Inner::Raft($world) => $do,
-            Inner::Any($world) => $do,
+            WorldVariant::Raft($world) => $body,
+            WorldVariant::Any($world) => $body,
         }
     };
 }
@@ -173,23 +173,23 @@ impl Simulation {
         if !setup.has_drivers()
             && let AnyConfig::Raft(config) = config
         {
-            return Ok(Self(Inner::Raft(Box::new(World::new(config, setup, signing, factory)))));
+            return Ok(Self(WorldVariant::Raft(Box::new(World::new(config, setup, signing, factory)))));
         }
-        Self::with_dispatch(World::new(config, setup, signing, factory))
+        Self::from_dispatched_world(World::new(config, setup, signing, factory))
     }
 
-    fn with_dispatch(mut world: World<AnyProtocol>) -> Result<Self, SetupError> {
+    fn from_dispatched_world(mut world: World<AnyProtocol>) -> Result<Self, SetupError> {
         if world.setup.has_drivers() {
             driver::attach(&mut world)?;
         }
-        Ok(Self(Inner::Any(Box::new(world))))
+        Ok(Self(WorldVariant::Any(Box::new(world))))
     }
 
-    /// Like `new`, but always uses the `Inner::Any` variant, even for Raft.
+    /// Like `new`, but always uses the `WorldVariant::Any` variant, even for Raft.
     #[cfg(all(test, not(feature = "one-world")))]
-    pub(crate) fn in_one_world(setup: Setup) -> Result<Self, SetupError> {
+    pub(crate) fn with_enum_dispatch(setup: Setup) -> Result<Self, SetupError> {
         let (config, signing) = configure(&setup)?;
-        Self::with_dispatch(World::new(config, setup, signing, None))
+        Self::from_dispatched_world(World::new(config, setup, signing, None))
     }
 
     /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
@@ -201,8 +201,8 @@ impl Simulation {
     }
 
     /// Enables or disables recording. This affects neither the run nor its digest. Disabling drops pending records.
-    pub fn set_recording(&mut self, on: bool) {
-        self.set_recording_level(if on { RecordingLevel::Evaluations } else { RecordingLevel::Off });
+    pub fn set_recording(&mut self, is_enabled: bool) {
+        self.set_recording_level(if is_enabled { RecordingLevel::Evaluations } else { RecordingLevel::Off });
     }
 
     /// Sets how much is recorded from now on.
@@ -212,8 +212,8 @@ impl Simulation {
 
     /// Enables (the default) or disables the checkers. Call this before the first step, because the checkers must see
     /// every event.
-    pub fn set_checking(&mut self, on: bool) {
-        world!(mut self, world => world.checking = on);
+    pub fn set_checking(&mut self, is_enabled: bool) {
+        world!(mut self, world => world.is_checking = is_enabled);
     }
 
     /// Returns the current global virtual time.
@@ -250,7 +250,7 @@ impl Simulation {
     }
 
     /// Advances the time to `at`. No event may be due before it, and events at `at` may still be pending.
-    pub(crate) fn reach(&mut self, at: Time) {
+    pub(crate) fn advance_clock_to(&mut self, at: Time) {
         world!(mut self, world => world.now = world.now.max(at));
     }
 
@@ -298,7 +298,7 @@ impl Simulation {
     /// Whether `folded` equals the current [`view`](Self::view), apart from the time and the last record id. Time
     /// advances between records, and records that are not emitted still consume sequence numbers.
     #[must_use]
-    pub fn matches(&self, folded: &View) -> bool {
+    pub fn matches_view(&self, folded: &View) -> bool {
         View { at: folded.at, last: folded.last, ..self.view() } == *folded
     }
 
@@ -318,8 +318,8 @@ impl Simulation {
     /// Records a violation that a checker outside the simulator has found. No single record is its cause.
     pub(crate) fn report(&mut self, node: Option<NodeId>, property: &str, detail: String) {
         world!(mut self, world => {
-            let index = node.and_then(|node| world.position(node));
-            world.violate(index, None, property, detail);
+            let index = node.and_then(|node| world.node_index(node));
+            world.report_violation(index, None, property, detail);
         });
     }
 
@@ -337,7 +337,7 @@ impl Simulation {
 
     /// Returns the number of client requests that await a response, including requests to open a session.
     #[must_use]
-    pub fn waiting(&self) -> usize {
+    pub fn pending_request_count(&self) -> usize {
         let clients = world!(self, world => world.clients.as_slice());
         clients.iter().map(|client| client.session.waiting()).sum()
     }
@@ -366,9 +366,9 @@ impl Simulation {
     }
 
     /// The client and the number of the operation in `entry`. A driver proposes operations under its own client ID.
-    pub(crate) fn origin(&self, entry: &Entry) -> quorumscope_core::driver::RequestName {
+    pub(crate) fn client_request_of(&self, entry: &Entry) -> quorumscope_core::driver::RequestName {
         let name = (entry.client, entry.number);
-        world!(self, world => world.driver_layer().and_then(|layer| layer.origin(name))).unwrap_or(name)
+        world!(self, world => world.driver_layer().and_then(|layer| layer.client_request_of(name))).unwrap_or(name)
     }
 
     /// Returns the faults that are currently active.
@@ -385,7 +385,7 @@ impl Simulation {
     /// Returns the current voters as known to clients. Returns `None` for crash-tolerant protocols, which keep the
     /// configuration in the log.
     #[must_use]
-    pub fn directory(&self) -> Option<&[NodeId]> {
+    pub fn published_voters(&self) -> Option<&[NodeId]> {
         world!(self, world => world.signing.as_ref().map(|_| world.voters()))
     }
 
@@ -396,7 +396,7 @@ impl Simulation {
     }
 
     /// Returns the send record ids of the messages in flight.
-    pub fn messages(&self) -> impl Iterator<Item = quorumscope_core::types::RecordId> {
+    pub fn messages_in_flight(&self) -> impl Iterator<Item = quorumscope_core::types::RecordId> {
         world!(self, world => world.links.ids()).into_iter()
     }
 }

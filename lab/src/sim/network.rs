@@ -37,7 +37,8 @@ pub struct Network {
 impl Network {
     /// The time that a link between two nodes takes to transmit this many bytes.
     pub(crate) fn transmission_time(&self, bytes: u64) -> TimeDelta {
-        TimeDelta(self.bandwidth.map_or(0, |bandwidth| bytes.saturating_mul(1_000_000) / u64::from(bandwidth.get())))
+        let Some(bandwidth) = self.bandwidth else { return TimeDelta(0) };
+        TimeDelta(bytes.saturating_mul(1_000_000) / u64::from(bandwidth.get()))
     }
 }
 
@@ -115,7 +116,7 @@ pub(crate) struct Flight<M> {
     /// Whether a user or scenario has put the delivery on hold.
     pub(crate) held: bool,
     /// Whether the message was ever duplicated.
-    pub(crate) doubled: bool,
+    pub(crate) is_duplicated: bool,
     /// The queue stamp of the delivery event.
     pub(crate) stamp: u64,
 }
@@ -142,13 +143,13 @@ pub(crate) struct Links<M> {
 }
 
 /// The network's decision about a departing message.
-pub(crate) enum Fate {
+pub(crate) enum Delivery {
     /// The link is cut.
     Cut,
     /// The message is dropped at random.
     Lost,
-    /// The message arrives after the first latency. If there is a second latency, a duplicate arrives after that one.
-    Arrives(TimeDelta, Option<TimeDelta>),
+    /// The message arrives after `latency`, and a duplicate, if there is one, after `duplicate_latency`.
+    Arrives { latency: TimeDelta, duplicate_latency: Option<TimeDelta> },
 }
 
 impl<M: Clone> Links<M> {
@@ -173,26 +174,28 @@ impl<M: Clone> Links<M> {
     }
 
     /// Rebuilds `cut_filter`. Must be called after every change to `cut`.
-    pub(crate) fn apply_cuts(&mut self) {
+    pub(crate) fn rebuild_cut_filter(&mut self) {
         self.cut_filter = self.cut.iter().fold(0, |filter, (from, to)| filter | link_bit(*from, *to));
     }
 
     /// Decides whether a message is dropped, delivered or duplicated, and samples its latency.
-    pub(crate) fn decide(&mut self, from: Endpoint, to: Endpoint) -> Fate {
+    pub(crate) fn decide_delivery(&mut self, from: Endpoint, to: Endpoint) -> Delivery {
         if self.is_cut(from, to) {
-            return Fate::Cut;
+            return Delivery::Cut;
         }
         if self.conditions.drop_ppm > 0 && self.rng.chance_ppm(self.conditions.drop_ppm) {
-            return Fate::Lost;
+            return Delivery::Lost;
         }
-        let latency = self.latency(from, to);
-        let first = self.rng.duration(latency);
+
+        let latency_range = self.latency(from, to);
+        let latency = self.rng.duration(latency_range);
+
         let is_random_duplicate =
             self.conditions.duplicate_ppm > 0 && self.rng.chance_ppm(self.conditions.duplicate_ppm);
-        let is_duplicated =
-            is_random_duplicate || (matches!(to, Endpoint::Client(_)) && self.respond_twice.contains(&from));
-        let second = if is_duplicated { Some(self.rng.duration(latency)) } else { None };
-        Fate::Arrives(first, second)
+        let is_repeated_response = matches!(to, Endpoint::Client(_)) && self.respond_twice.contains(&from);
+        let is_duplicated = is_random_duplicate || is_repeated_response;
+        let duplicate_latency = if is_duplicated { Some(self.rng.duration(latency_range)) } else { None };
+        Delivery::Arrives { latency, duplicate_latency }
     }
 
     /// Queues a message of this size. Returns the time until the link has transmitted it, or `None` if the queue is
@@ -292,11 +295,12 @@ impl<M: Clone> Links<M> {
 
     /// Returns the copy number for the next duplicate of message `id`.
     pub(crate) fn next_copy(&self, id: RecordId) -> u32 {
-        self.iter().filter(|(_, flight)| flight.id == id).map(|(_, flight)| flight.copy + 1).max().unwrap_or(0)
+        let copies = self.iter().filter(|(_, flight)| flight.id == id);
+        copies.map(|(_, flight)| flight.copy + 1).max().unwrap_or(0)
     }
 
     /// Swaps the copy numbers and arrival times of two copies of one message.
-    pub(crate) fn exchange(&mut self, first_slot: u32, second_slot: u32) {
+    pub(crate) fn swap_copies(&mut self, first_slot: u32, second_slot: u32) {
         let Some(&Flight { copy: first_copy, arrives: first_arrival, .. }) = self.get(first_slot) else { return };
         let Some(second) = self.get_mut(second_slot) else { return };
         let second_copy = std::mem::replace(&mut second.copy, first_copy);

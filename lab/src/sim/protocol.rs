@@ -41,7 +41,7 @@ pub(crate) trait SimProtocol: Attackable {
 
     /// Creates the initial state machine.
     fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
-        with_rules(Self::rules(config), setup.empty())
+        with_rules(Self::rules(config), setup.initial_machine())
     }
 
     /// The initial voters.
@@ -78,7 +78,7 @@ pub(crate) trait SimProtocol: Attackable {
     }
 
     /// Extracts a per-node configuration. Only types that are used directly as a `World` parameter implement this.
-    fn own_config(_config: super::AnyConfig) -> Option<Self::Config> {
+    fn extract_config(_config: super::AnyConfig) -> Option<Self::Config> {
         None
     }
 
@@ -180,11 +180,14 @@ impl<P: Replica> SimProtocol for Epochs<P> {
 
     fn count_sent(&self, message: &Self::Message, _config: &Self::Config, coverage: &mut Coverage) {
         if Self::serves_state(message) {
-            coverage.snapshot_parts += 1;
+            coverage.snapshot_chunks += 1;
         }
     }
 
     fn serves_state(message: &Self::Message) -> bool {
-        matches!(P::classify_ref(message), ClassifiedRef::Own(inner) | ClassifiedRef::Later(_, inner) if P::is_chunk(inner))
+        match P::classify_ref(message) {
+            ClassifiedRef::Own(inner) | ClassifiedRef::Later(_, inner) => P::is_chunk(inner),
+            ClassifiedRef::Epoch(_) => false,
+        }
     }
 }

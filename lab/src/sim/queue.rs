@@ -60,7 +60,7 @@ pub(crate) enum Event {
 
 /// An event with its sort key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Due {
+pub(crate) struct ScheduledEvent {
     pub(crate) at: Time,
     /// Orders simultaneous events, and identifies this one.
     pub(crate) stamp: u64,
@@ -71,7 +71,7 @@ pub(crate) struct Due {
 /// insertion shifts few elements. This is faster than a heap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
-    events: Vec<Due>,
+    events: Vec<ScheduledEvent>,
     last_stamp: u64,
 }
 
@@ -79,7 +79,7 @@ impl Queue {
     /// Schedules an event and returns its stamp.
     pub(crate) fn push(&mut self, at: Time, event: Event) -> u64 {
         self.last_stamp += 1;
-        let due = Due { at, stamp: self.last_stamp, event };
+        let due = ScheduledEvent { at, stamp: self.last_stamp, event };
         let mut index = self.events.len();
         self.events.push(due);
         // The new stamp is the highest, so the event fires after all others with the same time.
@@ -93,12 +93,12 @@ impl Queue {
     }
 
     /// Returns the next event without removing it.
-    pub(crate) fn peek(&self) -> Option<Due> {
+    pub(crate) fn peek(&self) -> Option<ScheduledEvent> {
         self.events.last().copied()
     }
 
     /// Removes and returns the next event.
-    pub(crate) fn pop(&mut self) -> Option<Due> {
+    pub(crate) fn pop(&mut self) -> Option<ScheduledEvent> {
         self.events.pop()
     }
 }

@@ -55,7 +55,7 @@ impl Recorder {
     }
 
     /// Sets the level. Turning recording off drops the pending records.
-    pub(crate) fn set(&mut self, level: RecordingLevel) {
+    pub(crate) fn set_level(&mut self, level: RecordingLevel) {
         self.level = level;
         if !self.is_on() {
             self.records = Vec::new();
@@ -68,7 +68,7 @@ impl Recorder {
     }
 
     /// Returns the id of the last record, even if it was not stored.
-    pub(crate) fn last(&self) -> RecordId {
+    pub(crate) fn last_id(&self) -> RecordId {
         RecordId { origin: NodeId(0), sequence: self.sequence }
     }
 
@@ -77,31 +77,31 @@ impl Recorder {
         self.sequence += 1;
     }
 
-    /// Adds an evaluation to `first`, the record that began the current step.
+    /// Adds an evaluation to `step_record`, the record that began the current step.
     ///
     /// A background job reports under the record that started it. Its evaluations are dropped, because the records
     /// must not depend on whether the caller has taken that earlier one.
-    pub(crate) fn attach(&mut self, first: RecordId, now: Time, evaluation: Evaluation) {
-        let earlier = self.records.partition_point(|record| record.at < now);
-        record::attach(&mut self.records[earlier..], first, evaluation);
+    pub(crate) fn attach_evaluation(&mut self, step_record: RecordId, now: Time, evaluation: Evaluation) {
+        let first_current = self.records.partition_point(|record| record.at < now);
+        record::attach(&mut self.records[first_current..], step_record, evaluation);
     }
 
     /// Numbers a record, and builds it if recording is on.
     #[inline]
     pub(crate) fn emit(&mut self, stamp: Stamp, body: impl FnOnce() -> Body) -> RecordId {
-        self.emit_from(RecordingLevel::Outline, stamp, body)
+        self.emit_at_level(RecordingLevel::Outline, stamp, body)
     }
 
     /// Like [`Self::emit`], for a record that an outline omits.
     #[inline]
     pub(crate) fn emit_routine(&mut self, stamp: Stamp, body: impl FnOnce() -> Body) -> RecordId {
-        self.emit_from(RecordingLevel::Records, stamp, body)
+        self.emit_at_level(RecordingLevel::Records, stamp, body)
     }
 
     #[inline]
-    fn emit_from(&mut self, level: RecordingLevel, stamp: Stamp, body: impl FnOnce() -> Body) -> RecordId {
+    fn emit_at_level(&mut self, level: RecordingLevel, stamp: Stamp, body: impl FnOnce() -> Body) -> RecordId {
         self.sequence += 1;
-        let id = self.last();
+        let id = self.last_id();
         if self.level >= level {
             // Long runs record nothing, so keep the recording code off their hot path.
             std::hint::cold_path();

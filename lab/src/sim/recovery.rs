@@ -19,7 +19,7 @@ use crate::protocols::is_kind;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RecoveryWatch {
     /// The voters that have sent no vote.
-    silent: Vec<NodeId>,
+    silent_voters: Vec<NodeId>,
     /// The requested membership changes, each with its receiver.
     changes: Vec<(NodeId, MembershipChange)>,
 }
@@ -28,11 +28,11 @@ impl<P: SimProtocol> World<P> {
     /// Notes that `from` has voted, if `packet` is a vote.
     pub(super) fn watch_vote(&mut self, from: Endpoint, packet: &Packet<P::Message>) {
         if let Some(watch) = &mut self.recovery
-            && let Some(position) = watch.silent.iter().position(|node| Endpoint::Node(*node) == from)
+            && let Some(position) = watch.silent_voters.iter().position(|node| Endpoint::Node(*node) == from)
         {
             let content = content_of(packet);
             if self.setup.protocol.spec().votes.iter().any(|kind| is_kind(kind, &content)) {
-                watch.silent.swap_remove(position);
+                watch.silent_voters.swap_remove(position);
             }
         }
     }
@@ -52,17 +52,21 @@ impl<P: SimProtocol> World<P> {
 
     /// Takes a sample, and starts the observations for the next one.
     pub(super) fn sample_recovery(&mut self) -> Result<Sample, Unchecked> {
-        let next = RecoveryWatch { silent: self.members.voters.clone(), changes: Vec::new() };
-        let RecoveryWatch { silent, mut changes } = self.recovery.replace(next).unwrap_or_default();
+        let next_watch = RecoveryWatch { silent_voters: self.members.voters.clone(), changes: Vec::new() };
+        let RecoveryWatch { silent_voters, mut changes } = self.recovery.replace(next_watch).unwrap_or_default();
+
         let healthy = self.healthy_quorum()?;
-        let voters = || healthy.iter().filter(|node| self.members.voters.contains(&node.id) && !self.is_left_out(node));
+        let voters = || {
+            healthy.iter().filter(|node| self.members.voters.contains(&node.id) && !self.is_cut_off_from_leader(node))
+        };
         changes.retain(|(to, change)| voters().any(|node| node.id == *to) && self.is_feasible(change, &healthy));
+
         let expects_votes = self.expects_votes(&healthy);
         let sample_voter = |node: &&SimNode<P>| VoterSample {
             node: node.id,
             applied: node.applied(),
             next_expiry: node.machine().next_expiry(),
-            owes_vote: expects_votes && silent.contains(&node.id),
+            is_vote_missing: expects_votes && silent_voters.contains(&node.id),
             is_ready: self.is_ready(node.id),
             oldest_call: self.oldest_call(node.id),
         };
@@ -70,18 +74,18 @@ impl<P: SimProtocol> World<P> {
             at: self.now,
             wall: voters().map(|node| node.agreed_time(self.now).wall).min().unwrap_or_default(),
             time: self.sample_time(),
-            committed: self.committed(),
+            committed: self.committed_index(),
             members: self.members.clone(),
             voters: voters().map(sample_voter).collect(),
             oldest_request: self.oldest_request(),
-            backlog: self.backlog(&healthy),
+            backlog: self.longest_backlog(&healthy),
             changes,
             term: self.quorum_term(&healthy),
         })
     }
 
     /// The longest queue of a healthy node, if a Byzantine voter can fail its turns as leader.
-    fn backlog(&self, healthy: &[&SimNode<P>]) -> u64 {
+    fn longest_backlog(&self, healthy: &[&SimNode<P>]) -> u64 {
         if !self.members.voters.iter().any(|voter| self.is_attacker(*voter)) {
             return 0;
         }
@@ -99,13 +103,15 @@ impl<P: SimProtocol> World<P> {
 
     /// Whether `change` is valid, promotes only healthy nodes, and leaves a healthy quorum.
     fn is_feasible(&self, change: &MembershipChange, healthy: &[&SimNode<P>]) -> bool {
-        let mut before: Membership = self.members.clone();
+        let mut old_members: Membership = self.members.clone();
         if self.setup.protocol.has_epochs() {
             // These protocols promote a node that was never a learner.
-            before.learners = change.promote.iter().copied().filter(|node| !self.members.is_voter(*node)).collect();
+            old_members.learners =
+                change.promote.iter().copied().filter(|node| !self.members.is_voter(*node)).collect();
         }
         let promotes_healthy = change.promote.iter().all(|id| healthy.iter().any(|node| node.id == *id));
-        promotes_healthy && before.after(change).is_ok_and(|after| self.can_commit(&after.voters, healthy))
+        promotes_healthy
+            && old_members.after(change).is_ok_and(|new_members| self.can_commit(&new_members.voters, healthy))
     }
 
     /// Whether all healthy voters must send votes. A stable Byzantine leader can exclude f of them indefinitely.
@@ -119,7 +125,7 @@ impl<P: SimProtocol> World<P> {
 
     fn is_ready(&self, node: NodeId) -> bool {
         let Some(layer) = self.driver_layer() else { return true };
-        self.position(node).is_none_or(|index| layer.is_ready(index))
+        self.node_index(node).is_none_or(|index| layer.is_ready(index))
     }
 
     fn oldest_call(&self, node: NodeId) -> Option<Time> {

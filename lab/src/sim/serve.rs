@@ -19,7 +19,7 @@ use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::recorder::Stamp;
 use super::turns;
-use super::world::{World, number};
+use super::world::{World, event_index};
 use crate::session_ids;
 use crate::view::{OperationView, ReplyView};
 
@@ -48,19 +48,19 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Submits an operation for a client, which queues it until its session is open.
-    pub(crate) fn submit(&mut self, index: usize, pending: SimOperation, cause: Option<RecordId>) {
+    pub(crate) fn submit(&mut self, index: usize, sim_operation: SimOperation, cause: Option<RecordId>) {
         let Some(client) = self.clients.get_mut(index) else { return };
         if client.setup.driver {
-            return self.notify_drivers(DriverInput::Operation { client: index, operation: pending, cause });
+            return self.notify_drivers(DriverInput::Operation { client: index, operation: sim_operation, cause });
         }
-        let is_read = pending.operation.queried_name().is_some();
+        let is_read = sim_operation.operation.queried_name().is_some();
         let submission = Submission {
-            command: pending.operation.encode(),
-            operation: ClientOperation::new(pending.operation.clone(), None),
-            consistency: pending.consistency,
-            class: if is_read { DurabilityClass::Critical } else { pending.class.unwrap_or(client.setup.class) },
-            to: pending.to,
-            tag: pending,
+            command: sim_operation.operation.encode(),
+            operation: ClientOperation::new(sim_operation.operation.clone(), None),
+            consistency: sim_operation.consistency,
+            class: if is_read { DurabilityClass::Critical } else { sim_operation.class.unwrap_or(client.setup.class) },
+            to: sim_operation.to,
+            tag: sim_operation,
         };
         let actions = client.session.submit(MonoTime(self.now.0), submission);
         self.run_client_actions(index, actions, cause);
@@ -69,8 +69,8 @@ impl<P: SimProtocol> World<P> {
     /// Retries or abandons a request when its timeout or backoff expires.
     pub(crate) fn on_request_timer(&mut self, index: usize, request: RequestNumber) {
         let Some(client) = self.clients.get_mut(index) else { return };
-        (tag::REQUESTED, client.setup.id, request).hash(&mut self.chain);
-        let cause = client.acted;
+        (tag::REQUESTED, client.setup.id, request).hash(&mut self.run_digest);
+        let cause = client.last_action;
         let actions = client.session.on_deadline(MonoTime(self.now.0), request);
         self.run_client_actions(index, actions, cause);
     }
@@ -82,6 +82,7 @@ impl<P: SimProtocol> World<P> {
         if client.session.pending(request).is_none() {
             return; // The client would ignore this late response, so save the signature check.
         }
+
         let had_session = client.session.has_session();
         let old_deadline = client.deadline(request);
         let actions = if let (Outcome::Replied(reply), Some(signing)) = (&outcome, &self.signing) {
@@ -90,12 +91,13 @@ impl<P: SimProtocol> World<P> {
                 return;
             };
             if client.session.pending(request).is_none() {
-                self.coverage.replies_believed += 1;
+                self.coverage.results_accepted += 1;
             }
             actions
         } else {
             client.session.on_response(now, request, outcome)
         };
+
         let has_expired = had_session && !client.session.has_session();
         if client.deadline(request) != old_deadline {
             self.arm_request_timer(index, request);
@@ -123,8 +125,8 @@ impl<P: SimProtocol> World<P> {
                 ClientAction::ReportReply { number, by, result, equal, needed } => {
                     self.report_reply(index, number, ReplyView { by, result, equal, needed }, cause);
                 }
-                ClientAction::ReportEarlyAck { number, index: entry, term } => {
-                    self.complete_early(index, number, entry, term, cause);
+                ClientAction::ReportEarlyAck { number, index: entry_index, term } => {
+                    self.complete_early(index, number, entry_index, term, cause);
                 }
                 ClientAction::Complete(completion) => {
                     // A workload starts once the session is open.
@@ -142,7 +144,7 @@ impl<P: SimProtocol> World<P> {
     /// Schedules the request's deadline, if it has one. The event is live for as long as the deadline is unchanged.
     fn arm_request_timer(&mut self, index: usize, request: RequestNumber) {
         if let Some(deadline) = self.clients.get(index).and_then(|client| client.deadline(request)) {
-            self.queue.push(deadline, Event::Request { client: number(index), number: request });
+            self.queue.push(deadline, Event::Request { client: event_index(index), number: request });
         }
     }
 
@@ -160,7 +162,7 @@ impl<P: SimProtocol> World<P> {
         let Some(client) = self.clients.get(index) else { return };
         let Some(pending) = client.session.pending(number) else { return };
         let id = client.setup.id;
-        (tag::REQUESTED, pending.to).hash(&mut self.chain);
+        (tag::REQUESTED, pending.to).hash(&mut self.run_digest);
         if attempt > 1 {
             self.coverage.retries += 1;
         } else if let Some(invoked) = &pending.tag {
@@ -170,22 +172,24 @@ impl<P: SimProtocol> World<P> {
                 self.history.invoke(self.now, request.client(), number, invoked.operation.clone());
             }
         }
+
         self.arm_request_timer(index, number);
         let packet = match request {
             RequestKind::Read(read) => {
-                read.hash(&mut self.chain);
+                read.hash(&mut self.run_digest);
                 Packet::Read { request: read, operation: Arc::clone(operation) }
             }
             RequestKind::Propose(proposal) => {
-                proposal.hash(&mut self.chain);
+                proposal.hash(&mut self.run_digest);
                 self.watch_request(&proposal);
-                self.request(proposal, operation)
+                self.request_packet(proposal, operation)
             }
         };
+
         let honest_copies = || recipients.iter().map(|to| (*to, packet.clone(), Arc::clone(operation))).collect();
         for (to, packet, operation) in self.attack_with_request(index, number).unwrap_or_else(honest_copies) {
-            let sent = self.record_attempt(index, number, to, operation, attempt, cause);
-            self.depart(sent, Endpoint::Client(id), Endpoint::Node(to), packet, sent);
+            let send_record = self.record_attempt(index, number, to, operation, attempt, cause);
+            self.depart(send_record, Endpoint::Client(id), Endpoint::Node(to), packet, send_record);
         }
     }
 
@@ -202,9 +206,9 @@ impl<P: SimProtocol> World<P> {
         let client = &mut self.clients[index];
         let body =
             || Body::RequestSent { client: client.setup.id, number, to, operation: Arc::clone(&operation), attempt };
-        let sent = self.recorder.emit(Stamp { at: self.now, cause, node: None }, body);
-        client.acted = Some(sent);
-        let displayed = OperationView {
+        let send_record = self.recorder.emit(Stamp { at: self.now, cause, node: None }, body);
+        client.last_action = Some(send_record);
+        let operation_view = OperationView {
             number,
             operation,
             invoked_at: self.now,
@@ -214,8 +218,8 @@ impl<P: SimProtocol> World<P> {
             completion: None,
             early: None,
         };
-        record_request(&mut client.view, displayed);
-        sent
+        record_request(&mut client.view, operation_view);
+        send_record
     }
 
     fn report_reply(&mut self, index: usize, number: RequestNumber, reply: ReplyView, cause: Option<RecordId>) {
@@ -224,8 +228,8 @@ impl<P: SimProtocol> World<P> {
         let body =
             || Body::ReplyReceived { client: client.setup.id, number, by, result: result.clone(), equal, needed };
         self.recorder.emit(Stamp { at: self.now, cause, node: None }, body);
-        if let Some(displayed) = client.displayed(number) {
-            record_reply(displayed, reply);
+        if let Some(operation_view) = client.operation_view_mut(number) {
+            record_reply(operation_view, reply);
         }
     }
 
@@ -234,7 +238,7 @@ impl<P: SimProtocol> World<P> {
         &mut self,
         index: usize,
         number: RequestNumber,
-        entry: LogIndex,
+        entry_index: LogIndex,
         term: Term,
         cause: Option<RecordId>,
     ) {
@@ -242,13 +246,13 @@ impl<P: SimProtocol> World<P> {
         let id = client.session.id();
         let Some(operation) = client.session.tag_mut(number) else { return };
         let from_workload = std::mem::take(&mut operation.from_workload);
-        if let Some(displayed) = client.displayed(number) {
-            displayed.early = Some(EarlyAckOutcome::Open);
+        if let Some(operation_view) = client.operation_view_mut(number) {
+            operation_view.early = Some(EarlyAckOutcome::Open);
         }
-        let result = OperationResult::Accepted { index: entry, term };
+        let result = OperationResult::Accepted { index: entry_index, term };
         let Some(record) = self.record_verdict(index, number, Verdict::Early, result, cause) else { return };
-        self.coverage.answered_early += 1;
-        self.watch_early_response((id, number), entry, term, record);
+        self.coverage.early_acks += 1;
+        self.watch_early_response((id, number), entry_index, term, record);
         if from_workload {
             self.continue_workload(index);
         }
@@ -274,12 +278,13 @@ impl<P: SimProtocol> World<P> {
             None => {}
         }
         if let Some(response) = &response {
-            self.clients.get_mut(index)?.learn(&operation, response);
+            self.clients.get_mut(index)?.learn_version(&operation, response);
         }
         // The cluster machine returns values only for lookups, so its commands have none.
         if matches!((&operation, &response), (AnyCommand::Cluster(_), Some(CommandResult::Value(None)))) {
             result = OperationResult::Done;
         }
+
         let record = self.record_verdict(index, number, verdict, result, cause);
         match verdict {
             Verdict::Ok => self.coverage.operations_ok += 1,
@@ -299,12 +304,12 @@ impl<P: SimProtocol> World<P> {
         cause: Option<RecordId>,
     ) -> Option<RecordId> {
         let client = self.clients.get_mut(index)?;
-        if let Some(displayed) = client.displayed(number) {
-            displayed.completion = Some((self.now, verdict, result.clone()));
+        if let Some(operation_view) = client.operation_view_mut(number) {
+            operation_view.completion = Some((self.now, verdict, result.clone()));
         }
         let body = || Body::RequestCompleted { client: client.setup.id, number, verdict, result };
-        client.acted = Some(self.recorder.emit(Stamp { at: self.now, cause, node: None }, body));
-        client.acted
+        client.last_action = Some(self.recorder.emit(Stamp { at: self.now, cause, node: None }, body));
+        client.last_action
     }
 
     /// Schedules the workload's next operation after a think time, unless the workload is busy.
@@ -315,23 +320,24 @@ impl<P: SimProtocol> World<P> {
         let Some(index) = turns::next_client(&self.clients, index) else { return };
         let Some(client) = self.clients.get_mut(index) else { return };
         let Some(workload) = client.setup.workload else { return };
-        if client.left == 0 {
+        if client.remaining_operations == 0 {
             return;
         }
         let think_time = client.rng.duration(workload.think);
-        client.think = self.queue.push(self.now + think_time, Event::Think { client: number(index) });
+        client.think_stamp = self.queue.push(self.now + think_time, Event::Think { client: event_index(index) });
     }
 
     /// Issues the workload's next operation when the think time has elapsed.
-    pub(crate) fn on_think(&mut self, index: usize) {
+    pub(crate) fn on_think_time_elapsed(&mut self, index: usize) {
         let write_in_turn = turns::next_write(&self.clients, index);
         let Some(client) = self.clients.get_mut(index) else { return };
         let Some(workload) = client.setup.workload else { return };
-        if client.left == 0 {
+        if client.remaining_operations == 0 {
             return;
         }
-        client.left -= 1;
-        client.think = 0;
+        client.remaining_operations -= 1;
+        client.think_stamp = 0;
+
         let operation = match write_in_turn {
             Some(write) => write.into(),
             None => client.generate_command(self.setup.machine.kind, &workload),
@@ -352,15 +358,15 @@ impl<P: SimProtocol> World<P> {
         } else {
             None
         };
-        let pending = SimOperation { operation, consistency, to, class: Some(class), from_workload: true };
-        let cause = client.acted;
-        self.close_used_session(index, workload.session_operations);
-        self.submit(index, pending, cause);
+        let sim_operation = SimOperation { operation, consistency, to, class: Some(class), from_workload: true };
+        let cause = client.last_action;
+        self.close_session_if_exhausted(index, workload.session_operations);
+        self.submit(index, sim_operation, cause);
     }
 
     /// Counts the workload's next operation. If the session has already served `limit` of them, the client closes it
     /// first. A pending manual operation postpones that.
-    fn close_used_session(&mut self, index: usize, limit: u32) {
+    fn close_session_if_exhausted(&mut self, index: usize, limit: u32) {
         let Some(client) = self.clients.get_mut(index) else { return };
         client.session_operations += 1;
         if limit == 0 || client.session_operations <= limit {
@@ -371,7 +377,7 @@ impl<P: SimProtocol> World<P> {
         if !actions.is_empty() {
             client.session_operations = 1;
             self.coverage.sessions_closed += 1;
-            let cause = client.acted;
+            let cause = client.last_action;
             self.run_client_actions(index, actions, cause);
         }
     }

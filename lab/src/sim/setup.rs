@@ -48,7 +48,7 @@ pub struct Setup {
     /// The replicated state machine.
     pub machine: MachineSetup,
     /// Per-node overrides.
-    pub own: Vec<NodeSetup>,
+    pub node_overrides: Vec<NodeSetup>,
     /// The index up to which the initial logs are committed.
     pub committed: LogIndex,
 }
@@ -81,7 +81,7 @@ pub struct NodeSetup {
 impl NodeSetup {
     /// Creates a setup without overrides for `node`.
     #[must_use]
-    pub fn of(node: NodeId) -> Self {
+    pub fn new(node: NodeId) -> Self {
         Self {
             node,
             settings: None,
@@ -131,7 +131,7 @@ pub struct MachineSetup {
 
 impl MachineSetup {
     /// Builds the initial state machine.
-    pub(crate) fn empty(self) -> Sessions<AnyMachine> {
+    pub(crate) fn initial_machine(self) -> Sessions<AnyMachine> {
         if self.change_history && self.kind == MachineKind::Kv {
             return self.with_sessions(AnyMachine::Kv(KeyValue::default()));
         }
@@ -144,7 +144,8 @@ impl MachineSetup {
         if let Some(limit) = self.session_timeout {
             machine = machine.with_idle_limit(limit);
         }
-        for client in 1..=self.open_sessions.map_or(0, |last| last.0) {
+        let last_open_client = self.open_sessions.map_or(0, |client| client.0);
+        for client in 1..=last_open_client {
             machine.apply(LogIndex::ZERO, WallTime(0), ClientId(client), RequestNumber(0), &Payload::Open.encode());
         }
         machine
@@ -183,16 +184,17 @@ impl ClientSetup {
 
     /// The time after which the client repeats an unanswered request; `None` if it leaves that to a driver.
     pub(crate) fn retry_timeout(&self) -> Option<TimeDelta> {
-        (!self.driver).then_some(self.timeout)
+        if self.driver { None } else { Some(self.timeout) }
     }
 
     /// Whether the client has a setting that needs its own session.
     fn needs_session(&self) -> bool {
-        let is_special = |workload: Workload| workload.mixed || workload.takes_turns || workload.session_operations > 0;
+        let uses_session_feature =
+            |workload: Workload| workload.mixed || workload.takes_turns || workload.session_operations > 0;
         self.is_byzantine()
             || self.attempts > 0
             || self.class != DurabilityClass::Critical
-            || self.workload.is_some_and(is_special)
+            || self.workload.is_some_and(uses_session_feature)
     }
 
     /// Returns the workload's read consistency level; `None` if reads go through the log.
@@ -255,7 +257,7 @@ impl Workload {
     /// Creates a workload of `operations` over `keys` keys. It reads through the log, uses the client's class and sets
     /// no TTL.
     #[must_use]
-    pub fn of(operations: u32, keys: u32, think: (TimeDelta, TimeDelta)) -> Self {
+    pub fn new(operations: u32, keys: u32, think: (TimeDelta, TimeDelta)) -> Self {
         Self {
             operations,
             keys,
@@ -272,10 +274,10 @@ impl Workload {
         }
     }
 
-    /// Like `of`, but the workload lasts as long as the run.
+    /// Like `new`, but the workload lasts as long as the run.
     #[must_use]
     pub fn endless(keys: u32, think: (TimeDelta, TimeDelta)) -> Self {
-        Self { endless: true, ..Self::of(u32::MAX, keys, think) }
+        Self { endless: true, ..Self::new(u32::MAX, keys, think) }
     }
 }
 
@@ -287,41 +289,41 @@ pub enum SetupError {
     NoNodes,
     /// A node or client has id 0, which is reserved for the simulator.
     #[error("nodes and clients are numbered from 1")]
-    Zero,
+    ZeroId,
     /// A client has an id that is reserved for the later sessions of other clients.
     #[error("{0} is out of range: clients are numbered below 1,000")]
     ClientIdTooHigh(ClientId),
     /// A client with an endless workload closes its sessions.
     #[error("session_operations of {0} requires a number of operations")]
-    EndlessChurn(ClientId),
+    EndlessSessionChurn(ClientId),
     /// A node or client is listed twice.
     #[error("{0} is listed twice")]
-    Twice(String),
+    DuplicateId(String),
     /// A voter is missing from the list of nodes.
     #[error("voters: {0} is not one of the nodes: add it to \"nodes\"")]
     UnknownVoter(NodeId),
     /// A range's minimum exceeds its maximum.
-    #[error("{what} must be a range with the minimum first, got {low} to {high} microseconds")]
+    #[error("{setting} must be a range with the minimum first, got {min} to {max} microseconds")]
     Range {
         /// The name of the setting.
-        what: &'static str,
+        setting: &'static str,
         /// The minimum.
-        low: TimeDelta,
+        min: TimeDelta,
         /// The maximum.
-        high: TimeDelta,
+        max: TimeDelta,
     },
     /// A rate exceeds 100%.
-    #[error("{what} must be at most 1,000,000 parts per million")]
+    #[error("{setting} must be at most 1,000,000 parts per million")]
     Rate {
         /// The name of the setting.
-        what: &'static str,
+        setting: &'static str,
     },
     /// A client's timeout or backoff is zero.
     #[error("timeout and pause of {0} must be greater than zero")]
     ZeroTimeout(ClientId),
     /// A client uses lease reads, but the protocol settings disable leases.
     #[error("{0} uses lease reads, which require {1}")]
-    Lease(ClientId, &'static str),
+    LeasesDisabled(ClientId, &'static str),
     /// The protocol does not serve this kind of read.
     #[error("{1} does not support the read mode of {0}: use reads = \"log\"")]
     UnsupportedReads(ClientId, &'static str),
@@ -360,8 +362,8 @@ impl SetupError {
         match self {
             Self::ZeroTimeout(client)
             | Self::ClientIdTooHigh(client)
-            | Self::EndlessChurn(client)
-            | Self::Lease(client, _)
+            | Self::EndlessSessionChurn(client)
+            | Self::LeasesDisabled(client, _)
             | Self::UnsupportedReads(client, _)
             | Self::ByzantineClient(client, _)
             | Self::ReadsBypassLog(client, _) => Some(*client),
@@ -371,8 +373,8 @@ impl SetupError {
 }
 
 /// Rejects a range whose minimum exceeds its maximum.
-pub(crate) fn check_range(what: &'static str, (low, high): (TimeDelta, TimeDelta)) -> Result<(), SetupError> {
-    if low > high { Err(SetupError::Range { what, low, high }) } else { Ok(()) }
+pub(crate) fn check_range(setting: &'static str, (min, max): (TimeDelta, TimeDelta)) -> Result<(), SetupError> {
+    if min > max { Err(SetupError::Range { setting, min, max }) } else { Ok(()) }
 }
 
 impl Setup {
@@ -397,10 +399,10 @@ impl Setup {
         let clients = self.clients.iter().map(|client| (client.id.0, client.id.to_string()));
         for (number, name) in nodes.chain(clients) {
             if number == 0 {
-                return Err(SetupError::Zero);
+                return Err(SetupError::ZeroId);
             }
             if !names.insert(name.clone()) {
-                return Err(SetupError::Twice(name));
+                return Err(SetupError::DuplicateId(name));
             }
         }
         Ok(())
@@ -412,13 +414,13 @@ impl Setup {
         for pair in &self.network.between {
             check_range("network latency", pair.latency)?;
         }
-        for disk in self.own.iter().filter_map(|own| own.disk).chain([self.disk]) {
+        for disk in self.node_overrides.iter().filter_map(|overrides| overrides.disk).chain([self.disk]) {
             check_range("disk latency", disk)?;
         }
         check_range("apply latency", self.machine.apply_latency.unwrap_or_default())?;
-        for (what, ppm) in [("loss", self.network.drop_ppm), ("duplication", self.network.duplicate_ppm)] {
+        for (setting, ppm) in [("loss", self.network.drop_ppm), ("duplication", self.network.duplicate_ppm)] {
             if ppm > 1_000_000 {
-                return Err(SetupError::Rate { what });
+                return Err(SetupError::Rate { setting });
             }
         }
         Ok(())
@@ -440,7 +442,7 @@ impl Setup {
             }
             if let Some(workload) = client.workload {
                 if workload.endless && workload.session_operations > 0 {
-                    return Err(SetupError::EndlessChurn(client.id));
+                    return Err(SetupError::EndlessSessionChurn(client.id));
                 }
                 check_range("think time", workload.think)?;
                 if let Some(ttl) = workload.ttl {
@@ -459,6 +461,7 @@ impl Setup {
         if let Some(voter) = self.voters.iter().find(|voter| !self.nodes.contains(voter)) {
             return Err(SetupError::UnknownVoter(*voter));
         }
+
         for client in &self.clients {
             if let Some(consistency) = client.reads()
                 && !protocol.reads(consistency)
@@ -470,16 +473,19 @@ impl Setup {
         if let Some(client) = self.clients.iter().find(|client| client.is_byzantine() && !protocol.signs()) {
             return Err(SetupError::ByzantineClient(client.id, protocol.name()));
         }
-        for settings in [&self.settings].into_iter().chain(self.own.iter().flat_map(NodeSetup::all_settings)) {
+
+        for settings in [&self.settings].into_iter().chain(self.node_overrides.iter().flat_map(NodeSetup::all_settings))
+        {
             settings.of(protocol).check().map_err(SetupError::Settings)?;
         }
         self.settings.of(protocol).check_run(self)?;
-        Ok(initial_state::check(&self.own, &self.voters, self.committed)?)
+        Ok(initial_state::check(&self.node_overrides, &self.voters, self.committed)?)
     }
 
     /// Whether the nodes run drivers.
     pub(crate) fn has_drivers(&self) -> bool {
-        self.clients.iter().any(|client| client.driver) || self.own.iter().any(|own| own.low_space.is_some())
+        self.clients.iter().any(|client| client.driver)
+            || self.node_overrides.iter().any(|overrides| overrides.low_space.is_some())
     }
 
     /// The nodes' signers.

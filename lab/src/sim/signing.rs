@@ -51,13 +51,13 @@ impl Signers for NodeKeys {
 struct GatewayVerifier(Arc<dyn Verifier>);
 
 impl Verifier for GatewayVerifier {
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
-        for claim in claims {
-            let by = match claim.by {
-                Identity::Client(client) => gateway_of(client).map_or(claim.by, Identity::Node),
-                Identity::Node(_) => claim.by,
+    fn verify(&self, checks: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        for check in checks {
+            let by = match check.by {
+                Identity::Client(client) => gateway_of(client).map_or(check.by, Identity::Node),
+                Identity::Node(_) => check.by,
             };
-            self.0.verify(&[SignatureCheck { by, ..claim.clone() }]).map_err(|_| InvalidSignature { by: claim.by })?;
+            self.0.verify(&[SignatureCheck { by, ..check.clone() }]).map_err(|_| InvalidSignature { by: check.by })?;
         }
         Ok(())
     }
@@ -92,7 +92,7 @@ impl Signing {
     }
 
     /// Returns the signers of the given Byzantine nodes.
-    pub(crate) fn keys_of(&self, byzantine: &[NodeId]) -> Vec<(NodeId, Arc<dyn Signer>)> {
+    pub(crate) fn signers_for(&self, byzantine: &[NodeId]) -> Vec<(NodeId, Arc<dyn Signer>)> {
         byzantine.iter().map(|node| (*node, self.keys.signer(Identity::Node(*node)))).collect()
     }
 
@@ -137,25 +137,25 @@ impl Signing {
 
 impl<P: SimProtocol> World<P> {
     /// Builds a request packet, which is signed if the protocol is Byzantine.
-    pub(super) fn request(&self, proposal: Proposal, operation: &Arc<ClientOperation>) -> Packet<P::Message> {
+    pub(super) fn request_packet(&self, proposal: Proposal, operation: &Arc<ClientOperation>) -> Packet<P::Message> {
         let operation = Arc::clone(operation);
         match &self.signing {
-            Some(trust) => Packet::Signed { bundle: trust.sign(proposal), operation },
+            Some(signing) => Packet::Signed { bundle: signing.sign(proposal), operation },
             None => Packet::Request { proposal, operation },
         }
     }
 
     /// Whether all these signatures are valid.
-    pub(super) fn verify(&mut self, index: usize, claims: &[SignatureCheck]) -> bool {
+    pub(super) fn verify(&mut self, index: usize, checks: &[SignatureCheck]) -> bool {
         let Some(signing) = &self.signing else { return true };
         let Some(node) = self.nodes.get_mut(index) else { return true };
-        if claims.is_empty() {
+        if checks.is_empty() {
             return true;
         }
         let result = if signing.uses_cache {
-            node.verified.check(signing.verifier.as_ref(), claims)
+            node.signature_cache.check(signing.verifier.as_ref(), checks)
         } else {
-            signing.verifier.verify(claims)
+            signing.verifier.verify(checks)
         };
         if result.is_err() {
             self.coverage.forged += 1;
@@ -165,29 +165,29 @@ impl<P: SimProtocol> World<P> {
 
     /// Delivers a peer's message to the node, or reports it as forged if a signature is invalid.
     pub(super) fn receive_verified(&mut self, index: usize, from: NodeId, message: P::Message, cause: RecordId) {
-        let mut claims = std::mem::take(&mut self.claims);
-        claims.clear();
+        let mut checks = std::mem::take(&mut self.signature_checks);
+        checks.clear();
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
-            protocol.claims(from, &message, &mut claims);
+            protocol.claims(from, &message, &mut checks);
         }
-        let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
-        self.claims = claims;
+        let input = if self.verify(index, &checks) { Input::Receive { from, message } } else { Input::Forged { from } };
+        self.signature_checks = checks;
         self.step_node(index, cause, input);
     }
 
     /// Delivers a client's requests to the node if their signature is valid.
     pub(super) fn receive_signed(&mut self, index: usize, from: Endpoint, bundle: Arc<Bundle>, cause: RecordId) {
-        let mut claims = Vec::new();
+        let mut checks = Vec::new();
         if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol()) {
-            protocol.request_claims(&bundle, &mut claims);
+            protocol.request_claims(&bundle, &mut checks);
         }
         let number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);
         let client = session_ids::owner(bundle.client());
-        let proposed = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Proposed { client, number });
+        let proposal_record = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Proposed { client, number });
         let is_from_signer = from == Endpoint::Client(client);
-        if is_from_signer && self.accepts_request(index, client) && self.verify(index, &claims) {
-            self.step_second(index, proposed, Input::Requests(vec![Arc::clone(&bundle)]));
-            self.step_node(index, proposed, Input::Requests(vec![bundle]));
+        if is_from_signer && self.accepts_request(index, client) && self.verify(index, &checks) {
+            self.step_second_copy(index, proposal_record, Input::Requests(vec![Arc::clone(&bundle)]));
+            self.step_node(index, proposal_record, Input::Requests(vec![bundle]));
         }
     }
 }

@@ -20,14 +20,16 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn view(&self) -> View {
         View {
             at: self.now,
-            last: Some(self.recorder.last()),
+            last: Some(self.recorder.last_id()),
             protocol: P::name(&self.config).into(),
             name: self.setup.name.clone(),
             voters: self.voters().to_vec(),
             epoch: self.epoch,
-            nodes: small_sort::map(self.nodes.iter().map(|node| (node.id, view_of_node(node)))),
+            nodes: small_sort::map(self.nodes.iter().map(|node| (node.id, node_view(node)))),
             clients: small_sort::map(self.clients.iter().map(|client| (client.setup.id, client.view.clone()))),
-            messages: small_sort::map(self.links.iter().map(|(_, flight)| ((flight.id, flight.copy), view_of(flight)))),
+            messages: small_sort::map(
+                self.links.iter().map(|(_, flight)| ((flight.id, flight.copy), message_view(flight))),
+            ),
             cut: self.links.cut.clone(),
             convicted: self.convicted.clone(),
             decided: self.decided.as_ref().clone(),
@@ -42,7 +44,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Returns a read-only view of a node, for scenario expectations.
     pub(crate) fn node_ref(&self, node: NodeId) -> Option<NodeRef<'_>> {
-        let node = self.nodes.get(self.position(node)?)?;
+        let node = self.nodes.get(self.node_index(node)?)?;
         let protocol = node.protocol();
         let image = &node.disk.image;
         Some(NodeRef {
@@ -80,7 +82,7 @@ pub(super) fn content_of<M: Clone + Into<AnyMessage>>(packet: &Packet<M>) -> Con
     }
 }
 
-fn view_of<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView {
+fn message_view<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView {
     MessageView {
         from: flight.from,
         to: flight.to,
@@ -91,7 +93,7 @@ fn view_of<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView {
     }
 }
 
-fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
+fn node_view<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
     let disk = &node.disk;
     let writing = disk.pending.iter().map(|pending| pending.write.recorded());
     let (base, log) = match node.protocol() {
@@ -99,13 +101,18 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         None => (disk.image.base, disk.image.log.clone()),
     };
     let last_index = LogIndex(base.index.0 + log.len() as u64);
+
     let stored_snapshot = disk.image.snapshot.as_ref().map(|snapshot| snapshot.meta.clone());
     let pending_snapshot = disk.pending.iter().rev().find_map(|pending| pending.write.snapshot.as_ref());
     let snapshot = pending_snapshot.map(|snapshot| snapshot.meta.clone()).or(stored_snapshot.clone());
+
     let first_unsynced = disk.pending.iter().filter_map(|pending| lowest_changed(&pending.write)).min();
-    let waiting = node.held_messages().map(|waiting| {
-        let message = waiting.message.clone().into();
-        (waiting.id, WaitingMessage { to: waiting.to, message, after: waiting.after })
+    let last_synced = first_unsynced.map_or(LogIndex(u64::MAX), LogIndex::previous);
+    let durable = last_synced.min(disk.image.last_index()).min(last_index);
+
+    let waiting = node.held_messages().map(|held| {
+        let message = held.message.clone().into();
+        (held.id, WaitingMessage { to: held.to, message, after: held.after })
     });
     let has_state = node.applied() > LogIndex::ZERO && node.liveness != Liveness::Crashed;
     NodeView {
@@ -115,10 +122,7 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
         new_disk: disk.image.format.is_none(),
         clock: ClockView { at: node.clock.at, mono: node.clock.mono, rate_ppm: node.clock.rate_ppm },
         status: node.protocol().map(|protocol| protocol.node_status()).unwrap_or_default(),
-        durable: first_unsynced
-            .map_or(LogIndex(u64::MAX), LogIndex::previous)
-            .min(disk.image.last_index())
-            .min(last_index),
+        durable,
         base,
         log,
         snapshot,

@@ -9,6 +9,9 @@ use crate::scenario::{Run, Scenario};
 #[test]
 fn pbft_write_waits_for_three_syncs() {
     const WRITES: u64 = 20;
+    const SYNCS_PER_WRITE: u64 = 3;
+    const PROBE_SYNCS: u64 = 3;
+
     for (nodes, sync_ms) in [(4, 1), (4, 10), (7, 10), (4, 100)] {
         let text = format!(
             r#"
@@ -25,10 +28,12 @@ fn pbft_write_waits_for_three_syncs() {
         );
         let mut run = Run::new(&Scenario::from_toml(&text).unwrap()).unwrap();
         let after_syncs = |count: u64| Time(count * sync_ms * 1_000);
-        run.run_until(after_syncs(3 * WRITES));
+
+        run.run_until(after_syncs(SYNCS_PER_WRITE * WRITES));
         assert!(run.simulation().coverage().operations_ok < WRITES);
-        run.run_until(after_syncs(3 * WRITES + 3));
+        run.run_until(after_syncs(SYNCS_PER_WRITE * WRITES + PROBE_SYNCS));
         assert_eq!(run.simulation().coverage().operations_ok, WRITES, "{nodes} nodes, {sync_ms} ms");
+
         run.run_to_end();
         for node in run.simulation().view().nodes.values() {
             assert_eq!(node.durable, node.status.applied, "a deferred write is synced in the end");

@@ -18,9 +18,18 @@ use super::*;
 use crate::check::linearizable;
 use crate::sweep;
 
-fn setup(seed: u64) -> Setup {
+/// The step budget of the linearizability check.
+const CHECK_BUDGET: u64 = 1_000_000;
+
+/// The RNG stream of the random commands.
+const COMMAND_RNG_STREAM: u64 = 99;
+
+/// The probability that a random command follows an event, in parts per million.
+const COMMAND_PPM: u32 = 25_000;
+
+fn lossy_raft_setup(seed: u64) -> Setup {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
-    let workload = Workload::of(200, 3, (TimeDelta(1_000), TimeDelta(20_000)));
+    let workload = Workload::new(200, 3, (TimeDelta(1_000), TimeDelta(20_000)));
     let client = |id| ClientSetup::manual(ClientId(id));
     let snapshots = SnapshotConfig { threshold: 20, retained_entries: 3, chunk_bytes: 64, ..SnapshotConfig::default() };
     let mut settings = crate::protocols::Settings::default();
@@ -39,19 +48,19 @@ fn setup(seed: u64) -> Setup {
         network: Network { drop_ppm: 20_000, duplicate_ppm: 20_000, ..Network::default() },
         disk: (TimeDelta(500), TimeDelta(15_000)),
         machine: MachineSetup::default(),
-        own: Vec::new(),
+        node_overrides: Vec::new(),
         committed: LogIndex(0),
     }
 }
 
-fn simulation(seed: u64) -> Simulation {
-    Simulation::new(setup(seed)).expect("a valid setup")
+fn new_simulation(seed: u64) -> Simulation {
+    Simulation::new(lossy_raft_setup(seed)).expect("a valid setup")
 }
 
 /// Generates a random command, which may be invalid in the current state.
 fn random_command(rng: &mut Rng, simulation: &Simulation) -> Command {
     let node = |rng: &mut Rng| NodeId(u32::try_from(rng.below(3)).unwrap_or(0) + 1);
-    let messages: Vec<RecordId> = simulation.messages().collect();
+    let messages: Vec<RecordId> = simulation.messages_in_flight().collect();
     let message = |rng: &mut Rng| {
         let position = usize::try_from(rng.below(messages.len() as u64)).unwrap_or(0);
         messages.get(position).copied().unwrap_or_default()
@@ -107,13 +116,14 @@ fn random_command(rng: &mut Rng, simulation: &Simulation) -> Command {
 
 /// Runs with random faults until `until`, calling `observe` after each event and each command.
 fn run_with_faults(simulation: &mut Simulation, seed: u64, until: Time, mut observe: impl FnMut(&mut Simulation)) {
-    let mut rng = Rng::new(seed, 99);
+    let mut rng = Rng::new(seed, COMMAND_RNG_STREAM);
     observe(simulation);
     while simulation.now() < until && simulation.step() {
         observe(simulation);
-        if rng.chance_ppm(25_000) {
+        if rng.chance_ppm(COMMAND_PPM) {
             let command = random_command(&mut rng, simulation);
-            let _ = simulation.command(&command).is_ok();
+            // An invalid command changes nothing.
+            let _ = simulation.command(&command);
             observe(simulation);
         }
     }
@@ -124,7 +134,7 @@ fn folded_records_match_world_view_after_every_event() {
     let mut coverage = Coverage::default();
     for seed in sweep::seeds(0..80) {
         let mut view = View::default();
-        let mut simulation = simulation(seed);
+        let mut simulation = new_simulation(seed);
         run_with_faults(&mut simulation, seed, Time(20_000_000), |simulation| {
             for record in simulation.take_records() {
                 view.fold(&record);
@@ -133,7 +143,7 @@ fn folded_records_match_world_view_after_every_event() {
             // Time and record ids also advance without an emitted record, so exclude them from the comparison.
             view.at = world.at;
             view.last = world.last;
-            assert!(view == world, "seed {seed} at {}: {}", world.at, difference(&view, &world));
+            assert!(view == world, "seed {seed} at {}: {}", world.at, describe_difference(&view, &world));
         });
         coverage.add(simulation.coverage());
     }
@@ -142,7 +152,7 @@ fn folded_records_match_world_view_after_every_event() {
     assert!(!sweep::is_whole() || counters.iter().all(|count| *count > 0), "{coverage:?}");
 }
 
-fn difference(fold: &View, world: &View) -> String {
+fn describe_difference(fold: &View, world: &View) -> String {
     for (id, node) in &world.nodes {
         if fold.nodes.get(id) != Some(node) {
             return format!("{id}: fold {:#?}\nworld {node:#?}", fold.nodes.get(id));
@@ -164,36 +174,36 @@ fn difference(fold: &View, world: &View) -> String {
 #[test]
 fn recording_does_not_change_digest_or_event_count() {
     for seed in 0..10 {
-        let run = |recording| {
-            let mut simulation = simulation(seed);
+        let run_with_recording = |recording| {
+            let mut simulation = new_simulation(seed);
             simulation.set_recording(recording);
             run_with_faults(&mut simulation, seed, Time(3_000_000), |_| {});
             (simulation.digest(), simulation.events(), simulation.take_records().is_empty())
         };
-        let (recorded_digest, recorded_events, lacks_records) = run(true);
+        let (recorded_digest, recorded_events, lacks_records) = run_with_recording(true);
         assert!(!lacks_records);
-        assert_eq!(run(false), (recorded_digest, recorded_events, true), "seed {seed}");
+        assert_eq!(run_with_recording(false), (recorded_digest, recorded_events, true), "seed {seed}");
     }
 }
 
 #[test]
 fn fork_is_deterministic_and_independent() {
-    let mut original = simulation(3);
+    let mut original = new_simulation(3);
     original.run_until(Time(1_000_000));
-    let before = original.digest();
+    let digest_at_fork = original.digest();
     let mut fork = original.clone();
     fork.run_until(Time(2_000_000));
-    assert_eq!(original.digest(), before);
+    assert_eq!(original.digest(), digest_at_fork);
     original.run_until(Time(2_000_000));
     assert_eq!(original.digest(), fork.digest());
-    let mut other = simulation(4);
-    other.run_until(Time(2_000_000));
-    assert_ne!(other.digest(), fork.digest());
+    let mut other_seed = new_simulation(4);
+    other_seed.run_until(Time(2_000_000));
+    assert_ne!(other_seed.digest(), fork.digest());
 }
 
 #[test]
 fn fault_free_run_commits_all_operations() {
-    let mut simulation = Simulation::new(Setup { network: Network::default(), ..setup(1) }).expect("valid");
+    let mut simulation = Simulation::new(Setup { network: Network::default(), ..lossy_raft_setup(1) }).expect("valid");
     simulation.run_until(Time(30_000_000));
     assert_eq!(simulation.coverage().operations_ok, 200);
     assert_eq!(simulation.violations(), []);
@@ -203,7 +213,7 @@ fn fault_free_run_commits_all_operations() {
 
 #[test]
 fn invalid_command_fails_without_changing_state() {
-    let mut simulation = simulation(5);
+    let mut simulation = new_simulation(5);
     simulation.run_until(Time(500_000));
     let digest = simulation.digest();
     let view = simulation.view();
@@ -229,40 +239,46 @@ fn invalid_command_fails_without_changing_state() {
 
 #[test]
 fn messages_wait_for_durable_write() {
-    let mut promises = 0;
+    let mut held_messages = 0;
     for seed in 6..12 {
-        let mut simulation = simulation(seed);
-        let mut written = std::collections::BTreeSet::new();
-        let mut after = std::collections::BTreeMap::new();
+        let mut simulation = new_simulation(seed);
+        let mut durable_writes = std::collections::BTreeSet::new();
+        let mut awaited_writes = std::collections::BTreeMap::new();
         run_with_faults(&mut simulation, seed, Time(4_000_000), |simulation| {
             for Record { id, node, body, .. } in simulation.take_records() {
                 match body {
-                    Body::Written { write_id } => drop(written.insert((node, write_id))),
-                    Body::Sent { after: Some(write_id), .. } => drop(after.insert(id, (node, write_id))),
+                    Body::Written { write_id } => {
+                        durable_writes.insert((node, write_id));
+                    }
+                    Body::Sent { after: Some(write_id), .. } => {
+                        awaited_writes.insert(id, (node, write_id));
+                    }
                     Body::Departed { message, .. } => {
-                        let promise = after.get(&message);
-                        assert!(promise.is_none_or(|(node, write_id)| {
-                            written.iter().any(|(at, durable)| at == node && durable >= write_id)
-                        }));
+                        let Some((sender, awaited_write)) = awaited_writes.get(&message) else { continue };
+                        assert!(
+                            durable_writes
+                                .iter()
+                                .any(|(writer, write_id)| writer == sender && write_id >= awaited_write)
+                        );
                     }
                     _ => {}
                 }
             }
         });
-        promises += after.len();
+        held_messages += awaited_writes.len();
     }
-    assert!(promises > 200, "{promises}");
+    assert!(held_messages > 200, "{held_messages}");
 }
 
 #[test]
 fn client_reports_failure_only_if_all_attempts_rejected() {
-    let isolated = |cut: bool| {
-        let mut setup = Setup { network: Network::default(), ..setup(8) };
+    let verdict_when_isolated = |is_client_cut_off: bool| {
+        let mut setup = Setup { network: Network::default(), ..lossy_raft_setup(8) };
         setup.clients = vec![ClientSetup { attempts: 1, ..ClientSetup::manual(ClientId(1)) }];
         let mut simulation = Simulation::new(setup).expect("valid");
         simulation.run_until(Time(2_000_000));
         let nodes = [1, 2, 3].map(NodeId);
-        if cut {
+        if is_client_cut_off {
             // The client's requests reach no node, so the outcome is unknown.
             for node in nodes {
                 let to = Endpoint::Node(node);
@@ -278,6 +294,7 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
             simulation.command(&Command::Partition(nodes.map(|node| vec![node]).to_vec())).expect("known");
             simulation.run_until(Time(3_000_000));
         }
+
         let to = nodes.into_iter().find(|id| simulation.node(*id).is_some_and(|node| node.liveness == Liveness::Up));
         let operation = Operation::Get { key: "x".into() }.encode();
         simulation.command(&Command::Propose { to, operation }).expect("a client");
@@ -288,8 +305,8 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
         let (_, verdict, _) = completion.expect("the client gave up");
         verdict
     };
-    assert_eq!(isolated(true), Verdict::Unknown);
-    assert_eq!(isolated(false), Verdict::Failed);
+    assert_eq!(verdict_when_isolated(true), Verdict::Unknown);
+    assert_eq!(verdict_when_isolated(false), Verdict::Failed);
 }
 
 /// The operation that is pending when the session expires stays unknown. The rest of the workload runs in sequence.
@@ -297,34 +314,38 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
 fn client_reopens_expired_session() {
     for seed in 0..10 {
         let machine = MachineSetup { session_timeout: Some(TimeDelta::from_millis(500)), ..MachineSetup::default() };
-        let setup = Setup { machine, network: Network::default(), ..setup(seed) };
+        let setup = Setup { machine, network: Network::default(), ..lossy_raft_setup(seed) };
         let mut simulation = Simulation::new(setup).expect("valid");
         simulation.run_until(Time(1_500_000));
+
+        // Isolate the client until its session has expired.
         for node in [1, 2, 3].map(NodeId) {
-            let (from, to) = (Endpoint::Client(ClientId(2)), Endpoint::Node(node));
+            let from = Endpoint::Client(ClientId(2));
+            let to = Endpoint::Node(node);
             simulation.command(&Command::Cut(Direction { from, to })).expect("known");
         }
         simulation.run_until(Time(3_500_000));
         simulation.command(&Command::Heal).expect("healing succeeds");
         simulation.run_until(Time(40_000_000));
+
         let view = simulation.view();
-        let seen = &view.clients[&ClientId(2)].operations;
-        let opened = seen.iter().filter(|seen| seen.operation.opens_session()).count();
-        let ok = |seen: &&OperationView| matches!(seen.completion, Some((_, Verdict::Ok, _)));
-        assert_eq!((opened, seen.len(), seen.iter().filter(ok).count()), (2, 202, 201), "seed {seed}");
-        let told = |seen: &OperationView| seen.completion.as_ref().map(|told| told.0);
-        let lost = seen.iter().position(|seen| !ok(&seen)).expect("one outcome is unknown");
-        let in_turn = |pair: &[OperationView]| told(&pair[0]) <= Some(pair[1].invoked_at);
-        assert!(
-            seen[lost]
-                .completion
-                .as_ref()
-                .is_some_and(|told| told.2 == OperationResult::Error(RequestError::NoSession)),
-            "seed {seed}"
-        );
-        assert!(seen.windows(2).all(in_turn), "seed {seed}");
+        let operations = &view.clients[&ClientId(2)].operations;
+        let is_ok = |operation: &OperationView| matches!(operation.completion, Some((_, Verdict::Ok, _)));
+        let sessions_opened = operations.iter().filter(|view| view.operation.opens_session()).count();
+        let ok_count = operations.iter().filter(|operation| is_ok(operation)).count();
+        assert_eq!((sessions_opened, operations.len(), ok_count), (2, 202, 201), "seed {seed}");
+
+        let interrupted = operations.iter().find(|operation| !is_ok(operation)).expect("one outcome is unknown");
+        let (_, _, result) = interrupted.completion.as_ref().expect("the operation has ended");
+        assert_eq!(*result, OperationResult::Error(RequestError::NoSession), "seed {seed}");
+
+        // No operation begins before the previous one has ended.
+        for pair in operations.windows(2) {
+            let completed_at = pair[0].completion.as_ref().map(|(at, _, _)| *at);
+            assert!(completed_at <= Some(pair[1].invoked_at), "seed {seed}");
+        }
         assert_eq!(simulation.coverage().sessions_reopened, 1);
-        assert_eq!(linearizable::check(simulation.history(), 1_000_000), linearizable::Verdict::Linearizable);
+        assert_eq!(linearizable::check(simulation.history(), CHECK_BUDGET), linearizable::Verdict::Linearizable);
     }
 }
 
@@ -332,11 +353,11 @@ fn client_reopens_expired_session() {
 fn random_faults_preserve_safety_and_linearizability() {
     let mut coverage = Coverage::default();
     for seed in sweep::seeds(0..30) {
-        let mut simulation = simulation(seed);
+        let mut simulation = new_simulation(seed);
         simulation.set_recording(false);
         run_with_faults(&mut simulation, seed, Time(20_000_000), |_| {});
         assert_eq!(simulation.violations(), [], "seed {seed}");
-        let verdict = linearizable::check(simulation.history(), 1_000_000);
+        let verdict = linearizable::check(simulation.history(), CHECK_BUDGET);
         assert_eq!(verdict, linearizable::Verdict::Linearizable, "seed {seed}");
         coverage.add(simulation.coverage());
     }
@@ -345,14 +366,14 @@ fn random_faults_preserve_safety_and_linearizability() {
 
 #[test]
 fn checkers_detect_disabled_majority_quorum() {
-    let broken = (0..20).any(|seed| {
-        let mut setup = setup(seed);
+    let has_violation = (0..20).any(|seed| {
+        let mut setup = lossy_raft_setup(seed);
         setup.rules = Switches::all_on().without(Rule::MajorityQuorum);
         let mut simulation = Simulation::new(setup).expect("valid");
         run_with_faults(&mut simulation, seed, Time(10_000_000), |_| {});
         !simulation.violations().is_empty()
     });
-    assert!(broken);
+    assert!(has_violation);
 }
 
 /// The client continues once one node has its command, does not retry it, and learns the result if it arrives.
@@ -360,32 +381,36 @@ fn checkers_detect_disabled_majority_quorum() {
 fn relaxed_writes_stay_pending_until_result_arrives() {
     let mut coverage = Coverage::default();
     for seed in 0..10 {
-        let mut setup = setup(seed);
+        let mut setup = lossy_raft_setup(seed);
         setup.clients[1].class = DurabilityClass::Relaxed;
         let mut simulation = Simulation::new(setup).expect("valid");
         simulation.run_until(Time(10_000_000));
         let view = simulation.view();
         let operations = &view.clients[&ClientId(2)].operations;
         for operation in operations.iter().filter(|operation| operation.early.is_some()) {
-            let safe = operation.early == Some(EarlyAckOutcome::Safe);
-            assert_eq!(
-                safe,
-                (1..=simulation.decided().len() as u64).any(|index| {
-                    let entry = simulation.decided_entry(LogIndex(index)).expect("no gap");
-                    (entry.client, entry.number) == (ClientId(2), operation.number)
-                })
-            );
-            let early = matches!(operation.completion, Some((_, Verdict::Early, _)));
-            assert!(safe || early, "no result without a commit: {operation:?}");
+            let is_safe = operation.early == Some(EarlyAckOutcome::Safe);
+            let is_committed = (1..=simulation.decided().len() as u64).any(|index| {
+                let entry = simulation.decided_entry(LogIndex(index)).expect("no gap");
+                entry.client == ClientId(2) && entry.number == operation.number
+            });
+            assert_eq!(is_safe, is_committed);
+            let lacks_result = matches!(operation.completion, Some((_, Verdict::Early, _)));
+            assert!(is_safe || lacks_result, "no result without a commit: {operation:?}");
         }
         assert!(operations.iter().all(|operation| !operation.operation.is_read() || operation.early.is_none()));
-        let open = simulation.history().completed_since(Time(0)).filter(|(_, answered)| answered.is_none()).count();
-        let waits = |seen: &&OperationView| !matches!(seen.completion, Some((_, Verdict::Ok | Verdict::Failed, _)));
-        let of_all = view.clients.values().flat_map(|client| &client.operations);
-        assert_eq!(open, of_all.filter(waits).filter(|seen| !seen.operation.opens_session()).count());
-        assert_eq!(linearizable::check(simulation.history(), 1_000_000), linearizable::Verdict::Linearizable);
+
+        let pending_count =
+            simulation.history().completed_since(Time(0)).filter(|(_, responded_at)| responded_at.is_none()).count();
+        let is_pending =
+            |view: &&OperationView| !matches!(view.completion, Some((_, Verdict::Ok | Verdict::Failed, _)));
+        let all_operations = view.clients.values().flat_map(|client| &client.operations);
+        assert_eq!(
+            pending_count,
+            all_operations.filter(is_pending).filter(|view| !view.operation.opens_session()).count()
+        );
+        assert_eq!(linearizable::check(simulation.history(), CHECK_BUDGET), linearizable::Verdict::Linearizable);
         assert_eq!(simulation.violations(), []);
         coverage.add(simulation.coverage());
     }
-    assert!(coverage.answered_early > 500, "{coverage:?}");
+    assert!(coverage.early_acks > 500, "{coverage:?}");
 }

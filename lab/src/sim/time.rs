@@ -20,8 +20,8 @@ use crate::view::Liveness;
 
 impl<P: SimProtocol> SimNode<P> {
     /// Returns the node's local clocks, including wall clock jumps. The wall clock saturates at 0.
-    fn local_time(&self, steady: WallTime) -> Now {
-        Now { mono: MonoTime(steady.0), wall: WallTime(steady.0.saturating_add_signed(self.jumped_us)) }
+    fn local_time(&self, steady_time: WallTime) -> Now {
+        Now { mono: MonoTime(steady_time.0), wall: WallTime(steady_time.0.saturating_add_signed(self.wall_offset_us)) }
     }
 
     /// Returns the time to pass to a protocol step. The wall clock is the agreed time as of the last
@@ -62,16 +62,16 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Returns the clock reading to attach to a message that `from` sends now.
-    pub(crate) fn reading_of(&self, from: Endpoint) -> ClockReading {
+    pub(crate) fn clock_reading_of(&self, from: Endpoint) -> ClockReading {
         let Endpoint::Node(from) = from else { return ClockReading::default() };
-        let Some(index) = self.position(from) else { return ClockReading::default() };
+        let Some(index) = self.node_index(from) else { return ClockReading::default() };
         let node = &self.nodes[index];
         let now = node.local_time(node.clock.read(self.now).wall);
         node.clocks.reading(now)
     }
 
     /// Passes the clock reading of a received message to the node.
-    pub(crate) fn receive_clock(&mut self, index: usize, from: Endpoint, reading: ClockReading) {
+    pub(crate) fn receive_clock_reading(&mut self, index: usize, from: Endpoint, reading: ClockReading) {
         if let (Endpoint::Node(from), Some(node)) = (from, self.nodes.get_mut(index)) {
             node.clocks.on_reading(MonoTime(node.clock.read(self.now).wall.0), from, reading);
         }
@@ -96,7 +96,7 @@ impl<P: SimProtocol> World<P> {
             for peer in 0..self.nodes.len() {
                 let from = Endpoint::Node(self.nodes[peer].id);
                 if peer != index && self.nodes[peer].liveness == Liveness::Up && !self.links.is_cut(from, to) {
-                    self.receive_clock(index, from, self.reading_of(from));
+                    self.receive_clock_reading(index, from, self.clock_reading_of(from));
                 }
             }
             if let Some(now) = self.update_agreed_time(index)
@@ -116,14 +116,14 @@ impl<P: SimProtocol> World<P> {
             let protocol = node.executor.as_ref().map(|executor| executor.protocol());
             let voters = &protocol.and_then(SimProtocol::members).unwrap_or(&self.members).voters;
             node.clocks.review(now, voters);
-            self.time_bound.voters(voters.len());
+            self.time_bound.record_voter_count(voters.len());
         }
         Some(Now { mono: reading.mono, wall: node.clocks.agreed().read(now).wall })
     }
 
     /// Reports all clocks to the log time checker. Must be called before and after changing a clock.
     pub(crate) fn watch_clocks(&mut self) {
-        let forward_jump = |node: &SimNode<P>| TimeDelta(node.jumped_us.try_into().unwrap_or_default());
+        let forward_jump = |node: &SimNode<P>| TimeDelta(node.wall_offset_us.try_into().unwrap_or_default());
         self.time_bound
             .observe(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, forward_jump(node))));
     }
@@ -131,7 +131,11 @@ impl<P: SimProtocol> World<P> {
     /// Samples log time for the expiry check, without consulting any node's agreed time.
     pub(super) fn sample_time(&self) -> TimeSample {
         TimeSample {
-            committed: self.checks.decided_entry(self.committed()).map(|entry| entry.log_time).unwrap_or_default(),
+            committed: self
+                .checks
+                .decided_entry(self.committed_index())
+                .map(|entry| entry.log_time)
+                .unwrap_or_default(),
             tolerance: self.time_bound.tolerance,
             slowest_rate_ppm: self.nodes.iter().map(|node| node.clock.rate_ppm).min().unwrap_or_default(),
         }
@@ -142,7 +146,7 @@ impl<P: SimProtocol> World<P> {
         if self.checks.decided_entry(index).is_some_and(|entry| entry.log_time.0 > self.now.0) {
             self.watch_clocks();
             if let Some(detail) = self.checks.decided_entry(index).and_then(|entry| self.time_bound.check(entry)) {
-                self.violate(None, Some(cause), LOG_TIME, detail);
+                self.report_violation(None, Some(cause), LOG_TIME, detail);
             }
         }
     }

@@ -9,7 +9,7 @@ use quorumscope_core::record::{Body, DropReason, Endpoint, Role};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
 use super::execute::tag;
-use super::network::{Fate, Flight, Packet};
+use super::network::{Delivery, Flight, Packet};
 use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::recorder::Stamp;
@@ -21,9 +21,9 @@ use crate::view::{Content, Liveness};
 #[derive(Clone, Debug)]
 pub(crate) struct MessageEvent {
     /// The id of the send record, and the copy number.
-    pub(crate) name: (RecordId, u32),
+    pub(crate) copy_id: (RecordId, u32),
     /// True for a delivery, false for a send.
-    pub(crate) arrived: bool,
+    pub(crate) is_delivery: bool,
     pub(crate) from: Endpoint,
     pub(crate) to: Endpoint,
     pub(crate) content: Content,
@@ -33,13 +33,13 @@ impl<P: SimProtocol> World<P> {
     /// Collects a message event, if a scenario watches messages.
     fn collect_message_event(
         &mut self,
-        name: (RecordId, u32),
+        copy_id: (RecordId, u32),
         (from, to): (Endpoint, Endpoint),
         packet: &Packet<P::Message>,
-        arrived: bool,
+        is_delivery: bool,
     ) {
         if let Some(events) = &mut self.message_events {
-            events.push(MessageEvent { name, arrived, from, to, content: content_of(packet) });
+            events.push(MessageEvent { copy_id, is_delivery, from, to, content: content_of(packet) });
         }
     }
 
@@ -52,11 +52,11 @@ impl<P: SimProtocol> World<P> {
         packet: Packet<P::Message>,
         cause: RecordId,
     ) {
-        self.depart_late(id, from, to, packet, TimeDelta(0), cause);
+        self.depart_with_delay(id, from, to, packet, TimeDelta(0), cause);
     }
 
-    /// Like `depart`, with an extra delay of `delay`.
-    pub(crate) fn depart_late(
+    /// Like `depart`, with an extra `delay`.
+    pub(crate) fn depart_with_delay(
         &mut self,
         id: RecordId,
         from: Endpoint,
@@ -68,12 +68,12 @@ impl<P: SimProtocol> World<P> {
         let number = self.links.next_number();
         self.collect_message_event((id, 0), (from, to), &packet, false);
         self.watch_vote(from, &packet);
-        match self.links.decide(from, to) {
-            Fate::Cut => self.lose(id, number, DropReason::Cut, cause),
-            Fate::Lost => self.lose(id, number, DropReason::Loss, cause),
-            Fate::Arrives(latency, duplicate_latency) => {
+        match self.links.decide_delivery(from, to) {
+            Delivery::Cut => self.record_drop(id, number, DropReason::Cut, cause),
+            Delivery::Lost => self.record_drop(id, number, DropReason::Loss, cause),
+            Delivery::Arrives { latency, duplicate_latency } => {
                 let Some(queue_delay) = self.transmit_time((from, to), &packet) else {
-                    return self.lose(id, number, DropReason::Loss, cause);
+                    return self.record_drop(id, number, DropReason::Loss, cause);
                 };
                 let arrives = self.now + queue_delay + delay + latency;
                 // Allocating first lets the compiler build the `Flight` in place.
@@ -86,19 +86,19 @@ impl<P: SimProtocol> World<P> {
                         from,
                         to,
                         packet,
-                        reading: self.reading_of(from),
+                        reading: self.clock_reading_of(from),
                         departed: self.now,
                         arrives,
                         held: false,
-                        doubled: duplicate_latency.is_some(),
+                        is_duplicated: duplicate_latency.is_some(),
                         stamp: 0,
                     },
                 );
-                let slot = self.launch(flight, cause);
+                let slot = self.schedule_arrival(flight, cause);
                 if let Some(latency) = duplicate_latency
                     && let Some(flight) = self.links.get(slot).cloned()
                 {
-                    self.launch_copy(&flight, TimeDelta(queue_delay.0 + latency.0), cause);
+                    self.send_duplicate(&flight, TimeDelta(queue_delay.0 + latency.0), cause);
                 }
             }
         }
@@ -116,18 +116,18 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Sends a duplicate. A duplicated request may be appended although one copy was rejected.
-    pub(crate) fn launch_copy(&mut self, original: &Flight<P::Message>, latency: TimeDelta, cause: RecordId) {
+    pub(crate) fn send_duplicate(&mut self, original: &Flight<P::Message>, latency: TimeDelta, cause: RecordId) {
         self.coverage.duplicated += 1;
         self.mark_uncertain(original);
         let copy = self.links.next_copy(original.id);
         self.collect_message_event((original.id, copy), (original.from, original.to), &original.packet, false);
         let arrives = self.now + latency;
-        let flight = Flight { copy, departed: self.now, arrives, held: false, doubled: true, ..original.clone() };
-        self.launch(Box::new(flight), cause);
+        let flight = Flight { copy, departed: self.now, arrives, held: false, is_duplicated: true, ..original.clone() };
+        self.schedule_arrival(Box::new(flight), cause);
     }
 
     /// Schedules a message's arrival. Returns its slot in the network.
-    fn launch(&mut self, mut flight: Box<Flight<P::Message>>, cause: RecordId) -> u32 {
+    fn schedule_arrival(&mut self, mut flight: Box<Flight<P::Message>>, cause: RecordId) -> u32 {
         let message = flight.id;
         let arrives = Some(flight.arrives);
         let duplicate = flight.copy > 0;
@@ -140,23 +140,23 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Records that a message was dropped.
-    pub(crate) fn lose(&mut self, message: RecordId, number: u64, reason: DropReason, cause: RecordId) {
-        (tag::LOST, number, reason).hash(&mut self.chain);
+    pub(crate) fn record_drop(&mut self, message: RecordId, number: u64, reason: DropReason, cause: RecordId) {
+        (tag::LOST, number, reason).hash(&mut self.run_digest);
         self.coverage.dropped += 1;
         let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
         self.recorder.emit(stamp, || Body::Dropped { message, reason });
     }
 
     /// Handles the scheduled arrival of the message in `slot`.
-    pub(crate) fn arrive(&mut self, slot: u32) {
+    pub(crate) fn on_arrival(&mut self, slot: u32) {
         let Some(flight) = self.links.get(slot) else { return };
         let id = flight.id;
-        if flight.doubled {
+        if flight.is_duplicated {
             // Records name only the message, so the copy that they refer to must be the one that arrives.
             if let Some(recorded_slot) = self.links.resolve_copy(id, self.now)
                 && recorded_slot != slot
             {
-                self.links.exchange(slot, recorded_slot);
+                self.links.swap_copies(slot, recorded_slot);
             }
         }
         if let Some(flight) = self.links.take(slot) {
@@ -167,21 +167,21 @@ impl<P: SimProtocol> World<P> {
     /// Delivers a message, either on schedule or manually.
     #[allow(clippy::boxed_local, reason = "a flight is large, and unboxing would copy it")]
     pub(crate) fn deliver(&mut self, flight: Box<Flight<P::Message>>, manual_cause: Option<RecordId>) {
-        (tag::ARRIVED, flight.number, flight.copy).hash(&mut self.chain);
+        (tag::ARRIVED, flight.number, flight.copy).hash(&mut self.run_digest);
         let cause = manual_cause.unwrap_or(flight.id);
         if manual_cause.is_none() && self.links.is_cut(flight.from, flight.to) {
-            return self.lose(flight.id, flight.number, DropReason::Cut, cause);
+            return self.record_drop(flight.id, flight.number, DropReason::Cut, cause);
         }
         let message = flight.id;
-        let name = (message, flight.copy);
+        let copy_id = (message, flight.copy);
         let link = (flight.from, flight.to);
         match flight.to {
             Endpoint::Client(client) => {
                 let Ok(index) = self.clients.binary_search_by_key(&client, |client| client.setup.id) else {
-                    return self.lose(flight.id, flight.number, DropReason::ReceiverDown, cause);
+                    return self.record_drop(flight.id, flight.number, DropReason::ReceiverDown, cause);
                 };
                 self.coverage.delivered += 1;
-                self.collect_message_event(name, link, &flight.packet, true);
+                self.collect_message_event(copy_id, link, &flight.packet, true);
                 let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
                 let delivery = self.recorder.emit_routine(stamp, || Body::Delivered { message });
                 match flight.packet {
@@ -194,15 +194,16 @@ impl<P: SimProtocol> World<P> {
                 }
             }
             Endpoint::Node(node) => {
-                let running_receiver = self.position(node).filter(|index| self.nodes[*index].liveness == Liveness::Up);
+                let running_receiver =
+                    self.node_index(node).filter(|index| self.nodes[*index].liveness == Liveness::Up);
                 let Some(index) = running_receiver else {
-                    return self.lose(flight.id, flight.number, DropReason::ReceiverDown, cause);
+                    return self.record_drop(flight.id, flight.number, DropReason::ReceiverDown, cause);
                 };
                 self.coverage.delivered += 1;
-                self.collect_message_event(name, link, &flight.packet, true);
+                self.collect_message_event(copy_id, link, &flight.packet, true);
                 let delivery =
                     self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::Delivered { message });
-                self.receive_clock(index, flight.from, flight.reading);
+                self.receive_clock_reading(index, flight.from, flight.reading);
                 self.receive(index, flight.from, flight.number, flight.packet, delivery);
             }
         }
@@ -239,15 +240,15 @@ impl<P: SimProtocol> World<P> {
                 let client = crate::session_ids::owner(proposal.client);
                 let number = proposal.number;
                 let stamp = self.stamp(index, Some(cause));
-                let proposed = self.recorder.emit(stamp, || Body::Proposed { client, number });
-                self.step_node(index, proposed, Input::Propose(vec![proposal]));
+                let proposal_record = self.recorder.emit(stamp, || Body::Proposed { client, number });
+                self.step_node(index, proposal_record, Input::Propose(vec![proposal]));
             }
             Packet::Read { request, .. } => {
                 let client = crate::session_ids::owner(request.client);
                 let number = request.number;
                 let stamp = self.stamp(index, Some(cause));
-                let proposed = self.recorder.emit(stamp, || Body::Proposed { client, number });
-                self.step_node(index, proposed, Input::Read(vec![request]));
+                let proposal_record = self.recorder.emit(stamp, || Body::Proposed { client, number });
+                self.step_node(index, proposal_record, Input::Read(vec![request]));
             }
             Packet::Signed { bundle, .. } => self.receive_signed(index, from, bundle, cause),
             Packet::Response { .. } => {}
@@ -256,12 +257,12 @@ impl<P: SimProtocol> World<P> {
 
     /// Counts a message that a later one has overtaken on its link.
     fn count_reordering(&mut self, from: NodeId, to: usize, number: u64) {
-        let Some(from) = self.position(from) else { return };
-        if let Some(latest) = self.latest.get_mut(from * self.nodes.len() + to) {
-            if number < *latest {
+        let Some(from) = self.node_index(from) else { return };
+        if let Some(highest_number) = self.highest_delivered.get_mut(from * self.nodes.len() + to) {
+            if number < *highest_number {
                 self.coverage.reordered += 1;
             }
-            *latest = (*latest).max(number);
+            *highest_number = (*highest_number).max(number);
         }
     }
 

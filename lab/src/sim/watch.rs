@@ -20,7 +20,7 @@ use super::recorder::Stamp;
 use super::world::{SimNode, World};
 use crate::check::early::{EarlyOutcome, RequestKey};
 use crate::check::property::{self, BOUNDED_MEMORY, BROKEN_INVARIANT, NO_HONEST_CONVICTED};
-use crate::check::{AfterStep, StoredLog, honest_conviction};
+use crate::check::{AfterStep, StoredLog, check_conviction};
 use crate::view::{ConvictedView, Violation};
 
 /// The maximum number of violations stored per run. Further ones add no information.
@@ -32,68 +32,74 @@ impl<P: SimProtocol> World<P> {
         if write.truncate.is_none() && write.append.is_empty() {
             return;
         }
-        let Some(node) = watched(&self.nodes, index, self.checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
         let Some(protocol) = node.protocol() else { return };
         let (role, term) = protocol.role_and_term();
         let log = protocol.log();
-        let leads = role == Role::Leader;
-        let state = AfterStep { at: self.now, node: node.id, leads, term, log, members: protocol.members() };
+        let is_leader = role == Role::Leader;
+        let state = AfterStep { at: self.now, node: node.id, is_leader, term, log, members: protocol.members() };
         let append: SmallVec<[_; 4]> = write.append.shared().collect();
-        self.checks.log_changed(&state, write.truncate, &append);
+        self.checks.on_log_changed(&state, write.truncate, &append);
     }
 
     /// Reports completed writes to the checkers. `from` is the lowest log index that may have changed on disk.
     pub(crate) fn watch_durable(&mut self, index: usize, from: Option<LogIndex>) {
         self.watch_hard_states(index);
-        let Some(node) = watched(&self.nodes, index, self.checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
         let Some(from) = from else { return };
-        self.checks.durable(self.now, node.id, StoredLog::of(&node.disk.image), from);
+        self.checks.on_durable(self.now, node.id, StoredLog::from_image(&node.disk.image), from);
     }
 
     /// Reports every hard state that became durable, because a later write in the same sync may have replaced it.
     fn watch_hard_states(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let is_watched = self.checking && node.adversary.is_none();
+        let is_checked_node = self.is_checking && node.adversary.is_none();
         for hard in node.disk.synced.drain(..) {
-            if is_watched {
-                self.checks.hard_state_durable(self.now, node.id, &hard.into());
+            if is_checked_node {
+                self.checks.on_hard_state_durable(self.now, node.id, &hard.into());
             }
         }
     }
 
     /// Reports a node's initial disk to the checkers. Its entries count as appended in term 0, so they commit nothing.
-    pub(crate) fn watch_store(&mut self, index: usize) {
-        let Some(node) = watched(&self.nodes, index, self.checking) else { return };
+    pub(crate) fn watch_initial_disk(&mut self, index: usize) {
+        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
         let Some(protocol) = node.protocol() else { return };
         let image = &node.disk.image;
-        let state =
-            AfterStep { at: self.now, node: node.id, leads: false, term: Term(0), log: protocol.log(), members: None };
-        self.checks.log_changed(&state, None, &image.log);
-        self.checks.durable(self.now, node.id, StoredLog::of(image), LogIndex(1));
+        let state = AfterStep {
+            at: self.now,
+            node: node.id,
+            is_leader: false,
+            term: Term(0),
+            log: protocol.log(),
+            members: None,
+        };
+        self.checks.on_log_changed(&state, None, &image.log);
+        self.checks.on_durable(self.now, node.id, StoredLog::from_image(image), LogIndex(1));
     }
 
     /// Reports an applied entry to the checkers.
     pub(crate) fn watch_applied(&mut self, index: usize, entry: &Arc<Entry>) {
-        if let Some(node) = watched(&self.nodes, index, self.checking) {
-            self.checks.applied(self.now, node.id, entry);
+        if let Some(node) = checked_node(&self.nodes, index, self.is_checking) {
+            self.checks.on_applied(self.now, node.id, entry);
         }
     }
 
     /// Compares a node's state with that of other nodes after it took or installed a snapshot.
     pub(crate) fn watch_state(&mut self, index: usize, through: LogIndex, state: Digest) {
-        let Some(node) = watched(&self.nodes, index, self.checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
         let has_full_state = node.machine().subscription().is_none();
         if has_full_state {
-            self.checks.state(self.now, node.id, through, state);
+            self.checks.on_snapshot_state(self.now, node.id, through, state);
         }
     }
 
     /// Checks an edge node's state after it applied entries or restored a snapshot.
     pub(crate) fn watch_edge(&mut self, index: usize) {
-        let Some(node) = watched(&self.nodes, index, self.checking) else { return };
+        let Some(node) = checked_node(&self.nodes, index, self.is_checking) else { return };
         if node.machine().subscription().is_some() {
-            let empty = || P::machine(&self.config, self.setup.machine);
-            self.checks.edge(self.now, node.id, node.applied(), node.machine(), &empty);
+            let new_machine = || P::machine(&self.config, self.setup.machine);
+            self.checks.on_edge_state(self.now, node.id, node.applied(), node.machine(), &new_machine);
         }
     }
 
@@ -110,7 +116,7 @@ impl<P: SimProtocol> World<P> {
         let Some(protocol) = node.executor.as_ref().map(|executor| executor.protocol()) else { return };
         let (role, term) = protocol.role_and_term();
         let commit = protocol.commit();
-        let is_watched = self.checking && node.adversary.is_none();
+        let is_checked_node = self.is_checking && node.adversary.is_none();
 
         if role != node.role || term != node.term {
             // A leader that steps down without a term change counts as having lost its quorum.
@@ -124,18 +130,18 @@ impl<P: SimProtocol> World<P> {
             }
             node.role = role;
             node.term = term;
-            if is_watched {
-                self.checks.status_changed(self.now, node.id, role, term, protocol.log());
+            if is_checked_node {
+                self.checks.on_status_changed(self.now, node.id, role, term, protocol.log());
             }
         }
 
         if commit > node.commit {
             if role == Role::Leader && node.disk.image.last_index() < commit {
-                self.coverage.ahead_of_disk += 1;
+                self.coverage.commits_ahead_of_disk += 1;
             }
             node.commit = commit;
-            if is_watched {
-                self.checks.commit_changed(self.now, node.id, commit, protocol.log());
+            if is_checked_node {
+                self.checks.on_commit_changed(self.now, node.id, commit, protocol.log());
             }
         }
     }
@@ -143,8 +149,8 @@ impl<P: SimProtocol> World<P> {
     /// Records the convictions that a node has newly applied, and checks that no honest node is convicted.
     pub(crate) fn watch_convictions(&mut self, index: usize, cause: RecordId, convictions: &[Conviction]) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let new_convictions = convictions.get(node.convicted..).unwrap_or_default();
-        node.convicted = convictions.len();
+        let new_convictions = convictions.get(node.conviction_count..).unwrap_or_default();
+        node.conviction_count = convictions.len();
         if node.adversary.is_some() {
             return;
         }
@@ -154,9 +160,10 @@ impl<P: SimProtocol> World<P> {
                 let view = ConvictedView { conviction: *conviction, at: self.now, by: id };
                 self.convicted.entry(conviction.culprit).or_insert(view);
             }
-            let is_honest = |name: NodeId| self.nodes.iter().any(|node| node.id == name && node.adversary.is_none());
-            if let Some(detail) = honest_conviction(id, conviction, is_honest) {
-                self.violate(Some(index), Some(cause), NO_HONEST_CONVICTED, detail);
+            let is_honest =
+                |suspect: NodeId| self.nodes.iter().any(|node| node.id == suspect && node.adversary.is_none());
+            if let Some(detail) = check_conviction(id, conviction, is_honest) {
+                self.report_violation(Some(index), Some(cause), NO_HONEST_CONVICTED, detail);
             }
         }
         self.coverage.convictions += new_convictions.len() as u64;
@@ -164,11 +171,13 @@ impl<P: SimProtocol> World<P> {
 
     /// Checks the protocol's own invariants until the run's first violation, after which they need not hold.
     pub(super) fn watch_invariants(&mut self, index: usize, cause: RecordId) {
-        let Some(protocol) = watched(&self.nodes, index, self.checking).and_then(SimNode::protocol) else { return };
+        let Some(protocol) = checked_node(&self.nodes, index, self.is_checking).and_then(SimNode::protocol) else {
+            return;
+        };
         if self.violations.is_empty()
             && let Err(invariant) = protocol.check_invariants()
         {
-            self.violate(Some(index), Some(cause), BROKEN_INVARIANT, invariant.into());
+            self.report_violation(Some(index), Some(cause), BROKEN_INVARIANT, invariant.into());
         }
     }
 
@@ -178,7 +187,7 @@ impl<P: SimProtocol> World<P> {
             property::LINEARIZABILITY => (self.history.has_checkable_response(), "no key-value request got a response"),
             _ if self.violations.len() >= MAX_VIOLATIONS => (false, "too many other violations"),
             _ if property::UNDER_LOAD.contains(&name) => {
-                (self.progress.covers(name, self.now), "it needs a long steady period under load")
+                (self.progress.has_tested(name, self.now), "it needs a long steady period under load")
             }
             property::RESUBMISSION if !self.setup.protocol.signs() => (false, "it needs a Byzantine protocol"),
             property::REJECTION_IS_FINAL | property::RESUBMISSION | property::READINESS => {
@@ -193,7 +202,10 @@ impl<P: SimProtocol> World<P> {
 
     /// Checks that each of the node's queues and caches is within its limit. Reports only the first violation of a run.
     pub(crate) fn watch_buffers(&mut self, index: usize, cause: RecordId) {
-        let Some(executor) = watched(&self.nodes, index, self.checking).and_then(SimNode::running) else { return };
+        let Some(executor) = checked_node(&self.nodes, index, self.is_checking).and_then(SimNode::running_executor)
+        else {
+            return;
+        };
         let mut usage = Vec::new();
         executor.buffers(&mut usage);
         self.check_usage(index, cause, &usage);
@@ -201,35 +213,36 @@ impl<P: SimProtocol> World<P> {
 
     /// Reports the first buffer of a run that exceeds its limit.
     pub(super) fn check_usage(&mut self, index: usize, cause: RecordId, usage: &[BufferUsage]) {
-        let Some(BufferUsage { name, bytes, limit_bytes }) = usage.iter().find(|used| used.bytes > used.limit_bytes)
+        let Some(BufferUsage { name, bytes, limit_bytes }) =
+            usage.iter().find(|buffer| buffer.bytes > buffer.limit_bytes)
         else {
             return;
         };
         if self.violations.iter().all(|violation| violation.property != BOUNDED_MEMORY) {
             let detail = format!("the {name} holds {bytes} bytes, but its limit is {limit_bytes}");
-            self.violate(Some(index), Some(cause), BOUNDED_MEMORY, detail);
+            self.report_violation(Some(index), Some(cause), BOUNDED_MEMORY, detail);
         }
     }
 
     /// Reports a node's disk contents after a crash to the checkers.
     pub(crate) fn watch_crashed(&mut self, index: usize) {
         self.watch_hard_states(index);
-        if let Some(node) = watched(&self.nodes, index, self.checking) {
-            self.checks.crashed(self.now, node.id, StoredLog::of(&node.disk.image));
+        if let Some(node) = checked_node(&self.nodes, index, self.is_checking) {
+            self.checks.on_crash(self.now, node.id, StoredLog::from_image(&node.disk.image));
         }
     }
 
     /// Reports the loss of a node's disk to the checkers.
-    pub(crate) fn watch_lost(&mut self, index: usize) {
-        if let Some(node) = watched(&self.nodes, index, self.checking) {
-            self.checks.store_lost(node.id);
+    pub(crate) fn watch_disk_lost(&mut self, index: usize) {
+        if let Some(node) = checked_node(&self.nodes, index, self.is_checking) {
+            self.checks.on_disk_lost(node.id);
         }
     }
 
     /// Records the commits and violations that the checkers found since the last step.
     #[inline]
     pub(crate) fn watch_findings(&mut self, cause: RecordId) {
-        if self.checking && self.checks.has_updates() {
+        if self.is_checking && self.checks.has_updates() {
             self.take_findings(cause);
         }
     }
@@ -241,27 +254,27 @@ impl<P: SimProtocol> World<P> {
             Arc::make_mut(&mut self.decided).insert(index, term);
             self.recorder.emit(stamp, || Body::Decided { index, term });
             self.watch_log_time(index, cause);
-            for outcome in self.early.committed(index, &*self.checks) {
+            for outcome in self.early_acks.on_commit(index, &*self.checks) {
                 self.record_early_outcome(outcome, cause);
             }
         }
         for finding in self.checks.take_findings() {
-            let position = finding.node.and_then(|node| self.position(node));
+            let position = finding.node.and_then(|node| self.node_index(node));
             let stamp = position.map_or(stamp, |position| self.stamp(position, Some(cause)));
-            self.report(stamp, finding);
+            self.store_violation(stamp, finding);
         }
     }
 
     /// Reports a client's request to the checkers. Only the client itself can issue it.
     pub(crate) fn watch_request(&mut self, proposal: &Proposal) {
-        if self.checking {
-            self.checks.requested(proposal);
+        if self.is_checking {
+            self.checks.on_request(proposal);
         }
     }
 
     /// Records that a client learned that its entry was applied.
     pub(crate) fn watch_notified(&mut self, client: ClientId, number: RequestNumber) {
-        self.history.notified(self.now, client, number);
+        self.history.record_notification(self.now, client, number);
     }
 
     /// Records the log time of a read, which is that of the entry at index `applied`.
@@ -271,14 +284,14 @@ impl<P: SimProtocol> World<P> {
             applied => self.checks.decided_entry(applied).map(|entry| entry.log_time),
         };
         if let Some(log_time) = log_time {
-            self.history.executed(client, number, log_time);
+            self.history.record_execution(client, number, log_time);
         }
     }
 
     /// Records that a client accepted the result of the entry at index `applied`.
     pub(crate) fn watch_result(&mut self, client: ClientId, number: RequestNumber, applied: LogIndex) {
         if let Some(entry) = self.checks.decided_entry(applied) {
-            self.history.accepted_execution(client, number, entry.log_time);
+            self.history.record_accepted_execution(client, number, entry.log_time);
         }
     }
 
@@ -305,10 +318,10 @@ impl<P: SimProtocol> World<P> {
 
     /// Records an early acknowledgement. The operation stays pending for the linearizability check.
     pub(crate) fn watch_early_response(&mut self, name: RequestKey, index: LogIndex, term: Term, cause: RecordId) {
-        if !self.checking {
+        if !self.is_checking {
             return;
         }
-        if let Some(outcome) = self.early.record_ack(name, index, term, &*self.checks) {
+        if let Some(outcome) = self.early_acks.record_ack(name, index, term, &*self.checks) {
             self.record_early_outcome(outcome, cause);
         }
     }
@@ -321,7 +334,7 @@ impl<P: SimProtocol> World<P> {
             self.coverage.early_lost += 1;
         }
         if let Some(owner) = self.clients.iter_mut().find(|owner| owner.setup.id == client)
-            && let Some(operation) = owner.displayed(number)
+            && let Some(operation) = owner.operation_view_mut(number)
         {
             operation.early = Some(fate);
         }
@@ -331,15 +344,21 @@ impl<P: SimProtocol> World<P> {
 
     /// Reports a violation of `property`.
     #[cold]
-    pub(crate) fn violate(&mut self, node: Option<usize>, cause: Option<RecordId>, property: &str, detail: String) {
+    pub(crate) fn report_violation(
+        &mut self,
+        node: Option<usize>,
+        cause: Option<RecordId>,
+        property: &str,
+        detail: String,
+    ) {
         let stamp = node.map_or(Stamp { at: self.now, cause, node: None }, |node| self.stamp(node, cause));
         let node = node.and_then(|index| self.nodes.get(index)).map(|node| node.id);
         let violation = Violation { at: self.now, node, property: property.into(), detail };
-        self.report(stamp, violation);
+        self.store_violation(stamp, violation);
     }
 
     /// Records and stores a violation, up to `MAX_VIOLATIONS` per run.
-    pub(crate) fn report(&mut self, stamp: Stamp, violation: Violation) {
+    pub(crate) fn store_violation(&mut self, stamp: Stamp, violation: Violation) {
         if self.violations.len() >= MAX_VIOLATIONS {
             return;
         }
@@ -350,6 +369,6 @@ impl<P: SimProtocol> World<P> {
 }
 
 /// The node, if checking is on and the node is honest.
-fn watched<P: SimProtocol>(nodes: &[SimNode<P>], index: usize, checking: bool) -> Option<&SimNode<P>> {
-    nodes.get(index).filter(|node| checking && node.adversary.is_none())
+fn checked_node<P: SimProtocol>(nodes: &[SimNode<P>], index: usize, is_checking: bool) -> Option<&SimNode<P>> {
+    nodes.get(index).filter(|node| is_checking && node.adversary.is_none())
 }

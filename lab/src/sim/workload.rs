@@ -83,10 +83,10 @@ impl SimClient {
 
     /// Records a key's revision from a response, or 0 if the key is absent.
     fn learn_revision(&mut self, operation: &Operation, response: &CommandResult) {
-        let deletes = matches!(operation, Operation::Update(update) if update.action == Action::Delete);
+        let is_delete = matches!(operation, Operation::Update(update) if update.action == Action::Delete);
         let revision = match response {
             CommandResult::Item(item) => item.as_ref().map(|item| item.revision),
-            CommandResult::Written { written: WriteResult::Done { .. }, .. } if deletes => None,
+            CommandResult::Written { written: WriteResult::Done { .. }, .. } if is_delete => None,
             CommandResult::Written { written: WriteResult::Done { revision, .. }, .. } => Some(*revision),
             CommandResult::Written { written: WriteResult::Unmet { current }, .. } => *current,
             CommandResult::Written { .. }
@@ -151,7 +151,7 @@ impl SimClient {
     }
 
     /// Updates `versions` from the response to `command`.
-    pub(crate) fn learn(&mut self, command: &AnyCommand, response: &CommandResult) {
+    pub(crate) fn learn_version(&mut self, command: &AnyCommand, response: &CommandResult) {
         let (name, written_version) = match command {
             AnyCommand::Kv(operation) => return self.learn_revision(operation, response),
             AnyCommand::Lookup(_) | AnyCommand::User(_) => return,
@@ -197,24 +197,24 @@ mod tests {
             let mut machine = AnyMachine::new(kind);
             let workload = Workload {
                 ttl: Some((TimeDelta(1), TimeDelta(9))),
-                ..Workload::of(0, 3, (TimeDelta(0), TimeDelta(0)))
+                ..Workload::new(0, 3, (TimeDelta(0), TimeDelta(0)))
             };
-            let mut done = 0;
+            let mut accepted = 0;
             let mut rejected = 0;
             for index in 1..=400 {
                 client.session.skip_through(RequestNumber(index));
                 let command = client.generate_command(kind, &workload);
                 assert_eq!(AnyCommand::decode(&command.encode()).as_ref(), Some(&command));
                 let response = machine.apply(LogIndex(index), WallTime(index * 100_000), &command.encode());
-                let response = CommandResult::decode(&response).expect("an answer");
-                client.learn(&command, &response);
+                let response = CommandResult::decode(&response).expect("a response");
+                client.learn_version(&command, &response);
                 match response {
-                    CommandResult::Value(_) | CommandResult::Written { .. } | CommandResult::Item(_) => done += 1,
+                    CommandResult::Value(_) | CommandResult::Written { .. } | CommandResult::Item(_) => accepted += 1,
                     CommandResult::Rejected(_) => rejected += 1,
                     CommandResult::Malformed => panic!("{command} cannot be read"),
                 }
             }
-            assert!(done > 130, "{}: {done} done", kind.name());
+            assert!(accepted > 130, "{}: {accepted} done", kind.name());
             assert_eq!(rejected > 0, kind != MachineKind::Kv, "{}: {rejected} rejected", kind.name());
         }
     }

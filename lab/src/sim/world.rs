@@ -33,7 +33,7 @@ use super::machine::{MachineFactory, SimMachine};
 use super::network::Links;
 use super::progress::ProgressWatch;
 use super::protocol::SimProtocol;
-use super::queue::{Due, Event, Queue};
+use super::queue::{Event, Queue, ScheduledEvent};
 use super::recorder::{Recorder, Stamp};
 use super::recovery::RecoveryWatch;
 use super::setup::Setup;
@@ -63,6 +63,13 @@ pub(crate) mod rng_stream {
     pub(crate) const BYZANTINE: u64 = 0x_11A2_0000;
 }
 
+/// Identifies a node's timer event in the queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TimerEvent {
+    at: Time,
+    stamp: u64,
+}
+
 /// A simulated node.
 #[derive(Clone)]
 pub(crate) struct SimNode<P: SimProtocol> {
@@ -71,13 +78,13 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) incarnation: Incarnation,
     pub(crate) clock: Clock,
     /// The net offset from wall clock jumps, in microseconds.
-    pub(crate) jumped_us: i64,
+    pub(crate) wall_offset_us: i64,
     pub(crate) clocks: Clocks,
     /// The executor of the latest incarnation. After a crash it only shows the last applied state.
     pub(crate) executor: Option<Box<SimExecutor<P>>>,
     pub(crate) disk: Disk<P::Hard>,
     /// The state before the first entry.
-    pub(crate) blank: SimMachine,
+    pub(crate) initial_state: SimMachine,
     /// The background jobs, oldest first, each with the record that caused it.
     pub(crate) jobs: Vec<(Job<P::Message>, RecordId)>,
     /// The deferred tasks that the state machine is working on.
@@ -87,7 +94,7 @@ pub(crate) struct SimNode<P: SimProtocol> {
     /// Whether the executor was backlogged after the last step.
     pub(crate) is_backlogged: bool,
     /// The number of convictions already reported to the protocol.
-    pub(crate) convicted: usize,
+    pub(crate) conviction_count: usize,
     /// The commit index after the last step.
     pub(crate) commit: LogIndex,
     /// The role after the last step.
@@ -95,15 +102,15 @@ pub(crate) struct SimNode<P: SimProtocol> {
     /// The term after the last step.
     pub(crate) term: Term,
     /// The status that was last recorded.
-    pub(crate) recorded: StatusTracker,
-    /// The time and queue stamp of the current timer event.
-    pub(crate) armed: Option<(Time, u64)>,
+    pub(crate) recorded_status: StatusTracker,
+    /// The timer event that is in the queue. Any other one is obsolete.
+    pub(crate) timer_event: Option<TimerEvent>,
     /// The record of the step that set the deadline.
-    pub(crate) armed_by: RecordId,
+    pub(crate) timer_cause: RecordId,
     /// Events deferred while the node is paused.
     pub(crate) deferred: Vec<Event>,
     /// The cache of verified signatures.
-    pub(crate) verified: SignatureCache,
+    pub(crate) signature_cache: SignatureCache,
     /// The adversary, if this node is Byzantine.
     pub(crate) adversary: Option<Box<ByzantineNode<P>>>,
 }
@@ -111,20 +118,20 @@ pub(crate) struct SimNode<P: SimProtocol> {
 impl<P: SimProtocol> SimNode<P> {
     /// The executor; `None` while the node is down.
     #[inline]
-    pub(crate) fn running(&self) -> Option<&SimExecutor<P>> {
+    pub(crate) fn running_executor(&self) -> Option<&SimExecutor<P>> {
         if self.liveness == Liveness::Crashed { None } else { self.executor.as_deref() }
     }
 
     /// The protocol; `None` while the node is down.
     #[inline]
     pub(crate) fn protocol(&self) -> Option<&P> {
-        self.running().map(SimExecutor::protocol)
+        self.running_executor().map(SimExecutor::protocol)
     }
 
     /// The state machine. A crashed node shows its last state.
     #[inline]
     pub(crate) fn machine(&self) -> &Sessions<AnyMachine> {
-        &self.executor.as_deref().map_or(&self.blank, SimExecutor::machine).0
+        &self.executor.as_deref().map_or(&self.initial_state, SimExecutor::machine).0
     }
 
     /// The index of the last entry that `machine` has applied.
@@ -138,12 +145,12 @@ impl<P: SimProtocol> SimNode<P> {
         if !is_written {
             return None;
         }
-        Some(self.running().map_or(&self.disk.image.hard, SimExecutor::hard_state))
+        Some(self.running_executor().map_or(&self.disk.image.hard, SimExecutor::hard_state))
     }
 
     /// The messages that are waiting for a write.
     pub(crate) fn held_messages(&self) -> impl Iterator<Item = &Outgoing<P::Message>> {
-        self.running().into_iter().flat_map(SimExecutor::held_messages)
+        self.running_executor().into_iter().flat_map(SimExecutor::held_messages)
     }
 }
 
@@ -163,16 +170,16 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) drivers: Option<DriverPort<P>>,
     pub(crate) links: Links<P::Message>,
     pub(crate) recorder: Recorder,
-    pub(crate) chain: DigestChain,
+    pub(crate) run_digest: DigestChain,
     pub(crate) coverage: Coverage,
     /// The highest index that any node has applied, so that each entry is counted once.
-    pub(crate) counted: LogIndex,
-    /// The membership at index `counted`, or that of the newest epoch if the protocol has epochs.
+    pub(crate) highest_applied: LogIndex,
+    /// The membership at index `highest_applied`, or that of the newest epoch if the protocol has epochs.
     pub(crate) members: Membership,
     /// The newest epoch that an honest node has started.
     pub(crate) epoch: u64,
     /// The number of membership changes that the operator has requested.
-    pub(crate) changes: u64,
+    pub(crate) change_requests: u64,
     pub(crate) violations: Vec<Violation>,
     /// Each convicted node, with the first conviction that an honest node applied.
     pub(crate) convicted: litemap::LiteMap<NodeId, ConvictedView>,
@@ -180,9 +187,9 @@ pub(crate) struct World<P: SimProtocol> {
     /// The history of client operations, for the linearizability check.
     pub(crate) history: History,
     /// Tracks requests that were acknowledged before a quorum had them.
-    pub(crate) early: EarlyAcks,
+    pub(crate) early_acks: EarlyAcks,
     /// Whether the checkers are on.
-    pub(crate) checking: bool,
+    pub(crate) is_checking: bool,
     pub(crate) checks: Box<dyn Checks>,
     pub(crate) time_bound: TimeBound,
     pub(crate) progress: ProgressWatch,
@@ -190,17 +197,17 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) recovery: Option<RecoveryWatch>,
     /// Whether `Event::Pings` is scheduled.
     pub(crate) sends_pings: bool,
-    pub(crate) disks: Rng,
-    pub(crate) faults: Rng,
-    pub(crate) seeds: Rng,
+    pub(crate) disk_rng: Rng,
+    pub(crate) crash_rng: Rng,
+    pub(crate) seed_rng: Rng,
     /// A reused buffer for the effects of a step.
     pub(crate) effects: Option<Box<EffectsOf<P>>>,
     /// The keys, if the protocol is Byzantine.
     pub(crate) signing: Option<Signing>,
     /// A reused buffer for the signatures of a message.
-    pub(crate) claims: Vec<SignatureCheck>,
+    pub(crate) signature_checks: Vec<SignatureCheck>,
     /// For each ordered pair of nodes, the highest message number delivered. Used to count reordering.
-    pub(crate) latest: Vec<u64>,
+    pub(crate) highest_delivered: Vec<u64>,
     /// Message events since the last poll; `None` unless they are being collected.
     pub(crate) message_events: Option<Vec<MessageEvent>>,
 }
@@ -219,8 +226,8 @@ where
         let mut ids = setup.nodes.clone();
         small_sort::sort(&mut ids, |a, b| a < b);
         let initial_members = Membership::of(P::voters(&config).to_vec());
-        let overrides = |id: NodeId| setup.own.iter().find(|node| node.node == id);
-        let disk = |id| {
+        let overrides = |id: NodeId| setup.node_overrides.iter().find(|node| node.node == id);
+        let new_disk = |id| {
             let latency = overrides(id).and_then(|node| node.disk).unwrap_or(setup.disk);
             Disk::new(DiskImage::formatted(CLUSTER, id, initial_members.clone()), latency)
         };
@@ -229,24 +236,24 @@ where
             liveness: Liveness::Down,
             incarnation: Incarnation(0),
             clock: overrides(*id).map_or_else(Clock::default, |node| Clock::of(node.skew, node.rate_ppm)),
-            jumped_us: 0,
+            wall_offset_us: 0,
             clocks: Clocks::new(*id, None, &setup.rules, Default::default()),
             executor: None,
-            disk: disk(*id),
-            blank: SimMachine(Arc::new(P::machine(&config, setup.machine))),
+            disk: new_disk(*id),
+            initial_state: SimMachine(Arc::new(P::machine(&config, setup.machine))),
             jobs: Vec::new(),
             running_tasks: None,
             unapplied: VecDeque::new(),
             is_backlogged: false,
-            convicted: 0,
+            conviction_count: 0,
             commit: LogIndex::ZERO,
             role: Role::Follower,
             term: Term(0),
-            recorded: StatusTracker::default(),
-            armed: None,
-            armed_by: RecordId::default(),
+            recorded_status: StatusTracker::default(),
+            timer_event: None,
+            timer_cause: RecordId::default(),
             deferred: Vec::new(),
-            verified: signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache),
+            signature_cache: signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache),
             adversary: None,
         };
         let nodes: Vec<_> = ids.iter().map(new_node).collect();
@@ -267,30 +274,30 @@ where
             links: Links::new(setup.network.clone(), setup.zones.clone(), Rng::new(setup.seed, rng_stream::NETWORK)),
             drivers: None,
             recorder: Recorder::new(),
-            chain: DigestChain::new(),
+            run_digest: DigestChain::new(),
             coverage: Coverage::default(),
-            counted: LogIndex::ZERO,
+            highest_applied: LogIndex::ZERO,
             members: Membership::of(P::voters(&config).to_vec()),
             epoch: 0,
-            changes: 0,
+            change_requests: 0,
             violations: Vec::new(),
             convicted: litemap::LiteMap::new(),
             decided: Arc::default(),
             history: History::default(),
-            early: EarlyAcks::default(),
-            checking: true,
+            early_acks: EarlyAcks::default(),
+            is_checking: true,
             checks: P::checks(&config),
             time_bound: TimeBound::new(nodes.len(), P::stamp_tolerance(&config)),
             progress: ProgressWatch::new(&setup),
             recovery: None,
             sends_pings: false,
-            disks: Rng::new(setup.seed, rng_stream::DISK),
-            faults: Rng::new(setup.seed, rng_stream::FAULTS),
-            seeds: Rng::new(setup.seed, rng_stream::NODES),
+            disk_rng: Rng::new(setup.seed, rng_stream::DISK),
+            crash_rng: Rng::new(setup.seed, rng_stream::FAULTS),
+            seed_rng: Rng::new(setup.seed, rng_stream::NODES),
             effects: None,
             signing,
-            claims: Vec::new(),
-            latest: vec![0; nodes.len() * nodes.len()],
+            signature_checks: Vec::new(),
+            highest_delivered: vec![0; nodes.len() * nodes.len()],
             message_events: None,
             config: Arc::new(config),
             setup: Arc::new(setup),
@@ -298,12 +305,12 @@ where
             nodes,
             clients,
         };
-        world.begin();
+        world.start_cluster();
         world
     }
 
-    fn begin(&mut self) {
-        self.setup.seed.hash(&mut self.chain);
+    fn start_cluster(&mut self) {
+        self.setup.seed.hash(&mut self.run_digest);
         let stamp = Stamp { at: self.now, cause: None, node: None };
         let began = self.recorder.emit(stamp, || {
             Body::Began(StreamStart {
@@ -315,11 +322,13 @@ where
                 seed: Some(self.setup.seed),
             })
         });
+
         for node in 0..self.nodes.len() {
             let cause = self.write_initial_state(node, began);
             self.start(node, Some(cause));
         }
         self.watch_initial_state(began);
+
         for client in 0..self.clients.len() {
             match self.setup.machine.open_sessions {
                 Some(_) => self.resume_session(client),
@@ -327,25 +336,25 @@ where
                 None => self.open_session(client, Some(began)),
             }
         }
-        self.settle();
+        self.finish_event();
     }
 
     /// Starts a node from its disk image. The new incarnation is persisted before anything else happens.
     pub(crate) fn start(&mut self, index: usize, cause: Option<RecordId>) {
-        let seed = self.seeds.bits();
+        let seed = self.seed_rng.bits();
         let machine = self.initial_machine(index);
         self.start_clocks(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let overrides = self.setup.own.iter().find(|overrides| overrides.node == node.id);
+        let overrides = self.setup.node_overrides.iter().find(|overrides| overrides.node == node.id);
         let settings = overrides.and_then(|overrides| overrides.settings_after(node.incarnation.0 as usize));
-        let own_config =
-            settings.and_then(|settings| P::own_config(settings.of(self.setup.protocol).configure(&self.setup)));
+        let node_config =
+            settings.and_then(|settings| P::extract_config(settings.of(self.setup.protocol).configure(&self.setup)));
 
         node.incarnation = Incarnation(node.incarnation.0 + 1);
         Arc::make_mut(&mut node.disk.image).incarnation = node.incarnation;
         node.disk.durable = None;
         let now = node.agreed_time(self.now);
-        let config = own_config.as_ref().unwrap_or(&self.config);
+        let config = node_config.as_ref().unwrap_or(&self.config);
         let machine = SimMachine(Arc::new(machine));
         let mut executor =
             SimExecutor::<P>::recover(config, node.id, &node.disk.image, machine, SimHook::default(), seed, now);
@@ -361,8 +370,8 @@ where
         node.term = term;
         node.executor = Some(Box::new(executor));
         node.is_backlogged = false;
-        node.convicted = 0;
-        node.verified = self.signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache);
+        node.conviction_count = 0;
+        node.signature_cache = self.signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache);
         node.liveness = Liveness::Up;
 
         let incarnation = node.incarnation;
@@ -380,10 +389,11 @@ where
     }
 
     /// Returns the index of node `id` in `nodes`.
-    pub(crate) fn position(&self, id: NodeId) -> Option<usize> {
-        let guess = (id.0 as usize).wrapping_sub(1);
-        if self.nodes.get(guess).is_some_and(|node| node.id == id) {
-            return Some(guess);
+    pub(crate) fn node_index(&self, id: NodeId) -> Option<usize> {
+        // Nodes are usually numbered from 1 without gaps.
+        let likely_index = (id.0 as usize).wrapping_sub(1);
+        if self.nodes.get(likely_index).is_some_and(|node| node.id == id) {
+            return Some(likely_index);
         }
         self.nodes.binary_search_by_key(&id, |node| node.id).ok()
     }
@@ -398,22 +408,22 @@ where
         let Some(due) = self.queue.pop() else { return false };
         self.now = self.now.max(due.at);
         self.events += 1;
-        self.now.hash(&mut self.chain);
+        self.now.hash(&mut self.run_digest);
         match due.event {
             Event::Deadline { node } => self.on_deadline(node as usize),
-            Event::Arrive { slot } => self.arrive(slot),
+            Event::Arrive { slot } => self.on_arrival(slot),
             Event::Synced { node, .. } => self.on_synced(node as usize),
             Event::JobFinished { node, .. } => self.on_job_finished(node as usize),
             Event::TasksFinished { node, .. } => self.on_tasks_finished(node as usize),
             Event::Request { client, number } => self.on_request_timer(client as usize, number),
-            Event::Think { client } => self.on_think(client as usize),
+            Event::Think { client } => self.on_think_time_elapsed(client as usize),
             Event::Driver => self.notify_drivers(DriverInput::Timer),
             Event::Pings => self.on_pings(),
         }
         if self.now >= self.progress.next_sample {
             self.watch_progress();
         }
-        self.settle();
+        self.finish_event();
         true
     }
 
@@ -437,24 +447,25 @@ where
 
     /// Lets the drivers react. Then removes obsolete and deferred events from the head of the queue, so that the next
     /// one is live.
-    pub(crate) fn settle(&mut self) {
+    pub(crate) fn finish_event(&mut self) {
         self.with_drivers(|layer, world| layer.run(world));
         while let Some(due) = self.queue.peek() {
             if self.is_live(due) {
                 return;
             }
             self.queue.pop();
-            self.defer(due);
+            self.handle_inactive_event(due);
         }
     }
 
-    fn is_live(&self, due: Due) -> bool {
+    fn is_live(&self, due: ScheduledEvent) -> bool {
         let running_node = |node: u32| self.nodes.get(node as usize).filter(|node| node.liveness == Liveness::Up);
         match due.event {
             Event::Deadline { node } => {
                 let Some(node) = running_node(node) else { return false };
                 let Some(deadline) = node.next_deadline() else { return false };
-                node.armed == Some((due.at, due.stamp)) && node.clock.time_of(deadline) <= due.at.max(self.now)
+                node.timer_event == Some(TimerEvent { at: due.at, stamp: due.stamp })
+                    && node.clock.time_of(deadline) <= due.at.max(self.now)
             }
             Event::Arrive { slot } => {
                 let Some(flight) = self.links.get(slot) else { return false };
@@ -470,26 +481,26 @@ where
             }
             Event::Driver | Event::Pings => true,
             Event::Think { client } => {
-                self.clients.get(client as usize).is_some_and(|client| client.think == due.stamp)
+                self.clients.get(client as usize).is_some_and(|client| client.think_stamp == due.stamp)
             }
         }
     }
 
     fn is_paused(&self, endpoint: Endpoint) -> bool {
         let Endpoint::Node(id) = endpoint else { return false };
-        self.position(id).is_some_and(|node| self.nodes[node].liveness == Liveness::Paused)
+        self.node_index(id).is_some_and(|node| self.nodes[node].liveness == Liveness::Paused)
     }
 
     /// Handles an event that is not live: re-arms a postponed deadline, or defers the event of a paused node.
-    fn defer(&mut self, due: Due) {
+    fn handle_inactive_event(&mut self, due: ScheduledEvent) {
         match due.event {
             Event::Deadline { node } => {
                 let position = node as usize;
                 let Some(node) = self.nodes.get_mut(position) else { return };
-                if node.armed == Some((due.at, due.stamp)) {
-                    node.armed = None;
+                if node.timer_event == Some(TimerEvent { at: due.at, stamp: due.stamp }) {
+                    node.timer_event = None;
                     if node.liveness == Liveness::Up {
-                        self.arm(position);
+                        self.arm_timer(position);
                     }
                 }
             }
@@ -499,7 +510,7 @@ where
                     return;
                 }
                 let Endpoint::Node(id) = flight.to else { return };
-                if let Some(position) = self.position(id) {
+                if let Some(position) = self.node_index(id) {
                     self.nodes[position].deferred.push(due.event);
                 }
             }
@@ -518,23 +529,23 @@ where
     }
 
     /// Schedules a node's timer event, unless one is already due at or before the deadline.
-    pub(crate) fn arm(&mut self, index: usize) {
+    pub(crate) fn arm_timer(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(deadline) = node.next_deadline() else { return };
         let at = node.clock.time_of(deadline).max(self.now);
-        if node.armed.is_none_or(|(armed, _)| armed > at) {
-            let stamp = self.queue.push(at, Event::Deadline { node: number(index) });
-            node.armed = Some((at, stamp));
+        if node.timer_event.is_none_or(|event| event.at > at) {
+            let stamp = self.queue.push(at, Event::Deadline { node: event_index(index) });
+            node.timer_event = Some(TimerEvent { at, stamp });
         }
     }
 
     /// The digest of the run so far.
     pub(crate) fn digest(&self) -> Digest {
-        Digest(self.chain.finish())
+        Digest(self.run_digest.finish())
     }
 }
 
 /// Converts a node or client index to the `u32` that events and digests use.
-pub(crate) fn number(index: usize) -> u32 {
+pub(crate) fn event_index(index: usize) -> u32 {
     u32::try_from(index).unwrap_or(u32::MAX)
 }

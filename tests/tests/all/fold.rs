@@ -63,7 +63,7 @@ fn compare(run: &mut Run, view: &mut View, seed: u64) {
     for record in run.take_records() {
         view.fold(&record);
     }
-    if !run.simulation().matches(view) {
+    if !run.simulation().matches_view(view) {
         let world = run.simulation().view();
         panic!("seed {seed} at {}: {}", world.at, difference(view, &world));
     }

@@ -66,7 +66,7 @@ fn translate_setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
         node_setup.settings = None;
         node_setup.restarts.clear();
     }
-    to.own.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
+    to.own.retain(|node_setup| *node_setup != NodeSetup::new(node_setup.node));
 
     if !protocol.signs() {
         to.signer = Scenario::new(protocol, 1, 1).signer;

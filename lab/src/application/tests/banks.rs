@@ -15,7 +15,7 @@ pub(super) struct Deposit {
     pub(super) amount: u64,
 }
 
-pub(super) fn deposit(rng: &mut Rng) -> Deposit {
+pub(super) fn random_deposit(rng: &mut Rng) -> Deposit {
     Deposit { account: rng.below(8), amount: 1 + rng.below(100) }
 }
 
@@ -32,7 +32,7 @@ impl Bank {
 }
 
 /// Implements `StateMachine` with deposits as commands.
-macro_rules! machine {
+macro_rules! impl_state_machine {
     ($bank:ty, |$this:ident, $deposit:pat_param| $apply:expr) => {
         impl StateMachine for $bank {
             type Command = Deposit;
@@ -46,7 +46,7 @@ macro_rules! machine {
     };
 }
 
-machine!(Bank, |bank, deposit| bank.add(deposit));
+impl_state_machine!(Bank, |bank, deposit| bank.add(deposit));
 
 /// Correct, unless the protocol signs snapshots.
 #[derive(Default, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ pub(super) struct HashBank {
     balances: HashMap<u64, u64>,
 }
 
-machine!(HashBank, |bank, Deposit { account, amount }| {
+impl_state_machine!(HashBank, |bank, Deposit { account, amount }| {
     let balance = bank.balances.entry(account).or_default();
     *balance += amount;
     *balance
@@ -70,7 +70,9 @@ impl<T: FromIterator<u64> + Serialize + serde::de::DeserializeOwned + Send + 'st
 
     fn apply(&mut self, deposit: Deposit, _: &Context) -> T {
         self.0.add(deposit);
-        self.0.0.keys().copied().collect::<HashSet<_>>().into_iter().collect()
+        let Bank(balances) = &self.0;
+        let accounts: HashSet<u64> = balances.keys().copied().collect();
+        accounts.into_iter().collect()
     }
 }
 
@@ -78,7 +80,7 @@ impl<T: FromIterator<u64> + Serialize + serde::de::DeserializeOwned + Send + 'st
 #[derive(Default)]
 pub(super) struct UnsortedSnapshot(HashBank);
 
-machine!(UnsortedSnapshot, |bank, deposit| bank.0.apply(deposit, &Context::default()));
+impl_state_machine!(UnsortedSnapshot, |bank, deposit| bank.0.apply(deposit, &Context::default()));
 
 impl Snapshotter for UnsortedSnapshot {
     fn save(&self) -> Result<Vec<u8>, SnapshotError> {
@@ -98,7 +100,7 @@ pub(super) struct CopiedOrder {
     audits: Vec<u64>,
 }
 
-machine!(CopiedOrder, |bank, deposit| {
+impl_state_machine!(CopiedOrder, |bank, deposit| {
     bank.accounts.insert(deposit.account);
     bank.audits = bank.accounts.iter().copied().collect();
     deposit.amount
@@ -155,7 +157,9 @@ impl<const IS_SAVED: bool> StateMachine for HoldingBank<IS_SAVED> {
     }
 
     fn expire(&mut self, now: WallTime) {
-        self.released += self.held.extract_if(.., |(due, _)| *due <= now).map(|(_, amount)| amount).sum::<u64>();
+        for (_, amount) in self.held.extract_if(.., |(due, _)| *due <= now) {
+            self.released += amount;
+        }
     }
 }
 
@@ -166,31 +170,34 @@ impl<const IS_SAVED: bool> HoldingBank<IS_SAVED> {
 }
 
 /// The system clock in units of this many nanoseconds.
-fn clock(unit_ns: u64) -> u64 {
+fn read_system_clock(unit_ns: u64) -> u64 {
     u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos()).unwrap() / unit_ns
 }
 
 /// Stores the system clock, and never returns it.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct ClockInState<const UNIT_NS: u64>(Bank, Vec<u64>);
+pub(super) struct ClockInState<const UNIT_NS: u64> {
+    accounts: Bank,
+    clock_readings: Vec<u64>,
+}
 
 pub(super) const SECOND_NS: u64 = 1_000_000_000;
 
-machine!(ClockInState<1>, |bank, deposit| {
-    bank.1.push(clock(1));
-    bank.0.add(deposit)
+impl_state_machine!(ClockInState<1>, |bank, deposit| {
+    bank.clock_readings.push(read_system_clock(1));
+    bank.accounts.add(deposit)
 });
 
-machine!(ClockInState<SECOND_NS>, |bank, deposit| {
-    bank.1.push(clock(SECOND_NS));
-    bank.0.add(deposit)
+impl_state_machine!(ClockInState<SECOND_NS>, |bank, deposit| {
+    bank.clock_readings.push(read_system_clock(SECOND_NS));
+    bank.accounts.add(deposit)
 });
 
 /// Returns the system clock, and never stores it.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct ClockInOutput(Bank);
 
-machine!(ClockInOutput, |bank, deposit| bank.0.add(deposit) + clock(1));
+impl_state_machine!(ClockInOutput, |bank, deposit| bank.0.add(deposit) + read_system_clock(1));
 
 /// Pays a bonus on every tenth deposit, but does not save the count. The output does not show the bonus.
 #[derive(Default, Serialize, Deserialize)]
@@ -200,7 +207,7 @@ pub(super) struct SkippedField {
     deposits: u64,
 }
 
-machine!(SkippedField, |bank, deposit| {
+impl_state_machine!(SkippedField, |bank, deposit| {
     bank.deposits += 1;
     if bank.deposits.is_multiple_of(10) {
         bank.bonus += 1;
@@ -210,21 +217,24 @@ machine!(SkippedField, |bank, deposit| {
 
 /// Returns a receipt number that its snapshot omits.
 #[derive(Default)]
-pub(super) struct OmittedField(Bank, u64);
+pub(super) struct OmittedField {
+    accounts: Bank,
+    receipt_number: u64,
+}
 
-machine!(OmittedField, |bank, deposit| {
-    bank.0.add(deposit);
-    bank.1 += 1;
-    bank.1
+impl_state_machine!(OmittedField, |bank, deposit| {
+    bank.accounts.add(deposit);
+    bank.receipt_number += 1;
+    bank.receipt_number
 });
 
 impl Snapshotter for OmittedField {
     fn save(&self) -> Result<Vec<u8>, SnapshotError> {
-        self.0.save()
+        self.accounts.save()
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
-        self.0.restore(snapshot)
+        self.accounts.restore(snapshot)
     }
 }
 
@@ -232,7 +242,7 @@ impl Snapshotter for OmittedField {
 #[derive(Default)]
 pub(super) struct MergingRestore(Vec<u8>);
 
-machine!(MergingRestore, |bank, deposit| {
+impl_state_machine!(MergingRestore, |bank, deposit| {
     bank.0.extend(deposit.amount.to_le_bytes());
     deposit.amount
 });
@@ -252,7 +262,7 @@ impl Snapshotter for MergingRestore {
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Panicking(Bank);
 
-machine!(Panicking, |bank, deposit| {
+impl_state_machine!(Panicking, |bank, deposit| {
     let balance = bank.0.add(deposit);
     assert!(balance <= 300, "the vault is full");
     balance

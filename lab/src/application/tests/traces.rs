@@ -6,7 +6,7 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Record, Verdict};
 
 use super::banks::{Bank, ClockInState, Panicking, SECOND_NS};
-use super::{fails, test};
+use super::{assert_fails, bank_test};
 use crate::presentation::explanation;
 use crate::presentation::state::state_of;
 use crate::presentation::timeline::Timeline;
@@ -16,7 +16,7 @@ use crate::view::{Content, Liveness, View};
 use crate::{FailureKind, ProtocolName};
 
 /// Loads a trace as the page does: the file's reader, then postcard between its two modules, then a timeline.
-fn load(trace: &str) -> (Vec<Record>, Timeline) {
+fn load_trace(trace: &str) -> (Vec<Record>, Timeline) {
     let (summary, records) = trace::read(trace).unwrap();
     assert!(summary.sealed);
     assert_eq!(summary.header.scenario, None, "a replay would run the key-value store");
@@ -33,11 +33,12 @@ fn last_view(timeline: &mut Timeline) -> View {
 #[test]
 fn trace_shows_commands_outputs_and_violation() {
     for protocol in ProtocolName::ALL {
-        let test = test::<Bank>().protocol(protocol).invariant(|bank| match bank.0.values().sum::<u64>() {
+        let test = bank_test::<Bank>().protocol(protocol).invariant(|bank| match bank.0.values().sum::<u64>() {
             0..600 => Ok(()),
             _ => Err("too rich".into()),
         });
-        let (records, mut timeline) = load(&fails(&test, FailureKind::Invariant, &[]).trace().unwrap());
+        let failure = assert_fails(&test, FailureKind::Invariant, &[]);
+        let (records, mut timeline) = load_trace(&failure.trace().unwrap());
         let view = last_view(&mut timeline);
         assert_eq!((view.protocol_name(), view.name.as_str()), (protocol, "Bank, seed 0"));
 
@@ -45,11 +46,13 @@ fn trace_shows_commands_outputs_and_violation() {
         assert_eq!(violation.property, "Application invariant");
         assert!(violation.node.is_some() && violation.detail.ends_with("too rich"), "{violation:?}");
 
+        // Log entries show the commands' `Debug` text.
         let entries: Vec<&Entry> = view.nodes.values().flat_map(|node| &node.log).map(|entry| &**entry).collect();
         let texts: Vec<String> = entries.iter().map(|entry| view_model::entry(entry.borrowed()).text).collect();
         assert!(texts.iter().any(|text| text.starts_with("Deposit { account: ")), "{texts:?}");
         assert!(!texts.iter().any(|text| text.contains("not a known operation")), "{texts:?}");
 
+        // Clients and responses show the outputs.
         let operations = view.clients.values().flat_map(|client| &client.operations);
         let deposits = operations.filter(|operation| !operation.operation.opens_session());
         let mut completions: Vec<_> = deposits.filter_map(|operation| operation.completion.as_ref()).collect();
@@ -67,9 +70,10 @@ fn trace_shows_commands_outputs_and_violation() {
         }
 
         // The state is unknown, and must not appear as an empty key-value store.
-        let earlier = |index| entries.iter().find(|entry| entry.index == index).map(|entry| (*entry).clone().into());
-        assert!(view.nodes.keys().all(|node| state_of(&view, *node, earlier).is_none()));
+        let entry_at = |index| entries.iter().find(|entry| entry.index == index).map(|entry| (*entry).clone().into());
+        assert!(view.nodes.keys().all(|node| state_of(&view, *node, entry_at).is_none()));
 
+        // The violation is the last record, and has an explanation.
         let last = records.last().unwrap();
         assert!(matches!(last.body, Body::Violated { .. }));
         let chain = explanation::chain(last.id, protocol, |id| records.iter().find(|record| record.id == id)).unwrap();
@@ -81,21 +85,23 @@ fn trace_shows_commands_outputs_and_violation() {
 #[test]
 fn trace_of_failed_replay_is_readable() {
     for seed in crate::sweep::seeds(5..9) {
-        let test = test::<ClockInState<SECOND_NS>>().commands(50).seeds(seed..seed + 1);
-        let (records, _) = load(&fails(&test, FailureKind::Determinism, &[]).trace().unwrap());
+        let test = bank_test::<ClockInState<SECOND_NS>>().commands(50).seeds(seed..seed + 1);
+        let (records, _) = load_trace(&assert_fails(&test, FailureKind::Determinism, &[]).trace().unwrap());
         assert!(matches!(records.last(), Some(Record { body: Body::Violated { .. }, cause: None, .. })));
     }
 }
 
 #[test]
 fn check_writes_trace_and_names_it() {
-    let panic = std::panic::catch_unwind(AssertUnwindSafe(|| test::<Panicking>().check())).unwrap_err();
+    let panic = std::panic::catch_unwind(AssertUnwindSafe(|| bank_test::<Panicking>().check())).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     assert!(message.contains("with seed 0") && message.contains("the vault is full"), "{message}");
 
     let path = message.lines().find_map(|line| line.strip_prefix("trace:")).unwrap().trim();
     let trace = std::fs::read_to_string(path).unwrap();
     std::fs::remove_file(path).unwrap();
-    let view = last_view(&mut load(&trace).1);
+
+    let (_, mut timeline) = load_trace(&trace);
+    let view = last_view(&mut timeline);
     assert!(view.nodes.values().any(|node| node.liveness == Liveness::Halted), "a panic stops the node");
 }

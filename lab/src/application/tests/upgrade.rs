@@ -1,12 +1,15 @@
 //! A correct second version passes a rolling upgrade, and each mistake in it fails.
 
-use super::{fails, passes};
+use super::{assert_fails, assert_passes};
 use crate::{FailureKind, ProtocolName, StateMachineTest, sweep};
 
 mod v1 {
     use serde::{Deserialize, Serialize};
 
     use crate::{Context, Rng, StateMachine};
+
+    /// The queue rejects jobs of this size or larger.
+    pub(super) const SIZE_LIMIT: u64 = 90;
 
     #[derive(Default, Serialize, Deserialize)]
     pub(super) struct Queue {
@@ -18,7 +21,7 @@ mod v1 {
         Push { size: u64 },
     }
 
-    pub(super) fn command(rng: &mut Rng) -> Command {
+    pub(super) fn random_command(rng: &mut Rng) -> Command {
         Command::Push { size: rng.below(100) }
     }
 
@@ -27,7 +30,7 @@ mod v1 {
         type Output = ();
 
         fn apply(&mut self, Command::Push { size }: Command, _: &Context) {
-            if size < 90 {
+            if size < SIZE_LIMIT {
                 self.jobs += 1;
             }
         }
@@ -40,6 +43,9 @@ mod v2 {
 
     use crate::{Context, Previous, Rng, StateMachine};
 
+    const SIZE_LIMIT: u64 = 50;
+
+    // The values of `MISTAKE`.
     pub(super) const CORRECT: u8 = 0;
     pub(super) const IGNORES_VERSION: u8 = 1;
     pub(super) const NO_PREVIOUS: u8 = 2;
@@ -60,7 +66,7 @@ mod v2 {
         Push { size: u64 },
     }
 
-    pub(super) fn command(rng: &mut Rng) -> Command {
+    pub(super) fn random_command(rng: &mut Rng) -> Command {
         if rng.below(2) == 0 { Command::Pop } else { Command::Push { size: rng.below(100) } }
     }
 
@@ -81,7 +87,8 @@ mod v2 {
         }
 
         fn apply(&mut self, command: Command, context: &Context) {
-            let limit = if context.version >= 2 || MISTAKE == IGNORES_VERSION { 50 } else { 90 };
+            let limit =
+                if context.version >= 2 || MISTAKE == IGNORES_VERSION { SIZE_LIMIT } else { super::v1::SIZE_LIMIT };
             match command {
                 Command::Push { size } if size < limit => self.jobs += 1,
                 Command::Push { .. } => {}
@@ -94,9 +101,9 @@ mod v2 {
 
 const COMMANDS: u32 = 60;
 
-fn test<const MISTAKE: u8>() -> StateMachineTest<v2::Queue<MISTAKE>> {
-    StateMachineTest::new(v2::Queue::default, v2::command)
-        .upgrade_from(v1::Queue::default, v1::command)
+fn upgrade_test<const MISTAKE: u8>() -> StateMachineTest<v2::Queue<MISTAKE>> {
+    StateMachineTest::new(v2::Queue::default, v2::random_command)
+        .upgrade_from(v1::Queue::default, v1::random_command)
         .invariant(|queue| if queue.peak >= queue.jobs { Ok(()) } else { Err("the peak is too low".into()) })
         .commands(COMMANDS)
         .seeds(0..1)
@@ -106,7 +113,7 @@ fn test<const MISTAKE: u8>() -> StateMachineTest<v2::Queue<MISTAKE>> {
 fn correct_upgrade_passes_under_every_protocol() {
     let mut rejected = 0;
     for protocol in ProtocolName::ALL {
-        let report = passes(&test::<{ v2::CORRECT }>().protocol(protocol).seeds(sweep::seeds(0..4)));
+        let report = assert_passes(&upgrade_test::<{ v2::CORRECT }>().protocol(protocol).seeds(sweep::seeds(0..4)));
         let sent = u64::from(COMMANDS) * report.runs - report.rejected_before_upgrade;
         assert!((sent - report.interrupted..=sent).contains(&report.commands), "{protocol:?}: {report:?}");
         assert!((1..report.commands).contains(&report.commands_before_upgrade), "{protocol:?}: {report:?}");
@@ -119,8 +126,8 @@ fn correct_upgrade_passes_under_every_protocol() {
 #[test]
 fn single_node_and_idle_cluster_upgrade() {
     for protocol in ProtocolName::ALL.into_iter().step_by(sweep::stride()) {
-        passes(&test::<{ v2::CORRECT }>().protocol(protocol).nodes(1));
-        passes(&test::<{ v2::CORRECT }>().protocol(protocol).commands(3));
+        assert_passes(&upgrade_test::<{ v2::CORRECT }>().protocol(protocol).nodes(1));
+        assert_passes(&upgrade_test::<{ v2::CORRECT }>().protocol(protocol).commands(3));
     }
 }
 
@@ -128,16 +135,16 @@ fn single_node_and_idle_cluster_upgrade() {
 fn rule_that_ignores_version_fails_under_every_protocol() {
     for protocol in ProtocolName::ALL {
         let phrases = ["Push { size: ", "`.jobs`", "`Context::version`"];
-        fails(&test::<{ v2::IGNORES_VERSION }>().protocol(protocol), FailureKind::Upgrade, &phrases);
+        assert_fails(&upgrade_test::<{ v2::IGNORES_VERSION }>().protocol(protocol), FailureKind::Upgrade, &phrases);
     }
 }
 
 #[test]
 fn incomplete_description_of_upgrade_fails() {
-    fails(&test::<{ v2::SAME_VERSION }>(), FailureKind::Setup, &["`StateMachine::VERSION`"]);
-    fails(&test::<{ v2::NO_PREVIOUS }>(), FailureKind::Fatal, &["`StateMachine::previous`"]);
-    fails(&test::<{ v2::WRONG_PREVIOUS }>(), FailureKind::Upgrade, &["`.peak`"]);
-    fails(&test::<{ v2::NO_MIGRATION }>(), FailureKind::Invariant, &["the peak is too low"]);
+    assert_fails(&upgrade_test::<{ v2::SAME_VERSION }>(), FailureKind::Setup, &["`StateMachine::VERSION`"]);
+    assert_fails(&upgrade_test::<{ v2::NO_PREVIOUS }>(), FailureKind::Fatal, &["`StateMachine::previous`"]);
+    assert_fails(&upgrade_test::<{ v2::WRONG_PREVIOUS }>(), FailureKind::Upgrade, &["`.peak`"]);
+    assert_fails(&upgrade_test::<{ v2::NO_MIGRATION }>(), FailureKind::Invariant, &["the peak is too low"]);
 }
 
 /// Users run these seeds by default, so none of them may raise a false alarm.
@@ -146,7 +153,9 @@ fn incomplete_description_of_upgrade_fails() {
 fn correct_upgrade_passes_with_default_seeds() {
     for protocol in ProtocolName::ALL {
         for seed in 0..20 {
-            let report = passes(&test::<{ v2::CORRECT }>().protocol(protocol).commands(200).seeds(seed..seed + 1));
+            let report = assert_passes(
+                &upgrade_test::<{ v2::CORRECT }>().protocol(protocol).commands(200).seeds(seed..seed + 1),
+            );
             assert!((1..report.commands).contains(&report.commands_before_upgrade), "{protocol:?} {seed}: {report:?}");
         }
     }

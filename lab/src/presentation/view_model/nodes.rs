@@ -138,7 +138,7 @@ pub fn marked(role_label: &str, is_byzantine: bool, is_convicted: bool) -> Strin
 /// protocols.
 #[must_use]
 pub fn attacks(view: &View) -> Vec<(&'static str, &'static str)> {
-    Attack::of(view.protocol_name()).map(|attack| (attack.name(), attack_label(attack))).collect()
+    Attack::applicable_to(view.protocol_name()).map(|attack| (attack.name(), attack_label(attack))).collect()
 }
 
 fn attack_label(attack: Attack) -> &'static str {
@@ -179,7 +179,7 @@ fn attack_label(attack: Attack) -> &'static str {
 /// The endpoints that `byzantine` can target with `attack`: honest nodes or clients, depending on the attack.
 #[must_use]
 pub fn victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<Endpoint> {
-    let attack = Attack::of(view.protocol_name()).find(|known| known.name() == attack);
+    let attack = Attack::applicable_to(view.protocol_name()).find(|known| known.name() == attack);
     let Some(attack) = attack else { return Vec::new() };
     let mut victims = Vec::new();
     if attack.targets_nodes() {
@@ -198,7 +198,7 @@ pub fn victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<Endpoint>
 /// The endpoints in `against` that at least one of these attacks can target.
 #[must_use]
 pub fn targeted(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
-    let attacks = || Attack::of(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()));
+    let attacks = || Attack::applicable_to(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()));
     let is_targeted = |victim: &&Endpoint| match victim {
         Endpoint::Node(_) => attacks().any(Attack::targets_nodes),
         Endpoint::Client(_) => attacks().any(Attack::targets_clients),

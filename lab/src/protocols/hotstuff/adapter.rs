@@ -43,7 +43,7 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     match event {
         Event::CertificateFormed { .. } => coverage.certificates += 1,
         Event::VoteCounted { in_timeout: true, .. } => coverage.late_votes += 1,
-        Event::TimedOut { .. } | Event::LeaderSkipped { .. } => coverage.views_given_up += 1,
+        Event::TimedOut { .. } | Event::LeaderSkipped { .. } => coverage.views_timed_out += 1,
         Event::TimeoutCertificateFormed { .. } => coverage.timeout_certificates += 1,
         Event::CommitHeld { .. } => coverage.commits_held += 1,
         Event::CheckpointStable { .. } => coverage.stable_checkpoints += 1,

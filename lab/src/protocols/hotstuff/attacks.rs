@@ -89,7 +89,7 @@ fn forged_certificate(view: Term, block: Hash256, attacker: &mut Attacker<'_, Re
 
 /// The blocks that the attacker has received or proposed.
 pub(super) fn known_blocks<'a>(attacker: &'a Attacker<'_, Replica>) -> Vec<&'a Arc<Block>> {
-    (0..).map_while(|index| attacker.memory.at(index)).filter_map(proposed_block).collect()
+    (0..).map_while(|index| attacker.history.message_at(index)).filter_map(proposed_block).collect()
 }
 
 /// The block that a message proposes, in any epoch.

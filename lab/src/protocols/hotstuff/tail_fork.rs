@@ -36,14 +36,14 @@ pub(super) fn fork_after_timeouts(view: Term, attacker: &mut Attacker<'_, Replic
     let own_statement = timeout_statement(&domain(attacker), view, justify.view);
 
     // Collect each voter's highest certified view and timeout signature.
-    let memory = attacker.memory;
+    let memory = attacker.history;
     let mut signatures = Vec::new();
     for voter in plan.quorum.voters().iter().copied() {
         if plan.byzantine.contains(&voter) {
             signatures.push((voter, justify.view, attacker.signature(voter, &own_statement)));
             continue;
         }
-        let received = (0..).map_while(|index| memory.sender(index).zip(memory.at(index)));
+        let received = (0..).map_while(|index| memory.sender_at(index).zip(memory.message_at(index)));
         let mut timeouts = received.filter(|(sender, _)| *sender == voter).filter_map(|(_, message)| timeout(message));
         if let Some(timeout) = timeouts.find(|timeout| timeout.view == view && timeout.high.view <= justify.view) {
             signatures.push((voter, timeout.high.view, timeout.signature));

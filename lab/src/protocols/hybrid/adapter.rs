@@ -62,7 +62,7 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
         Event::Switched { held, .. } => {
             coverage.switches += 1;
             if *held {
-                coverage.rescues += 1;
+                coverage.delayed_switches += 1;
             }
         }
         Event::Returned { .. } => coverage.returns += 1,

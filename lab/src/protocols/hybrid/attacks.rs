@@ -149,7 +149,7 @@ fn attack_in_pbft(
     let plan = attacker.plan;
     let me = attacker.me;
     let memory = VecDeque::new();
-    let mut inner: Attacker<'_, Pbft<Switches>> = Attacker { config, plan, me, rng: attacker.rng, memory: &memory };
+    let mut inner: Attacker<'_, Pbft<Switches>> = Attacker { config, plan, me, rng: attacker.rng, history: &memory };
     Pbft::attack(attack, message, &mut inner)
 }
 

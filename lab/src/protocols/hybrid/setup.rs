@@ -5,7 +5,7 @@ use quorumscope_core::protocols::hybrid::{Config, Message, rounds, threat};
 use quorumscope_core::record::Role;
 use quorumscope_core::types::TimeDelta;
 
-use crate::check::liveness::with_switch;
+use crate::check::liveness::allow_for_protocol_switch;
 use crate::protocols::pbft::setup::{self as pbft, epoch_kind};
 use crate::protocols::raft::setup::is_append;
 use crate::protocols::{Configure, ProtocolSpec, SettingField};
@@ -101,7 +101,7 @@ impl Configure for Settings {
     }
 
     fn liveness_bound(&self, default_bound: TimeDelta) -> TimeDelta {
-        with_switch(default_bound)
+        allow_for_protocol_switch(default_bound)
     }
 
     /// Both rounds go through the leader.

@@ -63,7 +63,7 @@ impl SimProtocol for ProtocolNode {
 
     fn count_sent(&self, message: &Message, _config: &Self::Config, coverage: &mut Coverage) {
         if matches!(message.body, Body::Chunk { .. }) {
-            coverage.snapshot_parts += 1;
+            coverage.snapshot_chunks += 1;
         }
     }
 }
@@ -71,6 +71,6 @@ impl SimProtocol for ProtocolNode {
 /// Updates the coverage counters for an event.
 pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     if matches!(event, Event::SteppedDown(_, StepDownReason::DiskHangs)) {
-        coverage.left_to_others += 1;
+        coverage.leadership_declined += 1;
     }
 }

@@ -105,11 +105,11 @@ fn describe_conflict(instance: u64, first: &Vote, second: &Vote) -> String {
 }
 
 impl Checks for PaxosChecks {
-    fn requested(&mut self, proposal: &Proposal) {
-        self.logs.requested(proposal);
+    fn on_request(&mut self, proposal: &Proposal) {
+        self.logs.on_request(proposal);
     }
 
-    fn log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
+    fn on_log_changed(&mut self, step: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
         if let Some(entry) = append.iter().find(|entry| self.decided_entry(entry.index) != Some(entry)) {
             let node = step.node;
             let value = describe(entry);
@@ -117,21 +117,21 @@ impl Checks for PaxosChecks {
             let detail = format!("{node} learned {value} for instance {instance}, which is not the chosen value");
             self.execution.report(step.at, Some(node), (COMMIT_IS_DECIDED, detail));
         }
-        self.logs.log_changed(step, truncate, append);
+        self.logs.on_log_changed(step, truncate, append);
     }
 
     /// Paxos is safe with any number of leaders.
-    fn status_changed(&mut self, _at: Time, _node: NodeId, _role: Role, _term: Term, _log: &Log) {}
+    fn on_status_changed(&mut self, _at: Time, _node: NodeId, _role: Role, _term: Term, _log: &Log) {}
 
-    fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
-        self.logs.commit_changed(at, node, commit, log);
+    fn on_commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log) {
+        self.logs.on_commit_changed(at, node, commit, log);
     }
 
-    fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
-        self.logs.durable(at, node, image, from);
+    fn on_durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
+        self.logs.on_durable(at, node, image, from);
     }
 
-    fn hard_state_durable(&mut self, at: Time, node: NodeId, hard: &AnyHard) {
+    fn on_hard_state_durable(&mut self, at: Time, node: NodeId, hard: &AnyHard) {
         if let AnyHard::Paxos(hard) = hard {
             for vote in &hard.accepted {
                 self.record_vote(at, node, vote);
@@ -139,20 +139,20 @@ impl Checks for PaxosChecks {
         }
     }
 
-    fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
-        self.logs.crashed(at, node, image);
+    fn on_crash(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
+        self.logs.on_crash(at, node, image);
     }
 
-    fn store_lost(&mut self, node: NodeId) {
-        self.logs.store_lost(node);
+    fn on_disk_lost(&mut self, node: NodeId) {
+        self.logs.on_disk_lost(node);
     }
 
-    fn applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
-        self.execution.applied(at, node, entry);
+    fn on_applied(&mut self, at: Time, node: NodeId, entry: &Arc<Entry>) {
+        self.execution.on_applied(at, node, entry);
     }
 
-    fn state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
-        self.execution.state(at, node, index, state);
+    fn on_snapshot_state(&mut self, at: Time, node: NodeId, index: LogIndex, state: Digest) {
+        self.execution.on_snapshot_state(at, node, index, state);
     }
 
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
@@ -181,7 +181,7 @@ impl CommittedLog for PaxosChecks {
         self.decided_entry(index).map(|entry| (entry.client, entry.number))
     }
 
-    fn through(&self) -> LogIndex {
+    fn last_index(&self) -> LogIndex {
         LogIndex(self.chosen.len() as u64)
     }
 }
@@ -213,7 +213,7 @@ mod tests {
             let ballot = Ballot { round: Term(round), node: NodeId(1) };
             checks.record_vote(Time(0), NodeId(node), &Vote { ballot, value });
         }
-        (checks.through().0, checks.take_findings().len())
+        (checks.last_index().0, checks.take_findings().len())
     }
 
     #[test]

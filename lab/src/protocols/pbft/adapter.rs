@@ -41,7 +41,7 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
         Event::ViewChangeBegan { .. } => coverage.view_changes += 1,
         Event::NewViewMade { after, through, .. } => {
             coverage.new_views += 1;
-            coverage.reordered_again += through.0.saturating_sub(after.0);
+            coverage.reproposed += through.0.saturating_sub(after.0);
         }
         Event::Kernel(KernelEvent::CheckpointStable { .. }) => coverage.stable_checkpoints += 1,
         Event::CaughtUp { .. } => coverage.caught_up += 1,

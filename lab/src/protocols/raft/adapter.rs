@@ -54,7 +54,7 @@ impl SimProtocol for ProtocolNode {
         count_message(coverage, message, self.log(), config);
     }
 
-    fn own_config(config: AnyConfig) -> Option<Self::Config> {
+    fn extract_config(config: AnyConfig) -> Option<Self::Config> {
         if let AnyConfig::Raft(config) = config { Some(config) } else { None }
     }
 
@@ -70,10 +70,10 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
         Event::SnapshotPartsDropped { by: Some(_), .. } => &mut coverage.transfers_superseded,
         Event::SnapshotPartsDropped { by: None, .. } => &mut coverage.transfers_not_needed,
         Event::LeadershipPreferred { .. } => &mut coverage.preferred,
-        Event::DiskHangs { .. } => &mut coverage.left_to_others,
+        Event::DiskHangs { .. } => &mut coverage.leadership_declined,
         Event::WindowFull { .. } => &mut coverage.windows_full,
         Event::BecamePreCandidate { .. } => &mut coverage.pre_votes,
-        Event::NextIndexMoved { .. } => &mut coverage.back_ups,
+        Event::NextIndexMoved { .. } => &mut coverage.next_index_decrements,
         Event::LogTruncated { .. } => &mut coverage.truncations,
         Event::SnapshotStarted { reason: SnapshotReason::Entries(_), .. } => &mut coverage.snapshots_by_entries,
         Event::SnapshotStarted { reason: SnapshotReason::Bytes(_), .. } => &mut coverage.snapshots_by_bytes,
@@ -86,7 +86,7 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
 /// Updates the coverage counters for a sent message. `log` and `config` determine which limit capped an append.
 fn count_message(coverage: &mut Coverage, message: &Message, log: &Log, config: &Config<Switches>) {
     match message {
-        Message::InstallSnapshot(chunk) if !chunk.data.is_empty() => coverage.snapshot_parts += 1,
+        Message::InstallSnapshot(chunk) if !chunk.data.is_empty() => coverage.snapshot_chunks += 1,
         Message::Relayed(_) => coverage.relayed += 1,
         Message::AppendEntries(append) => count_append(coverage, append, log, config),
         _ => {}

@@ -148,7 +148,7 @@ impl Configure for Settings {
             return Ok(());
         };
         if !self.config.check_quorum {
-            return Err(SetupError::Lease(client.id, "check_quorum = true"));
+            return Err(SetupError::LeasesDisabled(client.id, "check_quorum = true"));
         }
         Ok(())
     }

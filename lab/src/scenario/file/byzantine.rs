@@ -32,7 +32,7 @@ pub(super) fn check_victims(
     against: &[Selector],
 ) -> Result<()> {
     let Some(value) = step.get("against") else { return Ok(()) };
-    let attacks: Vec<Attack> = attacks.iter().filter_map(|name| Attack::named(name)).collect();
+    let attacks: Vec<Attack> = attacks.iter().filter_map(|name| Attack::from_name(name)).collect();
     for (victim, value) in against.iter().zip(value.items()) {
         let problem = match victim {
             Selector::All => {

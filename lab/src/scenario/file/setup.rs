@@ -150,7 +150,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
             _ => {}
         }
     }
-    scenario.own.retain(|overrides| *overrides != NodeSetup::of(overrides.node));
+    scenario.own.retain(|overrides| *overrides != NodeSetup::new(overrides.node));
 
     let mut clients = Vec::new();
     for value in (Value { names, ..document }).tables("client")? {
@@ -304,7 +304,7 @@ fn read_node_overrides(value: Value<'_>, scenario: &mut Scenario) -> Result<()> 
             .error(&format!("[logs] is only supported for raft: a {} log needs {reason}", scenario.protocol.name())));
     }
     if scenario.own.is_empty() {
-        scenario.own = scenario.nodes.iter().copied().map(NodeSetup::of).collect();
+        scenario.own = scenario.nodes.iter().copied().map(NodeSetup::new).collect();
     }
     let nodes: Vec<String> = scenario.nodes.iter().map(ToString::to_string).collect();
     let mut keys: Vec<&str> = nodes.iter().map(String::as_str).collect();
@@ -409,7 +409,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 workload.value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
             }
             ("operations", workload) => {
-                *workload = Some(Workload::of(value.count()?, DEFAULT_KEY_COUNT, DEFAULT_THINK))
+                *workload = Some(Workload::new(value.count()?, DEFAULT_KEY_COUNT, DEFAULT_THINK))
             }
             ("large_value_bytes", Some(workload)) => {
                 workload.large_value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
@@ -421,7 +421,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
             // This key is read last, so the rest of the workload is known.
             ("takes_turns", Some(workload)) => {
-                let is_plain = *workload == Workload::of(workload.operations, DEFAULT_KEY_COUNT, workload.think)
+                let is_plain = *workload == Workload::new(workload.operations, DEFAULT_KEY_COUNT, workload.think)
                     && client.attacks.is_empty()
                     && table.names.machine == MachineKind::Kv;
                 workload.takes_turns = bool::deserialize(value)?;

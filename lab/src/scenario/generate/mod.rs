@@ -271,7 +271,7 @@ fn clients(plan: &FaultPlan) -> Vec<ClientSetup> {
         }
         let operations = u32::try_from(operations).unwrap_or(u32::MAX);
         clients.push(ClientSetup {
-            workload: Some(Workload { reads, ..Workload::of(operations, plan.keys, plan.think) }),
+            workload: Some(Workload { reads, ..Workload::new(operations, plan.keys, plan.think) }),
             timeout: plan.client_timeout,
             attempts,
             class,

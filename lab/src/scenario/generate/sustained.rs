@@ -133,7 +133,7 @@ fn set_hardware(scenario: &mut Scenario, shape: Shape, rng: &mut Rng) -> TimeDel
     scenario.disk = with_jitter(TimeDelta::from_millis(1));
     match shape {
         Shape::CatchUp => {
-            let quorum = Conditions::quorum(scenario.protocol, voter_count(scenario));
+            let quorum = Conditions::quorum_size(scenario.protocol, voter_count(scenario));
             scenario.network.latency = with_jitter(random_millis(rng, 5, 20));
             let shares = if scenario.protocol.signs() { quorum } else { 1 };
             scenario.network.bandwidth = NonZeroU32::new(NARROW_BANDWIDTH * shares);
@@ -199,7 +199,7 @@ fn apply_settings(scenario: &mut Scenario, settings: SustainedSettings) {
 
 /// Adds the shape's steps. Returns the time of the last one, or a time by which a leader is elected.
 fn add_faults(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, timeout: TimeDelta, rng: &mut Rng) -> Time {
-    let has_spare = Conditions::quorum(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
+    let has_spare = Conditions::quorum_size(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
     let node = pick(rng, &scenario.voters).map_or(Selector::Foremost, |node| Selector::Node(*node));
     let (leave, rejoin) = match rng.below(2) {
         0 => (StepCommand::Crash(vec![node.clone()]), StepCommand::Restart(vec![node])),
@@ -242,16 +242,16 @@ fn steady_duration(scenario: &Scenario, shape: Shape, slow_disk: TimeDelta, atta
             // These estimates are high, and a cluster that waits for its absent leader fills the state late.
             let entries = FILL_CLIENTS * u64::from(FILL_OPERATIONS);
             let bytes = entries * u64::from(value_bytes(scenario)) * 2 / 3;
-            return TimeDelta(conditions.catch_up().of(bytes, 2 * entries, bytes).0 + FILL_TIME.0);
+            return TimeDelta(conditions.catch_up_bound().time_for(bytes, 2 * entries, bytes).0 + FILL_TIME.0);
         }
         // A view that fails for a short timeout, and the request after it, take less than 12 hops.
-        Shape::SlowLinks | Shape::SlowDisks => conditions.view_changes().unwrap_or(0) * 12 * conditions.slowest_hop().0,
+        Shape::SlowLinks | Shape::SlowDisks => conditions.view_change_bound().unwrap_or(0) * 12 * conditions.slowest_hop().0,
         Shape::SlowLeader | Shape::DeadNode | Shape::Attacked => {
-            let latency = conditions.latency().unwrap_or_default().min(TimeDelta::from_secs(2));
+            let latency = conditions.latency_bound().unwrap_or_default().min(TimeDelta::from_secs(2));
             (LATENCY_OPERATIONS + 5) * (latency.0 + max_think.0)
         }
     };
-    TimeDelta(conditions.response().0 + observation)
+    TimeDelta(conditions.response_bound().0 + observation)
 }
 
 /// Adds clients that write large values to many keys, and then stop.
@@ -259,7 +259,7 @@ fn add_filling_clients(scenario: &mut Scenario) {
     let Some(last) = scenario.clients.last().cloned() else { return };
     let think = (TimeDelta::from_millis(50), TimeDelta::from_millis(150));
     let workload =
-        Some(Workload { value_bytes: value_bytes(scenario), ..Workload::of(FILL_OPERATIONS, FILL_KEYS, think) });
+        Some(Workload { value_bytes: value_bytes(scenario), ..Workload::new(FILL_OPERATIONS, FILL_KEYS, think) });
     for id in (1..=FILL_CLIENTS).map(|number| ClientId(last.id.0 + number)) {
         scenario.clients.push(ClientSetup { workload, timeout: TimeDelta::from_secs(2), ..ClientSetup::manual(id) });
     }
@@ -274,7 +274,7 @@ fn conditions(scenario: &Scenario, slow_disk: TimeDelta, byzantine: u32) -> Cond
         clients: scenario.clients.iter().collect(),
         voters: voter_count(scenario),
         byzantine,
-        is_complete: byzantine == 0,
+        are_all_voters_healthy: byzantine == 0,
         slowest_disk: slow_disk,
         quorum_disk: scenario.disk.1,
     }

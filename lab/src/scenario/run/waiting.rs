@@ -50,7 +50,7 @@ impl Run {
 
     /// Runs the next step, or starts its wait.
     pub(super) fn start_next_step(&mut self, at: Time) {
-        self.simulation.reach(at);
+        self.simulation.advance_clock_to(at);
         let index = self.next;
         self.next += 1;
         while self.follows(self.next) {
@@ -64,7 +64,7 @@ impl Run {
 
     /// Ends a step's wait: runs the step, or fails it if it has timed out.
     pub(super) fn stop_waiting(&mut self, waiting: usize, at: Time) {
-        self.simulation.reach(at);
+        self.simulation.advance_clock_to(at);
         let WaitingStep { index, fired, .. } = self.waiting.remove(waiting);
         if fired.is_some() {
             return self.execute_step(index);
@@ -166,7 +166,7 @@ fn has_fired(wait: &Wait, context: &FactContext<'_>, message_events: &[MessageEv
         None => true,
         Some(Trigger::Facts(facts)) => facts.iter().all(|fact| context.fact(fact).is_ok()),
         Some(Trigger::Message { arrives, pattern }) => {
-            let mut candidates = message_events.iter().filter(|event| event.arrived == *arrives);
+            let mut candidates = message_events.iter().filter(|event| event.is_delivery == *arrives);
             // Resolve the pattern's selectors for each message, because a leader may exist by then.
             candidates.any(|event| {
                 Filter::new(context.simulation, context.bindings, pattern).is_ok_and(|filter| filter.matches(event))

@@ -12,30 +12,30 @@ use crate::check::property::{READINESS, RESUBMISSION};
 use crate::sim::progress::Conditions;
 
 /// A node that is behind may stay ready for 8 s: 2 s until its peers' reports expire, the stall timeout, and a margin.
-const READY_SWEEPS: u32 = 80;
+const MAX_READY_SWEEPS_BEHIND: u32 = 80;
 
 /// The longest backoff between two resubmissions, in intervals.
-const MAX_BACKOFF: u64 = 8;
+const MAX_BACKOFF_INTERVALS: u64 = 8;
 
 /// The state of the checks of one driver.
 #[derive(Clone, Default)]
 pub(super) struct NodeChecks {
     pub(super) is_ready: bool,
     /// An index that a quorum has applied, and the number of sweeps for which the node has been ready without it.
-    missing: LogIndex,
+    awaited_index: LogIndex,
     ready_sweeps: u32,
     resubmission_interval: TimeDelta,
     /// The latest time at which the backoff after the last resubmission ends.
     backoff_end: MonoTime,
     /// The clients' commands that a Byzantine replica has signed and still waits for.
-    signed: Vec<SignedCommand>,
+    signed_commands: Vec<SignedCommand>,
 }
 
 #[derive(Clone)]
 struct SignedCommand {
     name: RequestName,
     call: usize,
-    first_sent: MonoTime,
+    first_sent_at: MonoTime,
     /// When the command must be sent again, if a later one has committed since it was last sent.
     deadline: Option<MonoTime>,
 }
@@ -47,20 +47,20 @@ impl NodeChecks {
 
     pub(super) fn on_signed(&mut self, now: MonoTime, name: RequestName, call: Option<usize>, is_repeated: bool) {
         if is_repeated {
-            self.backoff_end = now + TimeDelta(self.resubmission_interval.0.saturating_mul(MAX_BACKOFF));
+            self.backoff_end = now + TimeDelta(self.resubmission_interval.0.saturating_mul(MAX_BACKOFF_INTERVALS));
         }
-        if let Some(command) = self.signed.iter_mut().find(|command| command.name == name) {
+        if let Some(command) = self.signed_commands.iter_mut().find(|command| command.name == name) {
             command.deadline = None;
         } else if let Some(call) = call {
-            self.signed.push(SignedCommand { name, call, first_sent: now, deadline: None });
+            self.signed_commands.push(SignedCommand { name, call, first_sent_at: now, deadline: None });
         }
     }
 
     pub(super) fn on_committed(&mut self, now: MonoTime, call: usize) {
-        let Some(committed) = self.signed.iter().rfind(|command| command.call == call) else { return };
-        let first_sent = committed.first_sent;
+        let Some(committed) = self.signed_commands.iter().rfind(|command| command.call == call) else { return };
+        let first_sent_at = committed.first_sent_at;
         let deadline = self.backoff_end.max(now + self.resubmission_interval);
-        for overtaken in self.signed.iter_mut().filter(|command| command.first_sent < first_sent) {
+        for overtaken in self.signed_commands.iter_mut().filter(|command| command.first_sent_at < first_sent_at) {
             overtaken.deadline.get_or_insert(deadline);
         }
     }
@@ -69,8 +69,8 @@ impl NodeChecks {
 impl DrivenNode {
     pub(super) fn check(&mut self, world: &mut World) {
         self.checks.is_ready = self.is_ready(world);
-        self.checks.signed.retain(|command| self.driver.request_of(command.name).is_some());
-        if !world.checking || world.is_byzantine(self.index) {
+        self.checks.signed_commands.retain(|command| self.driver.request_of(command.name).is_some());
+        if !world.is_checking || world.is_byzantine(self.index) {
             return;
         }
         self.check_readiness(world);
@@ -81,22 +81,22 @@ impl DrivenNode {
     }
 
     /// A node that has kept its disk must not be reported as having lost entries.
-    pub(super) fn check_loss(&self, world: &mut World, loss: LogLoss) {
+    pub(super) fn check_reported_loss(&self, world: &mut World, loss: LogLoss) {
         // Under Raft and Paxos the detection needs links that keep their order, and simulated links do not.
         if !world.setup.protocol.signs() {
             return;
         }
-        let Some(peer) = world.position(loss.node) else { return };
-        if world.checking && world.coverage.lost_disks == 0 && !world.is_byzantine(peer) {
+        let Some(peer) = world.node_index(loss.node) else { return };
+        if world.is_checking && world.coverage.lost_disks == 0 && !world.is_byzantine(peer) {
             let detail =
                 format!("{} is reported to have lost entry {}, but has kept its disk", loss.node, loss.acknowledged);
-            world.violate(Some(self.index), None, READINESS, detail);
+            world.report_violation(Some(self.index), None, READINESS, detail);
         }
     }
 
     /// Whether the node knows a leader, has caught up and has no stall.
     fn is_ready(&mut self, world: &World) -> bool {
-        let is_ready = self.drive(world, |driver, cx, _| {
+        let is_ready = self.with_driver(world, |driver, cx, _| {
             let health = driver.health(cx);
             let has_leader = cx.status.leader.is_some() || health.peers_have_leader;
             has_leader && health.catching_up_to.is_none() && health.stall.is_none()
@@ -108,30 +108,30 @@ impl DrivenNode {
     fn check_readiness(&mut self, world: &mut World) {
         let node = &world.nodes[self.index];
         let checks = &mut self.checks;
-        if !checks.is_ready || node.applied() >= checks.missing || !world.members.is_voter(node.id) {
-            checks.missing = applied_by_quorum(world);
+        if !checks.is_ready || node.applied() >= checks.awaited_index || !world.members.is_voter(node.id) {
+            checks.awaited_index = applied_by_quorum(world);
             checks.ready_sweeps = 0;
             return;
         }
         checks.ready_sweeps += 1;
-        if checks.ready_sweeps == READY_SWEEPS {
+        if checks.ready_sweeps == MAX_READY_SWEEPS_BEHIND {
             let detail = format!(
                 "{} has been ready for 8 s without entry {}, which a quorum has applied",
-                node.id, checks.missing
+                node.id, checks.awaited_index
             );
-            world.violate(Some(self.index), None, READINESS, detail);
+            world.report_violation(Some(self.index), None, READINESS, detail);
         }
     }
 
     /// The protocol may have lost a command that a later one has overtaken, and only its gateway can tell.
     fn check_resubmission(&mut self, world: &mut World) {
-        let now = host::now(world, self.index);
-        for command in &mut self.checks.signed {
+        let now = host::monotonic_time(world, self.index);
+        for command in &mut self.checks.signed_commands {
             if command.deadline.is_some_and(|deadline| deadline < now) {
                 command.deadline = None;
                 let (_, number) = command.name;
                 let detail = format!("a later command has overtaken {number}, which was not sent again in time");
-                world.violate(Some(self.index), None, RESUBMISSION, detail);
+                world.report_violation(Some(self.index), None, RESUBMISSION, detail);
             }
         }
     }
@@ -140,7 +140,7 @@ impl DrivenNode {
 /// The highest index that a quorum of honest voters has applied.
 fn applied_by_quorum(world: &World) -> LogIndex {
     let voters = &world.members.voters;
-    let quorum = Conditions::quorum(world.setup.protocol, voters.len() as u32) as usize;
+    let quorum = Conditions::quorum_size(world.setup.protocol, voters.len() as u32) as usize;
     let honest = world.nodes.iter().filter(|node| node.adversary.is_none() && voters.contains(&node.id));
     let applied = honest.map(|node| node.applied());
     let has_quorum = |index: &LogIndex| applied.clone().filter(|other| other >= index).count() >= quorum;

@@ -29,7 +29,7 @@ use crate::sim::execute::tag;
 use crate::view::Liveness;
 
 /// The time that a response takes to reach its client. Without it, rejected operations could follow each other forever.
-const RETURN_TIME: TimeDelta = TimeDelta::from_millis(1);
+const RESPONSE_LATENCY: TimeDelta = TimeDelta::from_millis(1);
 
 /// The lifetime of a one-off write, unless sessions expire sooner.
 const ONE_OFF_LIFETIME: TimeDelta = TimeDelta::from_secs(2);
@@ -55,21 +55,29 @@ pub(super) struct Call {
 
 impl Drivers {
     /// Starts an operation of the client at index `client`.
-    pub(super) fn call(&mut self, world: &mut World, client: usize, operation: SimOperation, cause: Option<RecordId>) {
-        let node = operation.to.and_then(|to| world.position(to)).unwrap_or_else(|| choose_node(world, client));
+    pub(super) fn start_call(
+        &mut self,
+        world: &mut World,
+        client: usize,
+        operation: SimOperation,
+        cause: Option<RecordId>,
+    ) {
+        let node = operation.to.and_then(|to| world.node_index(to)).unwrap_or_else(|| choose_node(world, client));
         let to = world.nodes[node].id;
         let caller = &mut world.clients[client];
         let number = RequestNumber(caller.session.last_number().0 + 1);
         caller.session.skip_through(number);
-        let name = (caller.setup.id, number);
+        let client_id = caller.setup.id;
+        let name = (client_id, number);
         let is_one_off = caller.setup.one_off && operation.operation.queried_name().is_none();
 
-        (tag::REQUESTED, to, name).hash(&mut world.chain);
+        (tag::REQUESTED, to, name).hash(&mut world.run_digest);
         if operation.consistency != Some(ReadConsistency::Stale) {
-            world.history.invoke(world.now, name.0, number, operation.operation.clone());
+            world.history.invoke(world.now, client_id, number, operation.operation.clone());
         }
-        let recorded = Arc::new(ClientOperation::new(operation.operation.clone(), operation.consistency));
-        let message = world.record_attempt(client, number, to, recorded, 1, cause);
+        let recorded_operation = Arc::new(ClientOperation::new(operation.operation.clone(), operation.consistency));
+        let message = world.record_attempt(client, number, to, recorded_operation, 1, cause);
+
         let call = self.calls.len();
         let one_off = if is_one_off { Some(self.plan_one_off(world, client, node, call)) } else { None };
         self.calls.push(Call {
@@ -85,7 +93,7 @@ impl Drivers {
         });
 
         if world.nodes[node].liveness != Liveness::Up {
-            world.lose(message, 0, DropReason::ReceiverDown, message);
+            world.record_drop(message, 0, DropReason::ReceiverDown, message);
             return self.respond(world, call, Err(ProposeError::Stopped));
         }
         self.nodes[node].cause =
@@ -116,11 +124,13 @@ impl Drivers {
 
     fn deliver_call(&mut self, world: &mut World, call: usize) {
         let Call { client, node, ref operation, one_off, .. } = self.calls[call];
-        let request = request_of(operation, one_off, world.clients[client].setup.timeout);
-        let driven = &mut self.nodes[node];
-        driven.calls.push(call);
-        driven.has_input = true;
-        driven.drive(world, |driver, cx, pressure| driver.on_request(cx, pressure, RequestId(call as u64), request));
+        let request = build_request(operation, one_off, world.clients[client].setup.timeout);
+        let driven_node = &mut self.nodes[node];
+        driven_node.calls.push(call);
+        driven_node.has_input = true;
+        driven_node.with_driver(world, |driver, cx, pressure| {
+            driver.on_request(cx, pressure, RequestId(call as u64), request)
+        });
     }
 
     /// Notes a proposal that leaves the driver of node `index`.
@@ -147,7 +157,7 @@ impl Drivers {
         let original = self.calls[call].original;
         let call = &mut self.calls[original];
         let (client, number) = call.name;
-        world.history.executed(client, number, log_time);
+        world.history.record_execution(client, number, log_time);
         if call.is_applied {
             world.coverage.duplicates += 1;
         }
@@ -167,11 +177,11 @@ impl Drivers {
         let node = &mut self.nodes[index];
         node.calls.retain(|pending| *pending != call);
         if result.is_ok() {
-            node.checks.on_committed(host::now(world, index), call);
+            node.checks.on_committed(host::monotonic_time(world, index), call);
         }
         let cause = node.cause;
         let result = if world.is_byzantine(index) { Err(ProposeError::TimedOut) } else { result };
-        self.schedule(world, world.now + RETURN_TIME, DriverEvent::Return { call, result, cause });
+        self.schedule(world, world.now + RESPONSE_LATENCY, DriverEvent::Return { call, result, cause });
     }
 
     pub(super) fn on_return(
@@ -190,6 +200,7 @@ impl Drivers {
         if is_copy {
             return;
         }
+
         let mut index = None;
         let (verdict, result, response) = match result {
             Ok(Response::Command(response)) => {
@@ -198,7 +209,9 @@ impl Drivers {
             }
             Ok(Response::Proposal(_) | Response::Opened(_) | Response::Closed) => interpret(None),
             Err(error) => {
-                world.coverage.disk_full_rejections += u64::from(error == ProposeError::DiskFull);
+                if error == ProposeError::DiskFull {
+                    world.coverage.disk_full_rejections += 1;
+                }
                 // Any other rejection of a one-off write says nothing about its copies.
                 let is_final =
                     if call.one_off.is_some() { error == ProposeError::Declined } else { error.is_rejection() };
@@ -206,8 +219,9 @@ impl Drivers {
                 (verdict, OperationResult::Error(RequestError::Node(error.to_string())), None)
             }
         };
+
         call.is_rejected |= verdict == Verdict::Failed;
-        (tag::RESPONSE, call.name, index, call.is_rejected).hash(&mut world.chain);
+        (tag::RESPONSE, call.name, index, call.is_rejected).hash(&mut world.run_digest);
         let (client, number) = call.name;
         let tag = Some(call.operation.clone());
         world.complete(call.client, Completion { client, number, tag, index, response, verdict, result }, Some(cause));
@@ -228,18 +242,18 @@ impl Call {
         let Ok(Response::Command(response)) = result else { return };
         let outcome = CommandResult::without_previous(&response.result);
         let first = self.first_result.get_or_insert_with(|| outcome.clone());
-        if world.checking && *first != outcome {
+        if world.is_checking && *first != outcome {
             let (client, _) = self.name;
             let detail = format!("{client}'s “{}” was applied twice", self.operation.operation);
-            world.violate(Some(self.node), None, LINEARIZABILITY, detail);
+            world.report_violation(Some(self.node), None, LINEARIZABILITY, detail);
         }
     }
 
     fn check_rejection(&self, world: &mut World) {
-        if world.checking && self.is_rejected && self.is_applied {
+        if world.is_checking && self.is_rejected && self.is_applied {
             let (client, _) = self.name;
             let detail = format!("{client}'s “{}” was reported as rejected, but was applied", self.operation.operation);
-            world.violate(Some(self.node), None, REJECTION_IS_FINAL, detail);
+            world.report_violation(Some(self.node), None, REJECTION_IS_FINAL, detail);
         }
     }
 }
@@ -256,7 +270,7 @@ fn choose_node(world: &mut World, client: usize) -> usize {
     pick(&mut world.clients[client].rng, &candidates).copied().unwrap_or(0)
 }
 
-fn request_of(operation: &SimOperation, one_off: Option<OneOff>, timeout: TimeDelta) -> Request {
+fn build_request(operation: &SimOperation, one_off: Option<OneOff>, timeout: TimeDelta) -> Request {
     let is_delete = matches!(operation.operation, AnyCommand::Kv(Operation::Delete { .. }));
     let adds_data = !is_delete && operation.operation.queried_name().is_none();
     let command = Command { bytes: operation.operation.encode(), adds_data, timeout: Duration::from_micros(timeout.0) };

@@ -1,4 +1,4 @@
-//! Shows a driver the state of its simulated node.
+//! Gives a driver access to the state of its simulated node.
 //!
 //! A disk is low on space during its node's `low_space`, whatever the node stores. If the disk also hangs, its writes
 //! count as blocked for lack of space.
@@ -47,7 +47,7 @@ pub(super) struct DrivenNode {
 
 impl DrivenNode {
     pub(super) fn start(world: &mut World, index: usize) -> Self {
-        let seed = world.seeds.bits();
+        let seed = world.seed_rng.bits();
         let node = &world.nodes[index];
         let protocol = world.setup.protocol;
         let family = match protocol {
@@ -56,8 +56,8 @@ impl DrivenNode {
             ProtocolName::Pbft | ProtocolName::Hybrid => ProtocolFamily::Pbft,
             ProtocolName::HotStuff => ProtocolFamily::HotStuff,
         };
-        let leader_timeout =
-            world.setup.settings.clone().timers(protocol).map(|timers| *timers.timeout.0).unwrap_or_default();
+        let mut protocol_settings = world.setup.settings.clone();
+        let leader_timeout = protocol_settings.timers(protocol).map(|timers| *timers.timeout.0).unwrap_or_default();
         let settings = Settings {
             node: node.id,
             family,
@@ -79,12 +79,12 @@ impl DrivenNode {
             calls: Vec::new(),
             next_sweep: MonoTime(0),
             has_input: false,
-            cause: node.armed_by,
+            cause: node.timer_cause,
         }
     }
 
     pub(super) fn on_stepped(&mut self, world: &World, cause: RecordId) {
-        let Some(executor) = world.nodes[self.index].running() else { return };
+        let Some(executor) = world.nodes[self.index].running_executor() else { return };
         self.status = executor.protocol().status_summary();
         self.cause = cause;
         self.has_input = true;
@@ -94,7 +94,7 @@ impl DrivenNode {
     }
 
     /// Calls the driver. Returns `None` if the node is down.
-    pub(super) fn drive<T>(
+    pub(super) fn with_driver<T>(
         &mut self,
         world: &World,
         call: impl FnOnce(&mut Driver, &Context<'_>, &DiskPressure) -> T,
@@ -105,12 +105,12 @@ impl DrivenNode {
 }
 
 /// The monotonic time of node `index`.
-pub(super) fn now(world: &World, index: usize) -> MonoTime {
+pub(super) fn monotonic_time(world: &World, index: usize) -> MonoTime {
     world.nodes[index].clock.read(world.now).mono
 }
 
-pub(super) fn has_space(world: &World, index: usize) -> bool {
-    let overrides = world.setup.own.iter().find(|overrides| overrides.node == world.nodes[index].id);
+pub(super) fn has_disk_space(world: &World, index: usize) -> bool {
+    let overrides = world.setup.node_overrides.iter().find(|overrides| overrides.node == world.nodes[index].id);
     let Some((start, end)) = overrides.and_then(|overrides| overrides.low_space) else { return true };
     !(start.0..end.0).contains(&world.now.0)
 }
@@ -125,11 +125,11 @@ struct SimHost<'a> {
 impl SimHost<'_> {
     fn context(&self) -> Option<Context<'_>> {
         let node = &self.world.nodes[self.index];
-        let executor = node.running()?;
+        let executor = node.running_executor()?;
         let snapshot = executor.snapshot();
         let disk_wait = node.disk.pending_since().map_or(TimeDelta(0), |since| self.world.now - since);
         Some(Context {
-            now: now(self.world, self.index),
+            now: monotonic_time(self.world, self.index),
             status: self.status,
             log: executor.log(),
             applied: executor.applied(),
@@ -166,11 +166,11 @@ impl Host for SimHost<'_> {
     }
 
     fn reserve_space(&self, _: usize) -> bool {
-        has_space(self.world, self.index)
+        has_disk_space(self.world, self.index)
     }
 
     fn is_disk_tight(&self) -> bool {
-        !has_space(self.world, self.index)
+        !has_disk_space(self.world, self.index)
     }
 
     fn is_disk_blocked(&self) -> bool {
@@ -186,7 +186,7 @@ impl Host for SimHost<'_> {
     fn machine_load(&self) -> Option<MachineLoad> {
         let (_, entry_time) = self.world.setup.machine.apply_latency?;
         let batch = self.world.nodes[self.index].running_tasks;
-        let busy = batch.map_or(TimeDelta(0), |batch| self.world.now - batch.started_at);
-        Some(MachineLoad { entry_time, queue_wait: busy, busy })
+        let busy_time = batch.map_or(TimeDelta(0), |batch| self.world.now - batch.started_at);
+        Some(MachineLoad { entry_time, queue_wait: busy_time, busy: busy_time })
     }
 }

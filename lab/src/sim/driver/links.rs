@@ -12,7 +12,7 @@ use quorumscope_core::replica::Bundle;
 use quorumscope_core::types::{NodeId, RecordId};
 
 use super::{DriverEvent, Drivers, World, host};
-use crate::sim::network::Fate;
+use crate::sim::network::Delivery;
 use crate::view::Liveness;
 
 /// The capacity of a paused node's socket buffers, in packets.
@@ -29,9 +29,9 @@ pub(super) enum LinkPacket {
 }
 
 /// The peers of node `index` that are running, and whose links work in both directions.
-pub(super) fn connected(world: &World, index: usize) -> Vec<NodeId> {
+pub(super) fn connected_peers(world: &World, index: usize) -> Vec<NodeId> {
     let id = world.nodes[index].id;
-    let running = world.nodes.iter().filter(|node| node.running().is_some()).map(|node| node.id);
+    let running = world.nodes.iter().filter(|node| node.running_executor().is_some()).map(|node| node.id);
     running.filter(|peer| *peer != id && !is_cut(world, id, *peer) && !is_cut(world, *peer, id)).collect()
 }
 
@@ -52,7 +52,13 @@ impl Drivers {
     }
 
     /// Signs a bundle and passes it to the local replica, and to the other voters if `broadcast` is set.
-    pub(super) fn sign(&mut self, world: &mut World, index: usize, proposals: Vec<Proposal>, broadcast: bool) {
+    pub(super) fn sign_and_submit(
+        &mut self,
+        world: &mut World,
+        index: usize,
+        proposals: Vec<Proposal>,
+        broadcast: bool,
+    ) {
         for proposal in &proposals {
             let name = (proposal.client, proposal.number);
             let is_repeated = self.proposals.contains_key(&name);
@@ -61,14 +67,15 @@ impl Drivers {
             }
             self.on_proposal(world, index, proposal);
             let call = self.call_of(name);
-            self.nodes[index].checks.on_signed(host::now(world, index), name, call, is_repeated);
+            self.nodes[index].checks.on_signed(host::monotonic_time(world, index), name, call, is_repeated);
         }
+
         let Some(signing) = &world.signing else { return };
         let id = world.nodes[index].id;
         let bundle = signing.sign_as_node(id, proposals);
         let cause = self.nodes[index].cause;
         if broadcast {
-            let voters = self.nodes[index].drive(world, |_, cx, _| cx.voters.to_vec()).unwrap_or_default();
+            let voters = self.nodes[index].with_driver(world, |_, cx, _| cx.voters.to_vec()).unwrap_or_default();
             for voter in voters.into_iter().filter(|voter| *voter != id) {
                 self.send(world, index, voter, LinkPacket::Requests(Arc::clone(&bundle), cause));
             }
@@ -78,13 +85,14 @@ impl Drivers {
 
     pub(super) fn send(&mut self, world: &mut World, index: usize, to: NodeId, packet: LinkPacket) {
         let from = world.nodes[index].id;
-        let Some(node) = world.position(to) else { return };
-        if let Fate::Arrives(latency, _) = world.links.decide(Endpoint::Node(from), Endpoint::Node(to)) {
+        let Some(node) = world.node_index(to) else { return };
+        if let Delivery::Arrives { latency, .. } = world.links.decide_delivery(Endpoint::Node(from), Endpoint::Node(to))
+        {
             self.schedule(world, world.now + latency, DriverEvent::Packet { node, from, packet });
         }
     }
 
-    pub(super) fn arrive(&mut self, world: &mut World, index: usize, from: NodeId, packet: LinkPacket) {
+    pub(super) fn on_packet_arrived(&mut self, world: &mut World, index: usize, from: NodeId, packet: LinkPacket) {
         let buffered = &mut self.nodes[index].buffered;
         if buffered.len() < MAX_BUFFERED && !is_cut(world, from, world.nodes[index].id) {
             buffered.push((from, packet));
@@ -101,15 +109,20 @@ impl Drivers {
             match packet {
                 LinkPacket::Driver(packet, cause) => {
                     node.cause = cause;
-                    node.drive(world, |driver, cx, pressure| driver.on_packet(cx, pressure, from, packet));
+                    node.with_driver(world, |driver, cx, pressure| driver.on_packet(cx, pressure, from, packet));
                 }
                 LinkPacket::Requests(bundle, cause) => {
-                    if node.drive(world, |driver, cx, _| driver.on_peer_requests(cx, from)) == Some(true) {
+                    if node.with_driver(world, |driver, cx, _| driver.on_peer_requests(cx, from)) == Some(true) {
                         world.receive_signed(index, Endpoint::Client(bundle.client()), bundle, cause);
                     }
                 }
                 LinkPacket::DiskSpace(has_space) => {
-                    node.pressure.on_notice(host::now(world, index), from, has_space, node.connected.clone());
+                    node.pressure.on_notice(
+                        host::monotonic_time(world, index),
+                        from,
+                        has_space,
+                        node.connected.clone(),
+                    );
                 }
             }
         }

@@ -83,7 +83,7 @@ struct Drivers {
     /// One for each of the world's nodes, in the same order.
     nodes: Vec<DrivenNode>,
     /// Sorted with the next event last. Each has an `Event::Driver` in the world's queue.
-    due: Vec<(Time, DriverEvent)>,
+    scheduled_events: Vec<(Time, DriverEvent)>,
     /// All operations so far. An index is also the operation's request ID.
     calls: Vec<Call>,
     /// The call that each gateway's proposal belongs to. `None` for the gateway's own proposals.
@@ -95,13 +95,13 @@ impl DriverLayer<AnyProtocol> for Drivers {
         loop {
             self.take_inputs(world);
             let Some(index) = self.nodes.iter().position(|node| node.has_input) else { return };
-            self.turn(world, index);
+            self.run_turn(world, index);
         }
     }
 
     fn on_message(&mut self, world: &World, index: usize, from: NodeId, message: &AnyMessage) -> bool {
         let node = &mut self.nodes[index];
-        if node.drive(world, |driver, cx, _| driver.accepts_input(cx)) == Some(false) {
+        if node.with_driver(world, |driver, cx, _| driver.accepts_input(cx)) == Some(false) {
             return false;
         }
         let hint = match message {
@@ -117,7 +117,7 @@ impl DriverLayer<AnyProtocol> for Drivers {
         self.nodes[index].checks.is_ready
     }
 
-    fn origin(&self, name: RequestName) -> Option<RequestName> {
+    fn client_request_of(&self, name: RequestName) -> Option<RequestName> {
         Some(self.calls[self.call_of(name)?].name)
     }
 }
@@ -136,15 +136,15 @@ impl Drivers {
     }
 
     fn schedule(&mut self, world: &mut World, at: Time, event: DriverEvent) {
-        let position = self.due.partition_point(|(other, _)| *other > at);
-        self.due.insert(position, (at, event));
+        let position = self.scheduled_events.partition_point(|(other, _)| *other > at);
+        self.scheduled_events.insert(position, (at, event));
         world.queue.push(at, Event::Driver);
     }
 
     fn take_inputs(&mut self, world: &mut World) {
         while let Some(input) = world.drivers.as_mut().and_then(|port| port.inputs.pop_front()) {
             match input {
-                DriverInput::Operation { client, operation, cause } => self.call(world, client, operation, cause),
+                DriverInput::Operation { client, operation, cause } => self.start_call(world, client, operation, cause),
                 DriverInput::Stepped { node, cause } => {
                     if self.nodes[node].incarnation != world.nodes[node].incarnation {
                         self.fail_calls(world, node);
@@ -153,12 +153,14 @@ impl Drivers {
                     self.nodes[node].on_stepped(world, cause);
                 }
                 DriverInput::Response { node, name, outcome } => {
-                    self.nodes[node].drive(world, |driver, cx, _| driver.on_response(cx, name, outcome));
+                    self.nodes[node].with_driver(world, |driver, cx, _| driver.on_response(cx, name, outcome));
                 }
                 DriverInput::Executed { name, log_time } => self.on_executed(world, name, log_time),
-                DriverInput::Timer => match self.due.pop() {
+                DriverInput::Timer => match self.scheduled_events.pop() {
                     Some((_, DriverEvent::Sweep { node })) => self.on_sweep_timer(world, node),
-                    Some((_, DriverEvent::Packet { node, from, packet })) => self.arrive(world, node, from, packet),
+                    Some((_, DriverEvent::Packet { node, from, packet })) => {
+                        self.on_packet_arrived(world, node, from, packet)
+                    }
                     Some((_, DriverEvent::Copy { call })) => self.send_copy(world, call),
                     Some((_, DriverEvent::Return { call, result, cause })) => {
                         self.on_return(world, call, result, cause)
@@ -170,22 +172,22 @@ impl Drivers {
     }
 
     /// One turn of a node's event loop.
-    fn turn(&mut self, world: &mut World, index: usize) {
+    fn run_turn(&mut self, world: &mut World, index: usize) {
         self.nodes[index].has_input = false;
         if world.nodes[index].liveness != Liveness::Up {
             return;
         }
-        self.nodes[index].drive(world, |driver, cx, _| driver.submit(cx));
+        self.nodes[index].with_driver(world, |driver, cx, _| driver.submit(cx));
         self.handle_outputs(world, index);
         self.take_inputs(world);
-        self.nodes[index].drive(world, |driver, cx, _| driver.end_turn(cx));
+        self.nodes[index].with_driver(world, |driver, cx, _| driver.end_turn(cx));
         self.handle_outputs(world, index);
         let node = &mut self.nodes[index];
         node.has_input |= node.driver.has_unsubmitted();
     }
 
     fn on_sweep_timer(&mut self, world: &mut World, index: usize) {
-        let mut next = world.now + SWEEP_INTERVAL;
+        let mut next_timer = world.now + SWEEP_INTERVAL;
         match world.nodes[index].liveness {
             Liveness::Up => {
                 let clock = world.nodes[index].clock;
@@ -194,25 +196,26 @@ impl Drivers {
                     self.nodes[index].next_sweep = now + SWEEP_INTERVAL;
                     self.sweep(world, index);
                 }
-                next = clock.time_of(self.nodes[index].next_sweep).clamp(Time(world.now.0 + 1), next);
+                next_timer = clock.time_of(self.nodes[index].next_sweep).clamp(Time(world.now.0 + 1), next_timer);
             }
             Liveness::Paused => {}
             Liveness::Down | Liveness::Crashed | Liveness::Halted => self.fail_calls(world, index),
         }
-        self.schedule(world, next, DriverEvent::Sweep { node: index });
+        self.schedule(world, next_timer, DriverEvent::Sweep { node: index });
     }
 
     fn sweep(&mut self, world: &mut World, index: usize) {
         self.receive_buffered(world, index);
         let node = &mut self.nodes[index];
-        node.connected = links::connected(world, index);
-        let has_space = host::has_space(world, index);
-        let notified = node.pressure.poll(host::now(world, index), has_space, || node.connected.clone()).to_vec();
-        node.drive(world, Driver::sweep);
-        for peer in notified {
+        node.connected = links::connected_peers(world, index);
+        let has_space = host::has_disk_space(world, index);
+        let peers_to_notify =
+            node.pressure.poll(host::monotonic_time(world, index), has_space, || node.connected.clone()).to_vec();
+        node.with_driver(world, Driver::sweep);
+        for peer in peers_to_notify {
             self.send(world, index, peer, LinkPacket::DiskSpace(has_space));
         }
-        self.turn(world, index);
+        self.run_turn(world, index);
         self.nodes[index].check(world);
     }
 
@@ -225,11 +228,11 @@ impl Drivers {
                 Output::Send(to, packet) => self.send_driver_packet(world, index, to, packet),
                 Output::Propose(proposals) => self.propose(world, index, proposals),
                 Output::Read(reads) => world.step_node(index, self.nodes[index].cause, Input::Read(reads)),
-                Output::Sign { proposals, broadcast } => self.sign(world, index, proposals, broadcast),
+                Output::Sign { proposals, broadcast } => self.sign_and_submit(world, index, proposals, broadcast),
                 Output::TakeSnapshot => drop(world.command(&Command::Snapshot(id))),
                 Output::TransferLeadership(to) => drop(world.command(&Command::Transfer { from: id, to })),
                 Output::StartElection => drop(world.command(&Command::Timeout(id))),
-                Output::PeerLostEntries(loss) => self.nodes[index].check_loss(world, loss),
+                Output::PeerLostEntries(loss) => self.nodes[index].check_reported_loss(world, loss),
                 // A simulated node has one group and no metrics.
                 Output::PreferLeaders(_) | Output::Submitted | Output::Completed(_) => {}
             }

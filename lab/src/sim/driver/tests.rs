@@ -4,21 +4,22 @@ use quorumscope_core::record::Verdict;
 use quorumscope_core::types::{NodeId, Time};
 
 use crate::scenario::{ProtocolName, Run, Scenario};
-use crate::sim::Inner;
+use crate::sim::WorldVariant;
 use crate::view::View;
 
-fn scenario(protocol: ProtocolName, rest: &str) -> Scenario {
+fn parse_scenario(protocol: ProtocolName, extra_toml: &str) -> Scenario {
     let nodes = if protocol.signs() { 4 } else { 3 };
-    Scenario::from_toml(&format!("protocol = '{}'\nnodes = {nodes}\nuntil = '30s'\n{rest}", protocol.name())).unwrap()
+    Scenario::from_toml(&format!("protocol = '{}'\nnodes = {nodes}\nuntil = '30s'\n{extra_toml}", protocol.name()))
+        .unwrap()
 }
 
-fn start(protocol: ProtocolName, rest: &str) -> Run {
-    let mut run = Run::new(&scenario(protocol, rest)).unwrap();
+fn start_run(protocol: ProtocolName, extra_toml: &str) -> Run {
+    let mut run = Run::new(&parse_scenario(protocol, extra_toml)).unwrap();
     run.set_recording(false);
     run
 }
 
-fn advance(run: &mut Run, second: u64) {
+fn run_until_second(run: &mut Run, second: u64) {
     run.run_until(Time(second * 1_000_000));
     assert_eq!(run.error(), None);
     assert_eq!(run.simulation().violations(), [], "{:?}", run.scenario().protocol);
@@ -30,15 +31,17 @@ fn verdicts(run: &Run) -> Vec<Verdict> {
 }
 
 fn is_ready(run: &Run, index: usize) -> bool {
-    matches!(&run.simulation().0, Inner::Any(world) if world.driver_layer().unwrap().is_ready(index))
+    matches!(&run.simulation().0, WorldVariant::Any(world) if world.driver_layer().unwrap().is_ready(index))
 }
 
 #[test]
 fn commands_complete_on_any_node_despite_loss() {
     for protocol in ProtocolName::ALL {
-        let mut run =
-            start(protocol, "network = { drop = 0.1 }\nclient = [{ driver = true, operations = 20, timeout = '30s' }]");
-        advance(&mut run, 30);
+        let mut run = start_run(
+            protocol,
+            "network = { drop = 0.1 }\nclient = [{ driver = true, operations = 20, timeout = '30s' }]",
+        );
+        run_until_second(&mut run, 30);
         assert_eq!(verdicts(&run), [Verdict::Ok; 20], "{protocol:?}");
         let simulation = run.simulation();
         assert!(run.scenario().nodes.iter().all(|node| simulation.operations().any(|operation| operation.to == *node)));
@@ -48,36 +51,37 @@ fn commands_complete_on_any_node_despite_loss() {
 
 #[test]
 fn records_and_forks_reproduce_run() {
-    let rest = "client = [{ driver = true, operations = 9 }]
+    let extra_toml = "client = [{ driver = true, operations = 9 }]
         step = [
             { at = '1s', crash = 'n2' },
             { at = '1100ms', propose = { to = 'n2', set = { key = 'x', value = '1' } } },
             { at = '2s', restart = 'n2' },
         ]";
     for protocol in [ProtocolName::Raft, ProtocolName::Pbft] {
-        let mut run = Run::new(&scenario(protocol, rest)).unwrap();
-        advance(&mut run, 1);
+        let mut run = Run::new(&parse_scenario(protocol, extra_toml)).unwrap();
+        run_until_second(&mut run, 1);
         let mut fork = run.clone();
         fork.set_recording(false);
-        advance(&mut run, 3);
-        advance(&mut fork, 3);
+        run_until_second(&mut run, 3);
+        run_until_second(&mut fork, 3);
         assert_eq!(run.simulation().digest(), fork.simulation().digest());
+
         let mut view = View::default();
         for record in run.take_records() {
             view.fold(&record);
         }
-        assert!(run.simulation().matches(&view));
+        assert!(run.simulation().matches_view(&view));
     }
 }
 
 #[test]
 fn isolated_node_is_not_ready_until_it_rejoins() {
-    let rest = "client = [{ driver = true, operations = 10 }]
+    let extra_toml = "client = [{ driver = true, operations = 10 }]
         step = [{ at = '2s', partition = [['n3'], ['rest']] }, { at = '11s', heal = true }]";
     for protocol in ProtocolName::ALL {
-        let mut run = start(protocol, rest);
+        let mut run = start_run(protocol, extra_toml);
         for (second, expected) in [(2, true), (10, false), (18, true)] {
-            advance(&mut run, second);
+            run_until_second(&mut run, second);
             assert_eq!(is_ready(&run, 2), expected, "{protocol:?} at {second} s");
         }
     }
@@ -85,7 +89,7 @@ fn isolated_node_is_not_ready_until_it_rejoins() {
 
 #[test]
 fn full_quorum_accepts_only_deletes_until_space_returns() {
-    let rest = "client = [{ driver = true, timeout = '5s' }]
+    let extra_toml = "client = [{ driver = true, timeout = '5s' }]
         node = { n2 = { low_space = ['1s', '3s'] }, n3 = { low_space = ['1s', '3s'] } }
         step = [
             { at = '1500ms', propose = { to = 'n1', set = { key = 'x', value = '1' } } },
@@ -93,8 +97,8 @@ fn full_quorum_accepts_only_deletes_until_space_returns() {
             { at = '4s', propose = { to = 'n2', set = { key = 'x', value = '2' } } },
         ]";
     for protocol in ProtocolName::ALL {
-        let mut run = start(protocol, rest);
-        advance(&mut run, 6);
+        let mut run = start_run(protocol, extra_toml);
+        run_until_second(&mut run, 6);
         assert_eq!(verdicts(&run), [Verdict::Failed, Verdict::Ok, Verdict::Ok], "{protocol:?}");
     }
 }
@@ -102,11 +106,13 @@ fn full_quorum_accepts_only_deletes_until_space_returns() {
 #[test]
 fn full_leader_transfers_leadership_and_compacts() {
     for protocol in [ProtocolName::Raft, ProtocolName::Paxos] {
-        let mut run =
-            start(protocol, "node = { n1 = { low_space = ['1s', '9s'] } }\nstep = [{ at = '1ms', timeout = 'n1' }]");
-        advance(&mut run, 1);
+        let mut run = start_run(
+            protocol,
+            "node = { n1 = { low_space = ['1s', '9s'] } }\nstep = [{ at = '1ms', timeout = 'n1' }]",
+        );
+        run_until_second(&mut run, 1);
         assert_eq!(run.leader(), Some(NodeId(1)));
-        advance(&mut run, 3);
+        run_until_second(&mut run, 3);
         assert_eq!(run.leader(), Some(NodeId(2)), "{protocol:?}");
         assert!(run.simulation().node(NodeId(1)).unwrap().snapshot.0 > 0);
     }
@@ -114,13 +120,13 @@ fn full_leader_transfers_leadership_and_compacts() {
 
 #[test]
 fn full_byzantine_replica_fills_up_to_checkpoints() {
-    let rest = "node = { n2 = { low_space = ['1s', '30s'] } }\nprotocol-config = { checkpoint_interval = 8 }";
+    let extra_toml = "node = { n2 = { low_space = ['1s', '30s'] } }\nprotocol-config = { checkpoint_interval = 8 }";
     for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
-        let mut run = start(protocol, rest);
-        advance(&mut run, 6);
+        let mut run = start_run(protocol, extra_toml);
+        run_until_second(&mut run, 6);
         assert!(run.simulation().node(NodeId(2)).unwrap().snapshot.0 > 0, "{protocol:?}");
         let entries = run.simulation().decided().len();
-        advance(&mut run, 8);
+        run_until_second(&mut run, 8);
         assert_eq!(run.simulation().decided().len(), entries, "{protocol:?} stops filling");
     }
 }
@@ -129,8 +135,8 @@ fn full_byzantine_replica_fills_up_to_checkpoints() {
 fn commands_complete_behind_slow_state_machine() {
     for protocol in ProtocolName::ALL {
         let clients = "{ driver = true, operations = 2, timeout = '30s' },".repeat(6);
-        let mut run = start(protocol, &format!("apply_latency = ['150ms', '200ms']\nclient = [{clients}]"));
-        advance(&mut run, 20);
+        let mut run = start_run(protocol, &format!("apply_latency = ['150ms', '200ms']\nclient = [{clients}]"));
+        run_until_second(&mut run, 20);
         assert_eq!(verdicts(&run), [Verdict::Ok; 12], "{protocol:?}");
     }
 }
@@ -140,8 +146,8 @@ const ONE_OFF_CLIENT: &str = "client = [{ driver = true, one_off = true, operati
 #[test]
 fn copies_of_one_off_writes_have_no_effect() {
     for protocol in ProtocolName::ALL {
-        let mut run = start(protocol, &format!("session_timeout = '3s'\n{ONE_OFF_CLIENT}"));
-        advance(&mut run, 12);
+        let mut run = start_run(protocol, &format!("session_timeout = '3s'\n{ONE_OFF_CLIENT}"));
+        run_until_second(&mut run, 12);
         assert_eq!(verdicts(&run), [Verdict::Ok; 12], "{protocol:?}");
         assert!(run.simulation().coverage().duplicates > 0, "{protocol:?}");
     }
@@ -149,7 +155,8 @@ fn copies_of_one_off_writes_have_no_effect() {
 
 #[test]
 fn checker_reports_repeated_one_off_write() {
-    let mut run = start(ProtocolName::Raft, &format!("rules = {{ 'session.exactly-once' = false }}\n{ONE_OFF_CLIENT}"));
+    let mut run =
+        start_run(ProtocolName::Raft, &format!("rules = {{ 'session.exactly-once' = false }}\n{ONE_OFF_CLIENT}"));
     run.run_until(Time(5_000_000));
     assert!(run.simulation().violations().iter().any(|violation| violation.detail.contains("applied twice")));
 }
@@ -157,12 +164,12 @@ fn checker_reports_repeated_one_off_write() {
 /// The last entry is older than the furthest deadline, so the write's own entry must have the current time.
 #[test]
 fn one_off_write_succeeds_in_idle_cluster() {
-    let rest = "session_timeout = '3s'
+    let extra_toml = "session_timeout = '3s'
         client = [{ driver = true, one_off = true, timeout = '5s' }]
         step = [{ at = '12s', propose = { to = 'n2', set = { key = 'x', value = '1' } } }]";
     for protocol in ProtocolName::ALL {
-        let mut run = start(protocol, rest);
-        advance(&mut run, 14);
+        let mut run = start_run(protocol, extra_toml);
+        run_until_second(&mut run, 14);
         assert_eq!(verdicts(&run), [Verdict::Ok], "{protocol:?}");
     }
 }

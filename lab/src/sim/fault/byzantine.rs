@@ -34,15 +34,17 @@ impl<P: SimProtocol> World<P> {
                 P::name(&self.config)
             )));
         };
-        let signers = signing.keys_of(&byzantine);
+        let signers = signing.signers_for(&byzantine);
+
         for node in &byzantine {
-            self.known(*node)?;
+            self.require_node(*node)?;
         }
-        if let Some(victim) = against.iter().find(|victim| !self.is_victim(&byzantine, **victim)) {
+        if let Some(victim) = against.iter().find(|victim| !self.is_valid_victim(&byzantine, **victim)) {
             return Err(CommandError::Value(format!(
                 "cannot target {victim}: it is not an honest node or client in this run"
             )));
         }
+
         let honest: Vec<NodeId> =
             self.nodes.iter().map(|node| node.id).filter(|node| !byzantine.contains(node)).collect();
         for victim in against {
@@ -55,16 +57,20 @@ impl<P: SimProtocol> World<P> {
             return Err(CommandError::Value(reason));
         }
 
-        self.admit(command);
+        self.hash_command(command);
         let voters = self.voters();
         let honest_voters: Vec<NodeId> = voters.iter().filter(|voter| !byzantine.contains(voter)).copied().collect();
         let clients: Vec<ClientId> = self.clients.iter().map(|client| client.setup.id).collect();
-        let against = match against {
-            [] => AttackPlan::victims(&honest_voters, &clients, &mut Rng::new(self.setup.seed, rng_stream::BYZANTINE)),
-            victims => victims.to_vec(),
+        let victims = match against {
+            [] => AttackPlan::pick_victims(
+                &honest_voters,
+                &clients,
+                &mut Rng::new(self.setup.seed, rng_stream::BYZANTINE),
+            ),
+            named => named.to_vec(),
         };
         let quorum = ByzantineQuorum::of(voters, false);
-        let plan = Arc::new(AttackPlan { byzantine, attacks, delays, against, quorum, signers });
+        let plan = Arc::new(AttackPlan { byzantine, attacks, delays, victims, quorum, signers });
         for node in &plan.byzantine {
             self.make_node_byzantine(*node, &plan, attack_names);
         }
@@ -72,27 +78,27 @@ impl<P: SimProtocol> World<P> {
     }
 
     fn make_node_byzantine(&mut self, id: NodeId, plan: &Arc<AttackPlan>, attack_names: &[String]) {
-        let Some(index) = self.position(id) else { return };
+        let Some(index) = self.node_index(id) else { return };
         let rng = Rng::new(self.setup.seed, rng_stream::BYZANTINE + u64::from(id.0));
         let node = &mut self.nodes[index];
         let keeps_adversary = node.adversary.as_mut().is_some_and(|adversary| adversary.adopt_plan(plan));
         if !keeps_adversary {
             node.adversary = Some(Box::new(ByzantineNode::new(Arc::clone(plan), id, rng)));
-            self.coverage.liars += 1;
+            self.coverage.byzantine_nodes += 1;
         }
         let is_started = matches!(node.liveness, Liveness::Up | Liveness::Paused);
         let stamp = self.stamp(index, None);
         self.recorder
-            .emit(stamp, || Body::BecameByzantine { attacks: attack_names.to_vec(), against: plan.against.clone() });
+            .emit(stamp, || Body::BecameByzantine { attacks: attack_names.to_vec(), against: plan.victims.clone() });
         if is_started && !keeps_adversary {
             self.start_adversary(index);
-            self.arm(index);
+            self.arm_timer(index);
         }
     }
 
-    fn is_victim(&self, byzantine: &[NodeId], victim: Endpoint) -> bool {
+    fn is_valid_victim(&self, byzantine: &[NodeId], victim: Endpoint) -> bool {
         match victim {
-            Endpoint::Node(node) => self.position(node).is_some() && !byzantine.contains(&node),
+            Endpoint::Node(node) => self.node_index(node).is_some() && !byzantine.contains(&node),
             Endpoint::Client(client) => self.clients.iter().any(|other| other.setup.id == client),
         }
     }
@@ -100,7 +106,7 @@ impl<P: SimProtocol> World<P> {
     /// Parses attacks as a scenario writes them. Returns the attacks and their delays.
     fn parse_attacks(&self, names: &[String]) -> Result<(Vec<Attack>, Vec<TimeDelta>), CommandError> {
         let protocol = self.setup.protocol;
-        let valid_names: Vec<&str> = Attack::of(protocol).map(Attack::name).collect();
+        let valid_names: Vec<&str> = Attack::applicable_to(protocol).map(Attack::name).collect();
         if names.is_empty() {
             return Err(CommandError::Value("a Byzantine node needs at least one attack".into()));
         }
@@ -108,7 +114,7 @@ impl<P: SimProtocol> World<P> {
         let mut delays = Vec::new();
         for text in names {
             let (name, delay) = Attack::split_delay(text).map_err(CommandError::Value)?;
-            let Some(attack) = Attack::named(name).filter(|attack| attack.applies_to(protocol)) else {
+            let Some(attack) = Attack::from_name(name).filter(|attack| attack.applies_to(protocol)) else {
                 return Err(CommandError::Value(unknown("attack", name, valid_names.iter().copied())));
             };
             attacks.push(attack);

@@ -21,13 +21,13 @@ const DUPLICATE_TAG: u8 = 4;
 impl<P: SimProtocol> World<P> {
     fn require_endpoint(&self, endpoint: Endpoint) -> Result<(), CommandError> {
         let exists = match endpoint {
-            Endpoint::Node(node) => self.position(node).is_some(),
+            Endpoint::Node(node) => self.node_index(node).is_some(),
             Endpoint::Client(id) => self.clients.iter().any(|client| client.setup.id == id),
         };
         if exists { Ok(()) } else { Err(CommandError::UnknownEndpoint(endpoint)) }
     }
 
-    pub(super) fn cut(
+    pub(super) fn set_link_cut(
         &mut self,
         from: Endpoint,
         to: Endpoint,
@@ -36,7 +36,7 @@ impl<P: SimProtocol> World<P> {
     ) -> Result<(), CommandError> {
         self.require_endpoint(from)?;
         self.require_endpoint(to)?;
-        self.admit(command);
+        self.hash_command(command);
         if is_cut {
             if !self.links.cut.contains(&(to, from)) {
                 self.coverage.one_way_cuts += 1;
@@ -52,9 +52,10 @@ impl<P: SimProtocol> World<P> {
     /// Partitions the nodes into `groups`. Nodes that are not listed form one additional group.
     pub(super) fn partition(&mut self, groups: &[Vec<NodeId>], command: &Command) -> Result<(), CommandError> {
         for node in groups.iter().flatten() {
-            self.known(*node)?;
+            self.require_node(*node)?;
         }
-        self.admit(command);
+        self.hash_command(command);
+
         let ids: Vec<NodeId> = self.nodes.iter().map(|node| node.id).collect();
         let is_listed = |node: &NodeId| groups.iter().any(|group| group.contains(node));
         self.links.cut.clear();
@@ -67,13 +68,14 @@ impl<P: SimProtocol> World<P> {
                 }
             }
         }
+
         self.coverage.partitions += 1;
         self.record_cuts();
         Ok(())
     }
 
     pub(super) fn record_cuts(&mut self) {
-        self.links.apply_cuts();
+        self.links.rebuild_cut_filter();
         let cut = &self.links.cut;
         let stamp = Stamp { at: self.now, cause: None, node: None };
         self.recorder.emit(stamp, || Body::LinksCut { cut: cut.iter().copied().collect() });
@@ -83,16 +85,16 @@ impl<P: SimProtocol> World<P> {
         self.links.resolve_copy(message, self.now).ok_or(CommandError::NoMessage(message))
     }
 
-    pub(super) fn hold(&mut self, message: RecordId) -> Result<(), CommandError> {
+    pub(super) fn hold_message(&mut self, message: RecordId) -> Result<(), CommandError> {
         let slot = self.resolve_slot(message)?;
         let Some(flight) = self.links.get_mut(slot) else { return Err(CommandError::NoMessage(message)) };
         if flight.held {
-            return Err(CommandError::HeldAlready(message));
+            return Err(CommandError::AlreadyHeld(message));
         }
         flight.held = true;
         let number = flight.number;
         let copy = flight.copy;
-        self.admit_message(HOLD_TAG, number, copy);
+        self.hash_message_command(HOLD_TAG, number, copy);
         self.recorder.emit(self.external_stamp(), || Body::Held { message });
         Ok(())
     }
@@ -100,30 +102,30 @@ impl<P: SimProtocol> World<P> {
     pub(super) fn drop_message(&mut self, message: RecordId) -> Result<(), CommandError> {
         let slot = self.resolve_slot(message)?;
         let flight = self.links.take(slot).ok_or(CommandError::NoMessage(message))?;
-        self.admit_message(DROP_TAG, flight.number, flight.copy);
-        self.lose(message, flight.number, DropReason::Manual, message);
+        self.hash_message_command(DROP_TAG, flight.number, flight.copy);
+        self.record_drop(message, flight.number, DropReason::Manual, message);
         Ok(())
     }
 
     pub(super) fn deliver_now(&mut self, message: RecordId) -> Result<(), CommandError> {
         let slot = self.resolve_slot(message)?;
         if let Some(Endpoint::Node(node)) = self.links.get(slot).map(|flight| flight.to) {
-            self.require(node, &[Liveness::Up], "only a running node can receive messages")?;
+            self.require_liveness(node, &[Liveness::Up], "only a running node can receive messages")?;
         }
         let flight = self.links.take(slot).ok_or(CommandError::NoMessage(message))?;
-        self.admit_message(DELIVER_TAG, flight.number, flight.copy);
+        self.hash_message_command(DELIVER_TAG, flight.number, flight.copy);
         self.deliver(flight, Some(message));
         Ok(())
     }
 
-    pub(super) fn duplicate(&mut self, message: RecordId) -> Result<(), CommandError> {
+    pub(super) fn duplicate_message(&mut self, message: RecordId) -> Result<(), CommandError> {
         let slot = self.resolve_slot(message)?;
         let Some(flight) = self.links.get_mut(slot) else { return Err(CommandError::NoMessage(message)) };
-        flight.doubled = true;
+        flight.is_duplicated = true;
         let flight = flight.clone();
-        self.admit_message(DUPLICATE_TAG, flight.number, flight.copy);
+        self.hash_message_command(DUPLICATE_TAG, flight.number, flight.copy);
         let latency = self.links.sample_latency(flight.from, flight.to);
-        self.launch_copy(&flight, latency, message);
+        self.send_duplicate(&flight, latency, message);
         Ok(())
     }
 }

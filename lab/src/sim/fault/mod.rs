@@ -49,7 +49,7 @@ pub enum CommandError {
     NoMessage(RecordId),
     /// The message is already on hold.
     #[error("message {0} is already held")]
-    HeldAlready(RecordId),
+    AlreadyHeld(RecordId),
     /// The node has no pending timer.
     #[error("{0} has no pending timer")]
     NoTimer(NodeId),
@@ -102,56 +102,60 @@ impl<P: SimProtocol> World<P> {
             }
             Command::Crash(node) => self.crash(*node, command)?,
             Command::Restart(node) => self.restart(*node, command)?,
-            Command::Pause(node) => self.set_paused(*node, command)?,
+            Command::Pause(node) => self.pause(*node, command)?,
             Command::Resume(node) => self.resume(*node, command)?,
-            Command::Timeout(node) => self.fire(*node, command)?,
-            Command::Cut(Direction { from, to }) => self.cut(*from, *to, true, command)?,
-            Command::HealLink(Direction { from, to }) => self.cut(*from, *to, false, command)?,
+            Command::Timeout(node) => self.fire_timer(*node, command)?,
+            Command::Cut(Direction { from, to }) => self.set_link_cut(*from, *to, true, command)?,
+            Command::HealLink(Direction { from, to }) => self.set_link_cut(*from, *to, false, command)?,
             Command::Partition(groups) => self.partition(groups, command)?,
             Command::Heal => {
-                self.admit(command);
+                self.hash_command(command);
                 self.links.cut.clear();
                 self.links.respond_twice.clear();
                 self.record_cuts();
             }
-            Command::Hold(message) => self.hold(*message)?,
+            Command::Hold(message) => self.hold_message(*message)?,
             Command::Drop(message) => self.drop_message(*message)?,
             Command::Deliver(message) => self.deliver_now(*message)?,
-            Command::Duplicate(message) => self.duplicate(*message)?,
+            Command::Duplicate(message) => self.duplicate_message(*message)?,
             Command::Skew { node, by } => {
-                let index = self.known(*node)?;
-                self.admit(command);
+                let index = self.require_node(*node)?;
+                self.hash_command(command);
                 let now = self.now;
                 self.set_clock(index, |clock| clock.skew(now, *by));
                 self.record_condition(
                     Some(index),
                     ConditionKind::Skew,
-                    format!("clocks of {node} move forward by {} ms", millis(*by)),
+                    format!("clocks of {node} move forward by {} ms", format_millis(*by)),
                 );
             }
-            Command::Jump { node, by, back } => self.jump(*node, *by, *back, command)?,
-            Command::Drift { node, rate_ppm } => self.drift(*node, *rate_ppm, command)?,
-            Command::Disk { node, latency } => self.slow_disk(*node, *latency, command)?,
+            Command::Jump { node, by, back } => self.jump_wall_clock(*node, *by, *back, command)?,
+            Command::Drift { node, rate_ppm } => self.set_clock_rate(*node, *rate_ppm, command)?,
+            Command::Disk { node, latency } => self.set_disk_latency(*node, *latency, command)?,
             Command::Loss { ppm } => {
                 check_rate("loss", *ppm)?;
-                self.admit(command);
+                self.hash_command(command);
                 self.links.conditions.drop_ppm = *ppm;
-                self.record_condition(None, ConditionKind::Loss, format!("loss {} %", percent(*ppm)));
+                self.record_condition(None, ConditionKind::Loss, format!("loss {} %", format_percent(*ppm)));
             }
             Command::Duplication { ppm } => {
                 check_rate("duplication", *ppm)?;
-                self.admit(command);
+                self.hash_command(command);
                 self.links.conditions.duplicate_ppm = *ppm;
-                self.record_condition(None, ConditionKind::Duplication, format!("duplication {} %", percent(*ppm)));
+                self.record_condition(
+                    None,
+                    ConditionKind::Duplication,
+                    format!("duplication {} %", format_percent(*ppm)),
+                );
             }
             Command::Latency { between } => {
                 check_range("latency", *between).map_err(|error| CommandError::Value(error.to_string()))?;
-                self.admit(command);
+                self.hash_command(command);
                 self.links.set_latency(*between);
                 self.record_condition(
                     None,
                     ConditionKind::Latency,
-                    format!("latency {} to {} ms", millis(between.0), millis(between.1)),
+                    format!("latency {} to {} ms", format_millis(between.0), format_millis(between.1)),
                 );
             }
             Command::AnswerTwice(node) => self.respond_twice(*node, command)?,
@@ -174,36 +178,36 @@ impl<P: SimProtocol> World<P> {
             Command::Byzantine { nodes, attacks, against } => self.make_byzantine(nodes, attacks, against, command)?,
         }
         self.progress.on_command(command);
-        self.settle();
+        self.finish_event();
         Ok(())
     }
 
     fn respond_twice(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.known(node)?;
-        self.admit(command);
+        let index = self.require_node(node)?;
+        self.hash_command(command);
         self.links.respond_twice.push(Endpoint::Node(node));
         self.record_condition(Some(index), ConditionKind::RespondTwice, format!("{node} sends each response twice"));
         Ok(())
     }
 
     /// Adds an accepted command to the run's digest.
-    fn admit(&mut self, command: &Command) {
-        (tag::COMMAND, self.now).hash(&mut self.chain);
-        command.hash(&mut self.chain);
+    fn hash_command(&mut self, command: &Command) {
+        (tag::COMMAND, self.now).hash(&mut self.run_digest);
+        command.hash(&mut self.run_digest);
     }
 
-    /// Like `admit`, for a command that targets a message. Hashes the message's sequence number instead of its record
-    /// id, which would shift whenever a protocol emits an extra event.
-    fn admit_message(&mut self, kind: u8, message: u64, copy: u32) {
-        (tag::COMMAND, self.now, kind, message, copy).hash(&mut self.chain);
+    /// Like `hash_command`, for a command that targets a message. Hashes the message's sequence number instead of its
+    /// record id, which would shift whenever a protocol emits an extra event.
+    fn hash_message_command(&mut self, kind: u8, message: u64, copy: u32) {
+        (tag::COMMAND, self.now, kind, message, copy).hash(&mut self.run_digest);
     }
 
-    fn known(&self, node: NodeId) -> Result<usize, CommandError> {
-        self.position(node).ok_or(CommandError::UnknownNode(node))
+    fn require_node(&self, node: NodeId) -> Result<usize, CommandError> {
+        self.node_index(node).ok_or(CommandError::UnknownNode(node))
     }
 
-    fn require(&self, node: NodeId, allowed: &[Liveness], needs: &'static str) -> Result<usize, CommandError> {
-        let index = self.known(node)?;
+    fn require_liveness(&self, node: NodeId, allowed: &[Liveness], needs: &'static str) -> Result<usize, CommandError> {
+        let index = self.require_node(node)?;
         let liveness = self.nodes[index].liveness;
         if allowed.contains(&liveness) {
             Ok(index)
@@ -222,23 +226,27 @@ impl<P: SimProtocol> World<P> {
     }
 }
 
-fn check_rate(what: &str, ppm: u32) -> Result<(), CommandError> {
+fn check_rate(setting: &str, ppm: u32) -> Result<(), CommandError> {
     if ppm <= 1_000_000 {
         return Ok(());
     }
-    Err(CommandError::Value(format!("{what} must be at most 1,000,000 parts per million, got {ppm}")))
+    Err(CommandError::Value(format!("{setting} must be at most 1,000,000 parts per million, got {ppm}")))
 }
 
-/// Formats a span in milliseconds.
-fn millis(span: TimeDelta) -> String {
-    let whole = span.0 / 1_000;
-    let fraction = span.0 % 1_000;
-    if fraction == 0 { whole.to_string() } else { format!("{whole}.{fraction:03}") }
+/// Formats a duration in milliseconds.
+fn format_millis(duration: TimeDelta) -> String {
+    let integer_part = duration.0 / 1_000;
+    let fraction = duration.0 % 1_000;
+    if fraction == 0 { integer_part.to_string() } else { format!("{integer_part}.{fraction:03}") }
 }
 
 /// Formats parts per million as a percentage.
-fn percent(ppm: u32) -> String {
-    let whole = ppm / 10_000;
+fn format_percent(ppm: u32) -> String {
+    let integer_part = ppm / 10_000;
     let fraction = ppm % 10_000;
-    if fraction == 0 { whole.to_string() } else { format!("{whole}.{fraction:04}").trim_end_matches('0').into() }
+    if fraction == 0 {
+        integer_part.to_string()
+    } else {
+        format!("{integer_part}.{fraction:04}").trim_end_matches('0').into()
+    }
 }

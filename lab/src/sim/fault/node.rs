@@ -13,70 +13,73 @@ use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta};
 
-use super::{CommandError, MAX_RATE_PPM, millis, percent};
+use super::{CommandError, MAX_RATE_PPM, format_millis, format_percent};
 use crate::sim::execute::tag;
 use crate::sim::protocol::SimProtocol;
 use crate::sim::queue::Event;
 use crate::sim::setup::check_range;
-use crate::sim::world::{World, number};
+use crate::sim::world::{World, event_index};
 use crate::view::Liveness;
 
 impl<P: SimProtocol> World<P> {
     pub(super) fn crash(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Up, Liveness::Paused], "only a node that is up can crash")?;
-        self.admit(command);
-        let outcome = self.nodes[index].disk.crash(&mut self.faults);
+        let index =
+            self.require_liveness(node, &[Liveness::Up, Liveness::Paused], "only a node that is up can crash")?;
+        self.hash_command(command);
+        let outcome = self.nodes[index].disk.crash(&mut self.crash_rng);
         let stamp = self.stamp(index, None);
         let survived = match outcome {
-            Ok((survived, lost)) => {
-                self.coverage.lost_writes += lost;
+            Ok((survived, lost_writes)) => {
+                self.coverage.lost_writes += lost_writes;
                 survived
             }
             Err(gap) => {
-                self.violate(Some(index), None, "writes continue the log", gap.to_string());
+                self.report_violation(Some(index), None, "writes continue the log", gap.to_string());
                 self.nodes[index].disk.durable
             }
         };
-        let crashed = self.recorder.emit(stamp, || Body::Crashed { survived });
+        let crash_record = self.recorder.emit(stamp, || Body::Crashed { survived });
         self.watch_crashed(index);
+
         let node = &mut self.nodes[index];
         let held_messages: Vec<_> = node.held_messages().map(|message| message.id).collect();
         node.liveness = Liveness::Crashed;
         if let Some(adversary) = &mut node.adversary {
-            adversary.copy = None;
+            adversary.second_copy = None;
         }
         node.jobs.clear();
         node.running_tasks = None;
         node.unapplied.clear();
-        node.recorded = StatusTracker::default();
-        node.armed = None;
+        node.recorded_status = StatusTracker::default();
+        node.timer_event = None;
         node.commit = LogIndex::ZERO;
         node.role = quorumscope_core::record::Role::Follower;
         node.term = Term(0);
+
         let deferred = std::mem::take(&mut node.deferred);
         for event in deferred {
-            self.defer_to_now(event);
+            self.reschedule_now(event);
         }
         for message in held_messages {
             let number = self.links.next_number();
-            self.lose(message, number, DropReason::SenderCrashed, crashed);
+            self.record_drop(message, number, DropReason::SenderCrashed, crash_record);
         }
         self.coverage.crashes += 1;
-        self.watch_findings(crashed);
+        self.watch_findings(crash_record);
         Ok(())
     }
 
     pub(super) fn restart(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Crashed], "only a crashed node can be restarted")?;
-        self.admit(command);
+        let index = self.require_liveness(node, &[Liveness::Crashed], "only a crashed node can be restarted")?;
+        self.hash_command(command);
         self.coverage.restarts += 1;
         self.start(index, None);
         Ok(())
     }
 
-    pub(super) fn set_paused(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Up], "only a running node can be paused")?;
-        self.admit(command);
+    pub(super) fn pause(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
+        let index = self.require_liveness(node, &[Liveness::Up], "only a running node can be paused")?;
+        self.hash_command(command);
         self.nodes[index].liveness = Liveness::Paused;
         self.coverage.pauses += 1;
         self.recorder.emit(self.stamp(index, None), || Body::Paused);
@@ -85,18 +88,18 @@ impl<P: SimProtocol> World<P> {
 
     /// Resumes a node and replays its deferred events in order.
     pub(super) fn resume(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Paused], "only a paused node can be resumed")?;
-        self.admit(command);
+        let index = self.require_liveness(node, &[Liveness::Paused], "only a paused node can be resumed")?;
+        self.hash_command(command);
         self.nodes[index].liveness = Liveness::Up;
         self.recorder.emit(self.stamp(index, None), || Body::Resumed);
         for event in std::mem::take(&mut self.nodes[index].deferred) {
-            self.defer_to_now(event);
+            self.reschedule_now(event);
         }
-        self.arm(index);
+        self.arm_timer(index);
         Ok(())
     }
 
-    fn defer_to_now(&mut self, event: Event) {
+    fn reschedule_now(&mut self, event: Event) {
         match event {
             Event::Arrive { slot } => self.requeue(slot, self.now),
             other @ (Event::Deadline { .. }
@@ -113,22 +116,24 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Fires the node's timer by advancing its monotonic clock to the deadline.
-    pub(super) fn fire(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Up], "only a running node's timer can fire")?;
-        let deadline = self.nodes[index].running().and_then(|executor| executor.next_deadline());
+    pub(super) fn fire_timer(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
+        let index = self.require_liveness(node, &[Liveness::Up], "only a running node's timer can fire")?;
+        let deadline = self.nodes[index].running_executor().and_then(|executor| executor.next_deadline());
         let deadline = deadline.ok_or(CommandError::NoTimer(node))?;
-        self.admit(command);
+        self.hash_command(command);
+
         let now = self.now;
         let skipped = deadline - self.nodes[index].clock.read(now).mono;
         self.set_clock(index, |clock| clock.advance_to(now, deadline));
         if let Some(executor) = self.executor_mut(index) {
             executor.act(|protocol, _| protocol.clock_skipped(skipped));
         }
+
         let cause =
             self.record_condition(Some(index), ConditionKind::Timeout, format!("the timer of {node} fires now"));
-        self.nodes[index].armed = None;
-        let first = self.recorder.emit(self.stamp(index, Some(cause)), || Body::DeadlineReached);
-        self.step_node(index, first, Input::DeadlineReached);
+        self.nodes[index].timer_event = None;
+        let timeout_record = self.recorder.emit(self.stamp(index, Some(cause)), || Body::DeadlineReached);
+        self.step_node(index, timeout_record, Input::DeadlineReached);
         Ok(())
     }
 
@@ -140,82 +145,91 @@ impl<P: SimProtocol> World<P> {
         let clock = self.nodes[index].clock;
         let stamp = self.stamp(index, None);
         self.recorder.emit(stamp, || Body::ClockChanged { mono: clock.mono, rate_ppm: clock.rate_ppm });
-        self.arm(index);
+        self.arm_timer(index);
     }
 
-    pub(super) fn jump(
+    pub(super) fn jump_wall_clock(
         &mut self,
         node: NodeId,
-        by: TimeDelta,
-        back: bool,
+        distance: TimeDelta,
+        is_backward: bool,
         command: &Command,
     ) -> Result<(), CommandError> {
-        let index = self.known(node)?;
-        self.admit(command);
+        let index = self.require_node(node)?;
+        self.hash_command(command);
         self.coverage.clock_faults += 1;
-        let jumped = &mut self.nodes[index].jumped_us;
-        *jumped = if back { jumped.saturating_sub_unsigned(by.0) } else { jumped.saturating_add_unsigned(by.0) };
+        let offset_us = &mut self.nodes[index].wall_offset_us;
+        *offset_us = if is_backward {
+            offset_us.saturating_sub_unsigned(distance.0)
+        } else {
+            offset_us.saturating_add_unsigned(distance.0)
+        };
         self.watch_clocks();
         self.start_pings();
-        let way = if back { "back" } else { "ahead" };
+        let direction = if is_backward { "back" } else { "ahead" };
         self.record_condition(
             Some(index),
             ConditionKind::Jump,
-            format!("the wall clock of {node} jumps {way} by {} ms", millis(by)),
+            format!("the wall clock of {node} jumps {direction} by {} ms", format_millis(distance)),
         );
         Ok(())
     }
 
-    pub(super) fn drift(&mut self, node: NodeId, rate_ppm: u32, command: &Command) -> Result<(), CommandError> {
-        let index = self.known(node)?;
+    pub(super) fn set_clock_rate(
+        &mut self,
+        node: NodeId,
+        rate_ppm: u32,
+        command: &Command,
+    ) -> Result<(), CommandError> {
+        let index = self.require_node(node)?;
         if rate_ppm == 0 || rate_ppm > MAX_RATE_PPM {
             let text = format!("a clock rate must be between 1 and {MAX_RATE_PPM} parts per million, got {rate_ppm}");
             return Err(CommandError::Value(text));
         }
-        self.admit(command);
+        self.hash_command(command);
         let now = self.now;
         self.set_clock(index, |clock| clock.drift(now, rate_ppm));
         self.record_condition(
             Some(index),
             ConditionKind::Drift,
-            format!("clocks of {node} run at {} % of true time", percent(rate_ppm)),
+            format!("clocks of {node} run at {} % of true time", format_percent(rate_ppm)),
         );
         Ok(())
     }
 
-    pub(super) fn slow_disk(
+    pub(super) fn set_disk_latency(
         &mut self,
         node: NodeId,
         latency: (TimeDelta, TimeDelta),
         command: &Command,
     ) -> Result<(), CommandError> {
-        let index = self.known(node)?;
+        let index = self.require_node(node)?;
         check_range("disk latency", latency).map_err(|error| CommandError::Value(error.to_string()))?;
-        self.admit(command);
-        let state = &mut self.nodes[index];
-        if let Some(at) = state.disk.set_latency(self.now, latency) {
-            self.queue.push(at, Event::Synced { node: number(index), incarnation: state.incarnation });
+        self.hash_command(command);
+        let sim_node = &mut self.nodes[index];
+        if let Some(at) = sim_node.disk.set_latency(self.now, latency) {
+            self.queue.push(at, Event::Synced { node: event_index(index), incarnation: sim_node.incarnation });
         }
-        let hangs = latency.0 >= HUNG_LATENCY;
+
+        let is_hung = latency.0 >= HUNG_LATENCY;
         self.coverage.disk_faults += 1;
-        self.coverage.hung_disks += u64::from(hangs);
-        self.record_condition(
-            Some(index),
-            ConditionKind::DiskLatency,
-            match hangs {
-                true => format!("the disk of {node} hangs"),
-                false => format!("disk of {node}: {} to {} ms", millis(latency.0), millis(latency.1)),
-            },
-        );
+        let text = if is_hung {
+            self.coverage.hung_disks += 1;
+            format!("the disk of {node} hangs")
+        } else {
+            format!("disk of {node}: {} to {} ms", format_millis(latency.0), format_millis(latency.1))
+        };
+        self.record_condition(Some(index), ConditionKind::DiskLatency, text);
         Ok(())
     }
 
     pub(super) fn lose_disk(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Crashed], "only a crashed node can lose its disk")?;
-        self.admit(command);
+        let index = self.require_liveness(node, &[Liveness::Crashed], "only a crashed node can lose its disk")?;
+        self.hash_command(command);
         self.coverage.lost_disks += 1;
-        let text = self.record_condition(Some(index), ConditionKind::DiskLoss, format!("the disk of {node} is lost"));
-        let stamp = self.stamp(index, Some(text));
+        let loss_record =
+            self.record_condition(Some(index), ConditionKind::DiskLoss, format!("the disk of {node} is lost"));
+        let stamp = self.stamp(index, Some(loss_record));
         let node = &mut self.nodes[index];
         node.disk.image = Arc::new(DiskImage::empty());
         node.disk.has_hard = true;
@@ -232,8 +246,8 @@ impl<P: SimProtocol> World<P> {
                 new_disk: true,
             }))
         });
-        self.watch_lost(index);
-        (tag::COMMAND, number(index)).hash(&mut self.chain);
+        self.watch_disk_lost(index);
+        (tag::COMMAND, event_index(index)).hash(&mut self.run_digest);
         Ok(())
     }
 }

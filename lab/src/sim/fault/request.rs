@@ -40,7 +40,7 @@ impl<P: SimProtocol> World<P> {
     /// Makes a client send a proposal or a read.
     pub(super) fn submit_manual(&mut self, request: &ManualRequest<'_>, command: &Command) -> Result<(), CommandError> {
         if let Some(to) = request.to {
-            self.known(to)?;
+            self.require_node(to)?;
         }
         let client = match request.client {
             None => self.manual_client().ok_or(CommandError::NoClient)?,
@@ -49,6 +49,7 @@ impl<P: SimProtocol> World<P> {
                 position.ok_or(CommandError::UnknownEndpoint(Endpoint::Client(id)))?
             }
         };
+
         let operation = AnyCommand::decode(request.operation);
         let operation = match request.consistency {
             None => operation.ok_or(CommandError::Operation)?,
@@ -57,7 +58,7 @@ impl<P: SimProtocol> World<P> {
         if operation.kind() != self.machine_kind() {
             return Err(CommandError::Operation);
         }
-        self.admit(command);
+        self.hash_command(command);
         let ManualRequest { consistency, to, class, .. } = *request;
         self.submit(client, SimOperation { operation, consistency, to, class, from_workload: false }, None);
         Ok(())
@@ -65,15 +66,15 @@ impl<P: SimProtocol> World<P> {
 
     /// Requests a leadership transfer from `from` to `to`. If `from` is not the leader, it only reports that.
     pub(super) fn transfer(&mut self, from: NodeId, to: NodeId, command: &Command) -> Result<(), CommandError> {
-        self.known(to)?;
-        let index = self.require(from, &[Liveness::Up], "only a running node can transfer leadership")?;
-        self.admit(command);
-        let first = self.record_condition(
+        self.require_node(to)?;
+        let index = self.require_liveness(from, &[Liveness::Up], "only a running node can transfer leadership")?;
+        self.hash_command(command);
+        let request_record = self.record_condition(
             Some(index),
             ConditionKind::Transfer,
             format!("{from} is asked to transfer leadership to {to}"),
         );
-        self.step_node(index, first, Input::TransferLeadership { to });
+        self.step_node(index, request_record, Input::TransferLeadership { to });
         Ok(())
     }
 
@@ -84,21 +85,22 @@ impl<P: SimProtocol> World<P> {
         command: &Command,
     ) -> Result<(), CommandError> {
         let MembershipChange { add, promote, remove, observe, demote, edge: _ } = change;
-        for named in [add, promote, remove, observe, demote].into_iter().flatten() {
-            self.known(*named)?;
+        for named_node in [add, promote, remove, observe, demote].into_iter().flatten() {
+            self.require_node(*named_node)?;
         }
-        let index = self.require(node, &[Liveness::Up], "only a running node can accept a membership change")?;
+        let index =
+            self.require_liveness(node, &[Liveness::Up], "only a running node can accept a membership change")?;
         let epoch = self.epoch_of(index);
         if epoch.is_some() {
             check_voters_only(change).map_err(CommandError::Value)?;
         }
-        self.admit(command);
-        let request =
+        self.hash_command(command);
+        let request_record =
             self.record_condition(Some(index), ConditionKind::of_change(change), text::membership_change(node, change));
         self.watch_change(index, change);
         match epoch {
-            Some(epoch) => self.change_voters(index, request, epoch, change.clone()),
-            None => self.step_node(index, request, Input::Reconfigure(Box::new(change.clone()))),
+            Some(epoch) => self.change_voters(index, request_record, epoch, change.clone()),
+            None => self.step_node(index, request_record, Input::Reconfigure(Box::new(change.clone()))),
         }
         Ok(())
     }
@@ -116,31 +118,31 @@ impl<P: SimProtocol> World<P> {
         command: &Command,
     ) -> Result<(), CommandError> {
         for edge in edges {
-            self.known(*edge)?;
+            self.require_node(*edge)?;
         }
-        let index = self.require(node, &[Liveness::Up], "only a running node can accept a membership change")?;
+        let index =
+            self.require_liveness(node, &[Liveness::Up], "only a running node can accept a membership change")?;
         if self.epoch_of(index).is_some() {
             return Err(CommandError::Value(InvalidChange::VotersOnly.to_string()));
         }
-        self.admit(command);
+        self.hash_command(command);
+
         let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
         let text = format!("{node} is asked to subscribe edges {} to {}", names.join(", "), keys.join(", "));
-        let request = self.record_condition(Some(index), ConditionKind::Subscription, text);
+        let request_record = self.record_condition(Some(index), ConditionKind::Subscription, text);
+
         let ranges: Vec<u64> = keys.iter().map(|key| range_of(key)).collect();
         let edge = edges.iter().map(|edge| Edge::new(*edge, ranges.iter().copied())).collect();
-        self.step_node(
-            index,
-            request,
-            Input::Reconfigure(Box::new(MembershipChange { edge, ..MembershipChange::default() })),
-        );
+        let change = MembershipChange { edge, ..MembershipChange::default() };
+        self.step_node(index, request_record, Input::Reconfigure(Box::new(change)));
         Ok(())
     }
 
     pub(super) fn take_snapshot(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
-        let index = self.require(node, &[Liveness::Up], "only a running node can take a snapshot")?;
-        self.admit(command);
-        let first = self.recorder.emit(self.stamp(index, None), || Body::SnapshotRequested);
-        self.step_node(index, first, Input::TakeSnapshot);
+        let index = self.require_liveness(node, &[Liveness::Up], "only a running node can take a snapshot")?;
+        self.hash_command(command);
+        let request_record = self.recorder.emit(self.stamp(index, None), || Body::SnapshotRequested);
+        self.step_node(index, request_record, Input::TakeSnapshot);
         Ok(())
     }
 }

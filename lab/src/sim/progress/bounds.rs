@@ -42,8 +42,8 @@ const ENTRIES_PER_ROUND_TRIP: u64 = 16;
 /// A protocol's timers, in microseconds.
 #[derive(Default)]
 struct Timeouts {
-    shortest: u64,
-    longest: u64,
+    shortest_us: u64,
+    longest_us: u64,
     /// The heartbeat interval; 0 if the protocol has none.
     heartbeat: u64,
 }
@@ -60,7 +60,7 @@ pub(crate) struct Conditions<'a> {
     /// The number of Byzantine voters.
     pub(crate) byzantine: u32,
     /// Whether all voters are honest and reachable.
-    pub(crate) is_complete: bool,
+    pub(crate) are_all_voters_healthy: bool,
     /// The longest sync of any reachable replica.
     pub(crate) slowest_disk: TimeDelta,
     /// The longest sync within the quorum that has the fastest disks.
@@ -71,7 +71,7 @@ pub(crate) struct Conditions<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CatchUpBound {
     /// The time for view changes and retries.
-    fixed: TimeDelta,
+    fixed_time: TimeDelta,
     /// The number of transfers that the time must cover.
     transfers: u64,
     /// The bandwidth that the load leaves free, in bytes per second.
@@ -83,17 +83,17 @@ pub(crate) struct CatchUpBound {
 impl CatchUpBound {
     /// The bound for a replica that lacks this many entries and bytes of the log. It may fetch either those or the
     /// whole state, and may wait for each chunk before it requests the next.
-    pub(crate) fn of(&self, state_bytes: u64, entries: u64, log_bytes: u64) -> TimeDelta {
+    pub(crate) fn time_for(&self, state_bytes: u64, entries: u64, log_bytes: u64) -> TimeDelta {
         let bytes = state_bytes.max(log_bytes + entries * REQUEST_BYTES);
         let round_trips = (state_bytes / self.chunk_bytes).max(entries / ENTRIES_PER_ROUND_TRIP) + 1;
-        let transfer = (bytes * 1_000_000 / self.spare_bandwidth).saturating_add(round_trips * self.round_trip.0);
-        TimeDelta(self.fixed.0.saturating_add(transfer.saturating_mul(self.transfers)))
+        let transfer_us = (bytes * 1_000_000 / self.spare_bandwidth).saturating_add(round_trips * self.round_trip.0);
+        TimeDelta(self.fixed_time.0.saturating_add(transfer_us.saturating_mul(self.transfers)))
     }
 }
 
 impl Conditions<'_> {
     /// The number of voters in a quorum.
-    pub(crate) fn quorum(protocol: ProtocolName, voters: u32) -> u32 {
+    pub(crate) fn quorum_size(protocol: ProtocolName, voters: u32) -> u32 {
         if protocol.signs() { byzantine_quorum(voters) } else { majority(voters) }
     }
 
@@ -105,24 +105,24 @@ impl Conditions<'_> {
             return None;
         }
         Some(Bounds {
-            quorum: Self::quorum(self.protocol, self.voters) as usize,
-            response: self.response(),
-            view_changes: self.view_changes(),
-            latency: self.latency(),
+            quorum: Self::quorum_size(self.protocol, self.voters) as usize,
+            response: self.response_bound(),
+            view_changes: self.view_change_bound(),
+            latency: self.latency_bound(),
         })
     }
 
     /// The time between two samples. A replica may trail by `LAG_SAMPLES` of them: twice the time of a request.
-    pub(crate) fn interval(&self) -> TimeDelta {
-        let lag = 2 * self.request_hops() * self.slowest_hop().0 + self.timeouts().heartbeat;
-        TimeDelta(lag / LAG_SAMPLES).max(MIN_INTERVAL)
+    pub(crate) fn sample_interval(&self) -> TimeDelta {
+        let lag_us = 2 * self.request_hops() * self.slowest_hop().0 + self.timeouts().heartbeat;
+        TimeDelta(lag_us / LAG_SAMPLES).max(MIN_INTERVAL)
     }
 
     /// The bound for lagging replicas. It covers two transfers from an honest peer, and two from each Byzantine one.
-    pub(crate) fn catch_up(&self) -> CatchUpBound {
+    pub(crate) fn catch_up_bound(&self) -> CatchUpBound {
         let bandwidth = self.network.bandwidth.map_or(u64::MAX, |bandwidth| bandwidth.get().into());
         CatchUpBound {
-            fixed: self.response(),
+            fixed_time: self.response_bound(),
             transfers: 2 * (u64::from(self.byzantine) + 1),
             spare_bandwidth: bandwidth.saturating_sub(self.write_rate()).max(1),
             round_trip: TimeDelta(2 * self.max_link_latency().0 + self.slowest_disk.0),
@@ -132,15 +132,15 @@ impl Conditions<'_> {
 
     /// The bound of `check::liveness`, with slow disks and queues. A client may also try every node in turn. Byzantine
     /// nodes can undo one complete attempt, for example by orphaning its block.
-    pub(crate) fn response(&self) -> TimeDelta {
+    pub(crate) fn response_bound(&self) -> TimeDelta {
         let voters = u64::from(self.voters);
         let hop = self.slowest_hop();
-        let longest = self.timeouts().longest;
-        let retry = self.clients.iter().map(|client| client.timeout.0 + client.pause.0).max().unwrap_or(0);
+        let longest_us = self.timeouts().longest_us;
+        let retry_us = self.clients.iter().map(|client| client.timeout.0 + client.pause.0).max().unwrap_or(0);
         let attempt_time = if self.protocol.signs() {
-            byzantine_bound(self.voters, TimeDelta(longest), TimeDelta(retry), hop).0
+            byzantine_bound(self.voters, TimeDelta(longest_us), TimeDelta(retry_us), hop).0
         } else {
-            ELECTION_TIMEOUTS * longest + voters * (retry + 5 * hop.0)
+            ELECTION_TIMEOUTS * longest_us + voters * (retry_us + 5 * hop.0)
         };
         let attempts = if self.byzantine > 0 { 2 } else { 1 };
         self.settings.of(self.protocol).liveness_bound(TimeDelta(attempts * attempt_time))
@@ -149,12 +149,13 @@ impl Conditions<'_> {
     /// Each doubling of the timeout costs a view. So may each voter, once as a bad leader and once more because its
     /// timer lags behind the others. If leaders rotate, a bad one fails in each of its turns, and so does a view in
     /// which only some replicas have a request.
-    pub(crate) fn view_changes(&self) -> Option<u64> {
-        let Timeouts { shortest, longest, .. } = self.timeouts();
-        let doublings = u64::from((longest / shortest.max(1)).max(1).ilog2()) + 1;
-        let is_uniform = self.is_complete && self.is_honest() && self.slowest_hop().0 <= 2 * self.quorum_hop().0;
-        let rotates = self.settings.of(self.protocol).rotates_leaders();
-        if rotates && !is_uniform {
+    pub(crate) fn view_change_bound(&self) -> Option<u64> {
+        let Timeouts { shortest_us, longest_us, .. } = self.timeouts();
+        let doublings = u64::from((longest_us / shortest_us.max(1)).max(1).ilog2()) + 1;
+        let is_uniform =
+            self.are_all_voters_healthy && self.is_honest() && self.slowest_hop().0 <= 2 * self.quorum_hop().0;
+        let rotates_leaders = self.settings.of(self.protocol).rotates_leaders();
+        if rotates_leaders && !is_uniform {
             return None;
         }
         Some(doublings + 2 * u64::from(self.voters) + 2)
@@ -163,12 +164,12 @@ impl Conditions<'_> {
     /// A request takes at most twice its hops. A stable leader is replaced if it is far slower than a quorum and
     /// its delay is a notable part of the timeout. The crash-tolerant protocols keep a slow leader, and attackers may
     /// slow any protocol down.
-    pub(crate) fn latency(&self) -> Option<TimeDelta> {
+    pub(crate) fn latency_bound(&self) -> Option<TimeDelta> {
         let hops = self.request_hops();
         let mut latency = 2 * hops * self.slowest_hop().0;
         if !self.settings.of(self.protocol).rotates_leaders() {
             // The hops from and to the client wait for no sync.
-            let tolerated_syncs = (hops - 2) * self.timeouts().shortest / TIMEOUT_PER_TOLERATED_SYNC;
+            let tolerated_syncs = (hops - 2) * self.timeouts().shortest_us / TIMEOUT_PER_TOLERATED_SYNC;
             latency = latency.min(tolerated_syncs.max(TOLERATED_SLOWNESS * hops * self.quorum_hop().0));
         }
         if self.protocol.signs() && self.is_honest() { Some(TimeDelta(latency)) } else { None }
@@ -192,12 +193,12 @@ impl Conditions<'_> {
     }
 
     fn timeouts_suffice(&self) -> bool {
-        let Timeouts { shortest, longest, heartbeat } = self.timeouts();
+        let Timeouts { shortest_us, longest_us, heartbeat } = self.timeouts();
         if self.protocol.signs() {
-            return longest >= HOPS_PER_TIMEOUT * self.quorum_hop().0;
+            return longest_us >= HOPS_PER_TIMEOUT * self.quorum_hop().0;
         }
-        let election = HOPS_PER_ELECTION * self.slowest_hop().0;
-        shortest >= heartbeat + election && longest >= shortest + election
+        let election_us = HOPS_PER_ELECTION * self.slowest_hop().0;
+        shortest_us >= heartbeat + election_us && longest_us >= shortest_us + election_us
     }
 
     /// An upper estimate of the load on a link, in bytes per second.
@@ -213,7 +214,7 @@ impl Conditions<'_> {
     }
 
     fn request_bytes(&self, client: &ClientSetup) -> u64 {
-        let quorum = u64::from(Self::quorum(self.protocol, self.voters));
+        let quorum = u64::from(Self::quorum_size(self.protocol, self.voters));
         let overhead = if self.protocol.signs() { SIGNED_REQUEST_BYTES * quorum } else { REQUEST_BYTES };
         overhead + client.workload.map_or(0, |workload| u64::from(workload.value_bytes.max(workload.large_value_bytes)))
     }
@@ -235,7 +236,7 @@ impl Conditions<'_> {
         let Some(timers) = settings.timers(self.protocol) else { return Timeouts::default() };
         let (shortest, longest) = timers.timeout;
         let heartbeat = timers.heartbeat.map_or(0, |heartbeat| heartbeat.0);
-        Timeouts { shortest: shortest.0, longest: longest.0, heartbeat }
+        Timeouts { shortest_us: shortest.0, longest_us: longest.0, heartbeat }
     }
 
     fn chunk_bytes(&self) -> u64 {

@@ -61,8 +61,8 @@ impl ProgressWatch {
     }
 
     /// Whether the current steady period has tested `property`.
-    pub(crate) fn covers(&self, property: &str, now: Time) -> bool {
-        self.period.as_ref().is_some_and(|period| period.checks.covers(property, now))
+    pub(crate) fn has_tested(&self, property: &str, now: Time) -> bool {
+        self.period.as_ref().is_some_and(|period| period.checks.has_tested(property, now))
     }
 
     /// Ends the steady period, unless the command is only a request.
@@ -97,18 +97,20 @@ impl<P: SimProtocol> World<P> {
             self.progress.next_sample = self.now + IDLE_INTERVAL;
             return;
         };
+
         let sample = self.sample(&period.replicas);
-        if self.rotates_leaders() && !period.checks.all_are_current() {
+        if self.rotates_leaders() && !period.checks.are_all_replicas_current() {
             // A replica that is catching up lets each of its turns time out.
-            period.checks.forgive_view(sample.view);
+            period.checks.ignore_view_changes_through(sample.view);
         }
         let catch_up = period.catch_up;
         let converged = period.checks.observe(&sample, &|applied| self.catch_up_time(&catch_up, applied));
         self.coverage.converged += converged;
         self.coverage.progress_checks += 1;
+
         for finding in period.checks.take_findings() {
-            let node = finding.node.and_then(|node| self.position(node));
-            self.violate(node, None, &finding.property, finding.detail);
+            let node = finding.node.and_then(|node| self.node_index(node));
+            self.report_violation(node, None, &finding.property, finding.detail);
         }
         self.progress = ProgressWatch { next_sample: self.now + period.interval, period: Some(period) };
     }
@@ -117,24 +119,26 @@ impl<P: SimProtocol> World<P> {
     fn begin_steady_period(&self) -> Option<Box<SteadyPeriod>> {
         let protocol = self.setup.protocol;
         let members = &self.members;
-        let is_usual = |node: &NodeSetup| {
+        let has_default_clock_and_settings = |node: &NodeSetup| {
             node.settings.is_none() && node.restarts.is_empty() && node.skew.0 == 0 && node.rate_ppm == TRUE_RATE_PPM
         };
-        let has_true_clocks = self.coverage.clock_faults == 0 && self.setup.own.iter().all(is_usual);
+        let has_true_clocks =
+            self.coverage.clock_faults == 0 && self.setup.node_overrides.iter().all(has_default_clock_and_settings);
+
         let voters = u32::try_from(members.voters.len()).ok()?;
         let byzantine = self.nodes.iter().filter(|node| node.adversary.is_some() && members.is_voter(node.id));
         let byzantine = u32::try_from(byzantine.count()).ok()?;
         let is_reliable = has_true_clocks && self.links.conditions.drop_ppm == 0 && byzantine <= max_faulty(voters);
-        if !self.checking || !is_reliable || members.is_joint() {
+        if !self.is_checking || !is_reliable || members.is_joint() {
             return None;
         }
 
-        let quorum = Conditions::quorum(protocol, voters) as usize;
+        let quorum = Conditions::quorum_size(protocol, voters) as usize;
         let replicas = self.connected_replicas(quorum)?;
         let nodes = || replicas.iter().map(|index| &self.nodes[*index]);
-        let mut disks: Vec<_> =
+        let mut disk_latencies: Vec<_> =
             nodes().filter(|node| members.is_voter(node.id)).map(|node| node.disk.latency.1).collect();
-        small_sort::sort(&mut disks, |a, b| a < b);
+        small_sort::sort(&mut disk_latencies, |a, b| a < b);
         let conditions = Conditions {
             protocol,
             settings: &self.setup.settings,
@@ -142,15 +146,15 @@ impl<P: SimProtocol> World<P> {
             clients: self.running_clients().map(|client| &client.setup).collect(),
             voters,
             byzantine,
-            is_complete: disks.len() == members.voters.len(),
+            are_all_voters_healthy: disk_latencies.len() == members.voters.len(),
             slowest_disk: nodes().map(|node| node.disk.latency.1).max()?,
-            quorum_disk: *disks.get(quorum - 1)?,
+            quorum_disk: *disk_latencies.get(quorum - 1)?,
         };
         Some(Box::new(SteadyPeriod {
             members: members.clone(),
             running_clients: conditions.clients.len(),
-            interval: conditions.interval(),
-            catch_up: conditions.catch_up(),
+            interval: conditions.sample_interval(),
+            catch_up: conditions.catch_up_bound(),
             checks: ProgressChecks::new(conditions.bounds()?, &self.sample(&replicas)),
             replicas,
         }))
@@ -168,15 +172,15 @@ impl<P: SimProtocol> World<P> {
             let has_log = self.members.is_full_member(node.id) || self.members.is_observer(node.id);
             node.is_healthy() && has_log
         };
-        for centre in &self.nodes {
-            let is_inside = |index: &usize| is_healthy(&self.nodes[*index]) && !is_cut(centre, &self.nodes[*index]);
+        for pivot in &self.nodes {
+            let is_inside = |index: &usize| is_healthy(&self.nodes[*index]) && !is_cut(pivot, &self.nodes[*index]);
             let side: Vec<usize> = (0..self.nodes.len()).filter(is_inside).collect();
             let nodes = || side.iter().map(|index| &self.nodes[*index]);
 
             // In a partition, each node of a side is cut off from the same nodes, in both directions.
             let has_same_cuts = |node: &SimNode<P>| {
                 self.nodes.iter().all(|other| {
-                    let is_outside = is_cut(centre, other);
+                    let is_outside = is_cut(pivot, other);
                     is_cut(node, other) == is_outside && is_cut(other, node) == is_outside
                 })
             };
@@ -190,7 +194,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     fn running_clients(&self) -> impl Iterator<Item = &SimClient> {
-        self.clients.iter().filter(|client| client.left > 0)
+        self.clients.iter().filter(|client| client.remaining_operations > 0)
     }
 
     pub(super) fn rotates_leaders(&self) -> bool {
@@ -209,11 +213,12 @@ impl<P: SimProtocol> World<P> {
             if let Some(workload) = client.setup.workload
                 && is_watched(&client.setup)
             {
-                let operations = u64::from(workload.operations - client.left);
-                let (_, think) = workload.think;
-                clients.push(ClientSample { client: client.setup.id, operations, think });
+                let operations = u64::from(workload.operations - client.remaining_operations);
+                let (_, max_think_time) = workload.think;
+                clients.push(ClientSample { client: client.setup.id, operations, max_think_time });
             }
         }
+
         let view = if self.rotates_leaders() {
             nodes().filter_map(|node| timed_out_view(node.hard_state().cloned()?.into())).max()
         } else {
@@ -221,7 +226,7 @@ impl<P: SimProtocol> World<P> {
         };
         Sample {
             at: self.now,
-            committed: self.committed(),
+            committed: self.committed_index(),
             view: view.unwrap_or_default(),
             replicas: nodes().map(replica).collect(),
             clients,
@@ -237,7 +242,7 @@ impl<P: SimProtocol> World<P> {
         terms.get(self.members.voters.len() / 2).copied()
     }
 
-    pub(super) fn committed(&self) -> LogIndex {
+    pub(super) fn committed_index(&self) -> LogIndex {
         self.decided.last().map_or(LogIndex::ZERO, |(index, _)| *index)
     }
 
@@ -245,10 +250,10 @@ impl<P: SimProtocol> World<P> {
     fn catch_up_time(&self, bound: &CatchUpBound, applied: LogIndex) -> TimeDelta {
         let newest = self.nodes.iter().max_by_key(|node| node.applied());
         let state_bytes = newest.map_or(0, |node| node.machine().snapshot().len() as u64);
-        let missing =
-            (applied.next().0..=self.committed().0).filter_map(|index| self.checks.decided_entry(LogIndex(index)));
+        let missing = (applied.next().0..=self.committed_index().0)
+            .filter_map(|index| self.checks.decided_entry(LogIndex(index)));
         let log_bytes = missing.map(|entry| entry.payload.len() as u64).sum();
-        bound.of(state_bytes, self.committed().0.saturating_sub(applied.0), log_bytes)
+        bound.time_for(state_bytes, self.committed_index().0.saturating_sub(applied.0), log_bytes)
     }
 }
 

@@ -5,20 +5,29 @@
 
 use crate::scenario::{Run, Scenario};
 
-const NARROW: &str = "nodes = 4\nnetwork.bandwidth = 100000";
+const LOW_BANDWIDTH_CLUSTER: &str = "nodes = 4\nnetwork.bandwidth = 100000";
 
-const INFLATE: &str = "{ at = '1s', byzantine = { node = ['n2'], as = ['inflate'] } }";
+const INFLATE_ATTACK: &str = "{ at = '1s', byzantine = { node = ['n2'], as = ['inflate'] } }";
 
-/// Runs for 15 s with clients that never pause. Asserts the operations that complete, and n4's term if one is given.
+/// The outcome that a run must have after 15 s.
+struct Expected {
+    min_operations: u64,
+    /// The term of n4, if it matters.
+    term: Option<u64>,
+}
+
+/// Runs for 15 s with clients that never pause.
 #[track_caller]
-fn check(protocol: &str, cluster: &str, clients: usize, steps: &str, operations: u64, term: Option<u64>) {
-    let clients = "{ operations = 'endless', think = '1ms', value_bytes = 1000 },".repeat(clients);
+fn assert_throughput(protocol: &str, cluster: &str, client_count: usize, steps: &str, expected: Expected) {
+    let Expected { min_operations, term } = expected;
+    let clients = "{ operations = 'endless', think = '1ms', value_bytes = 1000 },".repeat(client_count);
     let term =
         term.map(|term| format!("{{ at = '15s', term = {{ node = ['n4'], is = {term} }} }}")).unwrap_or_default();
     let text = format!(
         "protocol = '{protocol}'\nuntil = '15s'\nsigner = 'cheap'\n{cluster}\nclient = [{clients}]\nstep = [{steps}]\n\
-         expect = [{{ at = '15s', counted = {{ what = 'client operations ok', at_least = {operations} }} }}, {term}]"
+         expect = [{{ at = '15s', counted = {{ what = 'client operations ok', at_least = {min_operations} }} }}, {term}]"
     );
+
     let mut run = Run::new(&Scenario::from_toml(&text).expect("a scenario")).expect("valid scenario");
     run.set_recording(false);
     run.run_to_end();
@@ -28,45 +37,75 @@ fn check(protocol: &str, cluster: &str, clients: usize, steps: &str, operations:
 /// Replies to probes wait behind the leader's proposals. That must not make an honest backup join the attacker.
 #[test]
 fn attacker_cannot_depose_busy_leader() {
-    check("pbft", NARROW, 29, INFLATE, 1_900, Some(0));
-    check("hybrid", NARROW, 29, INFLATE, 900, Some(0));
+    assert_throughput(
+        "pbft",
+        LOW_BANDWIDTH_CLUSTER,
+        29,
+        INFLATE_ATTACK,
+        Expected { min_operations: 1_900, term: Some(0) },
+    );
+    assert_throughput(
+        "hybrid",
+        LOW_BANDWIDTH_CLUSTER,
+        29,
+        INFLATE_ATTACK,
+        Expected { min_operations: 900, term: Some(0) },
+    );
 }
 
 /// The padding of probes shares its links with the votes.
 #[test]
 fn padding_causes_no_timeout() {
-    check("pbft", "nodes = 4\nnetwork = { bandwidth = 50000, latency = '1ms' }", 12, INFLATE, 700, Some(0));
+    assert_throughput(
+        "pbft",
+        "nodes = 4\nnetwork = { bandwidth = 50000, latency = '1ms' }",
+        12,
+        INFLATE_ATTACK,
+        Expected { min_operations: 700, term: Some(0) },
+    );
 }
 
 /// Requests take longer than the clients' timeout, and batches longer than the replicas' first timeout.
 #[test]
 fn throughput_survives_overload() {
     for protocol in ["pbft", "hybrid", "hotstuff"] {
-        check(protocol, NARROW, 128, "", 1_200, None);
+        assert_throughput(protocol, LOW_BANDWIDTH_CLUSTER, 128, "", Expected { min_operations: 1_200, term: None });
     }
 }
 
 #[test]
 fn lost_batches_are_retransmitted() {
-    let lossy = format!("{NARROW}\nnetwork.drop = 0.01");
-    check("pbft", &lossy, 24, "", 1_500, None);
-    check("hybrid", &lossy, 24, "", 700, None);
+    let lossy_cluster = format!("{LOW_BANDWIDTH_CLUSTER}\nnetwork.drop = 0.01");
+    assert_throughput("pbft", &lossy_cluster, 24, "", Expected { min_operations: 1_500, term: None });
+    assert_throughput("hybrid", &lossy_cluster, 24, "", Expected { min_operations: 700, term: None });
 }
 
 /// The allowance for queued bytes must not hide a slow disk.
 #[test]
 fn busy_leader_with_slow_disk_is_replaced() {
-    let slow = "{ at = '1s', disk = { node = 'n1', latency = '150ms' } }";
+    let slow_disk_step = "{ at = '1s', disk = { node = 'n1', latency = '150ms' } }";
     for protocol in ["pbft", "hybrid"] {
-        check(protocol, "nodes = 7\nnetwork.bandwidth = 300000", 8, slow, 400, Some(1));
+        assert_throughput(
+            protocol,
+            "nodes = 7\nnetwork.bandwidth = 300000",
+            8,
+            slow_disk_step,
+            Expected { min_operations: 400, term: Some(1) },
+        );
     }
 }
 
 /// On links without a bandwidth limit, the allowance must not grow with the latency.
 #[test]
 fn distant_leader_that_delays_messages_is_replaced() {
-    let delay = "{ at = '1s', byzantine = { node = ['n1'], as = ['fixed-delay 300ms'] } }";
+    let delay_attack = "{ at = '1s', byzantine = { node = ['n1'], as = ['fixed-delay 300ms'] } }";
     for protocol in ["pbft", "hybrid"] {
-        check(protocol, "nodes = 4\nnetwork.latency = '30ms'", 12, delay, 600, Some(1));
+        assert_throughput(
+            protocol,
+            "nodes = 4\nnetwork.latency = '30ms'",
+            12,
+            delay_attack,
+            Expected { min_operations: 600, term: Some(1) },
+        );
     }
 }

@@ -66,7 +66,7 @@ fn scenario(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Scenario 
 fn attack(protocol: ProtocolName, attack_kind: Attack, seed: u64) -> Outcome {
     let mut run = Run::new(&scenario(protocol, attack_kind, seed)).expect("valid settings");
     run.set_recording(false);
-    let name = attack_kind.counter();
+    let name = attack_kind.counter_name();
     let counter_index = Coverage::NAMES.iter().position(|known| *known == name).expect("each attack has a counter");
     let mut outcome = Outcome::default();
     let mut served_before = 0;
@@ -132,7 +132,7 @@ fn table(protocol: ProtocolName, runs: u64) {
     println!("\n{}, {runs} runs of each attack\n", protocol.name());
     println!("| attack | lied | sign | evidence | convicted |{levels} served at the end | safe |");
     println!("| --- | ---: | ---: | ---: | ---: |{} ---: | ---: |", " ---: |".repeat(if is_hybrid { 5 } else { 0 }));
-    for attack_kind in Attack::of(protocol) {
+    for attack_kind in Attack::applicable_to(protocol) {
         let all: Vec<Outcome> = (0..runs).map(|seed| attack(protocol, attack_kind, seed)).collect();
         let mut cells = vec![
             row_label(protocol, attack_kind),

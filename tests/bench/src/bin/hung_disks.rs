@@ -23,7 +23,7 @@ fn outage(nodes: u32, seed: u64) -> TimeDelta {
     let mut scenario = Scenario::new(ProtocolName::Raft, nodes, seed);
     scenario.network.latency = (TimeDelta::from_millis(5), TimeDelta::from_millis(15));
     scenario.until = hang_time + TIMEOUT;
-    let workload = Workload::of(10_000, 4, (TimeDelta::from_millis(5), TimeDelta::from_millis(50)));
+    let workload = Workload::new(10_000, 4, (TimeDelta::from_millis(5), TimeDelta::from_millis(50)));
     scenario.clients =
         (1..=3).map(|id| ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(id)) }).collect();
     let hang = StepCommand::Disk { node: vec![Selector::Leader], latency: (HUNG_LATENCY, HUNG_LATENCY) };

@@ -15,7 +15,7 @@ fn main() {
         let mut events = 0;
         for seed in 0..100 {
             let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
-            let workload = Workload::of(u32::MAX, 5, (TimeDelta(0), TimeDelta(50_000)));
+            let workload = Workload::new(u32::MAX, 5, (TimeDelta(0), TimeDelta(50_000)));
             let client = |id| ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(id)) };
             let mut simulation = Simulation::new(Setup {
                 name: "speed".into(),
@@ -31,7 +31,7 @@ fn main() {
                 network: Network { drop_ppm: 10_000, duplicate_ppm: 10_000, ..Network::default() },
                 disk: (TimeDelta(200), TimeDelta(2_000)),
                 machine: MachineSetup::default(),
-                own: Vec::new(),
+                node_overrides: Vec::new(),
                 committed: LogIndex(0),
             })
             .expect("valid");

@@ -25,7 +25,7 @@ fn scenario(protocol: ProtocolName, nodes: u32, seed: u64, clients: u64, steps: 
     scenario.network.latency = (LINK, LINK);
     scenario.signer = Scheme::Cheap;
     let client_setup = |client| ClientSetup {
-        workload: Some(Workload::of(u32::MAX, 16, (TimeDelta(0), LINK))),
+        workload: Some(Workload::new(u32::MAX, 16, (TimeDelta(0), LINK))),
         ..ClientSetup::manual(ClientId(client))
     };
     scenario.clients = (1..=clients).map(client_setup).collect();

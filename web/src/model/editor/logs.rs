@@ -131,7 +131,7 @@ impl LogDraft {
         scenario.own.clear();
         for row in &self.rows {
             let existing = base.own.iter().find(|setup| setup.node == row.node);
-            let mut setup = existing.cloned().unwrap_or_else(|| NodeSetup::of(row.node));
+            let mut setup = existing.cloned().unwrap_or_else(|| NodeSetup::new(row.node));
             row.write_to(&mut setup)?;
             scenario.own.push(setup);
         }

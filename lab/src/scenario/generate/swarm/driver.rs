@@ -83,7 +83,7 @@ fn fill_disks(scenario: &mut Scenario, faults_end: Time, rng: &mut Rng) {
         let low_space = Some((TimeDelta(start), TimeDelta(start + length.0)));
         match scenario.own.binary_search_by_key(node, |setup| setup.node) {
             Ok(index) => scenario.own[index].low_space = low_space,
-            Err(index) => scenario.own.insert(index, NodeSetup { low_space, ..NodeSetup::of(*node) }),
+            Err(index) => scenario.own.insert(index, NodeSetup { low_space, ..NodeSetup::new(*node) }),
         }
     }
 }

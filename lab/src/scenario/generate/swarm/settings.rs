@@ -30,7 +30,7 @@ pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
     let has_restarts = scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Restart(_))));
     let common = &scenario.settings;
     for node in &scenario.nodes {
-        let mut setup = NodeSetup::of(*node);
+        let mut setup = NodeSetup::new(*node);
         if one_in(rng, 3) {
             let settings = draw_local(common, protocol, rng);
             if settings != *common {
@@ -41,7 +41,7 @@ pub(super) fn draw(scenario: &mut Scenario, rng: &mut Rng) {
             let restart_count = rng.below(MAX_RESTARTS + 1);
             setup.restarts = (0..restart_count).map(|_| draw_local(common, protocol, rng)).collect();
         }
-        if setup != NodeSetup::of(*node) {
+        if setup != NodeSetup::new(*node) {
             scenario.own.push(setup);
         }
     }
