@@ -152,7 +152,7 @@ fn collect_outcome(run: &Run, progress: ProgressResult) -> Outcome {
         digest: simulation.digest(),
         coverage: simulation.coverage().clone(),
         remaining_faults,
-        has_lasting_faults: simulation.active_faults().is_any(max_disk_latency),
+        has_lasting_faults: simulation.active_faults().has_lasting_fault(max_disk_latency),
     }
 }
 

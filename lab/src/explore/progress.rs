@@ -118,7 +118,7 @@ impl ProgressMonitor {
             return;
         }
 
-        let Some(violation) = period.check(run.leader(), run.simulation().history(), run.simulation().waiting()) else {
+        let Some(violation) = period.check(run.leader(), run.simulation().history(), run.simulation().pending_request_count()) else {
             return;
         };
         if HAS_RECOVERY_CHECKS && violation.property != CLIENT_REQUEST && self.postpone_liveness(run, period) {
@@ -194,7 +194,7 @@ fn recovery_guarantees(run: &Run) -> Guarantees {
     let mut attempts = scenario.nodes.len();
     // A leader with a short queue admits only a few of the accumulated requests at a time.
     if run.simulation().coverage().overloaded > 0 {
-        attempts += run.simulation().waiting() / 2;
+        attempts += run.simulation().pending_request_count() / 2;
     }
     let leader_search_us = attempt_time.0.saturating_mul(attempts as u64);
 

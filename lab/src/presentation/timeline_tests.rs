@@ -14,7 +14,7 @@ const SCATTER_STRIDE: usize = 7_919;
 /// Three Raft nodes under load, which crash and restart one after the other.
 fn run_with_crashes() -> Simulation {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
-    let workload = Workload::of(100, 2, (TimeDelta(1_000), TimeDelta(9_000)));
+    let workload = Workload::new(100, 2, (TimeDelta(1_000), TimeDelta(9_000)));
     let setup = Setup {
         name: "test".into(),
         protocol: crate::protocols::ProtocolName::Raft,
@@ -29,7 +29,7 @@ fn run_with_crashes() -> Simulation {
         network: Network { duplicate_ppm: 50_000, ..Network::default() },
         disk: (TimeDelta(500), TimeDelta(2_000)),
         machine: MachineSetup::default(),
-        own: Vec::new(),
+        node_overrides: Vec::new(),
         committed: LogIndex(0),
     };
     let mut simulation = Simulation::new(setup).expect("valid");

@@ -151,7 +151,7 @@ impl Scenario {
             network: self.network.clone(),
             disk: self.disk,
             machine: self.machine,
-            own: self.node_overrides.clone(),
+            node_overrides: self.node_overrides.clone(),
             committed: self.committed,
         }
     }

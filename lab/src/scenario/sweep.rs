@@ -152,7 +152,7 @@ impl Profile {
                 counters.push("replicas caught up under load");
             }
             if self.is_byzantine() {
-                counters.extend([Attack::SlowState.counter(), "lies of clients"]);
+                counters.extend([Attack::SlowState.counter_name(), "lies of clients"]);
             }
             return counters;
         }
@@ -163,7 +163,7 @@ impl Profile {
         counters.retain(|counter| !common.contains(counter));
         counters.extend(common);
         if self == Self::Byzantine {
-            counters.extend(Attack::of(protocol).map(Attack::counter));
+            counters.extend(Attack::applicable_to(protocol).map(Attack::counter_name));
         }
         counters
     }

@@ -66,7 +66,7 @@ fn translate_setup(original: &Scenario, protocol: ProtocolName) -> Scenario {
         node_setup.settings = None;
         node_setup.restarts.clear();
     }
-    translated.node_overrides.retain(|node_setup| *node_setup != NodeSetup::of(node_setup.node));
+    translated.node_overrides.retain(|node_setup| *node_setup != NodeSetup::new(node_setup.node));
 
     if !protocol.is_bft() {
         translated.signer = Scenario::new(protocol, 1, 1).signer;

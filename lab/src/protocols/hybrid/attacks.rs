@@ -152,7 +152,7 @@ fn attack_in_pbft(
     let me = attacker.me;
     let memory = VecDeque::new();
     let mut pbft_attacker: Attacker<'_, Pbft<Switches>> =
-        Attacker { config, plan, me, rng: attacker.rng, memory: &memory };
+        Attacker { config, plan, me, rng: attacker.rng, history: &memory };
     Pbft::attack(attack, message, &mut pbft_attacker)
 }
 

@@ -150,7 +150,7 @@ pub(super) fn read_setup(document: Value<'_>, scenario: &mut Scenario) -> Result
             _ => {}
         }
     }
-    scenario.node_overrides.retain(|overrides| *overrides != NodeSetup::of(overrides.node));
+    scenario.node_overrides.retain(|overrides| *overrides != NodeSetup::new(overrides.node));
 
     let mut clients = Vec::new();
     for value in (Value { names, ..document }).tables("client")? {
@@ -305,7 +305,7 @@ fn read_node_overrides(value: Value<'_>, scenario: &mut Scenario) -> Result<()> 
     }
 
     if scenario.node_overrides.is_empty() {
-        scenario.node_overrides = scenario.nodes.iter().copied().map(NodeSetup::of).collect();
+        scenario.node_overrides = scenario.nodes.iter().copied().map(NodeSetup::new).collect();
     }
     let nodes: Vec<String> = scenario.nodes.iter().map(ToString::to_string).collect();
     let mut keys: Vec<&str> = nodes.iter().map(String::as_str).collect();
@@ -416,7 +416,7 @@ fn read_client(table: Value<'_>, earlier_clients: &[ClientSetup]) -> Result<Clie
                 workload.value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
             }
             ("operations", workload) => {
-                *workload = Some(Workload::of(value.count()?, DEFAULT_KEY_COUNT, DEFAULT_THINK_TIME))
+                *workload = Some(Workload::new(value.count()?, DEFAULT_KEY_COUNT, DEFAULT_THINK_TIME))
             }
             ("large_value_bytes", Some(workload)) => {
                 workload.large_value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
@@ -428,7 +428,7 @@ fn read_client(table: Value<'_>, earlier_clients: &[ClientSetup]) -> Result<Clie
             ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
             // This key is read last, so the rest of the workload is known.
             ("takes_turns", Some(workload)) => {
-                let is_plain = *workload == Workload::of(workload.operations, DEFAULT_KEY_COUNT, workload.think)
+                let is_plain = *workload == Workload::new(workload.operations, DEFAULT_KEY_COUNT, workload.think)
                     && client.attacks.is_empty()
                     && table.names.machine == MachineKind::Kv;
                 workload.takes_turns = bool::deserialize(value)?;

@@ -136,7 +136,7 @@ fn set_hardware(scenario: &mut Scenario, adversity: Adversity, rng: &mut Rng) ->
     scenario.disk = with_jitter(TimeDelta::from_millis(1));
     match adversity {
         Adversity::CatchUp => {
-            let quorum = Conditions::quorum(scenario.protocol, voter_count(scenario));
+            let quorum = Conditions::quorum_size(scenario.protocol, voter_count(scenario));
             scenario.network.latency = with_jitter(random_millis(rng, 5, 20));
             let shares = if scenario.protocol.is_bft() { quorum } else { 1 };
             scenario.network.bandwidth = NonZeroU32::new(NARROW_BANDWIDTH * shares);
@@ -214,7 +214,7 @@ fn add_faults(
     timeout: TimeDelta,
     rng: &mut Rng,
 ) -> Time {
-    let tolerates_absent_node = Conditions::quorum(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
+    let tolerates_absent_node = Conditions::quorum_size(scenario.protocol, voter_count(scenario)) < voter_count(scenario);
     let node = pick(rng, &scenario.voters).map_or(Selector::Foremost, |node| Selector::Node(*node));
     let (leave, rejoin) = match rng.below(2) {
         0 => (StepCommand::Crash(vec![node.clone()]), StepCommand::Restart(vec![node])),
@@ -269,17 +269,17 @@ fn steady_duration(
             // These estimates are high, and a cluster that waits for its absent leader fills the state late.
             let entries = FILL_CLIENTS * u64::from(FILL_OPERATIONS);
             let bytes = entries * u64::from(value_bytes(scenario)) * 2 / 3;
-            return TimeDelta(conditions.catch_up().of(bytes, 2 * entries, bytes).0 + FILL_TIME.0);
+            return TimeDelta(conditions.catch_up_bound().time_for(bytes, 2 * entries, bytes).0 + FILL_TIME.0);
         }
         Adversity::SlowLinks | Adversity::SlowDisks => {
-            conditions.view_changes().unwrap_or(0) * HOPS_PER_FAILED_VIEW * conditions.slowest_hop().0
+            conditions.view_change_bound().unwrap_or(0) * HOPS_PER_FAILED_VIEW * conditions.slowest_hop().0
         }
         Adversity::SlowLeader | Adversity::DeadNode | Adversity::Attacked => {
-            let latency = conditions.latency().unwrap_or_default().min(TimeDelta::from_secs(2));
+            let latency = conditions.latency_bound().unwrap_or_default().min(TimeDelta::from_secs(2));
             (LATENCY_OPERATIONS + 5) * (latency.0 + max_think.0)
         }
     };
-    TimeDelta(conditions.response().0 + observation_us)
+    TimeDelta(conditions.response_bound().0 + observation_us)
 }
 
 /// Adds clients that write large values to many keys, and then stop.
@@ -287,7 +287,7 @@ fn add_filling_clients(scenario: &mut Scenario) {
     let Some(last) = scenario.clients.last().cloned() else { return };
     let think_time = (TimeDelta::from_millis(50), TimeDelta::from_millis(150));
     let workload =
-        Some(Workload { value_bytes: value_bytes(scenario), ..Workload::of(FILL_OPERATIONS, FILL_KEYS, think_time) });
+        Some(Workload { value_bytes: value_bytes(scenario), ..Workload::new(FILL_OPERATIONS, FILL_KEYS, think_time) });
     for id in (1..=FILL_CLIENTS).map(|number| ClientId(last.id.0 + number)) {
         scenario.clients.push(ClientSetup { workload, timeout: TimeDelta::from_secs(2), ..ClientSetup::manual(id) });
     }
@@ -302,7 +302,7 @@ fn steady_conditions(scenario: &Scenario, slow_disk_latency: TimeDelta, byzantin
         clients: scenario.clients.iter().collect(),
         voters: voter_count(scenario),
         byzantine,
-        is_complete: byzantine == 0,
+        are_all_voters_healthy: byzantine == 0,
         slowest_disk: slow_disk_latency,
         quorum_disk: scenario.disk.1,
     }

@@ -133,7 +133,7 @@ impl LogDraft {
         scenario.node_overrides.clear();
         for row in &self.rows {
             let existing = base.node_overrides.iter().find(|setup| setup.node == row.node);
-            let mut setup = existing.cloned().unwrap_or_else(|| NodeSetup::of(row.node));
+            let mut setup = existing.cloned().unwrap_or_else(|| NodeSetup::new(row.node));
             row.write_to(&mut setup)?;
             scenario.node_overrides.push(setup);
         }

@@ -84,7 +84,7 @@ fn add_low_space_periods(scenario: &mut Scenario, faults_end: Time, rng: &mut Rn
         let low_space = Some((TimeDelta(start), TimeDelta(start + length.0)));
         match scenario.node_overrides.binary_search_by_key(node, |setup| setup.node) {
             Ok(index) => scenario.node_overrides[index].low_space = low_space,
-            Err(index) => scenario.node_overrides.insert(index, NodeSetup { low_space, ..NodeSetup::of(*node) }),
+            Err(index) => scenario.node_overrides.insert(index, NodeSetup { low_space, ..NodeSetup::new(*node) }),
         }
     }
 }

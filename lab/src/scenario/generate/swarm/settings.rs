@@ -30,7 +30,7 @@ pub(super) fn draw_settings(scenario: &mut Scenario, rng: &mut Rng) {
     let has_restarts = scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Restart(_))));
     let common_settings = &scenario.settings;
     for node in &scenario.nodes {
-        let mut setup = NodeSetup::of(*node);
+        let mut setup = NodeSetup::new(*node);
         if one_in(rng, 3) {
             let settings = draw_local(common_settings, protocol, rng);
             if settings != *common_settings {
@@ -41,7 +41,7 @@ pub(super) fn draw_settings(scenario: &mut Scenario, rng: &mut Rng) {
             let restart_count = rng.below(MAX_RESTARTS + 1);
             setup.restarts = (0..restart_count).map(|_| draw_local(common_settings, protocol, rng)).collect();
         }
-        if setup != NodeSetup::of(*node) {
+        if setup != NodeSetup::new(*node) {
             scenario.node_overrides.push(setup);
         }
     }
