@@ -87,12 +87,12 @@ impl Serialize for Record {
 /// for thousands of requests, and its record must fit in a frame.
 const MAX_REPEATED_EVALUATIONS: usize = 512;
 
-/// Adds an evaluation to the record `first`, which began the current step, unless it is no longer in `unpublished`.
-/// Omits repetitions in a very long step.
-pub fn attach(unpublished: &mut [Record], first: RecordId, evaluation: Evaluation) {
-    let Some(record) = unpublished.iter_mut().rfind(|record| record.id == first) else { return };
-    let is_alike = |earlier: &Evaluation| earlier.outcome == evaluation.outcome && earlier.rule == evaluation.rule;
-    if record.evaluations.len() < MAX_REPEATED_EVALUATIONS || !record.evaluations.iter().rev().any(is_alike) {
+/// Adds an evaluation to the record `step_start`, which began the current step, unless it is no longer in
+/// `unpublished`. Omits repetitions in a very long step.
+pub fn attach_evaluation(unpublished: &mut [Record], step_start: RecordId, evaluation: Evaluation) {
+    let Some(record) = unpublished.iter_mut().rfind(|record| record.id == step_start) else { return };
+    let is_repetition = |earlier: &Evaluation| earlier.outcome == evaluation.outcome && earlier.rule == evaluation.rule;
+    if record.evaluations.len() < MAX_REPEATED_EVALUATIONS || !record.evaluations.iter().rev().any(is_repetition) {
         record.evaluations.push(evaluation);
     }
 }

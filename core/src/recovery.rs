@@ -63,50 +63,51 @@ pub enum RetireError {
 impl Salvage {
     /// Salvages a Raft store.
     #[must_use]
-    pub fn of_raft(image: &DiskImage<raft::HardState>) -> Self {
-        let salvage = Self::of_log(image);
+    pub fn from_raft(image: &DiskImage<raft::HardState>) -> Self {
+        let salvage = Self::from_log(image);
         Self { rank: (salvage.last.term.0, salvage.last.index.0), ..salvage }
     }
 
-    /// Salvages a Paxos store, including its votes and those of the `others`. In each instance the highest ballot wins,
-    /// because every ballot after a value is chosen proposes that value ("Paxos Made Simple" §2.2, P2b).
+    /// Salvages a Paxos store, including its votes and those of the `other_survivors`. In each instance the highest
+    /// ballot wins, because every ballot after a value is chosen proposes that value ("Paxos Made Simple" §2.2, P2b).
     #[must_use]
-    pub fn of_paxos(image: &DiskImage<paxos::HardState>, others: &[paxos::HardState]) -> Self {
+    pub fn from_paxos(image: &DiskImage<paxos::HardState>, other_survivors: &[paxos::HardState]) -> Self {
         let highest_vote = |instance| {
-            let votes = others.iter().chain([&image.hard]).filter_map(|hard| hard.vote(instance));
+            let votes = other_survivors.iter().chain([&image.hard]).filter_map(|hard| hard.vote(instance));
             votes.max_by_key(|vote| vote.ballot)
         };
-        let mut salvage = Self::of_log(image);
+        let mut salvage = Self::from_log(image);
         while let Some(vote) = highest_vote(salvage.last.index.next()) {
-            let previous = (salvage.last.index > LogIndex::ZERO).then_some(salvage.log_time);
-            let log_time = paxos::log_time_after(previous, &vote.value);
+            let previous_time = if salvage.last.index > LogIndex::ZERO { Some(salvage.log_time) } else { None };
+            let log_time = paxos::log_time_after(previous_time, &vote.value);
             salvage.push(Arc::new(Entry { log_time, ..Entry::clone(&vote.value) }));
         }
         salvage
     }
 
-    /// Salvages a PBFT store, including the batches that it or the `others` have accepted.
+    /// Salvages a PBFT store, including the batches that it or the `other_survivors` have accepted.
     #[must_use]
-    pub fn of_pbft(image: &DiskImage<pbft::HardState>, others: &[pbft::HardState]) -> Self {
+    pub fn from_pbft(image: &DiskImage<pbft::HardState>, other_survivors: &[pbft::HardState]) -> Self {
         let hard = &image.hard;
-        let peers: Vec<_> = others.iter().filter(|other| other.epoch.number == hard.epoch.number).collect();
-        Self::of_epoch(image, &hard.epoch, &pbft_batches(hard, &peers, image.last_index()))
+        let peers: Vec<_> = other_survivors.iter().filter(|other| other.epoch.number == hard.epoch.number).collect();
+        Self::from_epoch(image, &hard.epoch, &pbft_batches(hard, &peers, image.last_index()))
     }
 
-    /// Salvages a HotStuff store, including the branch with the highest QC among its blocks and those of the `others`.
+    /// Salvages a HotStuff store, including the branch with the highest QC among its blocks and those of the
+    /// `other_survivors`.
     #[must_use]
-    pub fn of_hotstuff(image: &DiskImage<hotstuff::HardState>, others: &[hotstuff::HardState]) -> Self {
+    pub fn from_hotstuff(image: &DiskImage<hotstuff::HardState>, other_survivors: &[hotstuff::HardState]) -> Self {
         let hard = &image.hard;
-        let peers: Vec<_> = others.iter().filter(|other| other.epoch.number == hard.epoch.number).collect();
-        Self::of_epoch(image, &hard.epoch, &hotstuff_batches(hard, &peers, image.last_index()))
+        let peers: Vec<_> = other_survivors.iter().filter(|other| other.epoch.number == hard.epoch.number).collect();
+        Self::from_epoch(image, &hard.epoch, &hotstuff_batches(hard, &peers, image.last_index()))
     }
 
-    /// Salvages a store of the hybrid, including the batches that it or the `others` have accepted in its current
-    /// protocol.
+    /// Salvages a store of the hybrid, including the batches that it or the `other_survivors` have accepted in its
+    /// current protocol.
     #[must_use]
-    pub fn of_hybrid(image: &DiskImage<hybrid::HardState>, others: &[hybrid::HardState]) -> Self {
+    pub fn from_hybrid(image: &DiskImage<hybrid::HardState>, other_survivors: &[hybrid::HardState]) -> Self {
         let hard = &image.hard;
-        Self::of_epoch(image, &hard.epoch, &hybrid_batches(image, others))
+        Self::from_epoch(image, &hard.epoch, &hybrid_batches(image, other_survivors))
     }
 
     /// Checks that `survivor` may be retired, and returns the other surviving voters. Lost nodes are indistinguishable
@@ -134,7 +135,7 @@ impl Salvage {
         Ok(survivors().filter(|node| *node != survivor).collect())
     }
 
-    fn of_log<H: Hard>(image: &DiskImage<H>) -> Self {
+    fn from_log<H: Hard>(image: &DiskImage<H>) -> Self {
         let meta = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
         let mut salvage = Self {
             snapshot: image.snapshot.clone(),
@@ -151,15 +152,16 @@ impl Salvage {
         salvage
     }
 
-    fn of_epoch<H: Hard>(image: &DiskImage<H>, epoch: &epoch::HardState, batches: &[&Batch]) -> Self {
+    fn from_epoch<H: Hard>(image: &DiskImage<H>, epoch: &epoch::HardState, batches: &[&Batch]) -> Self {
         let members = epoch_members(image, epoch);
-        let mut salvage = Self { is_byzantine: true, members: members.clone(), ..Self::of_log(image) };
-        let root = epoch.proofs.last().map_or(LogIndex::ZERO, |proof| proof.checkpoint.index);
-        if root > image.last_index() {
+        let mut salvage = Self { is_byzantine: true, members: members.clone(), ..Self::from_log(image) };
+        let epoch_start = epoch.proofs.last().map_or(LogIndex::ZERO, |proof| proof.checkpoint.index);
+        if epoch_start > image.last_index() {
             return salvage;
         }
+
         let ends_epoch =
-            |entry: &Arc<Entry>| entry.index > root && epoch::change::ends_epoch(entry, epoch.number, &members);
+            |entry: &Arc<Entry>| entry.index > epoch_start && epoch::change::ends_epoch(entry, epoch.number, &members);
         // Only PBFT records the end in its hard state.
         let mut has_ended = epoch.ended.is_some() || image.log.iter().any(ends_epoch);
         for batch in batches {
@@ -187,9 +189,9 @@ impl Salvage {
 #[must_use]
 pub fn last_members<H>(image: &DiskImage<H>) -> Option<Membership> {
     let changes = image.log.iter().filter(|entry| entry.kind == EntryKind::Configuration);
-    let from_log = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
+    let latest_in_log = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
     let before_log = || image.snapshot.as_ref().map(|snapshot| &snapshot.meta.membership).or(image.initial_members());
-    from_log.or_else(|| before_log().cloned())
+    latest_in_log.or_else(|| before_log().cloned())
 }
 
 fn epoch_members<H>(image: &DiskImage<H>, epoch: &epoch::HardState) -> Membership {
@@ -197,24 +199,25 @@ fn epoch_members<H>(image: &DiskImage<H>, epoch: &epoch::HardState) -> Membershi
     members.cloned().or_else(|| last_members(image)).unwrap_or_default()
 }
 
-// The following functions return the batches that continue a log that ends at `last`. There are none if the hard state has
-// already advanced to a checkpoint whose snapshot is missing.
+// The following functions return the batches that continue a log that ends at `last_index`. There are none if the hard
+// state has already advanced to a checkpoint whose snapshot is missing.
 
-fn pbft_batches<'a>(hard: &'a pbft::HardState, peers: &[&'a pbft::HardState], last: LogIndex) -> Vec<&'a Batch> {
+fn pbft_batches<'a>(hard: &'a pbft::HardState, peers: &[&'a pbft::HardState], last_index: LogIndex) -> Vec<&'a Batch> {
     let mut batches = Vec::new();
-    if hard.stable.as_ref().is_some_and(|stable| stable.checkpoint.index > last)
-        && hard.executed >= hard.low_watermark()
-    {
+    let lacks_snapshot = hard.stable.as_ref().is_some_and(|stable| stable.checkpoint.index > last_index);
+    if lacks_snapshot && hard.executed >= hard.low_watermark() {
         return batches;
     }
+
     let mut slots = BTreeMap::<_, Vec<_>>::new();
     for state in peers.iter().chain([&hard]) {
         for (sequence, slot) in &state.slots {
             slots.entry(*sequence).or_default().push(slot);
         }
     }
+
     let mut sequence = hard.executed.next();
-    while let Some(batch) = slots.get(&sequence).and_then(|copies| pbft_batch(copies)) {
+    while let Some(batch) = slots.get(&sequence).and_then(|copies| select_pbft_batch(copies)) {
         batches.push(batch);
         sequence = sequence.next();
     }
@@ -223,7 +226,7 @@ fn pbft_batches<'a>(hard: &'a pbft::HardState, peers: &[&'a pbft::HardState], la
 
 /// Selects a batch from the survivors' copies of one slot. If a value has committed, every later view proposes it again
 /// (PBFT §4.4). Within a view, a prepared value wins over an accepted one, because the primary may have equivocated.
-fn pbft_batch<'a>(copies: &[&'a pbft::HardSlot]) -> Option<&'a Batch> {
+fn select_pbft_batch<'a>(copies: &[&'a pbft::HardSlot]) -> Option<&'a Batch> {
     let committed = copies.iter().find_map(|slot| Some(slot.committed.as_ref()?.subject));
     let prepared = copies.iter().filter_map(|slot| Some(slot.prepared.as_ref()?.subject));
     let accepted = copies.iter().filter_map(|slot| Some(slot.accepted?.0));
@@ -234,13 +237,14 @@ fn pbft_batch<'a>(copies: &[&'a pbft::HardSlot]) -> Option<&'a Batch> {
 fn hotstuff_batches<'a>(
     hard: &'a hotstuff::HardState,
     peers: &[&'a hotstuff::HardState],
-    last: LogIndex,
+    last_index: LogIndex,
 ) -> Vec<&'a Batch> {
-    if hard.committed.index != last {
+    if hard.committed.index != last_index {
         return Vec::new();
     }
     let mut blocks: Vec<_> = peers.iter().chain([&hard]).flat_map(|state| &state.blocks).collect();
     blocks.sort_by_key(|block| block.view());
+
     // At most one block is certified in a view, so the QC's view identifies the committed block.
     let mut descendants = BTreeMap::new();
     for block in blocks {
@@ -248,6 +252,7 @@ fn hotstuff_batches<'a>(
             descendants.insert(block.hash(), block);
         }
     }
+
     let tip = descendants.values().copied().max_by_key(|block| (block.justify().view, block.view()));
     let branch = core::iter::successors(tip, |block| descendants.get(&block.parent()).copied());
     let mut batches: Vec<_> = branch.map(|block| block.batch()).collect();
@@ -255,12 +260,16 @@ fn hotstuff_batches<'a>(
     batches
 }
 
-fn hybrid_batches<'a>(image: &'a DiskImage<hybrid::HardState>, others: &'a [hybrid::HardState]) -> Vec<&'a Batch> {
+fn hybrid_batches<'a>(
+    image: &'a DiskImage<hybrid::HardState>,
+    other_survivors: &'a [hybrid::HardState],
+) -> Vec<&'a Batch> {
     let hard = &image.hard;
     if hard.held || hard.ended.is_some() {
         return Vec::new();
     }
-    let same_era = others.iter().filter(|other| other.epoch.number == hard.epoch.number && other.era == hard.era);
+    let same_era =
+        other_survivors.iter().filter(|other| other.epoch.number == hard.epoch.number && other.era == hard.era);
 
     // If only another survivor has switched to PBFT, both logs end at the switch, and later links were abandoned.
     let pbft_survivor = if hard.begun { Some(hard) } else { same_era.clone().find(|other| other.begun && !other.held) };
@@ -274,8 +283,8 @@ fn hybrid_batches<'a>(image: &'a DiskImage<hybrid::HardState>, others: &'a [hybr
     let peers: Vec<_> = same_era.filter_map(|other| other.bft.as_deref()).collect();
     let mut batches = pbft_batches(bft, &peers, image.last_index());
     let quorum = ByzantineQuorum::of(&epoch_members(image, &hard.epoch).voters, false);
-    if let Some(last) = batches.iter().position(|batch| quorumscope_hybrid::ends_pbft(batch, &quorum)) {
-        batches.truncate(last + 1);
+    if let Some(final_batch) = batches.iter().position(|batch| quorumscope_hybrid::ends_pbft(batch, &quorum)) {
+        batches.truncate(final_batch + 1);
     }
     batches
 }
@@ -283,18 +292,21 @@ fn hybrid_batches<'a>(image: &'a DiskImage<hybrid::HardState>, others: &'a [hybr
 fn rounds_batches<'a>(
     hard: &'a hybrid::rounds::HardState,
     peers: &[&'a hybrid::rounds::HardState],
-    last: LogIndex,
+    last_index: LogIndex,
 ) -> Vec<&'a Batch> {
     let mut batches = Vec::new();
-    if hard.stable.as_ref().is_some_and(|stable| stable.proof.checkpoint.index > last) && hard.committed >= hard.low() {
+    let lacks_snapshot = hard.stable.as_ref().is_some_and(|stable| stable.proof.checkpoint.index > last_index);
+    if lacks_snapshot && hard.committed >= hard.low() {
         return batches;
     }
+
     // If two links follow the same one, prefer the survivor with the latest certificate, and then with the latest vote.
     let mut states = [&[hard], peers].concat();
     states.sort_by_key(|state| {
         let prepared = state.prepared.as_ref().map(|prepared| prepared.mark);
         Reverse([prepared, state.accepted].map(|mark| mark.map(|mark| (mark.term, mark.sequence))))
     });
+
     let links = || states.iter().flat_map(|state| state.links.iter().chain(state.kept.iter().rev()));
     let mut previous = hard.committed_hash;
     while let Some(link) = links().find(|link| link.previous() == previous) {

@@ -325,7 +325,7 @@ impl ErrorCode {
 
     /// Creates a problem with this code and a human-readable message.
     #[must_use]
-    pub fn with(self, text: impl Into<String>) -> Problem {
+    pub fn with_message(self, text: impl Into<String>) -> Problem {
         Problem { code: self, text: text.into() }
     }
 }

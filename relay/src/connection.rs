@@ -38,7 +38,7 @@ pub(crate) async fn serve(socket: WebSocket, rooms: Rooms, may_be_node: bool, mu
     let (mut sink, mut source) = socket.split();
     let close_reason = tokio::select! {
         close_reason = run_session(&mut sink, &mut source, &rooms, may_be_node) => close_reason,
-        _ = stop.wait_for(|stop| *stop) => Some(ErrorCode::ShuttingDown.with("the relay is stopping")),
+        _ = stop.wait_for(|stop| *stop) => Some(ErrorCode::ShuttingDown.with_message("the relay is stopping")),
     };
     // Do not wait long for the peer to read the last frame.
     let _ = timeout(CLOSE_TIMEOUT, send_close(&mut sink, close_reason)).await;
@@ -119,7 +119,7 @@ async fn authenticate<'a>(
     let hello = match Frame::decode_within(&bytes, MAX_HELLO_BYTES) {
         Ok(Frame::Hello(hello)) => hello,
         Ok(_) => return Err(Some(hello_expected())),
-        Err(error) => return Err(Some(error.code().with(error.to_string()))),
+        Err(error) => return Err(Some(error.code().with_message(error.to_string()))),
     };
 
     let is_role_allowed = match hello.role {
@@ -134,11 +134,11 @@ async fn authenticate<'a>(
     }
     // An unknown room and a wrong token produce the same error, so that clients cannot enumerate rooms.
     let text = "the token is wrong, or is from an earlier start of serve; open the link that serve printed";
-    Err(Some(ErrorCode::NotAdmitted.with(text)))
+    Err(Some(ErrorCode::NotAdmitted.with_message(text)))
 }
 
 fn hello_expected() -> Problem {
-    ErrorCode::HelloExpected.with("the first frame must be a hello and must arrive within 5 seconds")
+    ErrorCode::HelloExpected.with_message("the first frame must be a hello and must arrive within 5 seconds")
 }
 
 /// Returns the next binary message, or `None` for a ping or pong.
@@ -147,12 +147,12 @@ async fn next_frame(source: &mut Source) -> ControlFlow<CloseReason, Option<Byte
         Some(Ok(Message::Binary(bytes))) => ControlFlow::Continue(Some(bytes)),
         Some(Ok(Message::Ping(_) | Message::Pong(_))) => ControlFlow::Continue(None),
         Some(Ok(Message::Text(_))) => ControlFlow::Break(Some(
-            ErrorCode::Malformed.with("expected a binary WebSocket message, but received text"),
+            ErrorCode::Malformed.with_message("expected a binary WebSocket message, but received text"),
         )),
         Some(Ok(Message::Close(_))) | None => ControlFlow::Break(None),
         // The message exceeds this endpoint's size limit, or the WebSocket has failed.
         Some(Err(error)) => {
-            ControlFlow::Break(Some(ErrorCode::TooLarge.with(format!("the connection was dropped: {error}"))))
+            ControlFlow::Break(Some(ErrorCode::TooLarge.with_message(format!("the connection was dropped: {error}"))))
         }
     }
 }
@@ -170,18 +170,18 @@ async fn read_loop(source: &mut Source, member: &RoomGuard<'_>, cursor: &Mutex<C
         let bytes = match timeout(idle_timeout, next_frame(source)).await {
             Err(_) => {
                 let text = format!("nothing was received for {} seconds", idle_timeout.as_secs());
-                return Some(ErrorCode::TooSlow.with(text));
+                return Some(ErrorCode::TooSlow.with_message(text));
             }
             Ok(ControlFlow::Break(close_reason)) => return close_reason,
             Ok(ControlFlow::Continue(None)) => continue,
             Ok(ControlFlow::Continue(Some(bytes))) => bytes,
         };
         if !limiter.try_acquire(Instant::now()) {
-            return Some(ErrorCode::TooFast.with("the frame rate limit for this role was exceeded"));
+            return Some(ErrorCode::TooFast.with_message("the frame rate limit for this role was exceeded"));
         }
         let result = match Frame::decode_within(&bytes, max_bytes) {
             Ok(frame) => member.room.handle(member.role, member.id, frame, cursor),
-            Err(error) => Err(error.code().with(error.to_string())),
+            Err(error) => Err(error.code().with_message(error.to_string())),
         };
         if let Err(problem) = result {
             return Some(problem);
@@ -240,6 +240,6 @@ async fn send_within(
     match timeout(write_timeout, send).await {
         Ok(Ok(())) => ControlFlow::Continue(()),
         Ok(Err(_)) => ControlFlow::Break(None),
-        Err(_) => ControlFlow::Break(Some(ErrorCode::TooSlow.with("timed out while sending a frame"))),
+        Err(_) => ControlFlow::Break(Some(ErrorCode::TooSlow.with_message("timed out while sending a frame"))),
     }
 }

@@ -51,7 +51,7 @@ impl Peer {
         let is_queued = self.queue.try_send(frame.encode()).is_ok();
         if !is_queued {
             let text = "the connection is reading frames too slowly";
-            self.close.send_replace(Some(ErrorCode::TooSlow.with(text)));
+            self.close.send_replace(Some(ErrorCode::TooSlow.with_message(text)));
         }
         is_queued
     }
@@ -180,7 +180,7 @@ impl Room {
             Role::Host => {
                 state.host = None;
                 for PendingCommand { controller, number } in std::mem::take(&mut state.pending_commands).into_values() {
-                    state.send_done(controller, number, Some(ErrorCode::NoHost.with("the host has left the room")));
+                    state.send_done(controller, number, Some(ErrorCode::NoHost.with_message("the host has left the room")));
                 }
             }
             Role::Observer | Role::Controller => {
@@ -218,7 +218,7 @@ impl Room {
                 state.begin_round();
             }
             (Role::Node(_) | Role::Observer | Role::Controller | Role::Host, _) => {
-                return Err(ErrorCode::NotAllowed.with("this role may not send this frame"));
+                return Err(ErrorCode::NotAllowed.with_message("this role may not send this frame"));
             }
         }
         Ok(())
@@ -268,13 +268,13 @@ impl State {
             && let Some(requested_id) = hello.cluster
             && cluster.id != requested_id
         {
-            return Err(ErrorCode::WrongCluster.with("this room shows another cluster"));
+            return Err(ErrorCode::WrongCluster.with_message("this room shows another cluster"));
         }
         match hello.role {
             Role::Node(node) => self.check_node_admission(node),
-            Role::Host if self.host.is_some() => Err(ErrorCode::Taken.with("the room already has a host")),
+            Role::Host if self.host.is_some() => Err(ErrorCode::Taken.with_message("the room already has a host")),
             Role::Observer | Role::Controller if self.observers.len() >= MAX_OBSERVERS => {
-                Err(ErrorCode::Full.with("the room has reached its observer limit"))
+                Err(ErrorCode::Full.with_message("the room has reached its observer limit"))
             }
             Role::Host | Role::Observer | Role::Controller => Ok(()),
         }
@@ -282,16 +282,16 @@ impl State {
 
     fn check_node_admission(&self, node: NodeId) -> Result<(), Problem> {
         if self.nodes.contains_key(&node) {
-            return Err(ErrorCode::Taken.with(format!("{node} is already in the room")));
+            return Err(ErrorCode::Taken.with_message(format!("{node} is already in the room")));
         }
         if node.0 == 0 || node == RELAY {
-            return Err(ErrorCode::NotAdmitted.with("nodes are numbered from 1"));
+            return Err(ErrorCode::NotAdmitted.with_message("nodes are numbered from 1"));
         }
         if self.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.contains(&node)) {
-            return Err(ErrorCode::WrongCluster.with(format!("{node} is not a node of this room's cluster")));
+            return Err(ErrorCode::WrongCluster.with_message(format!("{node} is not a node of this room's cluster")));
         }
         if self.nodes.len() >= MAX_MEMBERS {
-            return Err(ErrorCode::Full.with("the room has reached its node limit"));
+            return Err(ErrorCode::Full.with_message("the room has reached its node limit"));
         }
         Ok(())
     }
@@ -328,7 +328,7 @@ impl State {
                 self.stream = Stream::new();
                 self.reorder = None;
                 for observer in std::mem::take(&mut self.observers).values() {
-                    let problem = ErrorCode::WrongCluster.with("a new round has begun; reload the page");
+                    let problem = ErrorCode::WrongCluster.with_message("a new round has begun; reload the page");
                     observer.close.send_replace(Some(problem));
                 }
             }
@@ -409,10 +409,10 @@ impl State {
     /// Forwards a controller's command to the host under a relay-assigned number.
     fn forward_command(&mut self, controller: u64, number: u64, command: Command) -> Result<(), Problem> {
         let Some(host) = &self.host else {
-            return Err(ErrorCode::NoHost.with("no connection in this room can execute commands"));
+            return Err(ErrorCode::NoHost.with_message("no connection in this room can execute commands"));
         };
         if self.pending_commands.len() >= MAX_PENDING_COMMANDS {
-            return Err(ErrorCode::Busy.with("too many commands are pending; try again"));
+            return Err(ErrorCode::Busy.with_message("too many commands are pending; try again"));
         }
         let relay_number = self.next_command;
         self.next_command += 1;

@@ -18,6 +18,9 @@ use crate::transport::{self, Addresses, Packet};
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The core reserves the highest bits of a client ID.
+const RESERVED_ID_BITS: u32 = 16;
+
 pub struct Client<S> {
     socket: UdpSocket,
     nodes: Addresses,
@@ -31,10 +34,10 @@ impl<S: StateMachine> Client<S> {
     /// Opens a session.
     pub fn connect(nodes: &Addresses) -> Result<Self> {
         let socket = UdpSocket::bind("127.0.0.1:0")?;
-        // Each client needs its own ID. The core reserves the highest bits.
-        let id = ClientId(RandomState::new().hash_one(socket.local_addr()?) >> 16);
+        // Each client needs its own ID.
+        let id = ClientId(RandomState::new().hash_one(socket.local_addr()?) >> RESERVED_ID_BITS);
         let last_request = RequestNumber(1);
-        let response = call(&socket, nodes, &Proposal::open_session(id, last_request))?;
+        let response = call_leader(&socket, nodes, &Proposal::open_session(id, last_request))?;
         let SessionResponse::Opened(session) = response else {
             return Err(format!("cannot open a session: {response:?}").into());
         };
@@ -47,7 +50,7 @@ impl<S: StateMachine> Client<S> {
         let acknowledged = self.last_request;
         self.last_request.0 += 1;
         let proposal = Proposal::operation(self.id, self.last_request, self.session, acknowledged, command);
-        let response = call(&self.socket, &self.nodes, &proposal)?;
+        let response = call_leader(&self.socket, &self.nodes, &proposal)?;
         let SessionResponse::Result(result) = response else {
             return Err(format!("the session has failed: {response:?}").into());
         };
@@ -56,7 +59,7 @@ impl<S: StateMachine> Client<S> {
 }
 
 /// Sends a request to all nodes until the leader has applied it. `Outcome::NotLeader` would allow a better guess.
-fn call(socket: &UdpSocket, nodes: &Addresses, proposal: &Proposal) -> Result<SessionResponse> {
+fn call_leader(socket: &UdpSocket, nodes: &Addresses, proposal: &Proposal) -> Result<SessionResponse> {
     let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {
         for &address in nodes.values() {

@@ -83,7 +83,9 @@ impl Cluster {
             is_stopping: Arc::default(),
         };
         for id in VOTERS {
-            Storage::create(&cluster.file(id), &DiskImage::formatted(CLUSTER_ID, id, Membership::of(VOTERS.to_vec())))?;
+            let image = DiskImage::formatted(CLUSTER_ID, id, Membership::of(VOTERS.to_vec()));
+            Storage::create(&cluster.log_path(id), &image)?;
+
             let socket = UdpSocket::bind("127.0.0.1:0")?;
             cluster.addresses.insert(id, socket.local_addr()?);
             cluster.sockets.insert(id, socket);
@@ -93,7 +95,7 @@ impl Cluster {
 
     fn start(&mut self, ids: &[NodeId]) -> Result<()> {
         for &id in ids {
-            let (storage, image) = Storage::open(&self.file(id))?;
+            let (storage, image) = Storage::open(&self.log_path(id))?;
             image.belongs_to(CLUSTER_ID, id)?;
             let socket = self.sockets[&id].try_clone()?;
             let node = Node::recover(id, Bank::default(), &image, storage, socket, self.addresses.clone())?;
@@ -112,7 +114,7 @@ impl Cluster {
         Ok(())
     }
 
-    fn file(&self, id: NodeId) -> PathBuf {
+    fn log_path(&self, id: NodeId) -> PathBuf {
         self.dir.path().join(format!("{id}.log"))
     }
 }

@@ -40,8 +40,8 @@ impl Storage {
 
         let corrupt = || format!("{} is corrupt; replace the node", path.display());
         let bytes = fs::read(path)?;
-        let (first, mut rest) = split_record(&bytes).ok_or_else(corrupt)?;
-        let mut image: Image = postcard::from_bytes(first)?;
+        let (first_record, mut rest) = split_record(&bytes).ok_or_else(corrupt)?;
+        let mut image: Image = postcard::from_bytes(first_record)?;
         while let Some((record, remainder)) = split_record(rest) {
             for write in postcard::from_bytes::<Vec<Write<HardState>>>(record)? {
                 image.apply(&write)?;
@@ -73,10 +73,10 @@ impl Storage {
 
 /// Returns the new file, positioned at its end.
 fn write_atomically(path: &Path, image: &Image) -> Result<File> {
-    let unfinished = path.with_extension("tmp");
-    let mut file = File::create(&unfinished)?;
+    let temporary_path = path.with_extension("tmp");
+    let mut file = File::create(&temporary_path)?;
     write_record(&mut file, &postcard::to_allocvec(image)?)?;
-    fs::rename(&unfinished, path)?;
+    fs::rename(&temporary_path, path)?;
     // On Unix, a rename is durable only once its directory is synced.
     if cfg!(unix) {
         File::open(path.with_file_name("."))?.sync_all()?;

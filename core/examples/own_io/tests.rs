@@ -22,7 +22,7 @@ fn deposits_survive_restarts_and_snapshot_transfer() -> Result<()> {
             assert_eq!(client.propose(&(format!("{account:3000}"), 1))?, round);
         }
         cluster.stop()?;
-        let (_, image) = Storage::open(&cluster.file(quorum[1]))?;
+        let (_, image) = Storage::open(&cluster.log_path(quorum[1]))?;
         assert!(image.base.index.0 > 0, "the log was not compacted");
     }
     Ok(())
@@ -31,22 +31,28 @@ fn deposits_survive_restarts_and_snapshot_transfer() -> Result<()> {
 #[test]
 fn open_drops_torn_record_and_rejects_corruption() -> Result<()> {
     let cluster = Cluster::create()?;
-    let path = cluster.file(VOTERS[0]);
+    let path = cluster.log_path(VOTERS[0]);
     let (mut storage, _) = Storage::open(&path)?;
     assert!(Storage::open(&path).is_err(), "the file is locked");
     storage.append(&[])?;
-    let synced = fs::read(&path)?.len();
+    let synced_bytes = fs::read(&path)?.len();
     storage.append(&[])?;
     drop(storage);
-    let whole = fs::read(&path)?;
+    let intact = fs::read(&path)?;
 
-    for length in [synced + 1, whole.len() - 1] {
-        fs::write(&path, &whole[..length])?;
-        Storage::open(&path)?.0.append(&[])?;
-        assert_eq!(Storage::open(&path)?.1.incarnation.0, 3);
+    // A torn last record is dropped.
+    for length in [synced_bytes + 1, intact.len() - 1] {
+        fs::write(&path, &intact[..length])?;
+        let (mut storage, _) = Storage::open(&path)?;
+        storage.append(&[])?;
+        drop(storage);
+        let (_, image) = Storage::open(&path)?;
+        assert_eq!(image.incarnation.0, 3);
     }
-    for position in 0..synced {
-        let mut corrupt = whole.clone();
+
+    // A flipped bit in an earlier record is an error.
+    for position in 0..synced_bytes {
+        let mut corrupt = intact.clone();
         corrupt[position] ^= 1;
         fs::write(&path, corrupt)?;
         assert!(Storage::open(&path).is_err(), "byte {position}");

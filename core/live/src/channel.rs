@@ -18,16 +18,20 @@ use snow::{Builder, HandshakeState};
 use crate::frame::{self, FRAGMENT_BYTES, Lane};
 use crate::trust::{self, Address, Credential, Key, Room};
 
-const PATTERN: &str = "Noise_NN_25519_ChaChaPoly_SHA256";
+const NOISE_PATTERN: &str = "Noise_NN_25519_ChaChaPoly_SHA256";
 
 /// The maximum size of a message, such as an AppendEntries request, a snapshot chunk or a node's state.
 pub(crate) const MAX_MESSAGE_BYTES: usize = MAX_FRAME_BYTES;
 
-/// Identifies a frame in a tab's store. `start` is random for each startup, so that diverged copies of a store differ.
+/// An upper bound on a Noise NN handshake message without a payload.
+const MAX_HANDSHAKE_BYTES: usize = 64;
+
+/// Identifies a frame in a tab's store. `startup_id` is random for each startup, so that diverged copies of a store
+/// differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct JournalMark {
     pub(crate) frame: u64,
-    pub(crate) start: u64,
+    pub(crate) startup_id: u64,
 }
 
 /// A packet of the channel protocol, as forwarded by the relay.
@@ -81,7 +85,7 @@ pub(crate) struct Handshake {
 /// The keys and counters of a session, derived from one handshake.
 pub(crate) struct Session {
     pub(crate) id: u32,
-    hash: Vec<u8>,
+    handshake_hash: Vec<u8>,
     is_initiator: bool,
     encryption: ChaCha20Poly1305,
     decryption: ChaCha20Poly1305,
@@ -126,20 +130,21 @@ impl CryptoResolver for SeededResolver {
     }
 }
 
-fn builder(random: [u8; 32]) -> Option<Builder<'static>> {
-    Some(Builder::with_resolver(PATTERN.parse().ok()?, Box::new(SeededResolver(random))))
+fn noise_builder(ephemeral_key: [u8; 32]) -> Option<Builder<'static>> {
+    let noise_params = NOISE_PATTERN.parse().ok()?;
+    Some(Builder::with_resolver(noise_params, Box::new(SeededResolver(ephemeral_key))))
 }
 
-fn next_message(state: &mut HandshakeState) -> Option<Bytes> {
-    let mut message = [0; 64];
+fn write_handshake_message(state: &mut HandshakeState) -> Option<Bytes> {
+    let mut message = [0; MAX_HANDSHAKE_BYTES];
     let length = state.write_message(&[], &mut message).ok()?;
     message.get(..length).map(Bytes::copy_from_slice)
 }
 
 impl Handshake {
-    pub(crate) fn new(random: [u8; 32]) -> Option<Self> {
-        let mut state = builder(random)?.build_initiator().ok()?;
-        Some(Self { message: next_message(&mut state)?, state })
+    pub(crate) fn new(ephemeral_key: [u8; 32]) -> Option<Self> {
+        let mut state = noise_builder(ephemeral_key)?.build_initiator().ok()?;
+        Some(Self { message: write_handshake_message(&mut state)?, state })
     }
 
     /// Processes the handshake response. After an invalid response, a valid one can still be processed.
@@ -151,22 +156,22 @@ impl Handshake {
 
 impl Session {
     /// Responds to the first handshake message.
-    pub(crate) fn accept(first: &[u8], random: [u8; 32]) -> Option<(Self, Bytes)> {
-        let mut state = builder(random)?.build_responder().ok()?;
-        state.read_message(first, &mut []).ok()?;
-        let response = next_message(&mut state)?;
+    pub(crate) fn accept(first_message: &[u8], ephemeral_key: [u8; 32]) -> Option<(Self, Bytes)> {
+        let mut state = noise_builder(ephemeral_key)?.build_responder().ok()?;
+        state.read_message(first_message, &mut []).ok()?;
+        let response = write_handshake_message(&mut state)?;
         Some((Self::from_handshake(&mut state)?, response))
     }
 
     fn from_handshake(state: &mut HandshakeState) -> Option<Self> {
-        let hash = state.get_handshake_hash().to_vec();
+        let handshake_hash = state.get_handshake_hash().to_vec();
         let is_initiator = state.is_initiator();
         let (initiator_key, responder_key) = state.dangerously_get_raw_split();
         let send_key = if is_initiator { initiator_key } else { responder_key };
         let receive_key = if is_initiator { responder_key } else { initiator_key };
         Some(Self {
-            id: u32::from_le_bytes(*hash.first_chunk()?),
-            hash,
+            id: u32::from_le_bytes(*handshake_hash.first_chunk()?),
+            handshake_hash,
             is_initiator,
             encryption: ChaCha20Poly1305::new(&send_key.into()),
             decryption: ChaCha20Poly1305::new(&receive_key.into()),
@@ -176,9 +181,15 @@ impl Session {
 
     /// Signs the handshake hash. A man in the middle has two handshakes with different hashes, so it cannot forward
     /// this.
-    pub(crate) fn hello(&mut self, key: &Key, credential: Credential, to: Address, known_mark: JournalMark) -> Sealed {
-        let signature = key.sign("hello", &(&self.hash, self.is_initiator, credential, to, known_mark));
-        self.seal(Lane::Control, &frame::write(&Hello { credential, to, known_mark, signature }))
+    pub(crate) fn sign_hello(
+        &mut self,
+        key: &Key,
+        credential: Credential,
+        to: Address,
+        known_mark: JournalMark,
+    ) -> Sealed {
+        let signature = key.sign("hello", &(&self.handshake_hash, self.is_initiator, credential, to, known_mark));
+        self.seal(Lane::Control, &frame::serialize(&Hello { credential, to, known_mark, signature }))
     }
 
     /// Verifies the peer's hello: it must be signed by `from`, be valid in `room`, and be addressed to `own_address`.
@@ -189,12 +200,12 @@ impl Session {
         from: Address,
         own_address: Address,
     ) -> Option<Hello> {
-        let hello: Hello = frame::read(&self.unseal(sealed)?)?;
+        let hello: Hello = frame::deserialize(&self.unseal(sealed)?)?;
         let Hello { credential, to, known_mark, signature } = &hello;
         if credential.address() != from || *to != own_address || !credential.is_valid_in(room) {
             return None;
         }
-        let statement = (&self.hash, !self.is_initiator, credential, to, known_mark);
+        let statement = (&self.handshake_hash, !self.is_initiator, credential, to, known_mark);
         if !trust::verify(credential.key(), "hello", &statement, signature) {
             return None;
         }
@@ -212,20 +223,20 @@ impl Session {
                 is_last: end == message.len(),
                 bytes: message.slice(start..end),
             };
-            packets.push(self.seal(lane, &frame::write(&fragment)));
+            packets.push(self.seal(lane, &frame::serialize(&fragment)));
         }
         packets
     }
 
-    /// Decrypts one fragment and returns the message if it is now complete. Drops messages longer than `limit` bytes.
-    pub(crate) fn receive(&mut self, sealed: &Sealed, limit: usize) -> Option<(JournalMark, Vec<u8>)> {
-        let Fragment { mark, is_first, is_last, bytes } = frame::read(&self.unseal(sealed)?)?;
+    /// Decrypts one fragment and returns the message if it is now complete. Drops messages longer than `max_bytes`.
+    pub(crate) fn receive(&mut self, sealed: &Sealed, max_bytes: usize) -> Option<(JournalMark, Vec<u8>)> {
+        let Fragment { mark, is_first, is_last, bytes } = frame::deserialize(&self.unseal(sealed)?)?;
         let counters = &mut self.lanes[sealed.lane as usize];
         let earlier_fragments = counters.partial_message.take();
         let mut message = if is_first { Vec::new() } else { earlier_fragments? };
         message.extend_from_slice(&bytes);
 
-        if message.len() > limit {
+        if message.len() > max_bytes {
             return None;
         }
         if is_last {
@@ -235,11 +246,11 @@ impl Session {
         None
     }
 
-    fn seal(&mut self, lane: Lane, plain: &[u8]) -> Sealed {
+    fn seal(&mut self, lane: Lane, plaintext: &[u8]) -> Sealed {
         let counters = &mut self.lanes[lane as usize];
         counters.sent += 1;
         let bytes =
-            self.encryption.encrypt(&nonce(lane, counters.sent), plain).expect("a fragment fits the length limit");
+            self.encryption.encrypt(&nonce(lane, counters.sent), plaintext).expect("a fragment fits the length limit");
         Sealed { session: self.id, lane, counter: counters.sent, bytes: bytes.into() }
     }
 
@@ -249,16 +260,17 @@ impl Session {
         if *counter <= counters.received {
             return None;
         }
-        let plain = self.decryption.decrypt(&nonce(*lane, *counter), &bytes[..]).ok()?;
+        let plaintext = self.decryption.decrypt(&nonce(*lane, *counter), &bytes[..]).ok()?;
         if *counter > counters.received + 1 {
             // A packet was lost, so the current message can never be completed.
             counters.partial_message = None;
         }
         counters.received = *counter;
-        Some(plain)
+        Some(plaintext)
     }
 }
 
+/// The lane in the first four bytes, and the counter in the other eight.
 fn nonce(lane: Lane, counter: u64) -> Nonce {
     let mut nonce = [lane as u8; 12];
     nonce[4..].copy_from_slice(&counter.to_le_bytes());

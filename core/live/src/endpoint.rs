@@ -19,7 +19,7 @@ pub const PING_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
 const HANDSHAKE_TIMEOUT: TimeDelta = TimeDelta::from_millis(400);
 
 /// The number of messages buffered per peer during its handshake. The oldest is dropped first.
-const MAX_WAITING: usize = 4;
+const MAX_BUFFERED_MESSAGES: usize = 4;
 
 /// The maximum number of peers. When the table is full, the longest-idle guest is evicted.
 const MAX_PEERS: usize = 4_096;
@@ -80,7 +80,7 @@ struct Peer {
     /// The handshake that the peer has started.
     inbound: Option<InboundHandshake>,
     /// The messages that wait for a session.
-    waiting: VecDeque<(Lane, Bytes)>,
+    buffered: VecDeque<(Lane, Bytes)>,
     /// The latest frame of the peer's store that this endpoint knows of.
     known_mark: JournalMark,
     last_contact: MonoTime,
@@ -105,7 +105,7 @@ struct InboundHandshake {
 
 impl Peer {
     /// The rate-limit cost of a packet from this peer.
-    fn cost_of(&self, packet: &Packet) -> TimeDelta {
+    fn rate_limit_cost(&self, packet: &Packet) -> TimeDelta {
         let Packet::Sealed(sealed) = packet else { return HANDSHAKE_COST };
         match self.sessions.iter().find(|(session, _)| session.id == sealed.session) {
             Some((_, credential)) if credential.is_trusted() => TimeDelta(0),
@@ -160,8 +160,13 @@ impl Endpoint {
         }
     }
 
-    /// Handles a frame from the relay. Drops packets from addresses for which `accepts` returns false.
-    pub(crate) fn on_frame(&mut self, now: MonoTime, bytes: &[u8], accepts: impl Fn(Address) -> bool) -> Option<Event> {
+    /// Handles a frame from the relay. Drops packets from addresses for which `is_sender_accepted` returns false.
+    pub(crate) fn on_frame(
+        &mut self,
+        now: MonoTime,
+        bytes: &[u8],
+        is_sender_accepted: impl Fn(Address) -> bool,
+    ) -> Option<Event> {
         match frame::decode(bytes).unwrap_or(DownFrame::Rejected(RelayRejection::Malformed)) {
             DownFrame::Challenge(challenge) => {
                 self.challenge = Some(challenge);
@@ -173,7 +178,9 @@ impl Endpoint {
                 self.is_registered = address == self.credential.address();
                 if self.is_registered { Some(Event::Registered) } else { None }
             }
-            DownFrame::Deliver { from, packet } if accepts(from) => self.on_packet(now, from, frame::read(&packet)?),
+            DownFrame::Deliver { from, packet } if is_sender_accepted(from) => {
+                self.on_packet(now, from, frame::deserialize(&packet)?)
+            }
             DownFrame::Broadcast(bytes) => Some(Event::Broadcast(bytes)),
             DownFrame::Gone(address) => Some(Event::Disconnected(address)),
             DownFrame::Deliver { .. } | DownFrame::Pong => None,
@@ -184,16 +191,16 @@ impl Endpoint {
     /// Sends a message on a best-effort basis. Returns `false` if it was dropped immediately.
     pub(crate) fn send(&mut self, now: MonoTime, to: Address, message: &Message) -> bool {
         let lane = message.lane();
-        let bytes = frame::write(message);
+        let bytes = frame::serialize(message);
         if !self.is_registered || bytes.len() > MAX_MESSAGE_BYTES {
             return false;
         }
-        let peer = self.peer(to);
-        if peer.waiting.len() == MAX_WAITING {
-            peer.waiting.pop_front();
+        let peer = self.peer_or_insert(to);
+        if peer.buffered.len() == MAX_BUFFERED_MESSAGES {
+            peer.buffered.pop_front();
         }
-        peer.waiting.push_back((lane, bytes));
-        self.flush(now, to);
+        peer.buffered.push_back((lane, bytes));
+        self.flush_peer(now, to);
         true
     }
 
@@ -205,7 +212,7 @@ impl Endpoint {
 
     #[cfg(test)]
     pub(crate) fn set_known_mark(&mut self, peer: Address, frame: u64) {
-        self.peer(peer).known_mark = JournalMark { frame, start: 0 };
+        self.peer_or_insert(peer).known_mark = JournalMark { frame, startup_id: 0 };
     }
 
     fn register(&mut self) {
@@ -216,7 +223,7 @@ impl Endpoint {
     }
 
     /// Returns the state of a peer, and creates it if necessary. See [`MAX_PEERS`].
-    fn peer(&mut self, address: Address) -> &mut Peer {
+    fn peer_or_insert(&mut self, address: Address) -> &mut Peer {
         if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&address) {
             let lowest_priority = self.peers.iter().min_by_key(|(address, peer)| {
                 let is_member = !matches!(address, Address::Guest(_));
@@ -230,10 +237,10 @@ impl Endpoint {
     }
 
     /// Sends the messages buffered for a peer, or starts a handshake if there is no session.
-    fn flush(&mut self, now: MonoTime, to: Address) {
+    fn flush_peer(&mut self, now: MonoTime, to: Address) {
         let Some(peer) = self.peers.get_mut(&to) else { return };
         if let Some((session, _)) = peer.sessions.front_mut() {
-            for (lane, message) in peer.waiting.drain(..) {
+            for (lane, message) in peer.buffered.drain(..) {
                 for fragment in session.send(lane, self.mark, &message) {
                     self.frames.push(encode_packet(to, lane, &Packet::Sealed(fragment)));
                 }
@@ -255,8 +262,8 @@ impl Endpoint {
 
     /// Handles a peer's packet, unless the peer has exceeded its rate limit.
     fn on_packet(&mut self, now: MonoTime, from: Address, packet: Packet) -> Option<Event> {
-        let peer = self.peer(from);
-        let cost = peer.cost_of(&packet);
+        let peer = self.peer_or_insert(from);
+        let cost = peer.rate_limit_cost(&packet);
         if cost > TimeDelta(0) && peer.replenished_at > now + BURST {
             return None;
         }
@@ -272,7 +279,7 @@ impl Endpoint {
             Packet::Sealed(sealed) => self.on_sealed(now, from, &sealed),
             Packet::Unknown(id) => {
                 self.peers.get_mut(&from)?.sessions.retain(|(session, _)| session.id != id);
-                self.flush(now, from);
+                self.flush_peer(now, from);
                 None
             }
         }
@@ -281,7 +288,7 @@ impl Endpoint {
     /// Responds to the first handshake message. A retransmitted one gets the same response, because the initiator may
     /// already be using that response.
     fn on_open(&mut self, now: MonoTime, from: Address, first_message: Bytes) {
-        let peer = self.peer(from);
+        let peer = self.peer_or_insert(from);
         peer.last_contact = now;
         if let Some(inbound) = &peer.inbound
             && inbound.first_message == first_message
@@ -292,10 +299,10 @@ impl Endpoint {
 
         let known_mark = peer.known_mark;
         let Some((mut session, second_message)) = Session::accept(&first_message, self.entropy.bytes()) else { return };
-        let hello = session.hello(&self.key, self.credential, from, known_mark);
+        let hello = session.sign_hello(&self.key, self.credential, from, known_mark);
         let response = encode_packet(from, Lane::Control, &Packet::Accept(second_message, hello));
         self.frames.push(response.clone());
-        self.peer(from).inbound = Some(InboundHandshake { first_message, response, session });
+        self.peer_or_insert(from).inbound = Some(InboundHandshake { first_message, response, session });
     }
 
     /// Completes this endpoint's handshake, and sends its hello.
@@ -304,9 +311,9 @@ impl Endpoint {
         let mut session = peer.outbound.as_mut()?.handshake.finish(response)?;
         peer.outbound = None;
         let hello = session.verify_hello(hello, &self.room, from, self.credential.address())?;
-        let own_hello = session.hello(&self.key, self.credential, from, peer.known_mark);
+        let own_hello = session.sign_hello(&self.key, self.credential, from, peer.known_mark);
         self.frames.push(encode_packet(from, Lane::Control, &Packet::Finish(own_hello)));
-        self.establish(now, from, session, &hello)
+        self.establish_session(now, from, session, &hello)
     }
 
     /// Completes the peer's handshake. After an invalid hello, a valid one is still accepted.
@@ -314,14 +321,14 @@ impl Endpoint {
         let peer = self.peers.get_mut(&from)?;
         let hello = peer.inbound.as_mut()?.session.verify_hello(hello, &self.room, from, self.credential.address())?;
         let session = peer.inbound.take()?.session;
-        self.establish(now, from, session, &hello)
+        self.establish_session(now, from, session, &hello)
     }
 
-    fn establish(&mut self, now: MonoTime, from: Address, session: Session, hello: &Hello) -> Option<Event> {
+    fn establish_session(&mut self, now: MonoTime, from: Address, session: Session, hello: &Hello) -> Option<Event> {
         let peer = self.peers.get_mut(&from)?;
         peer.sessions.truncate(1);
         peer.sessions.push_front((session, hello.credential));
-        self.flush(now, from);
+        self.flush_peer(now, from);
         Some(Event::KnownMark(hello.credential, hello.known_mark))
     }
 
@@ -338,11 +345,11 @@ impl Endpoint {
         let (mark, message) = session.receive(sealed, limit)?;
         peer.known_mark = peer.known_mark.max(mark);
         peer.last_contact = now;
-        Some(Event::Message(*credential, frame::read(&message)?))
+        Some(Event::Message(*credential, frame::deserialize(&message)?))
     }
 }
 
 /// Encodes the frame that asks the relay to forward `packet`.
 fn encode_packet(to: Address, lane: Lane, packet: &Packet) -> Bytes {
-    frame::encode(&UpFrame::Send { to, lane, packet: frame::write(packet) })
+    frame::encode(&UpFrame::Send { to, lane, packet: frame::serialize(packet) })
 }

@@ -20,7 +20,7 @@ pub const VERSION: u8 = 10;
 /// The fragment size of encrypted messages, so that a relay needs only small buffers for untrusted clients.
 pub const FRAGMENT_BYTES: usize = 32 << 10;
 
-/// The maximum size of a frame.
+/// The maximum size of a frame: one fragment and its headers.
 pub const MAX_FRAME_BYTES: usize = FRAGMENT_BYTES + 256;
 
 /// A traffic class. Frames are ordered only within a lane.
@@ -140,14 +140,16 @@ pub fn encode(frame: &impl Serialize) -> Bytes {
 /// Decodes a frame. Returns `None` if it is malformed or has another version.
 #[must_use]
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    read(bytes.strip_prefix(&[VERSION])?)
+    deserialize(bytes.strip_prefix(&[VERSION])?)
 }
 
-pub(crate) fn write(value: &impl Serialize) -> Bytes {
+/// Like [`encode`], without the version byte.
+pub(crate) fn serialize(value: &impl Serialize) -> Bytes {
     postcard::to_allocvec(value).expect("encoding into a Vec cannot fail").into()
 }
 
-pub(crate) fn read<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let (value, rest) = postcard::take_from_bytes(bytes).ok()?;
-    if rest.is_empty() { Some(value) } else { None }
+/// Like [`decode`], without the version byte.
+pub(crate) fn deserialize<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    let (value, trailing_bytes) = postcard::take_from_bytes(bytes).ok()?;
+    if trailing_bytes.is_empty() { Some(value) } else { None }
 }

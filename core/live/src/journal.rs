@@ -16,7 +16,7 @@ use crate::frame;
 use crate::message::Admission;
 
 /// The format version, stored as the first byte of each frame.
-const FORMAT: u8 = 6;
+const FORMAT_VERSION: u8 = 6;
 
 /// The approximate browser storage overhead per frame.
 const FRAME_OVERHEAD_BYTES: usize = 64;
@@ -77,7 +77,7 @@ impl Journal {
         let mut journal = Self::default();
         let mut saved = None;
         for (key, bytes) in frames {
-            let frame = bytes.strip_prefix(&[FORMAT]).and_then(frame::read::<Frame<H>>);
+            let frame = bytes.strip_prefix(&[FORMAT_VERSION]).and_then(frame::deserialize::<Frame<H>>);
             // A missing frame invalidates the state until the next checkpoint.
             if key != journal.last_key + 1 {
                 saved = None;
@@ -101,7 +101,8 @@ impl Journal {
 
     /// Appends a frame and returns the write that the caller must persist.
     pub(crate) fn append<H: Serialize>(&mut self, frame: &Frame<H>) -> JournalWrite {
-        let bytes: Bytes = postcard::to_extend(frame, vec![FORMAT]).expect("encoding into a Vec cannot fail").into();
+        let bytes: Bytes =
+            postcard::to_extend(frame, vec![FORMAT_VERSION]).expect("encoding into a Vec cannot fail").into();
         let supersedes_earlier = matches!(frame, Frame::Checkpoint(_) | Frame::Retired);
         let prune = if supersedes_earlier { core::mem::take(&mut self.superseded) } else { Vec::new() };
         self.last_key += 1;
@@ -110,12 +111,12 @@ impl Journal {
     }
 
     /// Returns the mark of the last frame.
-    pub(crate) fn last(&self) -> JournalMark {
-        JournalMark { frame: self.last_key, start: self.start().start }
+    pub(crate) fn last_mark(&self) -> JournalMark {
+        JournalMark { frame: self.last_key, startup_id: self.last_start_mark().startup_id }
     }
 
     /// Returns the mark of the latest start frame.
-    pub(crate) fn start(&self) -> JournalMark {
+    pub(crate) fn last_start_mark(&self) -> JournalMark {
         self.starts.last().copied().unwrap_or_default()
     }
 
@@ -124,11 +125,11 @@ impl Journal {
         u64::from_le_bytes(crate::trust::digest("store", &self.starts.first()))
     }
 
-    pub(crate) fn starts(&self) -> u32 {
+    pub(crate) fn startup_count(&self) -> u32 {
         u32::try_from(self.starts.len()).unwrap_or(u32::MAX)
     }
 
-    pub(crate) fn wants_checkpoint(&self) -> bool {
+    pub(crate) fn is_checkpoint_due(&self) -> bool {
         self.bytes_since_checkpoint > self.checkpoint_bytes.max(CHECKPOINT_AFTER_BYTES)
     }
 
@@ -138,14 +139,17 @@ impl Journal {
         if mark == JournalMark::default() {
             return true;
         }
-        let writer = self.starts.iter().rfind(|start| start.frame <= mark.frame);
-        mark.frame <= self.last_key && writer.is_some_and(|start| start.start == mark.start)
+        let writing_startup = self.starts.iter().rfind(|start| start.frame <= mark.frame);
+        mark.frame <= self.last_key && writing_startup.is_some_and(|start| start.startup_id == mark.startup_id)
     }
 
     /// Accounts for the last frame, which has `bytes` bytes.
     fn account_for<H>(&mut self, frame: &Frame<H>, bytes: usize) {
         match frame {
-            Frame::Start(start) => return self.starts.push(JournalMark { frame: self.last_key, start: *start }),
+            Frame::Start(startup_id) => {
+                self.starts.push(JournalMark { frame: self.last_key, startup_id: *startup_id });
+                return;
+            }
             Frame::Checkpoint(_) | Frame::Retired => {
                 self.checkpoint_bytes = bytes;
                 self.bytes_since_checkpoint = 0;

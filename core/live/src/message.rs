@@ -145,8 +145,8 @@ impl ClusterParams {
     pub fn config(&self) -> Config<AllOn> {
         let wan = Config::wan(self.first_voters.clone(), AllOn);
         let (wan_timeout, _) = wan.election_timeout;
-        let shortest = wan_timeout.max(self.election_timeout);
-        let election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
+        let min_timeout = wan_timeout.max(self.election_timeout);
+        let election_timeout = (min_timeout, TimeDelta(min_timeout.0.saturating_mul(2)));
         Config {
             election_timeout,
             heartbeat: wan.heartbeat.min(self.heartbeat),
@@ -188,9 +188,9 @@ pub(crate) struct Notice {
     pub(crate) tabs: Vec<NodeId>,
     pub(crate) next_id: NodeId,
     /// The tabs shown in the live view. Only these publish their records.
-    pub(crate) shown: Vec<NodeId>,
+    pub(crate) shown_tabs: Vec<NodeId>,
     /// Changes whenever the host needs the node to resend its full state.
-    pub(crate) resync: u64,
+    pub(crate) resync_token: u64,
     /// The simulated partition: the nodes to which, and from which, messages must be dropped.
     pub(crate) cut_to: Vec<NodeId>,
     pub(crate) cut_from: Vec<NodeId>,
@@ -241,7 +241,7 @@ pub struct Slide {
 
 impl Slide {
     /// Whether the question is open, and `choice` is the index of one of its answers.
-    pub(crate) fn accepts(&self, choice: u8) -> bool {
+    pub(crate) fn accepts_choice(&self, choice: u8) -> bool {
         self.asks && usize::from(choice) < self.choices.len()
     }
 }
@@ -257,11 +257,11 @@ pub(crate) struct Bulletin {
 
 impl Bulletin {
     pub(crate) fn sign(&self, host: &Key) -> Bytes {
-        frame::write(&(self, host.public(), host.sign("bulletin", self)))
+        frame::serialize(&(self, host.public(), host.sign("bulletin", self)))
     }
 
     pub(crate) fn verify(bytes: &[u8], room: &Room) -> Option<Self> {
-        let (bulletin, host, signature): (Self, PublicKey, Signature) = frame::read(bytes)?;
+        let (bulletin, host, signature): (Self, PublicKey, Signature) = frame::deserialize(bytes)?;
         if !room.has_host(&host) || !trust::verify(&host, "bulletin", &bulletin, &signature) {
             return None;
         }
@@ -271,11 +271,12 @@ impl Bulletin {
 
 /// Sanitizes a display name: one line, no invisible characters, and at most [`MAX_NAME_CHARS`] characters.
 pub(crate) fn sanitize_name(name: &str) -> String {
-    let is_invisible = |letter: char| {
-        letter.is_control()
-            || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}')
+    // Zero-width characters, line separators, and the marks that change the direction of text.
+    let is_invisible = |character: char| {
+        character.is_control()
+            || matches!(character, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}')
     };
-    let spaced = name.split_whitespace().flat_map(|word| word.chars().chain([' ']));
-    let name: String = spaced.filter(|letter| !is_invisible(*letter)).take(MAX_NAME_CHARS).collect();
+    let single_spaced = name.split_whitespace().flat_map(|word| word.chars().chain([' ']));
+    let name: String = single_spaced.filter(|character| !is_invisible(*character)).take(MAX_NAME_CHARS).collect();
     name.trim().into()
 }

@@ -25,7 +25,7 @@ pub enum Pace {
 }
 
 impl Pace {
-    fn factor(self) -> u32 {
+    fn slowdown_factor(self) -> u32 {
         match self {
             Self::Full => 1,
             Self::Quarter => 4,
@@ -33,29 +33,29 @@ impl Pace {
         }
     }
 
-    /// The real duration of `span` on a node's clock.
-    pub(crate) fn to_real(self, span: TimeDelta) -> TimeDelta {
-        TimeDelta(span.0.saturating_mul(self.factor().into()))
+    /// The real time in which a node's clock advances by `duration`.
+    pub(crate) fn to_real_time(self, duration: TimeDelta) -> TimeDelta {
+        TimeDelta(duration.0.saturating_mul(self.slowdown_factor().into()))
     }
 
-    /// How far a node's clock advances during the real duration `span`.
-    pub(crate) fn to_node(self, span: TimeDelta) -> TimeDelta {
-        TimeDelta(span.0 / u64::from(self.factor()))
+    /// How far a node's clock advances during `duration` of real time.
+    pub(crate) fn to_node_time(self, duration: TimeDelta) -> TimeDelta {
+        TimeDelta(duration.0 / u64::from(self.slowdown_factor()))
     }
 
     /// The real time for which a tab holds a message from a peer.
-    pub(crate) fn delay(self) -> TimeDelta {
-        if self == Self::Full { TimeDelta(0) } else { self.to_real(LATENCY) }
+    pub(crate) fn message_delay(self) -> TimeDelta {
+        if self == Self::Full { TimeDelta(0) } else { self.to_real_time(LATENCY) }
     }
 
     /// Adds what a tab's executor does not know to its record: the clock's rate, and when a message is due.
     pub(crate) fn annotate(self, record: &mut Record) {
         match &mut record.body {
             Body::Started { rate_ppm, .. } | Body::ClockChanged { rate_ppm, .. } => {
-                *rate_ppm = TRUE_RATE_PPM / self.factor();
+                *rate_ppm = TRUE_RATE_PPM / self.slowdown_factor();
             }
             Body::Departed { arrives, .. } => {
-                *arrives = if self == Self::Full { None } else { Some(record.at + self.delay()) };
+                *arrives = if self == Self::Full { None } else { Some(record.at + self.message_delay()) };
             }
             _ => {}
         }

@@ -1,8 +1,8 @@
 //! The host's policy for choosing which tabs are voters.
 //!
-//! [`next`] is a pure function that maps the current configuration and the nodes' status to one step. All changes are
-//! ordinary membership changes (Raft paper §6). The host never forces a configuration, because the old majority could
-//! come back and commit conflicting entries.
+//! [`next_action`] is a pure function that maps the current configuration and the nodes' status to one step. All
+//! changes are ordinary membership changes (Raft paper §6). The host never forces a configuration, because the old
+//! majority could come back and commit conflicting entries.
 
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::quorum::{byzantine_quorum, majority};
@@ -47,18 +47,18 @@ pub struct NodeHealth {
     /// Whether the node has persisted a grant that allows it to vote.
     pub may_vote: bool,
     /// Whether the presenter asked to promote the node. In classroom mode, this makes it the first candidate.
-    pub is_wanted: bool,
+    pub is_promotion_requested: bool,
     /// Whether the presenter asked to demote the node.
-    pub is_dismissed: bool,
+    pub is_demotion_requested: bool,
     /// The number of times that the node has been a voter.
-    pub turns: u32,
+    pub times_as_voter: u32,
 }
 
 /// The host's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PolicyAction {
     /// Grant these tabs the right to vote. They must persist the grant before they are promoted.
-    Trust(Vec<NodeId>),
+    GrantVotingRights(Vec<NodeId>),
     /// Ask the leader for this change.
     Change(MembershipChange),
 }
@@ -67,24 +67,24 @@ pub enum PolicyAction {
 ///
 /// `nodes` are the native nodes and the admitted tabs. `starts_early` starts a class with fewer tabs than seats.
 #[must_use]
-pub fn next(mode: Mode, members: &Membership, nodes: &[NodeHealth], starts_early: bool) -> Option<PolicyAction> {
+pub fn next_action(mode: Mode, members: &Membership, nodes: &[NodeHealth], starts_early: bool) -> Option<PolicyAction> {
     if members.is_joint() {
         return None;
     }
-    let room = Room { protocol: RoomProtocol::Raft, members, nodes };
-    room.change_learners().or_else(|| room.change_voters(mode, starts_early))
+    let inputs = PolicyInputs { protocol: RoomProtocol::Raft, members, nodes };
+    inputs.change_learners().or_else(|| inputs.change_voters(mode, starts_early))
 }
 
-/// Like [`next`], for PBFT. `members.learners` are the tabs that are clients. They are not members of an epoch, so a
-/// change only promotes and removes.
+/// Like [`next_action`], for PBFT. `members.learners` are the tabs that are clients. They are not members of an epoch,
+/// so a change only promotes and removes.
 #[must_use]
-pub fn next_under_pbft(
+pub fn next_action_under_pbft(
     mode: Mode,
     members: &Membership,
     nodes: &[NodeHealth],
     starts_early: bool,
 ) -> Option<PolicyAction> {
-    let mut action = Room { protocol: RoomProtocol::Pbft, members, nodes }.change_voters(mode, starts_early)?;
+    let mut action = PolicyInputs { protocol: RoomProtocol::Pbft, members, nodes }.change_voters(mode, starts_early)?;
     if let PolicyAction::Change(change) = &mut action {
         change.remove.append(&mut change.demote);
     }
@@ -102,13 +102,13 @@ pub fn max_voting_tabs(protocol: RoomProtocol, natives: usize) -> usize {
 }
 
 /// The inputs of one policy decision.
-struct Room<'a> {
+struct PolicyInputs<'a> {
     protocol: RoomProtocol,
     members: &'a Membership,
     nodes: &'a [NodeHealth],
 }
 
-impl Room<'_> {
+impl PolicyInputs<'_> {
     fn change_voters(&self, mode: Mode, starts_early: bool) -> Option<PolicyAction> {
         match mode {
             Mode::Natives => self.change_voting_tabs(),
@@ -131,7 +131,7 @@ impl Room<'_> {
     /// Returns a node's status. A tab that is no longer admitted counts as permanently unresponsive.
     fn health(&self, node: NodeId) -> NodeHealth {
         let departed =
-            NodeHealth { node, silent_for: TimeDelta(u64::MAX), is_dismissed: true, ..NodeHealth::default() };
+            NodeHealth { node, silent_for: TimeDelta(u64::MAX), is_demotion_requested: true, ..NodeHealth::default() };
         self.nodes.iter().find(|health| health.node == node).copied().unwrap_or(departed)
     }
 
@@ -144,7 +144,8 @@ impl Room<'_> {
         let learners = self.members.learners.iter().map(|node| self.health(*node));
         let eligible = learners.filter(|learner| !learner.is_native && learner.is_responsive && learner.is_caught_up);
         let mut candidates: Vec<NodeHealth> = eligible.collect();
-        candidates.sort_by_key(|candidate| (!candidate.is_wanted, candidate.turns, candidate.node));
+        candidates
+            .sort_by_key(|candidate| (!candidate.is_promotion_requested, candidate.times_as_voter, candidate.node));
         candidates
     }
 
@@ -169,16 +170,17 @@ impl Room<'_> {
         let (natives, tabs): (Vec<NodeHealth>, Vec<NodeHealth>) = self.voters().partition(|voter| voter.is_native);
         let max_tabs = max_voting_tabs(self.protocol, natives.len());
         let has_too_many = tabs.len() > max_tabs;
-        let demotable = tabs.iter().filter(|tab| has_too_many || tab.is_dismissed || tab.silent_for >= DEMOTE_AFTER);
+        let demotable =
+            tabs.iter().filter(|tab| has_too_many || tab.is_demotion_requested || tab.silent_for >= DEMOTE_AFTER);
         if let Some(tab) = demotable.max_by_key(|tab| tab.silent_for) {
-            return self.exchange(&[], &[*tab]);
+            return self.swap_voters(&[], &[*tab]);
         }
 
         if tabs.len() >= max_tabs {
             return None;
         }
-        let candidate = self.candidates().into_iter().find(|candidate| candidate.is_wanted)?;
-        self.exchange(&[candidate], &[])
+        let candidate = self.candidates().into_iter().find(|candidate| candidate.is_promotion_requested)?;
+        self.swap_voters(&[candidate], &[])
     }
 
     /// Replaces the native node with the tabs in a single change, so that the tabs hold their own election.
@@ -188,8 +190,8 @@ impl Room<'_> {
             return None;
         }
         candidates.truncate(seats);
-        let founders: Vec<NodeHealth> = self.voters().collect();
-        self.exchange(&candidates, &founders)
+        let native_voters: Vec<NodeHealth> = self.voters().collect();
+        self.swap_voters(&candidates, &native_voters)
     }
 
     /// Replaces one voter at a time. Replacing an unresponsive voter weakens neither half of the joint configuration. A
@@ -198,22 +200,22 @@ impl Room<'_> {
     fn replace_voter(&self, seats: usize) -> Option<PolicyAction> {
         let newcomer = *self.candidates().first()?;
         let unresponsive = self.voters().filter(|voter| !voter.is_responsive);
-        let overdue = unresponsive.filter(|voter| voter.is_dismissed || voter.silent_for >= SWAP_AFTER);
-        if let Some(silent) = overdue.max_by_key(|voter| voter.silent_for) {
-            return self.exchange(&[newcomer], &[silent]);
+        let overdue = unresponsive.filter(|voter| voter.is_demotion_requested || voter.silent_for >= SWAP_AFTER);
+        if let Some(silent_voter) = overdue.max_by_key(|voter| voter.silent_for) {
+            return self.swap_voters(&[newcomer], &[silent_voter]);
         }
         if !self.voters().all(|voter| voter.is_responsive) {
             return None;
         }
-        match self.voters().find(|voter| voter.is_dismissed) {
-            Some(dismissed) => self.exchange(&[newcomer], &[dismissed]),
-            None if self.members.voters.len() < seats => self.exchange(&[newcomer], &[]),
+        match self.voters().find(|voter| voter.is_demotion_requested) {
+            Some(dismissed) => self.swap_voters(&[newcomer], &[dismissed]),
+            None if self.members.voters.len() < seats => self.swap_voters(&[newcomer], &[]),
             None => None,
         }
     }
 
     /// Changes the voters if both the old and new sets have a responsive quorum. Otherwise the cluster would stall.
-    fn exchange(&self, entering: &[NodeHealth], leaving: &[NodeHealth]) -> Option<PolicyAction> {
+    fn swap_voters(&self, entering: &[NodeHealth], leaving: &[NodeHealth]) -> Option<PolicyAction> {
         let old_voters: Vec<NodeHealth> = self.voters().collect();
         let staying = old_voters.iter().filter(|voter| !leaving.contains(voter));
         let new_voters: Vec<NodeHealth> = staying.chain(entering).copied().collect();
@@ -221,9 +223,9 @@ impl Room<'_> {
             return None;
         }
 
-        let untrusted: Vec<NodeId> = entering.iter().filter(|tab| !tab.may_vote).map(|tab| tab.node).collect();
-        if !untrusted.is_empty() {
-            return Some(PolicyAction::Trust(untrusted));
+        let without_grant: Vec<NodeId> = entering.iter().filter(|tab| !tab.may_vote).map(|tab| tab.node).collect();
+        if !without_grant.is_empty() {
+            return Some(PolicyAction::GrantVotingRights(without_grant));
         }
 
         // A tab stays as a learner, whereas a native node leaves the cluster.

@@ -18,12 +18,12 @@ use crate::message::RoomProtocol;
 
 /// Returns the first `N` bytes of the SHA-256 hash of `value`, domain-separated by `purpose`.
 pub(crate) fn digest<const N: usize>(purpose: &str, value: &impl Serialize) -> [u8; N] {
-    let hash = Sha256::digest(statement(purpose, value));
+    let hash = Sha256::digest(encode_statement(purpose, value));
     core::array::from_fn(|index| hash[index])
 }
 
 /// Encodes a value for signing. The prefix separates it from other statements that a native node signs with its key.
-fn statement(purpose: &str, value: &impl Serialize) -> Vec<u8> {
+fn encode_statement(purpose: &str, value: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(&(purpose, value), b"quorumscope live\0".to_vec()).expect("encoding into a Vec cannot fail")
 }
 
@@ -75,7 +75,7 @@ impl Key {
     }
 
     pub(crate) fn sign(&self, purpose: &str, value: &impl Serialize) -> Signature {
-        Signature(self.0.sign(&statement(purpose, value)).to_bytes())
+        Signature(self.0.sign(&encode_statement(purpose, value)).to_bytes())
     }
 }
 
@@ -88,14 +88,15 @@ impl fmt::Debug for Key {
 /// Whether the owner of `key` signed the value for this purpose.
 pub(crate) fn verify(key: &PublicKey, purpose: &str, value: &impl Serialize, signature: &Signature) -> bool {
     let signature = ed25519_dalek::Signature::from_bytes(&signature.0);
-    VerifyingKey::from_bytes(&key.0).is_ok_and(|key| key.verify_strict(&statement(purpose, value), &signature).is_ok())
+    let Ok(key) = VerifyingKey::from_bytes(&key.0) else { return false };
+    key.verify_strict(&encode_statement(purpose, value), &signature).is_ok()
 }
 
 /// A room's ID. It also proves to any relay with the same token that the host knows that token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Room {
     /// The hash of the relay's token and `host`.
-    pass: [u8; 8],
+    token_hash: [u8; 8],
     /// The hash of the host's key.
     host: [u8; 16],
 }
@@ -105,13 +106,13 @@ impl Room {
     #[must_use]
     pub fn new(token: &str, host: &PublicKey) -> Self {
         let host = digest("host", host);
-        Self { pass: digest("pass", &(token, host)), host }
+        Self { token_hash: digest("pass", &(token, host)), host }
     }
 
     /// Whether the room was made with this token.
     #[must_use]
     pub fn has_token(&self, token: &str) -> bool {
-        digest::<8>("pass", &(token, self.host)).ct_eq(&self.pass).into()
+        digest::<8>("pass", &(token, self.host)).ct_eq(&self.token_hash).into()
     }
 
     pub(crate) fn has_host(&self, key: &PublicKey) -> bool {
@@ -144,8 +145,8 @@ impl Invitation {
     pub fn from_link(link: &str) -> Option<Self> {
         let (_, encoded) = link.trim().split_once("#join=")?;
         let bytes = URL_SAFE_NO_PAD.decode(encoded).ok()?;
-        let ((room, secret), rest) = postcard::take_from_bytes(&bytes).ok()?;
-        if rest.is_empty() { Some(Self { room, secret }) } else { None }
+        let ((room, secret), trailing_bytes) = postcard::take_from_bytes(&bytes).ok()?;
+        if trailing_bytes.is_empty() { Some(Self { room, secret }) } else { None }
     }
 
     /// Returns the invitation link, given a relay's base URL such as `http://192.168.1.7:8080`. Its query tells the
@@ -153,7 +154,7 @@ impl Invitation {
     #[must_use]
     pub fn link(&self, relay: &str, protocol: RoomProtocol) -> String {
         let query = if protocol == RoomProtocol::Pbft { "?pbft" } else { "" };
-        let bytes = [self.room.pass.as_slice(), &self.room.host, &self.secret].concat();
+        let bytes = [self.room.token_hash.as_slice(), &self.room.host, &self.secret].concat();
         format!("{relay}/tab.html{query}#join={}", URL_SAFE_NO_PAD.encode(bytes))
     }
 }

@@ -9,7 +9,7 @@ use crate::record::{OperationResult, RequestError, Verdict};
 #[must_use]
 pub fn interpret(response: Option<&SessionResponse>) -> (Verdict, OperationResult, Option<CommandResult>) {
     let unknown_outcome = |error| (Verdict::Unknown, OperationResult::Error(error), None);
-    let encoded = match response {
+    let encoded_result = match response {
         Some(SessionResponse::Result(result) | SessionResponse::Bound { result, .. }) => result,
         Some(SessionResponse::Opened(_) | SessionResponse::Closed) => {
             return (Verdict::Ok, OperationResult::Done, None);
@@ -22,8 +22,8 @@ pub fn interpret(response: Option<&SessionResponse>) -> (Verdict, OperationResul
         Some(SessionResponse::TooManyOutstanding) => return unknown_outcome(RequestError::TooManyOutstanding),
         Some(SessionResponse::Malformed) | None => return unknown_outcome(RequestError::Malformed),
     };
-    let decoded = CommandResult::decode(encoded);
-    let result = match &decoded {
+    let command_result = CommandResult::decode(encoded_result);
+    let result = match &command_result {
         Some(CommandResult::Value(value)) => OperationResult::value(value.clone()),
         Some(CommandResult::Item(None)) => OperationResult::value(None),
         Some(CommandResult::Item(Some(item))) => OperationResult::Value {
@@ -35,5 +35,5 @@ pub fn interpret(response: Option<&SessionResponse>) -> (Verdict, OperationResul
         Some(CommandResult::Rejected(rejection)) => OperationResult::Rejected(*rejection),
         Some(CommandResult::Malformed) | None => return unknown_outcome(RequestError::Malformed),
     };
-    (Verdict::Ok, result, decoded)
+    (Verdict::Ok, result, command_result)
 }

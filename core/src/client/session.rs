@@ -45,7 +45,7 @@ pub struct Client<T> {
     /// Sorted by request number.
     pending: Vec<PendingRequest<T>>,
     /// The replies to the last `config.retained_requests` completed requests, oldest first.
-    retained: Vec<(RequestNumber, ReplyQuorum)>,
+    retained_replies: Vec<(RequestNumber, ReplyQuorum)>,
     /// If set, a command that may have reached a log is not sent again, and is given up after this time.
     single_attempt_timeout: Option<TimeDelta>,
 }
@@ -107,7 +107,7 @@ impl<T> Client<T> {
             last_number: RequestNumber(0),
             queued: Vec::new(),
             pending: Vec::new(),
-            retained: Vec::new(),
+            retained_replies: Vec::new(),
             single_attempt_timeout: None,
         }
     }
@@ -138,7 +138,7 @@ impl<T> Client<T> {
 
     /// The number of requests that the client still retries.
     #[must_use]
-    pub fn waiting(&self) -> usize {
+    pub fn retrying_count(&self) -> usize {
         self.pending.iter().filter(|pending| pending.deadline.is_some()).count()
     }
 
@@ -172,7 +172,7 @@ impl<T> Client<T> {
             return;
         }
         self.nodes = nodes;
-        self.retained.clear();
+        self.retained_replies.clear();
         for pending in &mut self.pending {
             pending.replies = ReplyQuorum::default();
         }
@@ -189,9 +189,9 @@ impl<T> Client<T> {
         self.single_attempt_timeout = Some(timeout);
     }
 
-    /// Uses only request numbers above `used`. A replica responds to a reused number with the old request's reply.
-    pub fn skip_through(&mut self, used: RequestNumber) {
-        self.last_number = self.last_number.max(used);
+    /// Uses only request numbers above `last_used`. A replica responds to a reused number with the old request's reply.
+    pub fn skip_through(&mut self, last_used: RequestNumber) {
+        self.last_number = self.last_number.max(last_used);
     }
 
     /// Records that the network has duplicated a request or its response. A rejection then no longer proves failure.
@@ -222,7 +222,7 @@ impl<T> Client<T> {
     /// Closes the session, unless it is not open or requests are waiting. The client then continues as `next_id`. That
     /// ID should be unused, because a late duplicate of this request closes any later session of the current ID.
     pub fn close_session(&mut self, now: MonoTime, next_id: ClientId) -> Vec<ClientAction<T>> {
-        if !self.has_session() || self.waiting() > 0 {
+        if !self.has_session() || self.retrying_count() > 0 {
             return Vec::new();
         }
         self.session = Session::Closing { next_id };
@@ -260,8 +260,9 @@ impl<T> Client<T> {
 
     /// Calls [`Client::on_deadline`] for every request whose deadline has passed.
     pub fn on_wake(&mut self, now: MonoTime) -> Vec<ClientAction<T>> {
-        let due = self.pending.iter().filter(|pending| pending.deadline.is_some_and(|deadline| deadline <= now));
-        let numbers: Vec<RequestNumber> = due.map(|pending| pending.request.number()).collect();
+        let due_requests =
+            self.pending.iter().filter(|pending| pending.deadline.is_some_and(|deadline| deadline <= now));
+        let numbers: Vec<RequestNumber> = due_requests.map(|pending| pending.request.number()).collect();
         let mut actions = Vec::new();
         for number in numbers {
             actions.append(&mut self.on_deadline(now, number));
@@ -289,7 +290,7 @@ impl<T> Client<T> {
         if is_exhausted || must_not_repeat {
             return self.give_up(now, number, RequestError::GaveUp);
         }
-        self.send(now, number)
+        self.send_attempt(now, number)
     }
 
     /// Handles an unsigned response. It is ignored under a Byzantine protocol, and if the request has completed.
@@ -350,9 +351,9 @@ impl<T> Client<T> {
         if is_accepted && let Some(pending) = find_pending(&mut self.pending, number) {
             // The view is only a hint. A false one costs the next request one timeout.
             pending.to = quorum.primary_of(reply.view.within_instance()).unwrap_or(pending.to);
-            self.retained.push((number, core::mem::take(&mut pending.replies)));
-            if self.retained.len() > self.config.retained_requests {
-                self.retained.remove(0);
+            self.retained_replies.push((number, core::mem::take(&mut pending.replies)));
+            if self.retained_replies.len() > self.config.retained_requests {
+                self.retained_replies.remove(0);
             }
             actions.append(&mut self.on_result(now, number, reply.index, &reply.result, None));
         }
@@ -363,7 +364,8 @@ impl<T> Client<T> {
         if let Some(pending) = find_pending(&mut self.pending, number) {
             return Some(&mut pending.replies);
         }
-        self.retained.iter_mut().find(|(completed, _)| *completed == number).map(|(_, replies)| replies)
+        let (_, replies) = self.retained_replies.iter_mut().find(|(completed, _)| *completed == number)?;
+        Some(replies)
     }
 
     fn next_number(&mut self) -> RequestNumber {
@@ -405,11 +407,11 @@ impl<T> Client<T> {
             overloaded_since: None,
             replies: ReplyQuorum::default(),
         });
-        self.send(now, number)
+        self.send_attempt(now, number)
     }
 
     /// Starts the next attempt of a request.
-    fn send(&mut self, now: MonoTime, number: RequestNumber) -> Vec<ClientAction<T>> {
+    fn send_attempt(&mut self, now: MonoTime, number: RequestNumber) -> Vec<ClientAction<T>> {
         let Some(pending) = find_pending(&mut self.pending, number) else { return Vec::new() };
         let timeout = match self.single_attempt_timeout {
             Some(timeout) if pending.is_command() => timeout,
@@ -469,27 +471,27 @@ impl<T> Client<T> {
         pending.is_uncertain = true;
         self.leader_hint = pending.to;
 
-        let early_ack_count = self.pending.len() - self.waiting();
-        let is_other_ack = |other: &PendingRequest<T>| other.deadline.is_none() && other.request.number() != number;
+        let early_ack_count = self.pending.len() - self.retrying_count();
+        let is_earlier_ack = |other: &PendingRequest<T>| other.deadline.is_none() && other.request.number() != number;
         if early_ack_count > MAX_EARLY_ACKS
-            && let Some(oldest) = self.pending.iter().position(is_other_ack)
+            && let Some(oldest) = self.pending.iter().position(is_earlier_ack)
         {
             self.pending.remove(oldest);
         }
         vec![ClientAction::ReportEarlyAck { number, index, term }]
     }
 
-    /// Completes a request that was applied or read at `index`. `served_with` is the consistency of a read.
+    /// Completes a request that was applied or read at `index`. `read_consistency` is the consistency of a read.
     fn on_result(
         &mut self,
         now: MonoTime,
         number: RequestNumber,
         index: LogIndex,
-        encoded: &[u8],
-        served_with: Option<ReadConsistency>,
+        encoded_response: &[u8],
+        read_consistency: Option<ReadConsistency>,
     ) -> Vec<ClientAction<T>> {
-        let Some(PendingRequest { request, tag, .. }) = self.remove(number) else { return Vec::new() };
-        let decoded = SessionResponse::decode(encoded);
+        let Some(PendingRequest { request, tag, .. }) = self.remove_pending(number) else { return Vec::new() };
+        let decoded = SessionResponse::decode(encoded_response);
         match (&decoded, self.session) {
             (Some(SessionResponse::Opened(id)), Session::Opening) if tag.is_none() => {
                 self.session = Session::Open { id: *id, opened_by: number };
@@ -502,22 +504,24 @@ impl<T> Client<T> {
 
         let (verdict, mut result, response) = interpret(decoded.as_ref());
         if let OperationResult::Value { consistency, .. } = &mut result {
-            *consistency = served_with;
+            *consistency = read_consistency;
         }
         let client = request.client();
-        self.complete(now, Completion { client, number, tag, index: Some(index), response, verdict, result })
+        self.report_completion(now, Completion { client, number, tag, index: Some(index), response, verdict, result })
     }
 
     fn give_up(&mut self, now: MonoTime, number: RequestNumber, error: RequestError) -> Vec<ClientAction<T>> {
-        let Some(PendingRequest { request, tag, is_uncertain, .. }) = self.remove(number) else { return Vec::new() };
+        let Some(PendingRequest { request, tag, is_uncertain, .. }) = self.remove_pending(number) else {
+            return Vec::new();
+        };
         let verdict = if is_uncertain { Verdict::Unknown } else { Verdict::Failed };
         let client = request.client();
         let result = OperationResult::Error(error);
-        self.complete(now, Completion { client, number, tag, index: None, response: None, verdict, result })
+        self.report_completion(now, Completion { client, number, tag, index: None, response: None, verdict, result })
     }
 
     /// Removes a pending request. Its node becomes the presumed leader, unless any node could have served it.
-    fn remove(&mut self, number: RequestNumber) -> Option<PendingRequest<T>> {
+    fn remove_pending(&mut self, number: RequestNumber) -> Option<PendingRequest<T>> {
         let position = self.pending.iter().position(|pending| pending.request.number() == number)?;
         let pending = self.pending.remove(position);
         if !matches!(pending.request.consistency(), Some(ReadConsistency::Index | ReadConsistency::Stale)) {
@@ -527,7 +531,7 @@ impl<T> Client<T> {
     }
 
     /// Reports a completion. If the request was to open or close the session, continues with the queued operations.
-    fn complete(&mut self, now: MonoTime, completion: Completion<T>) -> Vec<ClientAction<T>> {
+    fn report_completion(&mut self, now: MonoTime, completion: Completion<T>) -> Vec<ClientAction<T>> {
         let is_operation = completion.tag.is_some();
         let mut actions = vec![ClientAction::Complete(completion)];
         if is_operation {
@@ -583,6 +587,6 @@ fn find_pending<T>(pending: &mut [PendingRequest<T>], number: RequestNumber) -> 
 
 /// Returns the node after `node` in round-robin order.
 fn node_after(nodes: &[NodeId], node: NodeId) -> NodeId {
-    let next = nodes.iter().find(|other| **other > node);
-    next.or(nodes.first()).copied().unwrap_or(node)
+    let next_higher = nodes.iter().find(|candidate| **candidate > node);
+    next_higher.or(nodes.first()).copied().unwrap_or(node)
 }

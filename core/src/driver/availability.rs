@@ -12,30 +12,35 @@ use crate::types::{LogIndex, NodeId, TimeDelta};
 const TARGET_TTL: TimeDelta = TimeDelta::from_secs(5);
 
 impl Driver {
-    /// Checks that the cluster would keep working if `next` became its voters. A Raft or Paxos follower does not know
-    /// its peers' progress and accepts every change, which the protocol then rejects.
+    /// Checks that the cluster would keep working if `next_voters` became its voters. A Raft or Paxos follower does not
+    /// know its peers' progress and accepts every change, which the protocol then rejects.
     ///
     /// # Errors
-    /// Returns a voter that `next` depends on, and that is not connected or has not caught up. Acknowledgements may
-    /// still be in flight, so repeat the call for a while before giving up.
-    pub fn check_availability(&mut self, cx: &Context<'_>, next: &[NodeId]) -> Result<(), NodeId> {
-        let sees_peers = self.is_byzantine() || cx.is_leader();
-        if !sees_peers || next == cx.voters {
+    /// Returns a voter that `next_voters` depends on, and that is not connected or has not caught up. Acknowledgements
+    /// may still be in flight, so repeat the call for a while before giving up.
+    pub fn check_availability(&mut self, cx: &Context<'_>, next_voters: &[NodeId]) -> Result<(), NodeId> {
+        let knows_peer_progress = self.is_byzantine() || cx.is_leader();
+        if !knows_peer_progress || next_voters == cx.voters {
             return Ok(());
         }
-        let earlier_target = self.change_target.take().filter(|(since, _)| cx.now - *since < TARGET_TTL);
+
+        let earlier_target =
+            self.change_target.take().filter(|(first_checked_at, _)| cx.now - *first_checked_at < TARGET_TTL);
         // Any Byzantine replica accepts a change, so this one may be the stalled voter.
         let reported_commit = self.reports.peers_commit(self.settings.node, cx.voters).unwrap_or_default();
-        let (since, target) = earlier_target.unwrap_or((cx.now, cx.status.commit.max(reported_commit)));
+        let (first_checked_at, target) = earlier_target.unwrap_or((cx.now, cx.status.commit.max(reported_commit)));
 
-        let size = next.len() as u32;
+        let voter_count = next_voters.len() as u32;
         // A live Byzantine quorum is not enough: HotStuff never commits if one in every three leaders is dead.
-        let tolerated =
-            if self.is_byzantine() { quorum::max_faulty(size) } else { size.saturating_sub(quorum::majority(size)) };
+        let tolerated = if self.is_byzantine() {
+            quorum::max_faulty(voter_count)
+        } else {
+            voter_count.saturating_sub(quorum::majority(voter_count))
+        };
         let connected = cx.host.connected();
-        let mut unavailable = next.iter().filter(|voter| !self.is_available(cx, &connected, **voter, target));
+        let mut unavailable = next_voters.iter().filter(|voter| !self.is_available(cx, &connected, **voter, target));
         if let Some(voter) = unavailable.nth(tolerated as usize) {
-            self.change_target = Some((since, target));
+            self.change_target = Some((first_checked_at, target));
             return Err(*voter);
         }
         Ok(())
@@ -53,6 +58,6 @@ impl Driver {
         }
         // A new Byzantine replica receives the state only after the change.
         let is_new = !cx.voters.contains(&voter);
-        is_new || self.reports.stored_by(cx.now, voter) >= Some(target)
+        is_new || self.reports.index_stored_by(cx.now, voter) >= Some(target)
     }
 }

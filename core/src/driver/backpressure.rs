@@ -26,7 +26,7 @@ struct LoadAnnouncement {
 pub(super) struct BackpressureState {
     last_announcement: Option<LoadAnnouncement>,
     /// Whether this leader's load was high at the last sweep.
-    was_high: bool,
+    was_load_high: bool,
     /// The last sweep at which the node was not the leader. If all machines hang, it limits the rate of transfers.
     last_follower_sweep: MonoTime,
 }
@@ -41,7 +41,7 @@ impl Driver {
     /// Passes to the gateway the load of the machine that responds to its commands.
     pub(super) fn update_window(&mut self, cx: &Context<'_>) {
         let Some(mut load) = cx.host.machine_load() else { return };
-        if self.forwards() && !cx.is_leader() {
+        if self.forwards_commands() && !cx.is_leader() {
             load = match self.backpressure.last_announcement {
                 Some(LoadAnnouncement { leader, received_at, load })
                     if cx.status.leader == Some(leader) && cx.now - received_at < LOAD_TTL =>
@@ -54,20 +54,23 @@ impl Driver {
         self.gateway.window.load = Some(load);
     }
 
-    pub(super) fn check_machine(&mut self, cx: &Context<'_>) {
+    /// On a leader, announces a high load, and transfers leadership if the state machine hangs.
+    pub(super) fn check_machine_load(&mut self, cx: &Context<'_>) {
         let Some(load) = cx.host.machine_load() else { return };
         self.update_window(cx);
         self.gateway.window.on_sweep();
-        if !self.forwards() || !cx.is_leader() {
+        if !self.forwards_commands() || !cx.is_leader() {
             self.backpressure.last_follower_sweep = cx.now;
             return;
         }
-        let was_high = std::mem::replace(&mut self.backpressure.was_high, load.is_high());
-        if was_high || load.is_high() {
+
+        let was_load_high = std::mem::replace(&mut self.backpressure.was_load_high, load.is_high());
+        if was_load_high || load.is_high() {
             for peer in cx.host.connected() {
                 self.send(peer, Packet::Load(load));
             }
         }
+
         let blocked_for = load.busy.min(load.queue_wait).min(cx.now - self.backpressure.last_follower_sweep);
         if blocked_for >= HUNG_AFTER {
             let mut successors = cx.host.connected();

@@ -53,6 +53,7 @@ impl DiskPressure {
         if has_changed || self.is_any_full() {
             self.connected = connected();
         }
+
         let is_notice_due = !has_space && now >= self.next_notice;
         if has_changed || is_notice_due {
             self.next_notice = now + NOTICE_INTERVAL;
@@ -91,12 +92,22 @@ impl DiskPressure {
         self.usable_voters(voters).collect()
     }
 
-    /// A group's leader preference order: `usual` without the full nodes, followed by the successors from `successors`.
-    pub(super) fn leader_zones(&self, now: MonoTime, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
+    /// A group's leader preference order: `usual_zones` without the full nodes, followed by the successors from
+    /// `successors`.
+    pub(super) fn leader_zones(
+        &self,
+        now: MonoTime,
+        usual_zones: &[Vec<NodeId>],
+        voters: &[NodeId],
+    ) -> Vec<Vec<NodeId>> {
         let successors = self.successors(now, voters);
         let may_lead = |node: &NodeId| if *node == self.node_id { successors.is_empty() } else { !self.is_full(*node) };
-        let mut zones: Vec<Vec<_>> = usual.iter().map(|zone| zone.iter().copied().filter(may_lead).collect()).collect();
-        let is_listed = |node: &NodeId| usual.iter().any(|zone| zone.contains(node));
+        let mut zones: Vec<Vec<NodeId>> = Vec::new();
+        for zone in usual_zones {
+            zones.push(zone.iter().copied().filter(may_lead).collect());
+        }
+
+        let is_listed = |node: &NodeId| usual_zones.iter().any(|zone| zone.contains(node));
         zones.push(successors.iter().copied().filter(|successor| !is_listed(successor)).collect());
         zones.retain(|zone| !zone.is_empty());
         zones
@@ -123,8 +134,10 @@ mod tests {
     use super::*;
 
     const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+    const HAS_SPACE: bool = true;
+    const FULL: bool = false;
 
-    fn at(ms: u64) -> MonoTime {
+    fn at_ms(ms: u64) -> MonoTime {
         MonoTime(ms * 1_000)
     }
 
@@ -135,40 +148,50 @@ mod tests {
     #[test]
     fn notices_repeat_until_disk_space_recovers() {
         let mut pressure = DiskPressure::new(VOTERS[0]);
-        let polls = [(0, true), (100, false), (200, false), (400, false), (500, true), (900, true)];
-        assert_eq!(polls.map(|(ms, has_space)| pressure.poll(at(ms), has_space, peers).len()), [0, 2, 0, 2, 2, 0]);
+        // Each poll has its time in milliseconds, the state of the disk, and the number of peers to notify.
+        let polls = [
+            (0, HAS_SPACE, 0),
+            (100, FULL, 2),
+            (200, FULL, 0),
+            (400, FULL, 2),
+            (500, HAS_SPACE, 2),
+            (900, HAS_SPACE, 0),
+        ];
+        for (ms, has_space, notified) in polls {
+            assert_eq!(pressure.poll(at_ms(ms), has_space, peers).len(), notified, "at {ms} ms");
+        }
     }
 
     #[test]
     fn full_leader_transfers_only_to_peer_with_space() {
         let mut pressure = DiskPressure::new(VOTERS[0]);
-        pressure.poll(at(0), false, peers);
-        assert_eq!(pressure.successors(at(900), &VOTERS), []);
-        pressure.on_notice(at(900), VOTERS[1], false, peers());
-        assert_eq!(pressure.successors(at(1_000), &VOTERS), [VOTERS[2]]);
-        assert_eq!(pressure.leader_zones(at(1_000), &[vec![VOTERS[0]]], &VOTERS), [[VOTERS[2]]]);
-        pressure.on_notice(at(1_000), VOTERS[2], false, peers());
-        assert_eq!(pressure.successors(at(2_000), &VOTERS), []);
-        assert_eq!(pressure.leader_zones(at(2_000), &[vec![VOTERS[0]]], &VOTERS), [[VOTERS[0]]]);
+        pressure.poll(at_ms(0), FULL, peers);
+        assert_eq!(pressure.successors(at_ms(900), &VOTERS), []);
+        pressure.on_notice(at_ms(900), VOTERS[1], FULL, peers());
+        assert_eq!(pressure.successors(at_ms(1_000), &VOTERS), [VOTERS[2]]);
+        assert_eq!(pressure.leader_zones(at_ms(1_000), &[vec![VOTERS[0]]], &VOTERS), [[VOTERS[2]]]);
+        pressure.on_notice(at_ms(1_000), VOTERS[2], FULL, peers());
+        assert_eq!(pressure.successors(at_ms(2_000), &VOTERS), []);
+        assert_eq!(pressure.leader_zones(at_ms(2_000), &[vec![VOTERS[0]]], &VOTERS), [[VOTERS[0]]]);
     }
 
     #[test]
     fn preferred_leader_is_skipped_while_full() {
         let mut pressure = DiskPressure::new(VOTERS[0]);
-        let usual = [vec![VOTERS[1]]];
-        pressure.on_notice(at(0), VOTERS[1], false, peers());
-        assert!(pressure.leader_zones(at(0), &usual, &VOTERS).is_empty());
-        pressure.poll(at(3_000), true, peers);
-        assert_eq!(pressure.leader_zones(at(3_000), &usual, &VOTERS), usual);
+        let usual_zones = [vec![VOTERS[1]]];
+        pressure.on_notice(at_ms(0), VOTERS[1], FULL, peers());
+        assert!(pressure.leader_zones(at_ms(0), &usual_zones, &VOTERS).is_empty());
+        pressure.poll(at_ms(3_000), HAS_SPACE, peers);
+        assert_eq!(pressure.leader_zones(at_ms(3_000), &usual_zones, &VOTERS), usual_zones);
     }
 
     #[test]
     fn quorum_counts_only_connected_voters_with_space() {
         let mut pressure = DiskPressure::new(VOTERS[0]);
         assert!(!pressure.lacks_quorum(&VOTERS, 2));
-        pressure.on_notice(at(0), VOTERS[1], false, peers());
+        pressure.on_notice(at_ms(0), VOTERS[1], FULL, peers());
         assert!(!pressure.lacks_quorum(&VOTERS, 2));
-        pressure.poll(at(100), true, || vec![VOTERS[1]]);
+        pressure.poll(at_ms(100), HAS_SPACE, || vec![VOTERS[1]]);
         assert!(pressure.lacks_quorum(&VOTERS, 2));
     }
 }

@@ -16,20 +16,23 @@ impl Driver {
     /// Reports that a packet did not leave the node, because there is no connection to `to`.
     pub fn on_unsent(&mut self, to: NodeId, packet: &Packet) {
         if let Packet::Forward { proposal, .. } = packet {
-            self.complete((proposal.client, proposal.number), Err(ProposeError::NotLeader { leader: Some(to) }));
+            self.complete_request(
+                (proposal.client, proposal.number),
+                Err(ProposeError::NotLeader { leader: Some(to) }),
+            );
         }
     }
 
     /// Whether the replica forwards commands to the leader, and accepts forwarded commands.
     #[must_use]
-    pub fn forwards(&self) -> bool {
+    pub fn forwards_commands(&self) -> bool {
         self.settings.retries && !self.is_byzantine()
     }
 
     /// Takes the proposals and sends them to the leader, if that is another node. Otherwise they are left for the
     /// local replica, which appends or rejects them.
     pub(super) fn forward_to_leader(&mut self, cx: &Context<'_>, proposals: &mut Vec<Proposal>) {
-        let Some(leader) = self.other_leader(cx) else { return };
+        let Some(leader) = self.remote_leader(cx) else { return };
         for proposal in std::mem::take(proposals) {
             let adds_data = self.gateway.on_sent(cx.now, &proposal, leader);
             self.send(leader, Packet::Forward { proposal, adds_data });
@@ -49,8 +52,8 @@ impl Driver {
             return;
         }
         let name = (proposal.client, proposal.number);
-        if cx.is_draining || self.stopped.is_some() {
-            self.respond_to_forwarder(cx, from, name, Outcome::NotLeader { leader: self.other_leader(cx) });
+        if cx.is_draining || self.stop_error.is_some() {
+            self.respond_to_forwarder(cx, from, name, Outcome::NotLeader { leader: self.remote_leader(cx) });
         } else if cx.is_out_of_space() || (adds_data && !self.admits_data(cx, pressure, proposal.payload.len())) {
             self.send(from, Packet::DiskFull(name));
         } else if !self.gateway.propose_for_peer(proposal) {
@@ -60,7 +63,7 @@ impl Driver {
 
     /// Returns the node that forwarded this request, if one did.
     pub(super) fn forwarder_of(&self, (client, _): RequestName) -> Option<NodeId> {
-        if !self.forwards() {
+        if !self.forwards_commands() {
             return None;
         }
         gateway_of(client).filter(|node| *node != self.settings.node)

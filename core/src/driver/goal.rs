@@ -19,7 +19,7 @@ pub struct MembershipGoal {
 impl MembershipGoal {
     /// The change that reaches the goal in one step, or `None` if `members` satisfies the goal.
     #[must_use]
-    pub fn remaining(&self, members: &Membership) -> Option<MembershipChange> {
+    pub fn remaining_change(&self, members: &Membership) -> Option<MembershipChange> {
         let change = MembershipChange {
             promote: self.voters.iter().copied().filter(|node| !members.voters.contains(node)).collect(),
             observe: self.observers.iter().copied().filter(|node| !members.is_observer(*node)).collect(),
@@ -29,12 +29,12 @@ impl MembershipGoal {
         if change == MembershipChange::default() { None } else { Some(change) }
     }
 
-    /// Like [`Self::remaining`], but new voters first join as learners (Ongaro's thesis §4.2.1).
+    /// Like [`Self::remaining_change`], but new voters first join as learners (Ongaro's thesis §4.2.1).
     #[must_use]
     pub fn next_change(&self, members: &Membership) -> Option<MembershipChange> {
         let add: Vec<_> = self.voters.iter().copied().filter(|node| !members.contains(*node)).collect();
         if add.is_empty() {
-            return self.remaining(members);
+            return self.remaining_change(members);
         }
         Some(MembershipChange { add, ..MembershipChange::default() })
     }

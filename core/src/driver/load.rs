@@ -45,7 +45,8 @@ impl MachineLoad {
         if self.queue_wait >= MAX_QUEUE_WAIT {
             return 0;
         }
-        (TARGET_WORK.0 / self.entry_time.0.max(1)).clamp(1, MAX_RESULTS as u64) as usize
+        let entries_per_target = TARGET_WORK.0 / self.entry_time.0.max(1);
+        entries_per_target.clamp(1, MAX_RESULTS as u64) as usize
     }
 }
 
@@ -57,17 +58,18 @@ pub struct EntryTimer {
 }
 
 impl EntryTimer {
-    /// Records that the machine took `time` for a batch of `entries`. Ignores a batch without entries.
-    pub fn record(&mut self, entries: u64, time: TimeDelta) {
+    /// Records that the machine took `elapsed` for a batch of `entries`. Ignores a batch without entries.
+    pub fn record(&mut self, entries: u64, elapsed: TimeDelta) {
         if entries == 0 {
             return;
         }
+        // Halving both sums makes older batches count less.
         if self.total > TARGET_WORK || self.entries > 2 * MAX_RESULTS as u64 {
             self.entries = self.entries.div_ceil(2);
             self.total.0 /= 2;
         }
         self.entries += entries;
-        self.total.0 += time.0;
+        self.total.0 += elapsed.0;
     }
 
     /// The mean, or 0 before the first entry.
@@ -89,7 +91,9 @@ pub(super) struct CommandWindow {
 
 impl CommandWindow {
     pub(super) fn is_open(&self) -> bool {
-        self.load.is_none_or(|load| self.in_flight < load.window().min(INITIAL_WINDOW + self.growth))
+        let Some(load) = self.load else { return true };
+        let slow_start_window = INITIAL_WINDOW + self.growth;
+        self.in_flight < load.window().min(slow_start_window)
     }
 
     pub(super) fn on_submitted(&mut self) {
@@ -99,7 +103,8 @@ impl CommandWindow {
     pub(super) fn on_finished(&mut self, is_applied: bool) {
         // A window that is not used does not grow (RFC 7661).
         if is_applied {
-            self.growth = self.growth.max((self.growth + 1).min(2 * self.in_flight));
+            let raised_growth = (self.growth + 1).min(2 * self.in_flight);
+            self.growth = self.growth.max(raised_growth);
         }
         self.in_flight -= 1;
     }
@@ -111,14 +116,15 @@ impl CommandWindow {
         }
     }
 
-    /// Whether a command that has `waited`, and has the time `left`, would probably time out in the log.
-    pub(super) fn is_too_late(&self, waited: TimeDelta, left: TimeDelta) -> bool {
-        left < waited.min(MIN_TIME_LEFT) && self.load.is_some_and(|load| load.is_high())
+    /// Whether a command that has `waited`, and has `time_left`, would probably time out in the log.
+    pub(super) fn is_too_late(&self, waited: TimeDelta, time_left: TimeDelta) -> bool {
+        time_left < waited.min(MIN_TIME_LEFT) && self.load.is_some_and(|load| load.is_high())
     }
 
     /// The time for which the machine may delay a response. A retry within it would only add to the load.
     pub(super) fn response_delay(&self) -> TimeDelta {
         let load = self.load.unwrap_or_default();
-        TimeDelta(load.entry_time.0.saturating_mul(self.in_flight as u64).saturating_add(load.queue_wait.0))
+        let apply_time_us = load.entry_time.0.saturating_mul(self.in_flight as u64);
+        TimeDelta(apply_time_us.saturating_add(load.queue_wait.0))
     }
 }

@@ -72,7 +72,7 @@ pub struct Driver {
     /// The leader at the end of the last turn.
     leader: Option<NodeId>,
     /// The error for all requests, once the replica has stopped.
-    stopped: Option<ProposeError>,
+    stop_error: Option<ProposeError>,
     /// The host empties this queue in every turn.
     outputs: VecDeque<Output>,
 }
@@ -94,7 +94,7 @@ impl Driver {
             backpressure: Default::default(),
             change_target: None,
             leader: None,
-            stopped: None,
+            stop_error: None,
             outputs: VecDeque::new(),
         }
     }
@@ -108,10 +108,12 @@ impl Driver {
     /// Handles a packet from the driver of an authenticated peer.
     pub fn on_packet(&mut self, cx: &Context<'_>, pressure: &DiskPressure, from: NodeId, packet: Packet) {
         match packet {
-            Packet::Forward { .. } | Packet::Response { .. } | Packet::DiskFull(_) if !self.forwards() => {}
+            Packet::Forward { .. } | Packet::Response { .. } | Packet::DiskFull(_) if !self.forwards_commands() => {}
             Packet::Forward { proposal, adds_data } => self.on_forwarded(cx, pressure, from, proposal, adds_data),
-            Packet::Response { name, outcome, term } => self.complete(name, response::to_response(outcome, |_| term)),
-            Packet::DiskFull(name) => self.complete(name, Err(ProposeError::DiskFull)),
+            Packet::Response { name, outcome, term } => {
+                self.complete_request(name, response::to_response(outcome, |_| term))
+            }
+            Packet::DiskFull(name) => self.complete_request(name, Err(ProposeError::DiskFull)),
             Packet::Load(load) => self.on_leader_load(cx, from, load),
             Packet::TakeOver | Packet::Progress(_) if !self.accepts_input(cx) => {}
             Packet::TakeOver => self.on_take_over(cx, pressure, from),
@@ -122,7 +124,7 @@ impl Driver {
     /// Periodic maintenance: expires and retransmits requests, reclaims disk space, and samples progress.
     pub fn sweep(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
         self.gateway.expire(cx.now);
-        self.check_machine(cx);
+        self.check_machine_load(cx);
         self.retransmit(cx);
         self.check_disk_space(cx, pressure);
         self.update_pace(cx);
@@ -135,7 +137,7 @@ impl Driver {
     /// Reacts to the replica's new status, and outputs the results of this turn.
     pub fn end_turn(&mut self, cx: &Context<'_>) {
         self.track_own_commit(cx);
-        if self.forwards() && self.leader != cx.status.leader {
+        if self.forwards_commands() && self.leader != cx.status.leader {
             self.gateway.on_leader_change(cx.now, cx.status.leader);
         }
         self.leader = cx.status.leader;
@@ -156,7 +158,7 @@ impl Driver {
     /// Fails all pending and future requests with `reason`, because the replica has stopped.
     pub fn stop(&mut self, reason: ProposeError) {
         self.gateway.fail_pending(&reason);
-        self.stopped = Some(reason);
+        self.stop_error = Some(reason);
     }
 
     /// Lists the size of each queue, in time proportional to their number of items.
@@ -169,7 +171,7 @@ impl Driver {
         self.settings.family.is_byzantine()
     }
 
-    fn other_leader(&self, cx: &Context<'_>) -> Option<NodeId> {
+    fn remote_leader(&self, cx: &Context<'_>) -> Option<NodeId> {
         cx.status.leader.filter(|leader| *leader != self.settings.node)
     }
 

@@ -13,7 +13,7 @@ use crate::protocol::Outcome;
 use crate::types::{MonoTime, TimeDelta};
 
 /// The memory that an entry uses in addition to its payload.
-const ENTRY_BYTES: u64 = 256;
+const ENTRY_OVERHEAD_BYTES: u64 = 256;
 
 /// Each sweep admits the unused budget divided by this number, so the rate falls as the log grows.
 const BUDGET_SWEEPS: u64 = TimeDelta::from_secs(10).0 / SWEEP_INTERVAL.0;
@@ -34,7 +34,7 @@ pub(super) struct Pacer {
     /// Whether the log is retained for a peer. The usual tail can be large too, but it does not keep growing.
     is_peer_catching_up: bool,
     /// The bytes that may be proposed before the next sweep, or `None` for any amount. Negative after a large proposal.
-    credit: Option<i64>,
+    credit_bytes: Option<i64>,
     waiting: VecDeque<Proposal>,
     waiting_bytes: u64,
     next_snapshot: MonoTime,
@@ -43,46 +43,50 @@ pub(super) struct Pacer {
 impl Pacer {
     fn refill(&mut self, retained_bytes: u64) {
         if !self.is_peer_catching_up || retained_bytes <= self.budget_bytes / 2 {
-            self.credit = None;
+            self.credit_bytes = None;
             return;
         }
-        let share = self.budget_bytes.saturating_sub(retained_bytes) / BUDGET_SWEEPS;
-        let debt = self.credit.unwrap_or(0).min(0);
-        self.credit = Some(debt.saturating_add_unsigned(share.max(MIN_SWEEP_BYTES)));
+        let share_bytes = self.budget_bytes.saturating_sub(retained_bytes) / BUDGET_SWEEPS;
+        let debt_bytes = self.credit_bytes.unwrap_or(0).min(0);
+        self.credit_bytes = Some(debt_bytes.saturating_add_unsigned(share_bytes.max(MIN_SWEEP_BYTES)));
     }
 
     /// Replaces `proposals` with those that may enter the log now, oldest first. Returns the rejected ones.
     fn admit(&mut self, proposals: &mut Vec<Proposal>) -> Vec<Proposal> {
         let mut rejected = Vec::new();
-        let Some(credit) = &mut self.credit else {
+        let Some(credit_bytes) = &mut self.credit_bytes else {
             proposals.splice(..0, self.waiting.drain(..));
             self.waiting_bytes = 0;
             return rejected;
         };
+
         for proposal in proposals.drain(..) {
-            if self.waiting.iter().any(|queued| queued.client == proposal.client && queued.number == proposal.number) {
+            let is_duplicate =
+                self.waiting.iter().any(|queued| queued.client == proposal.client && queued.number == proposal.number);
+            if is_duplicate {
                 continue;
             }
             if self.waiting_bytes >= MAX_WAITING_BYTES {
                 rejected.push(proposal);
             } else {
-                self.waiting_bytes += cost(&proposal);
+                self.waiting_bytes += memory_bytes(&proposal);
                 self.waiting.push_back(proposal);
             }
         }
-        while *credit > 0
+
+        while *credit_bytes > 0
             && let Some(proposal) = self.waiting.pop_front()
         {
-            *credit = credit.saturating_sub_unsigned(cost(&proposal));
-            self.waiting_bytes -= cost(&proposal);
+            *credit_bytes = credit_bytes.saturating_sub_unsigned(memory_bytes(&proposal));
+            self.waiting_bytes -= memory_bytes(&proposal);
             proposals.push(proposal);
         }
         rejected
     }
 }
 
-fn cost(proposal: &Proposal) -> u64 {
-    ENTRY_BYTES + proposal.payload.len() as u64
+fn memory_bytes(proposal: &Proposal) -> u64 {
+    ENTRY_OVERHEAD_BYTES + proposal.payload.len() as u64
 }
 
 impl Driver {
@@ -102,11 +106,13 @@ impl Driver {
     /// Sets the pace until the next sweep.
     pub(super) fn update_pace(&mut self, cx: &Context<'_>) {
         let Some(pacer) = self.pacer() else { return };
-        let entries = cx.snapshots.index.0.saturating_sub(cx.log.base().index.0);
+        let entry_count = cx.snapshots.index.0.saturating_sub(cx.log.base().index.0);
         let payload_bytes = cx.log.bytes().saturating_sub(cx.log.bytes_after(cx.snapshots.index));
-        let was_paced = pacer.credit.is_some();
-        pacer.refill(if cx.is_leader() { payload_bytes + entries * ENTRY_BYTES } else { 0 });
-        let is_snapshot_due = if pacer.credit.is_some() { cx.now >= pacer.next_snapshot } else { was_paced };
+        let was_paced = pacer.credit_bytes.is_some();
+        let retained_bytes = if cx.is_leader() { payload_bytes + entry_count * ENTRY_OVERHEAD_BYTES } else { 0 };
+        pacer.refill(retained_bytes);
+
+        let is_snapshot_due = if pacer.credit_bytes.is_some() { cx.now >= pacer.next_snapshot } else { was_paced };
         if is_snapshot_due {
             pacer.next_snapshot = cx.now + SNAPSHOT_INTERVAL;
             self.outputs.push_back(Output::TakeSnapshot);
@@ -114,7 +120,7 @@ impl Driver {
     }
 
     /// Holds back the proposals that exceed the pace, and adds the earlier ones that are due.
-    pub(super) fn pace(&mut self, cx: &Context<'_>, proposals: &mut Vec<Proposal>) {
+    pub(super) fn apply_pacing(&mut self, cx: &Context<'_>, proposals: &mut Vec<Proposal>) {
         let Some(pacer) = self.pacer() else { return };
         for rejected in pacer.admit(proposals) {
             self.on_response(cx, (rejected.client, rejected.number), Outcome::Overloaded);
@@ -135,10 +141,12 @@ mod tests {
 
     const BUDGET: u64 = 48 << 20;
 
-    /// Offers proposals of 256 KiB. Returns the numbers of the admitted and of the rejected ones.
+    const PROPOSAL_BYTES: usize = 256 << 10;
+
+    /// Offers proposals of `PROPOSAL_BYTES`. Returns the numbers of the admitted and of the rejected ones.
     fn offer(pacer: &mut Pacer, numbers: &[u64]) -> [Vec<u64>; 2] {
         let proposal = |number: &u64| Proposal {
-            payload: vec![0; 256 << 10].into(),
+            payload: vec![0; PROPOSAL_BYTES].into(),
             ..Proposal::open_session(ClientId(1), RequestNumber(*number))
         };
         let mut proposals = numbers.iter().map(proposal).collect();
@@ -169,7 +177,7 @@ mod tests {
         for sweep in 0..TimeDelta::from_secs(60).0 / SWEEP_INTERVAL.0 {
             pacer.refill(retained);
             let [admitted, _] = offer(&mut pacer, &[0, 1, 2, 3].map(|offset| 4 * sweep + offset));
-            retained += admitted.len() as u64 * (256 << 10);
+            retained += (admitted.len() * PROPOSAL_BYTES) as u64;
         }
         assert!((BUDGET + (4 << 20)..BUDGET + (10 << 20)).contains(&retained), "{retained} bytes");
     }

@@ -31,7 +31,7 @@ pub struct Health {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Probe {
     pub(super) is_pending: bool,
-    next: MonoTime,
+    next_allowed_at: MonoTime,
     /// The applied index when the last probe was sent.
     applied: LogIndex,
 }
@@ -58,7 +58,7 @@ impl Driver {
     pub fn health(&self, cx: &Context<'_>) -> Health {
         Health {
             catching_up_to: self.tracker.catching_up_to(cx.applied),
-            stall: self.watchdog.stall(self.sample(cx)),
+            stall: self.watchdog.stall(self.take_sample(cx)),
             peers_have_leader: self.reports.peers_have_leader(cx.now, cx.voters),
         }
     }
@@ -67,9 +67,9 @@ impl Driver {
     /// Raft and Paxos only the leader knows them.
     #[must_use]
     pub fn lagging_voters(&self, cx: &Context<'_>) -> Vec<NodeId> {
-        let Some(expected) = self.watchdog.expected_of_peers(cx.now) else { return Vec::new() };
-        let others = cx.voters.iter().copied().filter(|voter| *voter != self.settings.node);
-        others.filter(|voter| self.acknowledged_by(cx, *voter) < expected).collect()
+        let Some(expected) = self.watchdog.index_expected_of_peers(cx.now) else { return Vec::new() };
+        let other_voters = cx.voters.iter().copied().filter(|voter| *voter != self.settings.node);
+        other_voters.filter(|voter| self.acknowledged_by(cx, *voter) < expected).collect()
     }
 
     /// The last index that each peer acknowledged to this replica.
@@ -94,7 +94,7 @@ impl Driver {
     pub(super) fn track_own_commit(&mut self, cx: &Context<'_>) {
         if !self.is_byzantine() && cx.is_leader() {
             // A Raft leader knows the commit index only once an entry of its own term has committed (§5.4.2).
-            let term = (self.settings.family == ProtocolFamily::Raft).then_some(cx.status.term);
+            let term = if self.settings.family == ProtocolFamily::Raft { Some(cx.status.term) } else { None };
             self.tracker.on_own_commit(cx.status.commit, term, cx.log);
         }
     }
@@ -108,19 +108,19 @@ impl Driver {
     }
 
     pub(super) fn report_if_due(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
-        let Some(report) = self.reports.take_due(cx.now, cx.status) else { return };
+        let Some(report) = self.reports.take_due_report(cx.now, cx.status) else { return };
         for peer in cx.host.connected() {
             self.send(peer, Packet::Progress(report));
         }
         let is_stuck = self.reports.update_target(self.settings.node, cx.status.commit, cx.voters, &mut self.tracker);
         // An idle HotStuff cluster is silent, so a lagging replica makes it produce a block.
         if is_stuck && self.settings.family == ProtocolFamily::HotStuff {
-            self.probe(cx, pressure);
+            self.send_probe(cx, pressure);
         }
     }
 
     pub(super) fn check_progress(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
-        self.watchdog.on_sample(self.sample(cx));
+        self.watchdog.on_sample(self.take_sample(cx));
         if self.settings.family == ProtocolFamily::Raft {
             // An entry stays in the log until it is committed or replaced, so no probe is needed.
             if cx.log.last_index() > cx.status.commit {
@@ -133,7 +133,7 @@ impl Driver {
                 self.watchdog.on_request(cx.now);
             }
             if self.watchdog.needs_probe(cx.now) {
-                self.probe(cx, pressure);
+                self.send_probe(cx, pressure);
             }
         } else {
             self.watchdog.forget_requests();
@@ -141,29 +141,31 @@ impl Driver {
     }
 
     /// Sends a no-op through the log, unless the last one is recent or still pending.
-    fn probe(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
+    fn send_probe(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
         // A state transfer may have skipped the pending probe. The peers have executed it, so only a new request makes
         // them notice a dead leader.
         let is_in_flight = self.probe.is_pending && self.probe.applied == cx.applied;
-        if is_in_flight || cx.now < self.probe.next {
+        if is_in_flight || cx.now < self.probe.next_allowed_at {
             return;
         }
-        self.probe = Probe { is_pending: true, next: cx.now + PROBE_INTERVAL, applied: cx.applied };
-        let request = self.gateway.no_op();
+        self.probe = Probe { is_pending: true, next_allowed_at: cx.now + PROBE_INTERVAL, applied: cx.applied };
+        let request = self.gateway.no_op_request();
         self.on_request(cx, pressure, RequestId::PROBE, request);
     }
 
-    fn sample(&self, cx: &Context<'_>) -> Sample {
+    fn take_sample(&self, cx: &Context<'_>) -> Sample {
         let status = cx.status;
         // A Byzantine replica derives its leader from the view number, so it has one even while it is partitioned.
-        let is_connected = !self.is_byzantine() || self.reports.hears_quorum(cx.now, self.settings.node, cx.voters);
+        let is_connected =
+            !self.is_byzantine() || self.reports.has_heard_from_quorum(cx.now, self.settings.node, cx.voters);
         let has_leader = status.leader.is_some() && is_connected;
+        let catch_up_target = self.tracker.catching_up_to(status.applied).unwrap_or_default();
         Sample {
             now: cx.now,
             applied: status.applied,
-            commit: status.commit.max(self.tracker.catching_up_to(status.applied).unwrap_or_default()),
+            commit: status.commit.max(catch_up_target),
             has_quorum: has_leader || self.reports.peers_have_leader(cx.now, cx.voters),
-            sees_peers: self.is_byzantine() || cx.is_leader(),
+            knows_peer_progress: self.is_byzantine() || cx.is_leader(),
             disk_wait: cx.disk_wait,
             disputed: cx.host.disputed_checkpoint(),
             machine_busy: cx.host.machine_load().unwrap_or_default().busy,

@@ -34,41 +34,46 @@ const TRANSFER_INTERVAL: TimeDelta = TimeDelta::from_secs(2);
 
 /// Checkpoints needed to reclaim space. The first shrinks the state, but its last segment may hold later entries, so
 /// only the second frees the log.
-const CHECKPOINTS: u8 = 2;
+const CHECKPOINTS_TO_RECLAIM: u8 = 2;
 
 /// Approximate bytes written by the fillers for one checkpoint. Fillers cannot shrink a store smaller than this.
-const FILLERS_BYTES: u64 = 2 << 20;
+const FILLER_BYTES_PER_CHECKPOINT: u64 = 2 << 20;
 
 /// The state of disk space reclamation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReclaimState {
     /// When low disk space last triggered a snapshot.
-    requested: Option<MonoTime>,
+    last_snapshot_request: Option<MonoTime>,
     next_transfer: MonoTime,
-    transfers: usize,
+    transfer_attempts: usize,
     /// The applied index and the snapshot index at the last check.
     seen_applied: LogIndex,
     seen_snapshot: LogIndex,
     /// The last applied entry that may have changed the state, and the number of checkpoints stored since then.
     last_change: LogIndex,
-    checkpoints: u8,
-    has_filler: bool,
+    checkpoints_since_change: u8,
+    is_filler_pending: bool,
 }
 
 impl ReclaimState {
-    /// Updates `last_change` and `checkpoints` from the entries that were applied since the last call.
+    /// Updates `last_change` and `checkpoints_since_change` from the entries that were applied since the last call.
     fn track_changes(&mut self, cx: &Context<'_>) {
         let snapshot_index = cx.snapshots.index;
-        let unseen = self.seen_applied.max(snapshot_index).next().0..=cx.applied.0;
-        let change = unseen.rev().filter_map(|index| cx.log.get(LogIndex(index))).find(|entry| !is_filler(*entry));
-        // Entries compacted since the last check cannot be inspected, so assume that they changed the state.
-        let compacted = (self.seen_applied < snapshot_index).then_some(snapshot_index);
-        if let Some(index) = change.map(|entry| entry.index).or(compacted) {
+        let unseen_indexes = self.seen_applied.max(snapshot_index).next().0..=cx.applied.0;
+        let mut newest_first = unseen_indexes.rev().filter_map(|index| cx.log.get(LogIndex(index)));
+        let changed_at = match newest_first.find(|entry| !is_filler(*entry)) {
+            Some(entry) => Some(entry.index),
+            // Entries compacted since the last check cannot be inspected, so assume that they changed the state.
+            None if self.seen_applied < snapshot_index => Some(snapshot_index),
+            None => None,
+        };
+
+        if let Some(index) = changed_at {
             self.last_change = index;
-            self.checkpoints = 0;
+            self.checkpoints_since_change = 0;
         }
         if snapshot_index > self.seen_snapshot && snapshot_index >= self.last_change {
-            self.checkpoints = self.checkpoints.saturating_add(1);
+            self.checkpoints_since_change = self.checkpoints_since_change.saturating_add(1);
         }
         self.seen_applied = cx.applied;
         self.seen_snapshot = snapshot_index;
@@ -86,33 +91,35 @@ impl Driver {
     /// Whether this replica and a quorum have the disk space for a command that adds `bytes`. If so, reserves it.
     #[must_use]
     pub fn has_space(&self, cx: &Context<'_>, pressure: &DiskPressure, bytes: usize) -> bool {
-        let voters = cx.voters.len() as u32;
-        let quorum = if self.is_byzantine() { quorum::byzantine_quorum(voters) } else { quorum::majority(voters) };
+        let voter_count = cx.voters.len() as u32;
+        let quorum =
+            if self.is_byzantine() { quorum::byzantine_quorum(voter_count) } else { quorum::majority(voter_count) };
         !self.is_over_quota(cx) && !pressure.lacks_quorum(cx.voters, quorum) && cx.host.reserve_space(bytes)
     }
 
     /// Whether to accept a command that adds `bytes`. Always true on a Raft or Paxos follower that knows the leader,
     /// because it only redirects or forwards the command.
     pub(super) fn admits_data(&self, cx: &Context<'_>, pressure: &DiskPressure, bytes: usize) -> bool {
-        let is_follower = !self.is_byzantine() && self.other_leader(cx).is_some();
+        let is_follower = !self.is_byzantine() && self.remote_leader(cx).is_some();
         is_follower || self.has_space(cx, pressure, bytes)
     }
 
     /// If disk space is low, transfers leadership and compacts the log.
     pub(super) fn check_disk_space(&mut self, cx: &Context<'_>, pressure: &DiskPressure) {
         if self.is_byzantine() {
-            return self.fill(cx);
+            return self.propose_filler_if_needed(cx);
         }
-        if let Some(usual) = &self.settings.leader_zones {
-            self.outputs.push_back(Output::PreferLeaders(pressure.leader_zones(cx.now, usual, cx.voters)));
+        if let Some(usual_zones) = &self.settings.leader_zones {
+            self.outputs.push_back(Output::PreferLeaders(pressure.leader_zones(cx.now, usual_zones, cx.voters)));
         } else if cx.is_leader() {
             self.yield_leadership(cx, &pressure.successors(cx.now, cx.voters));
         }
+
         let is_log_too_long =
             self.settings.log_limit_bytes.is_some_and(|limit| cx.log.bytes_after(cx.snapshots.index) > limit);
         // Only a snapshot frees log space and reveals that deletes have shrunk the state.
         if self.needs_reclaim(cx) || (is_log_too_long && !cx.snapshots.is_busy) {
-            self.reclaim.requested = Some(cx.now);
+            self.reclaim.last_snapshot_request = Some(cx.now);
             self.outputs.push_back(Output::TakeSnapshot);
         }
     }
@@ -126,11 +133,11 @@ impl Driver {
 
     /// Proposes the next filler if more are needed. After a failure, the next sweep does.
     pub(super) fn on_filler_completed(&mut self, cx: &Context<'_>, has_committed: bool) {
-        self.reclaim.has_filler = false;
+        self.reclaim.is_filler_pending = false;
         if has_committed {
             // If a snapshot compacted this filler unseen, it would count as a change, and filling would never end.
             self.reclaim.track_changes(cx);
-            self.fill(cx);
+            self.propose_filler_if_needed(cx);
         }
     }
 
@@ -140,8 +147,8 @@ impl Driver {
     }
 
     fn needs_reclaim(&self, cx: &Context<'_>) -> bool {
-        let last = self.reclaim.requested.max(cx.snapshots.finished);
-        let is_due = last.is_none_or(|last| cx.now - last >= RECLAIM_INTERVAL);
+        let last_attempt = self.reclaim.last_snapshot_request.max(cx.snapshots.finished);
+        let is_due = last_attempt.is_none_or(|last_attempt| cx.now - last_attempt >= RECLAIM_INTERVAL);
         let is_possible = !cx.snapshots.is_busy && !cx.host.is_disk_blocked();
         is_due && is_possible && (cx.host.is_disk_tight() || self.is_over_quota(cx))
     }
@@ -151,8 +158,8 @@ impl Driver {
         if successors.is_empty() || cx.now < self.reclaim.next_transfer {
             return;
         }
-        let successor = successors[self.reclaim.transfers % successors.len()];
-        self.reclaim.transfers += 1;
+        let successor = successors[self.reclaim.transfer_attempts % successors.len()];
+        self.reclaim.transfer_attempts += 1;
         self.reclaim.next_transfer = cx.now + TRANSFER_INTERVAL;
         if self.settings.family == ProtocolFamily::Raft {
             self.outputs.push_back(Output::TransferLeadership(successor));
@@ -161,7 +168,7 @@ impl Driver {
         }
     }
 
-    fn fill(&mut self, cx: &Context<'_>) {
+    fn propose_filler_if_needed(&mut self, cx: &Context<'_>) {
         // A snapshot that does not fit is staged again and again, until a checkpoint after some deletes replaces it.
         let oversized_checkpoint = if cx.snapshots.is_busy { cx.snapshots.oversized } else { None };
         if self.needs_reclaim(cx) {
@@ -169,18 +176,20 @@ impl Driver {
         } else if oversized_checkpoint.is_none() || cx.host.is_disk_blocked() {
             return;
         }
-        if self.reclaim.has_filler || self.admit(cx, 0).is_err() {
+        if self.reclaim.is_filler_pending || self.admit(cx, 0).is_err() {
             return;
         }
+
         self.reclaim.track_changes(cx);
         let needs_checkpoint = match oversized_checkpoint {
-            // While no snapshot fits, the log only grows, so fillers stop at the first checkpoint after the last change.
+            // While no snapshot fits, the log only grows, so fillers stop at the first checkpoint after the last
+            // change.
             Some(checkpoint) => checkpoint < self.reclaim.last_change,
-            None => self.reclaim.checkpoints < CHECKPOINTS,
+            None => self.reclaim.checkpoints_since_change < CHECKPOINTS_TO_RECLAIM,
         };
-        if needs_checkpoint && cx.host.stored_bytes() > FILLERS_BYTES {
+        if needs_checkpoint && cx.host.stored_bytes() > FILLER_BYTES_PER_CHECKPOINT {
             self.gateway.execute(cx.now, Command::barrier(), None, RequestId::FILLER);
-            self.reclaim.has_filler = true;
+            self.reclaim.is_filler_pending = true;
         }
     }
 }

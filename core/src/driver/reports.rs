@@ -24,28 +24,30 @@ const REPORT_TTL: TimeDelta = TimeDelta::from_secs(2);
 pub struct ProgressReport {
     incarnation: Incarnation,
     /// The last log index in the sender's data directory at startup.
-    began: LogIndex,
+    last_index_at_start: LogIndex,
     commit: LogIndex,
     durable: LogIndex,
     /// Whether the sender knows a leader.
-    is_led: bool,
+    has_leader: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct ProgressReports {
     incarnation: Incarnation,
     /// The last log index at startup.
-    began: LogIndex,
+    last_index_at_start: LogIndex,
     /// The last report of each authenticated peer, with the time of its arrival.
-    latest: LiteMap<NodeId, (MonoTime, ProgressReport)>,
-    /// The catch-up target and this replica's commit index, as of the previous interval.
-    earlier: (Option<LogIndex>, LogIndex),
+    latest_reports: LiteMap<NodeId, (MonoTime, ProgressReport)>,
+    /// The catch-up target as of the previous interval.
+    previous_target: Option<LogIndex>,
+    /// This replica's commit index as of the previous interval.
+    previous_commit: LogIndex,
     next_report: MonoTime,
 }
 
 impl ProgressReports {
-    pub(super) fn new(incarnation: Incarnation, began: LogIndex) -> Self {
-        Self { incarnation, began, ..Self::default() }
+    pub(super) fn new(incarnation: Incarnation, last_index_at_start: LogIndex) -> Self {
+        Self { incarnation, last_index_at_start, ..Self::default() }
     }
 
     /// Records a peer's report. Returns any newly detected loss.
@@ -56,25 +58,25 @@ impl ProgressReports {
         report: ProgressReport,
         tracker: &mut ProgressTracker,
     ) -> Option<LogLoss> {
-        self.latest.insert(from, (now, report));
+        self.latest_reports.insert(from, (now, report));
         let order = ResponseOrder { round: report.incarnation.0.into(), ..ResponseOrder::default() };
-        let loss = tracker.on_holds_at_most(from, order, report.began);
-        tracker.on_holds(from, order, report.durable.min(report.commit));
+        let loss = tracker.on_log_ends_by(from, order, report.last_index_at_start);
+        tracker.on_durable_through(from, order, report.durable.min(report.commit));
         loss
     }
 
     /// Returns this replica's report, once per interval.
-    pub(super) fn take_due(&mut self, now: MonoTime, status: &NodeStatus) -> Option<ProgressReport> {
+    pub(super) fn take_due_report(&mut self, now: MonoTime, status: &NodeStatus) -> Option<ProgressReport> {
         if now < self.next_report {
             return None;
         }
         self.next_report = now + REPORT_INTERVAL;
         Some(ProgressReport {
             incarnation: self.incarnation,
-            began: self.began,
+            last_index_at_start: self.last_index_at_start,
             commit: status.commit,
             durable: status.durable,
-            is_led: status.leader.is_some(),
+            has_leader: status.leader.is_some(),
         })
     }
 
@@ -87,10 +89,11 @@ impl ProgressReports {
         tracker: &mut ProgressTracker,
     ) -> bool {
         let peers_commit = self.peers_commit(node_id, voters);
-        let (earlier_target, earlier_commit) = std::mem::replace(&mut self.earlier, (peers_commit, commit));
-        let Some(target) = earlier_target.or(peers_commit) else { return false };
+        let previous_target = std::mem::replace(&mut self.previous_target, peers_commit);
+        let previous_commit = std::mem::replace(&mut self.previous_commit, commit);
+        let Some(target) = previous_target.or(peers_commit) else { return false };
         tracker.on_commit(target.max(commit), true, commit);
-        target > commit && commit == earlier_commit
+        target > commit && commit == previous_commit
     }
 
     /// A commit index that an honest peer has reported. `None` until a quorum has reported.
@@ -99,32 +102,33 @@ impl ProgressReports {
             if voter == node_id {
                 Some(LogIndex::ZERO)
             } else {
-                self.latest.get(&voter).map(|(_, report)| report.commit)
+                self.latest_reports.get(&voter).map(|(_, report)| report.commit)
             }
         })
     }
 
     /// Whether `node_id` and the voters that have reported recently form a quorum.
-    pub(super) fn hears_quorum(&self, now: MonoTime, node_id: NodeId, voters: &[NodeId]) -> bool {
-        let reachable_voters = voters.iter().filter(|voter| **voter == node_id || self.recent(now, **voter).is_some());
+    pub(super) fn has_heard_from_quorum(&self, now: MonoTime, node_id: NodeId, voters: &[NodeId]) -> bool {
+        let reachable_voters =
+            voters.iter().filter(|voter| **voter == node_id || self.recent_report(now, **voter).is_some());
         is_quorum(reachable_voters.count(), voters)
     }
 
     /// Whether a quorum of voters, not counting this replica, recently reported having a leader.
     pub(super) fn peers_have_leader(&self, now: MonoTime, voters: &[NodeId]) -> bool {
         let voters_with_leader =
-            voters.iter().filter(|voter| self.recent(now, **voter).is_some_and(|report| report.is_led));
+            voters.iter().filter(|voter| self.recent_report(now, **voter).is_some_and(|report| report.has_leader));
         is_quorum(voters_with_leader.count(), voters)
     }
 
     /// The last committed index that `peer` has stored, if it has reported recently.
-    pub(super) fn stored_by(&self, now: MonoTime, peer: NodeId) -> Option<LogIndex> {
-        self.recent(now, peer).map(|report| report.durable.min(report.commit))
+    pub(super) fn index_stored_by(&self, now: MonoTime, peer: NodeId) -> Option<LogIndex> {
+        self.recent_report(now, peer).map(|report| report.durable.min(report.commit))
     }
 
-    fn recent(&self, now: MonoTime, peer: NodeId) -> Option<&ProgressReport> {
-        let (arrived, report) = self.latest.get(&peer)?;
-        (now - *arrived < REPORT_TTL).then_some(report)
+    fn recent_report(&self, now: MonoTime, peer: NodeId) -> Option<&ProgressReport> {
+        let (arrived_at, report) = self.latest_reports.get(&peer)?;
+        if now - *arrived_at < REPORT_TTL { Some(report) } else { None }
     }
 }
 
@@ -139,7 +143,8 @@ fn catch_up_target(voters: &[NodeId], commit_of: impl Fn(NodeId) -> Option<LogIn
         return None;
     }
     small_sort::sort(&mut commits, |a, b| a > b);
-    commits.get(quorum::max_faulty(voters.len() as u32) as usize).copied()
+    let max_faulty = quorum::max_faulty(voters.len() as u32);
+    commits.get(max_faulty as usize).copied()
 }
 
 #[cfg(test)]
@@ -149,10 +154,9 @@ fn one_byzantine_report_cannot_move_catch_up_target() {
         let commit_of = |voter: NodeId| commits.get(voter.0 as usize - 1).copied().map(LogIndex);
         catch_up_target(&[1, 2, 3, 4].map(NodeId), commit_of).map(|index| index.0)
     };
-    assert_eq!(
-        [target(&[0, 372]), target(&[0, 0, 372, 372]), target(&[0, u64::MAX, 372, 372])],
-        [None, Some(372), Some(372)]
-    );
+    assert_eq!(target(&[0, 372]), None, "two reports are not a quorum");
+    assert_eq!(target(&[0, 0, 372, 372]), Some(372));
+    assert_eq!(target(&[0, u64::MAX, 372, 372]), Some(372));
     assert_eq!(target(&[0, 372, u64::MAX]), Some(372), "one voter is down");
     assert_eq!(target(&[0, 372, 372, 372, 0, 0]), Some(372), "only voters count");
 }

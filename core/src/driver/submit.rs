@@ -17,7 +17,7 @@ use crate::internal::small_sort;
 use crate::protocol::{Outcome, ReadConsistency, ReadRequest};
 
 /// Maximum payload bytes in a bundle of several commands.
-const BUNDLE_BYTES: usize = 1 << 20;
+const MAX_BUNDLE_BYTES: usize = 1 << 20;
 
 impl Driver {
     /// Handles a request from a local caller. An [`Output::Respond`] with this `id` follows.
@@ -56,12 +56,12 @@ impl Driver {
             // Backups forward bundles to the primary themselves. But any HotStuff replica may lead next, and a replica
             // that has started a view change alone forwards nothing, while the others still have a primary.
             let broadcast = self.settings.family == ProtocolFamily::HotStuff || cx.status.leader.is_none();
-            return self.sign(proposals, broadcast);
+            return self.sign_in_bundles(proposals, broadcast);
         }
-        if self.forwards() {
+        if self.forwards_commands() {
             self.forward_to_leader(cx, &mut proposals);
             proposals.append(&mut self.gateway.take_forwarded());
-            self.pace(cx, &mut proposals);
+            self.apply_pacing(cx, &mut proposals);
         }
         if !proposals.is_empty() {
             self.outputs.push_back(Output::Propose(proposals));
@@ -73,11 +73,12 @@ impl Driver {
         if let Some(follower) = self.forwarder_of(name) {
             return self.respond_to_forwarder(cx, follower, name, outcome);
         }
-        // Other Byzantine replicas may have accepted the request, so it stays pending until `retransmit` sends it again.
+        // Other Byzantine replicas may have accepted the request, so it stays pending until `retransmit` sends it
+        // again.
         if self.is_byzantine() && outcome == Outcome::Overloaded {
             return;
         }
-        self.complete(name, to_response(outcome, |index| cx.log.term_at(index)));
+        self.complete_request(name, to_response(outcome, |index| cx.log.term_at(index)));
     }
 
     /// Whether [`Self::submit`] would output a proposal.
@@ -122,7 +123,7 @@ impl Driver {
             }
             Request::Submit(command) => {
                 self.admit_command(cx, pressure, &command)?;
-                self.gateway.propose_unnamed(cx.now, command, id);
+                self.gateway.propose_sessionless(cx.now, command, id);
             }
             Request::Read(query, consistency) => {
                 self.admit(cx, 0)?;
@@ -161,11 +162,11 @@ impl Driver {
 
     /// Decides whether to accept a request of any kind, for which the gateway would hold `bytes`.
     pub(super) fn admit(&self, cx: &Context<'_>, bytes: usize) -> Result<(), ProposeError> {
-        if let Some(reason) = &self.stopped {
+        if let Some(reason) = &self.stop_error {
             return Err(reason.clone());
         }
         if cx.is_draining {
-            return Err(ProposeError::NotLeader { leader: self.other_leader(cx) });
+            return Err(ProposeError::NotLeader { leader: self.remote_leader(cx) });
         }
         if self.is_byzantine() && !cx.voters.contains(&self.settings.node) {
             return Err(ProposeError::NoVote);
@@ -209,7 +210,7 @@ impl Driver {
     fn reads_through_log(&self, cx: &Context<'_>) -> bool {
         match self.settings.family {
             ProtocolFamily::Raft => false,
-            ProtocolFamily::Paxos => self.forwards() && !cx.is_leader(),
+            ProtocolFamily::Paxos => self.forwards_commands() && !cx.is_leader(),
             ProtocolFamily::Pbft | ProtocolFamily::HotStuff => true,
         }
     }
@@ -225,15 +226,15 @@ impl Driver {
     pub(super) fn retransmit(&mut self, cx: &Context<'_>) {
         if self.is_byzantine() {
             for group in self.gateway.resubmit(cx.now, self.settings.resubmission_interval()) {
-                self.sign(group, true);
+                self.sign_in_bundles(group, true);
             }
-        } else if self.forwards() && cx.status.leader.is_some() {
+        } else if self.forwards_commands() && cx.status.leader.is_some() {
             self.gateway.retry_forwarded(cx.now);
         }
     }
 
     /// Divides each client's proposals into bundles.
-    fn sign(&mut self, proposals: Vec<Proposal>, broadcast: bool) {
+    fn sign_in_bundles(&mut self, proposals: Vec<Proposal>, broadcast: bool) {
         let mut by_client = LiteMap::<u64, Vec<Proposal>>::new();
         for proposal in proposals {
             by_client.entry(proposal.client.0).or_default().push(proposal);
@@ -241,15 +242,15 @@ impl Driver {
         for (_, mut proposals) in by_client {
             small_sort::sort(&mut proposals, |a, b| a.number < b.number);
             while !proposals.is_empty() {
-                let rest = proposals.split_off(bundle_len(&proposals));
+                let later_proposals = proposals.split_off(next_bundle_len(&proposals));
                 self.outputs.push_back(Output::Sign { proposals, broadcast });
-                proposals = rest;
+                proposals = later_proposals;
             }
         }
     }
 
     /// Passes the result of an attempt to the gateway, and counts it.
-    pub(super) fn complete(&mut self, name: RequestName, result: Result<ProposeResponse, ProposeError>) {
+    pub(super) fn complete_request(&mut self, name: RequestName, result: Result<ProposeResponse, ProposeError>) {
         if let Some(completion) = self.gateway.on_response(name, result) {
             self.outputs.push_back(Output::Completed(completion));
         }
@@ -257,16 +258,16 @@ impl Driver {
 }
 
 /// How many of one client's sorted proposals go into the next bundle. The first always does.
-fn bundle_len(proposals: &[Proposal]) -> usize {
+fn next_bundle_len(proposals: &[Proposal]) -> usize {
     let mut bytes = 0;
-    let mut previous = None;
+    let mut previous_number = None;
     for (count, proposal) in proposals.iter().enumerate() {
         bytes += proposal.payload.len();
-        let fits = count < MAX_REQUESTS && bytes <= BUNDLE_BYTES && previous < Some(proposal.number);
+        let fits = count < MAX_REQUESTS && bytes <= MAX_BUNDLE_BYTES && previous_number < Some(proposal.number);
         if count > 0 && !fits {
             return count;
         }
-        previous = Some(proposal.number);
+        previous_number = Some(proposal.number);
     }
     proposals.len()
 }

@@ -18,13 +18,13 @@ pub enum ProgressHint {
     /// A leader's commit index. In Raft it may be too low until the leader commits an entry of its own term (§5.4.2).
     Commit(LogIndex, Option<Term>),
     /// A lower bound on the commit index.
-    AtLeast(LogIndex),
+    CommitAtLeast(LogIndex),
     /// The sender's log is durable up to this index.
-    Holds(ResponseOrder, LogIndex),
+    DurableThrough(ResponseOrder, LogIndex),
     /// The sender's log ends at or before this index.
-    HoldsAtMost(ResponseOrder, LogIndex),
-    /// Both `Holds` and `HoldsAtMost`.
-    HoldsExactly(ResponseOrder, LogIndex),
+    EndsAtOrBefore(ResponseOrder, LogIndex),
+    /// Both `DurableThrough` and `EndsAtOrBefore`.
+    EndsExactlyAt(ResponseOrder, LogIndex),
 }
 
 /// Orders one peer's responses, which may arrive out of order. A later term may overwrite acknowledged entries.
@@ -62,10 +62,10 @@ struct Peer {
 /// Tracks this replica's catch-up progress and its peers' durable logs.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ProgressTracker {
-    /// The replica has caught up once it has applied this index and `is_settled` is true.
+    /// The replica has caught up once it has applied this index and `has_reached_commit` is true.
     target: LogIndex,
     /// Whether the log has reached the cluster's commit index since the replica last fell behind.
-    is_settled: bool,
+    has_reached_commit: bool,
     /// Bounded, because only authenticated nodes get an entry.
     peers: LiteMap<NodeId, Peer>,
 }
@@ -75,15 +75,15 @@ impl ProgressTracker {
     pub fn on_hint(&mut self, from: NodeId, hint: ProgressHint, log: &Log) -> Option<LogLoss> {
         match hint {
             ProgressHint::Commit(index, term) => {
-                let is_current = self.is_settled || term.is_none_or(|term| log.term_at(index) == Some(term));
+                let is_current = self.has_reached_commit || term.is_none_or(|term| log.term_at(index) == Some(term));
                 self.on_commit(index, is_current, log.last_index());
             }
-            ProgressHint::AtLeast(index) => self.on_commit(index, false, log.last_index()),
-            ProgressHint::Holds(order, index) => self.on_holds(from, order, index),
-            ProgressHint::HoldsAtMost(order, index) => return self.on_holds_at_most(from, order, index),
-            ProgressHint::HoldsExactly(order, index) => {
-                let loss = self.on_holds_at_most(from, order, index);
-                self.on_holds(from, order, index);
+            ProgressHint::CommitAtLeast(index) => self.on_commit(index, false, log.last_index()),
+            ProgressHint::DurableThrough(order, index) => self.on_durable_through(from, order, index),
+            ProgressHint::EndsAtOrBefore(order, index) => return self.on_log_ends_by(from, order, index),
+            ProgressHint::EndsExactlyAt(order, index) => {
+                let loss = self.on_log_ends_by(from, order, index);
+                self.on_durable_through(from, order, index);
                 return loss;
             }
         }
@@ -92,20 +92,20 @@ impl ProgressTracker {
 
     /// On a leader, takes the node's own commit index as the catch-up target.
     pub fn on_own_commit(&mut self, commit: LogIndex, term: Option<Term>, log: &Log) {
-        if !self.is_settled {
+        if !self.has_reached_commit {
             self.on_hint(NodeId::default(), ProgressHint::Commit(commit, term), log);
         }
     }
 
     /// Raises `target` only while the log is behind. Otherwise a busy replica would never reach it.
-    pub(super) fn on_commit(&mut self, index: LogIndex, is_current: bool, last: LogIndex) {
-        if !self.is_settled || index > last {
+    pub(super) fn on_commit(&mut self, index: LogIndex, is_current: bool, last_index: LogIndex) {
+        if !self.has_reached_commit || index > last_index {
             self.target = self.target.max(index);
-            self.is_settled = is_current && index <= last;
+            self.has_reached_commit = is_current && index <= last_index;
         }
     }
 
-    pub(super) fn on_holds(&mut self, node: NodeId, order: ResponseOrder, index: LogIndex) {
+    pub(super) fn on_durable_through(&mut self, node: NodeId, order: ResponseOrder, index: LogIndex) {
         let peer = self.peers.entry(node).or_default();
         if order.term > peer.order.term {
             peer.order = order;
@@ -119,7 +119,7 @@ impl ProgressTracker {
         }
     }
 
-    pub(super) fn on_holds_at_most(&mut self, node: NodeId, order: ResponseOrder, held: LogIndex) -> Option<LogLoss> {
+    pub(super) fn on_log_ends_by(&mut self, node: NodeId, order: ResponseOrder, held: LogIndex) -> Option<LogLoss> {
         let peer = self.peers.get_mut(&node)?;
         let is_later_response = order.term == peer.order.term && order.round > peer.order.round;
         let is_already_reported = peer.loss.is_some_and(|loss| loss.is_missing);
@@ -132,7 +132,7 @@ impl ProgressTracker {
 
     /// The index that the replica must apply to catch up. May equal `applied` while the commit index is unknown.
     pub fn catching_up_to(&self, applied: LogIndex) -> Option<LogIndex> {
-        if self.is_settled && applied >= self.target {
+        if self.has_reached_commit && applied >= self.target {
             return None;
         }
         Some(self.target.max(applied))
@@ -155,19 +155,19 @@ impl ProgressTracker {
 impl ProgressHint {
     /// Extracts the evidence from a Raft message.
     #[must_use]
-    pub fn of_raft(message: &raft::Message) -> Option<Self> {
-        let commit = |append: &raft::AppendEntries| Some(Self::Commit(append.leader_commit, Some(append.term)));
+    pub fn from_raft(message: &raft::Message) -> Option<Self> {
+        let commit_hint = |append: &raft::AppendEntries| Some(Self::Commit(append.leader_commit, Some(append.term)));
         match message {
-            raft::Message::AppendEntries(append) => commit(append),
-            raft::Message::Relayed(relayed) => commit(&relayed.append),
-            raft::Message::InstallSnapshot(part) => Some(Self::AtLeast(part.meta.index)),
+            raft::Message::AppendEntries(append) => commit_hint(append),
+            raft::Message::Relayed(relayed) => commit_hint(&relayed.append),
+            raft::Message::InstallSnapshot(chunk) => Some(Self::CommitAtLeast(chunk.meta.index)),
             raft::Message::AppendEntriesReply(reply) => {
                 let order = ResponseOrder { term: reply.term, round: reply.round };
                 match reply.outcome {
-                    raft::AppendOutcome::Matched(index) => Some(Self::Holds(order, index)),
+                    raft::AppendOutcome::Matched(index) => Some(Self::DurableThrough(order, index)),
                     raft::AppendOutcome::Conflict { rejected, term, first } => {
-                        let missing = if term.is_some() { rejected } else { first };
-                        Some(Self::HoldsAtMost(order, LogIndex(missing.0.saturating_sub(1))))
+                        let first_missing = if term.is_some() { rejected } else { first };
+                        Some(Self::EndsAtOrBefore(order, LogIndex(first_missing.0.saturating_sub(1))))
                     }
                     raft::AppendOutcome::StaleTerm | raft::AppendOutcome::OtherSubscription => None,
                 }
@@ -187,14 +187,14 @@ impl ProgressHint {
 
     /// Extracts the evidence from a Paxos message.
     #[must_use]
-    pub fn of_paxos(message: &paxos::Message) -> Option<Self> {
+    pub fn from_paxos(message: &paxos::Message) -> Option<Self> {
         match message.body {
             paxos::Body::Heartbeat(_) | paxos::Body::Chosen => Some(Self::Commit(message.chosen, None)),
             paxos::Body::Promise(_) | paxos::Body::Values(_) | paxos::Body::Chunk { .. } => {
-                Some(Self::AtLeast(message.chosen))
+                Some(Self::CommitAtLeast(message.chosen))
             }
             paxos::Body::HeartbeatReply { beat, durable } => {
-                Some(Self::HoldsExactly(ResponseOrder { term: message.ballot.round, round: beat }, durable))
+                Some(Self::EndsExactlyAt(ResponseOrder { term: message.ballot.round, round: beat }, durable))
             }
             paxos::Body::Prepare
             | paxos::Body::Accept(_)

@@ -15,7 +15,7 @@ pub const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 /// How long a condition must last to count as a [`Stall`], and how long a voter may lack a committed entry.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-const TIMEOUT: TimeDelta = TimeDelta::from_secs(STALL_TIMEOUT.as_secs());
+const STALL_TIMEOUT_DELTA: TimeDelta = TimeDelta::from_secs(STALL_TIMEOUT.as_secs());
 
 /// Requests that were seen over this long without progress count as stuck, even after their clients have given up.
 const STUCK_AFTER: TimeDelta = TimeDelta::from_secs(1);
@@ -88,7 +88,7 @@ pub(super) struct Sample {
     pub(super) commit: LogIndex,
     pub(super) has_quorum: bool,
     /// Whether the replica's peers report their progress to it.
-    pub(super) sees_peers: bool,
+    pub(super) knows_peer_progress: bool,
     pub(super) disk_wait: Duration,
     /// How long the state machine's current call has been running.
     pub(super) machine_busy: TimeDelta,
@@ -96,31 +96,41 @@ pub(super) struct Sample {
     pub(super) disputed: Option<LogIndex>,
 }
 
+/// When a request that waits to be ordered was first and last seen.
+#[derive(Clone, Copy, Debug)]
+struct RequestSightings {
+    first: MonoTime,
+    last: MonoTime,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watchdog {
-    /// When the commit index rose during the last `TIMEOUT`. The sampling interval bounds the length.
-    commits: VecDeque<(MonoTime, LogIndex)>,
-    /// The commit index of `TIMEOUT` ago.
-    overdue: LogIndex,
+    /// When the commit index rose during the last `STALL_TIMEOUT_DELTA`. The sampling interval bounds the length.
+    commit_history: VecDeque<(MonoTime, LogIndex)>,
+    /// The commit index of `STALL_TIMEOUT_DELTA` ago.
+    overdue_commit: LogIndex,
     applied: LogIndex,
     isolated_since: Option<MonoTime>,
     /// The disputed checkpoint of the last sample, and when it was first seen.
     disputed: Option<(LogIndex, MonoTime)>,
-    sees_peers_since: Option<MonoTime>,
-    /// When an unordered request was first and last seen since `applied` changed.
-    requests: Option<(MonoTime, MonoTime)>,
+    knows_peer_progress_since: Option<MonoTime>,
+    /// `None` if no unordered request was seen since `applied` changed.
+    requests: Option<RequestSightings>,
 }
 
 impl Watchdog {
     pub(super) fn on_sample(&mut self, sample: Sample) {
-        let Sample { now, applied, commit, has_quorum, sees_peers, disputed, .. } = sample;
-        let last_commit = self.commits.back().map_or(self.overdue, |(_, index)| *index);
+        let Sample { now, applied, commit, has_quorum, knows_peer_progress, disputed, .. } = sample;
+        let last_commit = self.commit_history.back().map_or(self.overdue_commit, |(_, index)| *index);
         if commit > last_commit {
-            self.commits.push_back((now, commit));
+            self.commit_history.push_back((now, commit));
         }
-        while let Some((_, index)) = self.commits.pop_front_if(|(at, _)| now - *at >= TIMEOUT) {
-            self.overdue = index;
+        while let Some((_, index)) =
+            self.commit_history.pop_front_if(|(sampled_at, _)| now - *sampled_at >= STALL_TIMEOUT_DELTA)
+        {
+            self.overdue_commit = index;
         }
+
         if self.applied != applied {
             self.applied = applied;
             self.requests = None;
@@ -129,16 +139,19 @@ impl Watchdog {
             self.disputed = disputed.map(|index| (index, now));
         }
         self.isolated_since = if has_quorum { None } else { self.isolated_since.or(Some(now)) };
-        self.sees_peers_since = if sees_peers { self.sees_peers_since.or(Some(now)) } else { None };
+        self.knows_peer_progress_since =
+            if knows_peer_progress { self.knows_peer_progress_since.or(Some(now)) } else { None };
     }
 
     /// Records that a request is waiting to be ordered.
     pub(super) fn on_request(&mut self, now: MonoTime) {
         let first = match self.requests {
-            Some((first, last)) if self.stuck_since().is_some() || now - last <= PROBE_AFTER => first,
-            _ => now,
+            Some(RequestSightings { first, last }) if self.stuck_since().is_some() || now - last <= PROBE_AFTER => {
+                first
+            }
+            Some(_) | None => now,
         };
-        self.requests = Some((first, now));
+        self.requests = Some(RequestSightings { first, last: now });
     }
 
     /// Records that no request is waiting, or that this replica cannot tell.
@@ -154,10 +167,10 @@ impl Watchdog {
 
     /// The replica's stall, if it has one. A cause takes precedence over its consequences.
     pub(super) fn stall(&self, sample: Sample) -> Option<Stall> {
-        let has_lasted = |since: Option<MonoTime>| since.is_some_and(|since| sample.now - since >= TIMEOUT);
+        let has_lasted = |since: Option<MonoTime>| since.is_some_and(|since| sample.now - since >= STALL_TIMEOUT_DELTA);
         if sample.disk_wait >= STALL_TIMEOUT {
             Some(Stall::Disk)
-        } else if sample.machine_busy >= TIMEOUT {
+        } else if sample.machine_busy >= STALL_TIMEOUT_DELTA {
             Some(Stall::StateMachine)
         } else if let Some((index, since)) = self.disputed
             && sample.disputed.is_some()
@@ -166,7 +179,7 @@ impl Watchdog {
             Some(Stall::Diverged { index })
         } else if !sample.has_quorum && has_lasted(self.isolated_since) {
             Some(Stall::NoQuorum)
-        } else if sample.applied < self.overdue {
+        } else if sample.applied < self.overdue_commit {
             Some(Stall::Behind)
         } else if sample.applied == self.applied && has_lasted(self.stuck_since()) {
             Some(Stall::Ordering)
@@ -176,19 +189,19 @@ impl Watchdog {
     }
 
     /// The index that every voter should have stored by now. `None` until the peers have had time to report.
-    pub(super) fn expected_of_peers(&self, now: MonoTime) -> Option<LogIndex> {
-        let since = self.sees_peers_since?;
-        if now - since >= TIMEOUT { Some(self.overdue) } else { None }
+    pub(super) fn index_expected_of_peers(&self, now: MonoTime) -> Option<LogIndex> {
+        let since = self.knows_peer_progress_since?;
+        if now - since >= STALL_TIMEOUT_DELTA { Some(self.overdue_commit) } else { None }
     }
 
     pub(super) fn usage(&self) -> BufferUsage {
         const SAMPLE_BYTES: u64 = 16;
-        let limit_bytes = (TIMEOUT.0 / SWEEP_INTERVAL.0 + 1) * SAMPLE_BYTES;
-        BufferUsage { name: "commit samples", bytes: self.commits.len() as u64 * SAMPLE_BYTES, limit_bytes }
+        let limit_bytes = (STALL_TIMEOUT_DELTA.0 / SWEEP_INTERVAL.0 + 1) * SAMPLE_BYTES;
+        BufferUsage { name: "commit samples", bytes: self.commit_history.len() as u64 * SAMPLE_BYTES, limit_bytes }
     }
 
     fn stuck_since(&self) -> Option<MonoTime> {
-        let (first, last) = self.requests?;
+        let RequestSightings { first, last } = self.requests?;
         if last - first >= STUCK_AFTER { Some(first) } else { None }
     }
 }
@@ -197,17 +210,17 @@ impl Watchdog {
 mod tests {
     use super::*;
 
-    fn at(second: u64) -> MonoTime {
+    fn at_second(second: u64) -> MonoTime {
         MonoTime(0) + TimeDelta::from_secs(second)
     }
 
     fn sample(second: u64, applied: u64, commit: u64) -> Sample {
         let applied = LogIndex(applied);
         let commit = LogIndex(commit);
-        Sample { now: at(second), applied, commit, has_quorum: true, ..Sample::default() }
+        Sample { now: at_second(second), applied, commit, has_quorum: true, ..Sample::default() }
     }
 
-    fn step(watchdog: &mut Watchdog, sample: Sample) -> Option<Stall> {
+    fn stall_after(watchdog: &mut Watchdog, sample: Sample) -> Option<Stall> {
         watchdog.on_sample(sample);
         watchdog.stall(sample)
     }
@@ -215,11 +228,17 @@ mod tests {
     #[test]
     fn lag_is_measured_in_time_not_entries() {
         let mut busy = Watchdog::default();
-        assert!((4..60).all(|second| step(&mut busy, sample(second, (second - 4) << 20, second << 20)).is_none()));
-        assert!(busy.commits.len() <= 5);
+        // The replica is always four seconds and millions of entries behind.
+        for second in 4..60 {
+            let applied = (second - 4) << 20;
+            let commit = second << 20;
+            assert_eq!(stall_after(&mut busy, sample(second, applied, commit)), None);
+        }
+        assert!(busy.commit_history.len() <= 5);
 
         let mut stuck = Watchdog::default();
-        let stalls = [(0, 7), (4, 7), (5, 7), (6, 8)].map(|(at, applied)| step(&mut stuck, sample(at, applied, 8)));
+        let stalls = [(0, 7), (4, 7), (5, 7), (6, 8)]
+            .map(|(second, applied)| stall_after(&mut stuck, sample(second, applied, 8)));
         assert_eq!(stalls, [None, None, Some(Stall::Behind), None]);
     }
 
@@ -227,7 +246,7 @@ mod tests {
     fn isolation_counts_only_without_interruption() {
         let mut watchdog = Watchdog::default();
         let stalls = [(0, false), (4, true), (5, false), (9, false), (10, false), (11, true)]
-            .map(|(second, has_quorum)| step(&mut watchdog, Sample { has_quorum, ..sample(second, 0, 0) }));
+            .map(|(second, has_quorum)| stall_after(&mut watchdog, Sample { has_quorum, ..sample(second, 0, 0) }));
         assert_eq!(stalls, [None, None, None, None, Some(Stall::NoQuorum), None]);
     }
 
@@ -235,7 +254,10 @@ mod tests {
     fn lasting_dispute_precedes_its_consequences() {
         let mut watchdog = Watchdog::default();
         let stalls = [(0, Some(4)), (4, Some(8)), (5, Some(8)), (9, Some(8)), (10, None)].map(|(second, index)| {
-            step(&mut watchdog, Sample { disputed: index.map(LogIndex), has_quorum: false, ..sample(second, 0, 0) })
+            stall_after(
+                &mut watchdog,
+                Sample { disputed: index.map(LogIndex), has_quorum: false, ..sample(second, 0, 0) },
+            )
         });
         let diverged = Stall::Diverged { index: LogIndex(8) };
         assert_eq!(stalls, [None, None, Some(Stall::NoQuorum), Some(diverged), Some(Stall::NoQuorum)]);
@@ -244,31 +266,31 @@ mod tests {
     #[test]
     fn ordering_stall_outlasts_requests_until_progress() {
         let mut watchdog = Watchdog::default();
-        watchdog.on_request(at(0));
-        watchdog.on_request(at(1));
-        assert_eq!([1, 2].map(|second| watchdog.needs_probe(at(second))), [false, true]);
-        let stalls = [4, 5, 600].map(|second| step(&mut watchdog, sample(second, 0, 0)));
+        watchdog.on_request(at_second(0));
+        watchdog.on_request(at_second(1));
+        assert_eq!([1, 2].map(|second| watchdog.needs_probe(at_second(second))), [false, true]);
+        let stalls = [4, 5, 600].map(|second| stall_after(&mut watchdog, sample(second, 0, 0)));
         assert_eq!(stalls, [None, Some(Stall::Ordering), Some(Stall::Ordering)]);
-        assert_eq!(step(&mut watchdog, sample(601, 1, 1)), None);
-        assert!(!watchdog.needs_probe(at(700)));
+        assert_eq!(stall_after(&mut watchdog, sample(601, 1, 1)), None);
+        assert!(!watchdog.needs_probe(at_second(700)));
     }
 
     #[test]
     fn isolated_late_requests_cause_no_stall() {
         let mut watchdog = Watchdog::default();
         for second in [0, 60, 120] {
-            watchdog.on_request(at(second));
-            assert_eq!(step(&mut watchdog, sample(second + 30, 0, 0)), None);
-            assert!(!watchdog.needs_probe(at(second + 30)));
+            watchdog.on_request(at_second(second));
+            assert_eq!(stall_after(&mut watchdog, sample(second + 30, 0, 0)), None);
+            assert!(!watchdog.needs_probe(at_second(second + 30)));
         }
     }
 
     #[test]
     fn new_leader_waits_before_judging_peers() {
         let mut watchdog = Watchdog::default();
-        let expected = [(0, false), (9, true), (13, true), (14, true)].map(|(second, sees_peers)| {
-            watchdog.on_sample(Sample { sees_peers, ..sample(second, 3, 3) });
-            watchdog.expected_of_peers(at(second))
+        let expected = [(0, false), (9, true), (13, true), (14, true)].map(|(second, knows_peer_progress)| {
+            watchdog.on_sample(Sample { knows_peer_progress, ..sample(second, 3, 3) });
+            watchdog.index_expected_of_peers(at_second(second))
         });
         assert_eq!(expected, [None, None, None, Some(LogIndex(3))]);
     }

@@ -89,12 +89,12 @@ fn snapshots_leave_shared_state_unchanged() {
     let mut fixture = Fixture::start();
     let mut snapshots = Vec::new();
     for number in 1..=200 {
-        let requested = fixture.node.outbox.snapshots.pop();
+        let frozen_state = fixture.node.outbox.snapshots.pop();
         fixture.deposit(number);
-        if let Some(frozen) = requested {
-            let taken = frozen.make(fixture.bank.clone()).unwrap();
-            snapshots.push((taken.index, taken.data.load().unwrap()[0]));
-            fixture.step(Input::SnapshotTaken(Box::new(taken)));
+        if let Some(frozen) = frozen_state {
+            let snapshot = frozen.make(fixture.bank.clone()).unwrap();
+            snapshots.push((snapshot.index, snapshot.data.load().unwrap()[0]));
+            fixture.step(Input::SnapshotTaken(Box::new(snapshot)));
         }
     }
     assert_eq!(fixture.bank.balance(), 200);
@@ -113,8 +113,8 @@ fn freeze_at_does_not_replay_by_default() {
     }
     let applied = fixture.node.applied();
     let (meta, frozen) = fixture.node.freeze_at(applied).unwrap();
-    let taken = frozen.make(fixture.bank.clone()).unwrap();
-    assert_eq!((meta.index, taken.digest, fixture.bank.balance()), (applied, Digest(5), 5));
+    let snapshot = frozen.make(fixture.bank.clone()).unwrap();
+    assert_eq!((meta.index, snapshot.digest, fixture.bank.balance()), (applied, Digest(5), 5));
     assert!(fixture.node.freeze_at(LogIndex(applied.0 - 1)).is_none(), "an earlier state needs a replay");
 }
 

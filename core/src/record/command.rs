@@ -18,11 +18,11 @@ pub trait Addressing {
     /// One node.
     type Node;
     /// A node, or several nodes that each get the command.
-    type Each;
+    type EachNode;
     /// A set of nodes.
     type Nodes;
     /// A set of nodes and clients.
-    type Ends;
+    type Endpoints;
     /// A network link, or several that each get the command.
     type Link;
     /// The groups of a partition.
@@ -39,9 +39,9 @@ pub struct Ids;
 
 impl Addressing for Ids {
     type Node = NodeId;
-    type Each = NodeId;
+    type EachNode = NodeId;
     type Nodes = Vec<NodeId>;
-    type Ends = Vec<Endpoint>;
+    type Endpoints = Vec<Endpoint>;
     type Link = Direction;
     type Groups = Vec<Vec<NodeId>>;
     type Message = RecordId;
@@ -74,15 +74,15 @@ pub enum CommandOf<A: Addressing> {
         operation: Bytes,
     },
     /// Crash a node.
-    Crash(A::Each),
+    Crash(A::EachNode),
     /// Start a crashed node from its store.
-    Restart(A::Each),
+    Restart(A::EachNode),
     /// Pause a node.
-    Pause(A::Each),
+    Pause(A::EachNode),
     /// Resume a paused node.
-    Resume(A::Each),
+    Resume(A::EachNode),
     /// Fire a node's timer now.
-    Timeout(A::Each),
+    Timeout(A::EachNode),
     /// Cut one direction of a link.
     Cut(A::Link),
     /// Restore one direction of a link.
@@ -102,21 +102,21 @@ pub enum CommandOf<A: Addressing> {
     /// Move a node's clocks forward.
     Skew {
         /// The target node.
-        node: A::Each,
+        node: A::EachNode,
         /// The amount to advance the clocks by.
         by: TimeDelta,
     },
     /// Set a node's clock rate, in parts per million of global time.
     Drift {
         /// The target node.
-        node: A::Each,
+        node: A::EachNode,
         /// The clock rate; 1,000,000 means no drift.
         rate_ppm: u32,
     },
     /// Set the write latency of a node's disk, uniform between two values.
     Disk {
         /// The target node.
-        node: A::Each,
+        node: A::EachNode,
         /// The minimum and maximum latency.
         latency: (TimeDelta, TimeDelta),
     },
@@ -136,7 +136,7 @@ pub enum CommandOf<A: Addressing> {
         between: (TimeDelta, TimeDelta),
     },
     /// Erase a node's store. The node must be down.
-    LoseDisk(A::Each),
+    LoseDisk(A::EachNode),
     /// Request a membership change.
     Reconfigure {
         /// The node that receives the request. Only the leader accepts it.
@@ -154,7 +154,7 @@ pub enum CommandOf<A: Addressing> {
         keys: Vec<String>,
     },
     /// Make a node take a snapshot now.
-    Snapshot(A::Each),
+    Snapshot(A::EachNode),
     /// Request a leadership transfer.
     Transfer {
         /// The node that receives the request. Only the leader accepts it.
@@ -189,7 +189,7 @@ pub enum CommandOf<A: Addressing> {
         /// The names of the attacks, in the order in which they are applied to outgoing messages.
         attacks: Vec<String>,
         /// The target nodes and clients. If empty, the run's seed decides.
-        against: A::Ends,
+        against: A::Endpoints,
     },
     /// A request from this client instead of the default one.
     Ask {
@@ -206,11 +206,11 @@ pub enum CommandOf<A: Addressing> {
         consistency: Option<ReadConsistency>,
     },
     /// Make a node send each client response twice, until the next `Heal`.
-    AnswerTwice(A::Each),
+    AnswerTwice(A::EachNode),
     /// Step a node's wall clock forward or back. Its monotonic clock is unaffected.
     Jump {
         /// The target node.
-        node: A::Each,
+        node: A::EachNode,
         /// The size of the jump.
         by: TimeDelta,
         /// Whether the clock goes back.
@@ -224,11 +224,11 @@ pub trait Translate<A: Addressing, B: Addressing> {
     /// Translates a single node. If the target matches several nodes, the error message starts with `purpose`.
     fn node(&self, node: &A::Node, purpose: &str) -> Result<B::Node, String>;
     /// Translates the nodes that each get the command.
-    fn each(&self, nodes: &A::Each) -> Result<Vec<B::Each>, String>;
+    fn each_node(&self, nodes: &A::EachNode) -> Result<Vec<B::EachNode>, String>;
     /// Translates a set of nodes.
     fn nodes(&self, nodes: &A::Nodes) -> Result<B::Nodes, String>;
     /// Translates a set of nodes and clients, in a command that also refers to the nodes `others`.
-    fn ends(&self, ends: &A::Ends, others: &A::Nodes) -> Result<B::Ends, String>;
+    fn endpoints(&self, endpoints: &A::Endpoints, others: &A::Nodes) -> Result<B::Endpoints, String>;
     /// Translates the links that each get the command.
     fn links(&self, links: &A::Link) -> Result<Vec<B::Link>, String>;
     /// Translates the groups of a partition.
@@ -246,31 +246,39 @@ impl<A: Addressing> CommandOf<A> {
     /// Fails at the first target that cannot be translated.
     pub fn translate<B: Addressing>(&self, translator: &impl Translate<A, B>) -> Result<Vec<CommandOf<B>>, String> {
         use CommandOf as To;
-        let each = |nodes, make: &dyn Fn(B::Each) -> To<B>| Ok(translator.each(nodes)?.into_iter().map(make).collect());
-        let links = |links, make: fn(B::Link) -> To<B>| Ok(translator.links(links)?.into_iter().map(make).collect());
-        let messages =
-            |targets, make: fn(B::Message) -> To<B>| Ok(translator.messages(targets)?.into_iter().map(make).collect());
+
+        // A command with several targets becomes one command for each.
+        let per_node = |nodes, to_command: &dyn Fn(B::EachNode) -> To<B>| {
+            Ok(translator.each_node(nodes)?.into_iter().map(to_command).collect())
+        };
+        let per_link = |links, to_command: fn(B::Link) -> To<B>| {
+            Ok(translator.links(links)?.into_iter().map(to_command).collect())
+        };
+        let per_message = |targets, to_command: fn(B::Message) -> To<B>| {
+            Ok(translator.messages(targets)?.into_iter().map(to_command).collect())
+        };
         let recipient =
             |to: &Option<A::Node>| to.as_ref().map(|to| translator.node(to, "a request must be sent to")).transpose();
+
         let command = match self {
-            Self::Crash(nodes) => return each(nodes, &To::Crash),
-            Self::Restart(nodes) => return each(nodes, &To::Restart),
-            Self::Pause(nodes) => return each(nodes, &To::Pause),
-            Self::Resume(nodes) => return each(nodes, &To::Resume),
-            Self::Timeout(nodes) => return each(nodes, &To::Timeout),
-            Self::LoseDisk(nodes) => return each(nodes, &To::LoseDisk),
-            Self::Snapshot(nodes) => return each(nodes, &To::Snapshot),
-            Self::AnswerTwice(nodes) => return each(nodes, &To::AnswerTwice),
-            Self::Skew { node, by } => return each(node, &|node| To::Skew { node, by: *by }),
-            Self::Jump { node, by, back } => return each(node, &|node| To::Jump { node, by: *by, back: *back }),
-            Self::Drift { node, rate_ppm } => return each(node, &|node| To::Drift { node, rate_ppm: *rate_ppm }),
-            Self::Disk { node, latency } => return each(node, &|node| To::Disk { node, latency: *latency }),
-            Self::Cut(targets) => return links(targets, To::Cut),
-            Self::HealLink(targets) => return links(targets, To::HealLink),
-            Self::Hold(targets) => return messages(targets, To::Hold),
-            Self::Drop(targets) => return messages(targets, To::Drop),
-            Self::Deliver(targets) => return messages(targets, To::Deliver),
-            Self::Duplicate(targets) => return messages(targets, To::Duplicate),
+            Self::Crash(nodes) => return per_node(nodes, &To::Crash),
+            Self::Restart(nodes) => return per_node(nodes, &To::Restart),
+            Self::Pause(nodes) => return per_node(nodes, &To::Pause),
+            Self::Resume(nodes) => return per_node(nodes, &To::Resume),
+            Self::Timeout(nodes) => return per_node(nodes, &To::Timeout),
+            Self::LoseDisk(nodes) => return per_node(nodes, &To::LoseDisk),
+            Self::Snapshot(nodes) => return per_node(nodes, &To::Snapshot),
+            Self::AnswerTwice(nodes) => return per_node(nodes, &To::AnswerTwice),
+            Self::Skew { node, by } => return per_node(node, &|node| To::Skew { node, by: *by }),
+            Self::Jump { node, by, back } => return per_node(node, &|node| To::Jump { node, by: *by, back: *back }),
+            Self::Drift { node, rate_ppm } => return per_node(node, &|node| To::Drift { node, rate_ppm: *rate_ppm }),
+            Self::Disk { node, latency } => return per_node(node, &|node| To::Disk { node, latency: *latency }),
+            Self::Cut(targets) => return per_link(targets, To::Cut),
+            Self::HealLink(targets) => return per_link(targets, To::HealLink),
+            Self::Hold(targets) => return per_message(targets, To::Hold),
+            Self::Drop(targets) => return per_message(targets, To::Drop),
+            Self::Deliver(targets) => return per_message(targets, To::Deliver),
+            Self::Duplicate(targets) => return per_message(targets, To::Duplicate),
             Self::Partition(groups) => To::Partition(translator.groups(groups)?),
             Self::Heal => To::Heal,
             Self::Loss { ppm } => To::Loss { ppm: *ppm },
@@ -306,7 +314,7 @@ impl<A: Addressing> CommandOf<A> {
             Self::Byzantine { nodes, attacks, against } => To::Byzantine {
                 nodes: translator.nodes(nodes)?,
                 attacks: attacks.clone(),
-                against: translator.ends(against, nodes)?,
+                against: translator.endpoints(against, nodes)?,
             },
         };
         Ok(vec![command])

@@ -142,9 +142,9 @@ impl ClientOperation {
 
     /// Returns the same operation with another read consistency.
     #[must_use]
-    pub fn with_consistency(mut self, new: Option<ReadConsistency>) -> Self {
+    pub fn with_consistency(mut self, new_consistency: Option<ReadConsistency>) -> Self {
         if let Self::Kv { consistency, .. } = &mut self {
-            *consistency = new;
+            *consistency = new_consistency;
         }
         self
     }
@@ -270,8 +270,8 @@ fn truncate_operation(operation: &mut Operation, max_chars: usize) {
                 truncate_text(&mut text, max_chars);
                 *value = text.into();
             }
-            for part in [&mut update.condition.one_of, &mut update.condition.none_of] {
-                if let Some(Revisions::These(revisions)) = part {
+            for revision_set in [&mut update.condition.one_of, &mut update.condition.none_of] {
+                if let Some(Revisions::These(revisions)) = revision_set {
                     revisions.truncate(MAX_REVISIONS);
                 }
             }

@@ -48,7 +48,7 @@ impl StatusChange {
     pub fn apply_to(&self, status: &mut NodeStatus) {
         let mut previous = mem::replace(status, self.status.clone());
         let Some(kept_from) = self.kept_from else { return };
-        match (Table::of(&mut previous), Table::of(status)) {
+        match (Table::in_status(&mut previous), Table::in_status(status)) {
             (Table::Progress(known), Table::Progress(rows)) => restore_rows(known, rows, kept_from),
             (Table::Slots(known), Table::Slots(rows)) => restore_rows(known, rows, kept_from),
             (Table::Blocks(known), Table::Blocks(rows)) => restore_rows(known, rows, kept_from),
@@ -60,22 +60,25 @@ impl StatusChange {
     /// Adds the node's next change, so that this one has the effect of both.
     pub fn merge(&mut self, next: &Self) {
         next.apply_to(&mut self.status);
-        self.kept_from = self.kept_from.zip(next.kept_from).map(|(first, next)| first.max(next));
+        self.kept_from = match (self.kept_from, next.kept_from) {
+            (Some(earlier_key), Some(later_key)) => Some(earlier_key.max(later_key)),
+            (None, _) | (_, None) => None,
+        };
     }
 }
 
 impl StatusTracker {
-    /// Returns the change since the previous call, if any. `taken` is the result of
+    /// Returns the change since the previous call, if any. `taken_status` is the result of
     /// [`take_status`](crate::protocol::Protocol::take_status) on `protocol`.
     pub fn update<P: Recordable>(
         &mut self,
-        taken: (Status<P::Detail>, TableExtent),
+        taken_status: (Status<P::Detail>, TableExtent),
         protocol: &P,
     ) -> Option<StatusChange> {
         if self.known.is_none() {
             return self.update_to(protocol.node_status(), TableExtent::Complete);
         }
-        let (status, extent) = taken;
+        let (status, extent) = taken_status;
         self.update_to(status.map(Into::into), extent)
     }
 
@@ -92,7 +95,7 @@ impl StatusTracker {
         if status == *known {
             return None;
         }
-        let kept_from = match (Table::of(known), Table::of(&mut status)) {
+        let kept_from = match (Table::in_status(known), Table::in_status(&mut status)) {
             (Table::Progress(known), Table::Progress(rows)) => omit_known_rows(known, rows, extent),
             (Table::Slots(known), Table::Slots(rows)) => omit_known_rows(known, rows, extent),
             (Table::Blocks(known), Table::Blocks(rows)) => omit_known_rows(known, rows, extent),
@@ -117,7 +120,7 @@ enum Table<'a> {
 
 impl<'a> Table<'a> {
     /// A status without a table yields its empty `progress`.
-    fn of(status: &'a mut NodeStatus) -> Self {
+    fn in_status(status: &'a mut NodeStatus) -> Self {
         match status.detail.as_deref_mut() {
             None | Some(Detail::Paxos(_)) => Self::Progress(&mut status.progress),
             Some(Detail::Pbft(replica)) => Self::Slots(&mut replica.slots),
@@ -161,7 +164,7 @@ impl Row for LinkStatus {
 }
 
 /// The position of the first row whose key is at least `key`.
-fn position<R: Row>(rows: &[R], key: u64) -> usize {
+fn lower_bound<R: Row>(rows: &[R], key: u64) -> usize {
     rows.partition_point(|row| row.key() < key)
 }
 
@@ -172,15 +175,16 @@ fn omit_known_rows<R: Row>(known: &[R], rows: &mut Vec<R>, extent: TableExtent) 
     let mut kept_from = 0;
     if extent == TableExtent::Complete {
         kept_from = rows.first()?.key();
-        let kept = &known[position(known, kept_from)..];
-        let continues = kept.len() <= rows.len() && kept.iter().zip(&*rows).all(|(old, new)| old.key() == new.key());
-        if !continues || !rows.is_sorted_by(|left, right| left.key() < right.key()) {
+        let kept = &known[lower_bound(known, kept_from)..];
+        let continues_known =
+            kept.len() <= rows.len() && kept.iter().zip(&*rows).all(|(old, new)| old.key() == new.key());
+        if !continues_known || !rows.is_sorted_by(|left, right| left.key() < right.key()) {
             return None;
         }
     }
     // A new list, because a record must not hold on to the capacity of the whole table.
     for row in mem::take(rows) {
-        if known.get(position(known, row.key())) != Some(&row) {
+        if known.get(lower_bound(known, row.key())) != Some(&row) {
             rows.push(row);
         }
     }
@@ -192,22 +196,22 @@ fn omit_known_rows<R: Row>(known: &[R], rows: &mut Vec<R>, extent: TableExtent) 
 fn restore_rows<R: Row>(known: &mut Vec<R>, rows: &mut Vec<R>, kept_from: u64) {
     let changed = mem::replace(rows, mem::take(known));
     for row in changed {
-        let index = position(rows, row.key());
+        let index = lower_bound(rows, row.key());
         match rows.get_mut(index) {
             Some(old) if old.key() == row.key() => *old = row,
             Some(_) | None => rows.insert(index, row),
         }
     }
-    let dropped = position(rows, kept_from).max(rows.len().saturating_sub(MAX_ROWS));
-    rows.drain(..dropped);
+    let dropped_count = lower_bound(rows, kept_from).max(rows.len().saturating_sub(MAX_ROWS));
+    rows.drain(..dropped_count);
 }
 
 /// Whether `known` without its slots equals `status`. The slots are set aside and put back, to avoid a copy.
 fn equals_without_slots(known: &mut NodeStatus, status: &NodeStatus) -> bool {
-    let Table::Slots(slots) = Table::of(known) else { return false };
+    let Table::Slots(slots) = Table::in_status(known) else { return false };
     let set_aside = mem::take(slots);
     let is_equal = known == status;
-    if let Table::Slots(slots) = Table::of(known) {
+    if let Table::Slots(slots) = Table::in_status(known) {
         *slots = set_aside;
     }
     is_equal
@@ -220,7 +224,7 @@ mod tests {
     use crate::rng::Rng;
 
     /// A status with one block for each pair of a view and a number of requests.
-    fn with_blocks(blocks: impl IntoIterator<Item = (u64, u64)>) -> NodeStatus {
+    fn status_with_blocks(blocks: impl IntoIterator<Item = (u64, u64)>) -> NodeStatus {
         let block = |(view, requests)| BlockStatus { view: Term(view), requests, ..BlockStatus::default() };
         let replica = hotstuff::ReplicaStatus { blocks: blocks.into_iter().map(block).collect(), ..Default::default() };
         NodeStatus { detail: Some(Box::new(replica.into())), ..NodeStatus::default() }
@@ -229,10 +233,10 @@ mod tests {
     #[test]
     fn change_holds_only_changed_rows() {
         let mut tracker = StatusTracker::default();
-        let mut update = |blocks: [(u64, u64); 3]| tracker.update_to(with_blocks(blocks), TableExtent::Complete);
+        let mut update = |blocks: [(u64, u64); 3]| tracker.update_to(status_with_blocks(blocks), TableExtent::Complete);
         update([(1, 0), (2, 0), (3, 0)]);
         assert_eq!(update([(1, 0), (2, 0), (3, 0)]), None);
-        let expected = StatusChange { status: with_blocks([(3, 7), (5, 0)]), kept_from: Some(2) };
+        let expected = StatusChange { status: status_with_blocks([(3, 7), (5, 0)]), kept_from: Some(2) };
         assert_eq!(update([(2, 0), (3, 7), (5, 0)]), Some(expected));
     }
 
@@ -246,7 +250,7 @@ mod tests {
         for _ in 0..5_000 {
             let mut blocks: Vec<_> = (0..rng.below(4)).map(|_| (rng.below(4), rng.below(2))).collect();
             blocks.sort_unstable();
-            let status = with_blocks(blocks);
+            let status = status_with_blocks(blocks);
             if let Some(change) = tracker.update_to(status.clone(), TableExtent::Complete) {
                 if let Some((mut earlier, mut merged)) = previous.replace((folded.clone(), change.clone())) {
                     merged.merge(&change);
@@ -261,9 +265,9 @@ mod tests {
 
     #[test]
     fn folded_table_is_bounded() {
-        let blocks = |first| with_blocks((first..).take(MAX_ROWS).map(|view| (view, 0)));
+        let blocks = |first| status_with_blocks((first..).take(MAX_ROWS).map(|view| (view, 0)));
         let mut status = blocks(0);
-        StatusChange { status: with_blocks([(MAX_ROWS as u64, 0)]), kept_from: Some(0) }.apply_to(&mut status);
+        StatusChange { status: status_with_blocks([(MAX_ROWS as u64, 0)]), kept_from: Some(0) }.apply_to(&mut status);
         assert!(status == blocks(1));
     }
 }

@@ -17,9 +17,9 @@ type Salvager<H> = fn(&DiskImage<H>, &[H]) -> Salvage;
 
 /// After every event: once any replica has applied an entry, it can be salvaged from each member of some quorum, even
 /// from those whose logs lack it. No salvage contradicts it.
-fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: Salvager<P::Hard>) {
+fn assert_quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: Salvager<P::Hard>) {
     let mut cluster = Cluster::<Epochs<P>>::new(4, 1);
-    let mut beyond_log = 0;
+    let mut salvaged_beyond_log = 0;
     for number in 1..=12 {
         cluster.submit_to_all(1, number);
         for _ in 0..150 {
@@ -34,14 +34,15 @@ fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: Salvager<P::Har
                 if let Some(entry) = salvaged.entries.iter().find(|entry| entry.index == *index) {
                     assert_eq!((&entry.payload, entry.log_time), (&applied.payload, applied.log_time));
                     if node.disk().last_index() < *index {
-                        beyond_log += 1;
+                        salvaged_beyond_log += 1;
                     }
                 }
             }
             assert!(holders >= 3, "{holders} nodes hold entry {index}");
         }
     }
-    assert!(beyond_log > 0);
+
+    assert!(salvaged_beyond_log > 0);
     let salvaged = salvage(cluster.node(1).disk(), &[]);
     assert_eq!(salvaged.check_lost(n(1), &[n(2)]), Err(RetireError::QuorumSurvives));
     assert_eq!(salvaged.check_lost(n(1), &[n(2), n(3)]), Ok(vec![n(4)]));
@@ -49,25 +50,36 @@ fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: Salvager<P::Har
 
 #[test]
 fn pbft_salvage_includes_accepted_batches() {
-    quorum_can_salvage_applied_entries::<pbft::Pbft<Switches>>(Salvage::of_pbft);
+    assert_quorum_can_salvage_applied_entries::<pbft::Pbft<Switches>>(Salvage::from_pbft);
 }
 
 #[test]
 fn hotstuff_salvage_includes_uncommitted_blocks() {
-    quorum_can_salvage_applied_entries::<hotstuff::HotStuff<Switches>>(Salvage::of_hotstuff);
+    assert_quorum_can_salvage_applied_entries::<hotstuff::HotStuff<Switches>>(Salvage::from_hotstuff);
 }
 
 #[test]
 fn hybrid_salvage_includes_acknowledged_links() {
-    quorum_can_salvage_applied_entries::<hybrid::Hybrid<Switches>>(Salvage::of_hybrid);
+    assert_quorum_can_salvage_applied_entries::<hybrid::Hybrid<Switches>>(Salvage::from_hybrid);
+}
+
+/// The last index up to which `salvaged` has the entries that the cluster has applied.
+fn last_index_matching_applied<P: EpochProtocol>(cluster: &Cluster<Epochs<P>>, salvaged: &Salvage) -> LogIndex {
+    for entry in &salvaged.entries {
+        let applied = cluster.applied.get(&entry.index);
+        if applied.is_none_or(|applied| applied.payload != entry.payload) {
+            return entry.index.previous();
+        }
+    }
+    salvaged.last.index
 }
 
 /// Loses two of four replicas after every event of a run with message loss and partitions. With the other survivor's
 /// hard state, the one with the higher rank salvages every applied entry that either can salvage alone.
 ///
 /// Returns how often it would have missed such an entry without that hard state.
-fn survivors_combine_their_batches<P: EpochProtocol>(salvage: Salvager<P::Hard>) -> u32 {
-    let mut rescued = 0;
+fn count_rescues_by_other_survivor<P: EpochProtocol>(salvage: Salvager<P::Hard>) -> u32 {
+    let mut rescue_count = 0;
     for seed in sweep::seeds(0..40) {
         let mut cluster = Cluster::<Epochs<P>>::new(4, seed);
         cluster.network.loss_ppm = 100_000;
@@ -80,47 +92,42 @@ fn survivors_combine_their_batches<P: EpochProtocol>(salvage: Salvager<P::Hard>)
             cluster.submit_to_all(number % 3 + 1, number);
             for _ in 0..40 {
                 cluster.tick(1);
-                let applied_through = |salvaged: &Salvage| {
-                    let is_wrong = |entry: &&Arc<Entry>| {
-                        let applied = cluster.applied.get(&entry.index);
-                        applied.is_none_or(|applied| applied.payload != entry.payload)
-                    };
-                    salvaged.entries.iter().find(is_wrong).map_or(salvaged.last.index, |entry| entry.index.previous())
-                };
+                let applied_through = |salvaged: &Salvage| last_index_matching_applied(&cluster, salvaged);
+
                 let mut nodes =
                     [1, 2, 3, 4].map(|node| (cluster.node(node).disk(), salvage(cluster.node(node).disk(), &[])));
-                nodes.sort_by_key(|(_, alone)| alone.rank);
-                for (position, (disk, alone)) in nodes.iter().enumerate() {
-                    for (other_disk, other) in &nodes[..position] {
+                nodes.sort_by_key(|(_, own_salvage)| own_salvage.rank);
+                for (position, (disk, own_salvage)) in nodes.iter().enumerate() {
+                    for (other_disk, other_salvage) in &nodes[..position] {
                         let combined = salvage(disk, std::slice::from_ref(&other_disk.hard));
-                        let expected = applied_through(alone).max(applied_through(other));
+                        let expected = applied_through(own_salvage).max(applied_through(other_salvage));
                         assert!(applied_through(&combined) >= expected, "seed {seed}, at {} µs", cluster.now);
-                        if applied_through(alone) < expected {
-                            rescued += 1;
+                        if applied_through(own_salvage) < expected {
+                            rescue_count += 1;
                         }
                     }
                 }
             }
         }
     }
-    rescued
+    rescue_count
 }
 
 #[test]
 fn pbft_survivors_combine_their_batches() {
-    let rescued = survivors_combine_their_batches::<pbft::Pbft<Switches>>(Salvage::of_pbft);
-    assert!(rescued > 0 || !sweep::is_whole());
+    let rescue_count = count_rescues_by_other_survivor::<pbft::Pbft<Switches>>(Salvage::from_pbft);
+    assert!(rescue_count > 0 || !sweep::is_whole());
 }
 
 #[test]
 fn hotstuff_survivors_combine_their_blocks() {
-    survivors_combine_their_batches::<hotstuff::HotStuff<Switches>>(Salvage::of_hotstuff);
+    count_rescues_by_other_survivor::<hotstuff::HotStuff<Switches>>(Salvage::from_hotstuff);
 }
 
 #[test]
 fn hybrid_survivors_combine_their_links() {
-    let rescued = survivors_combine_their_batches::<hybrid::Hybrid<Switches>>(Salvage::of_hybrid);
-    assert!(rescued > 0 || !sweep::is_whole());
+    let rescue_count = count_rescues_by_other_survivor::<hybrid::Hybrid<Switches>>(Salvage::from_hybrid);
+    assert!(rescue_count > 0 || !sweep::is_whole());
 }
 
 /// The old leader has missed the switch to PBFT. Its abandoned links give it the higher rank.
@@ -139,10 +146,11 @@ fn hybrid_salvage_follows_survivor_that_has_switched() {
         assert!(cluster.now < 60_000_000, "the request is applied");
         cluster.tick(1);
     }
+
     let old_leader = cluster.node(1).disk();
     let switched = cluster.node(2).disk();
-    assert!(Salvage::of_hybrid(old_leader, &[]).rank > Salvage::of_hybrid(switched, &[]).rank);
-    let combined = Salvage::of_hybrid(old_leader, std::slice::from_ref(&switched.hard));
+    assert!(Salvage::from_hybrid(old_leader, &[]).rank > Salvage::from_hybrid(switched, &[]).rank);
+    let combined = Salvage::from_hybrid(old_leader, std::slice::from_ref(&switched.hard));
     assert_eq!(combined.entries[0].payload, cluster.applied[&LogIndex(1)].payload);
     assert_eq!(combined.entries.len(), 1);
 }
@@ -178,7 +186,7 @@ fn assert_salvage_stops<P: EpochProtocol>(
     assert!(salvaged_ends > 0);
 }
 
-fn salvage_stops_at_membership_change<P: EpochProtocol>(salvage: Salvager<P::Hard>) {
+fn assert_salvage_stops_at_membership_change<P: EpochProtocol>(salvage: Salvager<P::Hard>) {
     let mut cluster = Cluster::<Epochs<P>>::without(4, 1, Rule::EpochEndsAtChange);
     cluster.network.delay = (8_000, 8_000);
     // This change is for another epoch, so the salvage continues after it.
@@ -190,17 +198,17 @@ fn salvage_stops_at_membership_change<P: EpochProtocol>(salvage: Salvager<P::Har
 
 #[test]
 fn pbft_salvage_stops_at_end_of_epoch() {
-    salvage_stops_at_membership_change::<pbft::Pbft<Switches>>(Salvage::of_pbft);
+    assert_salvage_stops_at_membership_change::<pbft::Pbft<Switches>>(Salvage::from_pbft);
 }
 
 #[test]
 fn hotstuff_salvage_stops_at_end_of_epoch() {
-    salvage_stops_at_membership_change::<hotstuff::HotStuff<Switches>>(Salvage::of_hotstuff);
+    assert_salvage_stops_at_membership_change::<hotstuff::HotStuff<Switches>>(Salvage::from_hotstuff);
 }
 
 #[test]
 fn hybrid_salvage_stops_at_end_of_epoch() {
-    salvage_stops_at_membership_change::<hybrid::Hybrid<Switches>>(Salvage::of_hybrid);
+    assert_salvage_stops_at_membership_change::<hybrid::Hybrid<Switches>>(Salvage::from_hybrid);
 }
 
 #[test]
@@ -211,7 +219,7 @@ fn hybrid_salvage_stops_at_end_of_pbft() {
         cluster.step(n(node), Input::Forged { from: n(4) });
     }
     cluster.wait_for(20_000, |cluster| cluster.messages().any(|message| matches!(message, hybrid::Message::Calm(_))));
-    assert_salvage_stops(&mut cluster, Salvage::of_hybrid, |entry| request::is_node(entry.client));
+    assert_salvage_stops(&mut cluster, Salvage::from_hybrid, |entry| request::is_node(entry.client));
 }
 
 /// A lagging replica stores a stable checkpoint before it has fetched that state.
@@ -224,21 +232,22 @@ fn pbft_salvage_continues_below_unreached_checkpoint() {
         cluster.run(200);
         disks.push(cluster.node(2).disk().clone());
     }
+
     let mut lagging = disks[0].clone();
     lagging.hard.stable.clone_from(&cluster.node(2).disk().hard.stable);
     assert!(lagging.hard.low_watermark() > disks[1].hard.executed);
-    assert_eq!(Salvage::of_pbft(&lagging, std::slice::from_ref(&disks[1].hard)).last.index, LogIndex(2));
+    assert_eq!(Salvage::from_pbft(&lagging, std::slice::from_ref(&disks[1].hard)).last.index, LogIndex(2));
 }
 
 #[test]
 fn paxos_salvage_includes_votes_up_to_gap() {
     let mut image = DiskImage::<paxos::HardState>::formatted(1, n(1), Membership::of(vec![n(1), n(2), n(3)]));
-    assert_eq!(Salvage::of_paxos(&image, &[]).check_lost(n(1), &[n(2), n(3)]), Err(RetireError::Empty));
+    assert_eq!(Salvage::from_paxos(&image, &[]).check_lost(n(1), &[n(2), n(3)]), Err(RetireError::Empty));
     image.log.push(Arc::new(entry(1, 1)));
     for index in [3, 2, 5] {
         image.hard.accepted.push(paxos::Vote { ballot: paxos::Ballot::default(), value: Arc::new(entry(index, 1)) });
     }
-    let salvage = Salvage::of_paxos(&image, &[]);
+    let salvage = Salvage::from_paxos(&image, &[]);
     assert_eq!(Vec::from_iter(salvage.entries.iter().map(|entry| entry.index.0)), [1, 2, 3]);
     assert_eq!(salvage.rank, (1, 3));
     assert_eq!(salvage.check_lost(n(1), &[n(1), n(2)]), Err(RetireError::NotAMember(n(1))));
@@ -258,7 +267,7 @@ fn paxos_salvage_prefers_highest_ballot_of_all_survivors() {
     };
     let deposed = survivor(1, &[(1, 2), (2, 2), (3, 2), (5, 2)]);
     let other = survivor(2, &[(1, 3), (2, 1), (4, 3), (7, 3)]);
-    assert!(Salvage::of_paxos(&deposed, &[]).rank > Salvage::of_paxos(&other, &[]).rank);
-    let combined = Salvage::of_paxos(&deposed, &[other.hard]);
+    assert!(Salvage::from_paxos(&deposed, &[]).rank > Salvage::from_paxos(&other, &[]).rank);
+    let combined = Salvage::from_paxos(&deposed, &[other.hard]);
     assert_eq!(Vec::from_iter(combined.entries.iter().map(|entry| entry.term.0)), [3, 2, 2, 3, 2]);
 }

@@ -22,12 +22,14 @@ use crate::types::{Incarnation, LogIndex, Now, WriteId};
 /// The limit is 1,024 payloads of this size.
 const PAYLOAD_BYTES: usize = 64 << 10;
 
-/// Only the oldest `large` messages for the flooded peer are dropped.
-fn assert_limited<P: Protocol>(config: &P::Config, small: &P::Message, large: &P::Message) {
+/// Only the oldest large messages for the flooded peer are dropped.
+fn assert_held_bytes_limited<P: Protocol>(config: &P::Config, small_message: &P::Message, large_message: &P::Message) {
     let image = DiskImage::formatted(1, n(1), Membership::of((1..=4).map(n).collect()));
     let machine = Sessions::<KeyValue>::default();
     let mut node = DurableExecutor::<P, _>::recover(config, n(1), &image, machine, (), 7, Now::default());
-    let sends = [(3, large), (2, small)].into_iter().chain([(2, large); 1_030]);
+
+    // n2 gets six large messages more than the limit allows, so those numbered 3 to 8 are dropped.
+    let sends = [(3, large_message), (2, small_message)].into_iter().chain([(2, large_message); 1_030]);
     for (sequence, (to, message)) in (1..).zip(sends) {
         let after = WriteId { incarnation: Incarnation(0), sequence };
         node.act(|_, out| out.send(n(to), message.clone(), Some(after)));
@@ -42,11 +44,15 @@ fn assert_proposals_limited<P: EpochProtocol>() {
     cluster.submit(bundle(1, &[1], PAYLOAD_BYTES));
     cluster.wait_for(1_000, |cluster| !cluster.applied.is_empty());
     let is_large = |message: &&P::Message| postcard::to_allocvec(message).unwrap().len() > PAYLOAD_BYTES;
-    let (mut large, small): (Vec<_>, Vec<_>) = cluster.messages().partition(is_large);
-    large.dedup();
-    assert!(!large.is_empty());
-    for message in large {
-        assert_limited::<Epochs<P>>(&cluster.config, small[0], &P::in_later_epoch(1, message.clone()));
+    let (mut large_messages, small_messages): (Vec<_>, Vec<_>) = cluster.messages().partition(is_large);
+    large_messages.dedup();
+    assert!(!large_messages.is_empty());
+    for message in large_messages {
+        assert_held_bytes_limited::<Epochs<P>>(
+            &cluster.config,
+            small_messages[0],
+            &P::in_later_epoch(1, message.clone()),
+        );
     }
 }
 
@@ -67,7 +73,7 @@ fn held_promises_have_byte_limit() {
         settings: paxos::Settings::default(),
         rules: Switches::all_on(),
     };
-    assert_limited::<paxos::Paxos<Switches>>(
+    assert_held_bytes_limited::<paxos::Paxos<Switches>>(
         &config,
         &promise(Vec::new()),
         &promise(vec![paxos::Vote { ballot, value }]),

@@ -26,7 +26,7 @@ const THINK_MS: u64 = 100;
 impl<S: TestProtocol> Cluster<S> {
     /// Sends `count` requests to the replicas `to`, each after the previous one has completed. Returns the mean
     /// latency in milliseconds.
-    fn serve(&mut self, to: &[u32], count: u64) -> u64 {
+    fn serve_requests(&mut self, to: &[u32], count: u64) -> u64 {
         let to: Vec<NodeId> = to.iter().copied().map(n).collect();
         let mut waited_us = 0;
         self.retry_ms = Some(1_000);
@@ -41,22 +41,27 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// The highest term of an honest replica.
-    fn term(&self) -> u64 {
+    fn highest_term(&self) -> u64 {
         self.honest().map(|node| node.protocol().status().term.0).max().unwrap_or_default()
     }
 }
 
-const ALL: &[u32] = &[1, 2, 3, 4];
+const ALL_NODES: &[u32] = &[1, 2, 3, 4];
 
 fn views_stop_changing_on_slow_links<S: TestProtocol>(rule: Rule) {
     for is_rule_on in [true, false] {
         let mut cluster = Cluster::<S>::with(4, 1, switched(rule, is_rule_on));
         cluster.network.delay = SLOW_LINKS;
-        cluster.serve(ALL, 4);
-        let settled = cluster.term();
-        cluster.serve(ALL, 6);
+        cluster.serve_requests(ALL_NODES, 4);
+        let settled_term = cluster.highest_term();
+        cluster.serve_requests(ALL_NODES, 6);
         // Without its rule, the hybrid escapes to PBFT, whose terms are higher than any of the two-round protocol.
-        assert_eq!(cluster.term() == settled && settled < 8, is_rule_on, "from term {settled} to {}", cluster.term());
+        assert_eq!(
+            cluster.highest_term() == settled_term && settled_term < 8,
+            is_rule_on,
+            "from term {settled_term} to {}",
+            cluster.highest_term()
+        );
     }
 }
 
@@ -75,9 +80,9 @@ fn hotstuff_keeps_timeout_on_slow_links() {
     for is_rule_on in [true, false] {
         let mut cluster = Cluster::<HotStuff<_>>::with(4, 1, switched(Rule::HotStuffKeepTimeout, is_rule_on));
         cluster.network.delay = SLOW_LINKS;
-        cluster.serve(ALL, 4);
+        cluster.serve_requests(ALL_NODES, 4);
         cluster.sent.clear();
-        cluster.serve(ALL, 4);
+        cluster.serve_requests(ALL_NODES, 4);
         assert_eq!(cluster.messages().any(|message| matches!(message, hotstuff::Message::Timeout(_))), !is_rule_on);
     }
 }
@@ -91,11 +96,11 @@ fn pbft_timeout_shrinks_once_links_recover() {
     };
     let initial = timeouts(&cluster);
     cluster.network.delay = SLOW_LINKS;
-    cluster.serve(ALL, 3);
+    cluster.serve_requests(ALL_NODES, 3);
     assert!(timeouts(&cluster).iter().all(|timeout| *timeout > TimeDelta::from_millis(600)));
     cluster.network = FAULT_FREE;
     let primary = cluster.replica(1).primary().expect("the cluster has voters");
-    cluster.serve(&[primary.0], 100);
+    cluster.serve_requests(&[primary.0], 100);
     assert_eq!(timeouts(&cluster), initial);
 }
 
@@ -104,10 +109,10 @@ fn slow_leader_is_replaced<S: TestProtocol>(rule: Rule) {
     for is_rule_on in [true, false] {
         let mut cluster = Cluster::<S>::with(4, 1, switched(rule, is_rule_on));
         cluster.delay_from(n(1), 60);
-        cluster.serve(&[1], 25);
-        assert_eq!(cluster.term(), u64::from(is_rule_on));
-        assert_eq!(cluster.serve(&[2], 25) < 30, is_rule_on);
-        assert_eq!(cluster.term(), u64::from(is_rule_on), "a slow backup changes nothing");
+        cluster.serve_requests(&[1], 25);
+        assert_eq!(cluster.highest_term(), u64::from(is_rule_on));
+        assert_eq!(cluster.serve_requests(&[2], 25) < 30, is_rule_on);
+        assert_eq!(cluster.highest_term(), u64::from(is_rule_on), "a slow backup changes nothing");
     }
 }
 
@@ -136,8 +141,8 @@ fn pbft_replaces_primary_that_holds_requests() {
         }
         vec![message]
     }));
-    cluster.serve(&[2, 3, 4], 30);
-    assert_eq!(cluster.term(), 1);
+    cluster.serve_requests(&[2, 3, 4], 30);
+    assert_eq!(cluster.highest_term(), 1);
     assert!(cluster.has_event(3, |event| matches!(event, pbft::Event::Complained { .. })));
 }
 
@@ -149,29 +154,29 @@ fn views_stop_changing_if_every_primary_is_slow() {
         let primary = cluster.replica(4).primary().expect("the cluster has voters");
         cluster.delays.clear();
         cluster.delay_from(primary, 60);
-        cluster.serve(&[primary.0], 1);
+        cluster.serve_requests(&[primary.0], 1);
     }
-    assert_eq!(cluster.term(), 1);
+    assert_eq!(cluster.highest_term(), 1);
 }
 
 /// The last f replicas are Byzantine. They send `complaint` to all others again and again. The honest n2 is far from
 /// all others and forwards every request, so it would join them if it mistook its own distance for a slow leader.
 fn false_complaints_keep_healthy_leader<S: TestProtocol>(complaint: impl Fn(&Cluster<S>, NodeId) -> S::Message) {
-    for (nodes, faulty) in [(4, 1), (7, 2)] {
-        let mut cluster = Cluster::<S>::new(nodes, 1);
-        cluster.byzantine.extend((nodes - faulty + 1..=nodes).map(n));
+    for (node_count, faulty_count) in [(4, 1), (7, 2)] {
+        let mut cluster = Cluster::<S>::new(node_count, 1);
+        cluster.byzantine.extend((node_count - faulty_count + 1..=node_count).map(n));
         cluster.delay_from(n(2), 40);
-        cluster.delays.extend((1..=nodes).map(|from| ((n(from), n(2)), 40_000)));
+        cluster.delays.extend((1..=node_count).map(|from| ((n(from), n(2)), 40_000)));
         for _ in 0..30 {
             for from in cluster.byzantine.clone() {
                 let message = complaint(&cluster, from);
-                for to in 1..=nodes - faulty {
+                for to in 1..=node_count - faulty_count {
                     cluster.post(from, n(to), message.clone());
                 }
             }
-            cluster.serve(&[2], 1);
+            cluster.serve_requests(&[2], 1);
         }
-        assert_eq!(cluster.term(), 0, "{nodes} replicas");
+        assert_eq!(cluster.highest_term(), 0, "{node_count} replicas");
     }
 }
 
@@ -197,7 +202,7 @@ fn replica_leaves_view_only_at_quorum_of_complaints() {
     }
     cluster.run(1_000);
     assert!(cluster.messages().any(|message| matches!(message, pbft::Message::Complaint(_))));
-    assert_eq!(cluster.term(), 0);
+    assert_eq!(cluster.highest_term(), 0);
 }
 
 /// A peer that floods a replica with probes causes one write and one pair of replies.
@@ -218,42 +223,43 @@ fn probe_replies_are_rate_limited() {
 fn hybrid_stays_in_two_rounds_under_overload() {
     for is_rule_on in [true, false] {
         let mut cluster = Cluster::<Hybrid<_>>::with(4, 1, switched(Rule::HybridKeepTimeout, is_rule_on));
-        cluster.serve(ALL, 2);
+        cluster.serve_requests(ALL_NODES, 2);
         cluster.network.delay = (100_000, 250_000);
-        cluster.serve(ALL, 8);
+        cluster.serve_requests(ALL_NODES, 8);
         assert_eq!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Rounds), is_rule_on);
     }
 }
 
-fn hotstuff_latency(is_rule_on: bool, fault: impl Fn(&mut Cluster<HotStuff<Switches>>)) -> u64 {
+fn hotstuff_latency_ms(is_rule_on: bool, inject_fault: impl Fn(&mut Cluster<HotStuff<Switches>>)) -> u64 {
     let mut cluster = Cluster::with(4, 1, switched(Rule::HotStuffSkipFaultyLeader, is_rule_on));
-    fault(&mut cluster);
-    cluster.serve(ALL, 15);
-    cluster.serve(ALL, 5)
+    inject_fault(&mut cluster);
+    cluster.serve_requests(ALL_NODES, 15);
+    cluster.serve_requests(ALL_NODES, 5)
 }
 
 #[test]
 fn hotstuff_skips_dead_leader() {
-    let [with, without] = [true, false].map(|is_rule_on| hotstuff_latency(is_rule_on, |cluster| cluster.crash(2)));
-    assert!(with < 50 && without > 300, "{with} ms and {without} ms");
+    let [ms_with_rule, ms_without_rule] =
+        [true, false].map(|is_rule_on| hotstuff_latency_ms(is_rule_on, |cluster| cluster.crash(2)));
+    assert!(ms_with_rule < 50 && ms_without_rule > 300, "{ms_with_rule} ms and {ms_without_rule} ms");
 }
 
 #[test]
 fn hotstuff_skips_slow_leader() {
-    let [with, without] =
-        [true, false].map(|is_rule_on| hotstuff_latency(is_rule_on, |cluster| cluster.delay_from(n(2), 100)));
-    assert!(with < 50 && without > 100, "{with} ms and {without} ms");
+    let [ms_with_rule, ms_without_rule] =
+        [true, false].map(|is_rule_on| hotstuff_latency_ms(is_rule_on, |cluster| cluster.delay_from(n(2), 100)));
+    assert!(ms_with_rule < 50 && ms_without_rule > 100, "{ms_with_rule} ms and {ms_without_rule} ms");
 }
 
 #[test]
 fn hotstuff_leader_regains_turn_after_restart() {
     let mut cluster = Cluster::<HotStuff<_>>::new(4, 1);
     cluster.crash(2);
-    cluster.serve(ALL, 15);
+    cluster.serve_requests(ALL_NODES, 15);
     cluster.restart(2);
-    cluster.serve(ALL, 10);
+    cluster.serve_requests(ALL_NODES, 10);
     cluster.sent.clear();
-    cluster.serve(ALL, 3);
+    cluster.serve_requests(ALL_NODES, 3);
     assert!(!cluster.messages().any(|message| matches!(message, hotstuff::Message::Timeout(_))));
 }
 
@@ -262,9 +268,9 @@ fn hotstuff_leader_regains_turn_after_restart() {
 fn hotstuff_needs_slow_leader_if_another_fails() {
     let mut cluster = Cluster::<HotStuff<_>>::new(4, 1);
     cluster.delay_from(n(2), 100);
-    cluster.serve(ALL, 15);
+    cluster.serve_requests(ALL_NODES, 15);
     cluster.lose(|from, _, message| from == n(4) && matches!(message, hotstuff::Message::Proposal(_)));
-    cluster.serve(ALL, 3);
+    cluster.serve_requests(ALL_NODES, 3);
 }
 
 /// The Byzantine n4 forwards an executed bundle to the backups, which must not wait for its execution.
@@ -280,7 +286,7 @@ fn replayed_bundle_keeps_healthy_leader<S: TestProtocol>(relay: impl Fn(Vec<Arc<
             cluster.post(n(4), n(to), relay(vec![Arc::clone(&bundle)]));
         }
         cluster.run(2_000);
-        assert_eq!(cluster.term(), 0, "links of {delay_us} µs");
+        assert_eq!(cluster.highest_term(), 0, "links of {delay_us} µs");
     }
 }
 
@@ -303,7 +309,7 @@ fn large_requests_keep_healthy_leader<S: TestProtocol>(is_relay: fn(&S::Message)
 where
     S::Message: 'static,
 {
-    for (bytes, term) in [(10, 1), (20_000, 0)] {
+    for (bytes, expected_term) in [(10, 1), (20_000, 0)] {
         let mut cluster = Cluster::<S>::new(4, 1);
         cluster.lose(move |_, to, message| to == n(1) && is_relay(message));
         for number in 1..=16 {
@@ -315,7 +321,7 @@ where
             cluster.step(n(1), Input::Requests(vec![bundle]));
             cluster.run(250);
         }
-        assert_eq!(cluster.term(), term, "{bytes} bytes");
+        assert_eq!(cluster.highest_term(), expected_term, "{bytes} bytes");
     }
 }
 
@@ -334,10 +340,10 @@ fn large_requests_cannot_depose_hybrid_leader() {
 /// The honest n2 complains while its link to the primary is slow. The Byzantine n4 complains after that has ended.
 #[test]
 fn pbft_complaints_expire() {
-    for (pause_ms, term) in [(0, 1), (15_000, 0)] {
+    for (pause_ms, expected_term) in [(0, 1), (15_000, 0)] {
         let mut cluster = Cluster::<Pbft<_>>::new(4, 1);
         cluster.delays.insert((n(1), n(2)), 60_000);
-        cluster.serve(&[1], 30);
+        cluster.serve_requests(&[1], 30);
         assert!(cluster.has_event(2, |event| matches!(event, pbft::Event::Complained { .. })));
         cluster.delays.clear();
         cluster.run(pause_ms);
@@ -345,6 +351,6 @@ fn pbft_complaints_expire() {
             cluster.post(n(4), n(to), pbft::Message::Complaint(Term(0)));
         }
         cluster.run(500);
-        assert_eq!(cluster.term(), term, "after {pause_ms} ms");
+        assert_eq!(cluster.highest_term(), expected_term, "after {pause_ms} ms");
     }
 }

@@ -36,7 +36,7 @@ impl Frame {
         match bytes.split_first() {
             None => Err(WireError::Empty),
             Some((&VERSION, body)) => {
-                let frame = decode_all::<Self>(body)?;
+                let frame = decode_exact::<Self>(body)?;
                 frame.check_lengths()?;
                 Ok(frame)
             }
@@ -83,8 +83,10 @@ impl Frame {
 }
 
 fn check_frame_size(bytes: &[u8], limit: usize) -> Result<(), WireError> {
-    let found = bytes.len();
-    if found > limit { Err(WireError::TooLarge { limit: limit as u64, found: found as u64 }) } else { Ok(()) }
+    if bytes.len() > limit {
+        return Err(WireError::TooLarge { limit: limit as u64, found: bytes.len() as u64 });
+    }
+    Ok(())
 }
 
 fn check_length(part: &'static str, length: usize, limit: usize) -> Result<(), WireError> {
@@ -139,7 +141,7 @@ fn check_problem(problem: &Problem) -> Result<(), WireError> {
     check_length("an error message", problem.text.len(), MAX_TEXT_BYTES)
 }
 
-fn decode_all<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
+fn decode_exact<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, WireError> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         Ok(_) => Err(WireError::Trailing),
@@ -158,7 +160,7 @@ pub fn encode_message(message: &AnyMessage) -> Bytes {
 /// # Errors
 /// Fails unless `bytes` holds exactly one message.
 pub fn decode_message(bytes: &[u8]) -> Result<AnyMessage, WireError> {
-    decode_all(bytes)
+    decode_exact(bytes)
 }
 
 /// Builds a frame from already encoded records, so that a relay encodes each record only once for all observers.
@@ -219,7 +221,8 @@ impl RecordBatch {
     #[must_use]
     pub fn finish(self, at: Time) -> Bytes {
         let mut frame = Frame::Records(Records { round: None, at, records: Vec::new() }).encode().to_vec();
-        frame.pop(); // the empty list's length
+        // Replace the length of the empty list, which is the last byte, with the real count.
+        frame.pop();
         let mut frame = postcard::to_extend(&self.count, frame).expect("encoding into a Vec cannot fail");
         frame.extend_from_slice(&self.bytes);
         frame.into()

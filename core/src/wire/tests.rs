@@ -18,7 +18,7 @@ use crate::wire::{
     Capability, ClientRead, ClientResponse, Envelope, ErrorCode, MAX_EXPANSION, Request, Role, StoreKind,
 };
 
-fn entry(index: u64) -> Arc<Entry> {
+fn sample_entry(index: u64) -> Arc<Entry> {
     Arc::new(Entry {
         index: LogIndex(index),
         term: Term(3),
@@ -32,7 +32,7 @@ fn entry(index: u64) -> Arc<Entry> {
     })
 }
 
-fn meta() -> SnapshotMeta {
+fn sample_meta() -> SnapshotMeta {
     let membership = Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]);
     let subscription = Some(Digest(78));
     SnapshotMeta {
@@ -45,7 +45,7 @@ fn meta() -> SnapshotMeta {
     }
 }
 
-fn record(sequence: u64, body: Body) -> Record {
+fn sample_record(sequence: u64, body: Body) -> Record {
     let id = RecordId { origin: NodeId(2), sequence };
     Record {
         id,
@@ -58,7 +58,7 @@ fn record(sequence: u64, body: Body) -> Record {
     }
 }
 
-fn records() -> Vec<Record> {
+fn sample_records() -> Vec<Record> {
     let write = Write {
         write_id: WriteId { incarnation: Incarnation(1), sequence: 4 },
         hard: Some(AnyHard::Raft(raft::HardState {
@@ -67,40 +67,40 @@ fn records() -> Vec<Record> {
             ..raft::HardState::default()
         })),
         truncate: Some(LogIndex(9)),
-        append: (9..12).map(entry).collect(),
-        snapshot: Some(Arc::new(Snapshot { meta: meta(), data: b"state".to_vec().into() })),
-        compact: Some(meta().base()),
+        append: (9..12).map(sample_entry).collect(),
+        snapshot: Some(Arc::new(Snapshot { meta: sample_meta(), data: b"state".to_vec().into() })),
+        compact: Some(sample_meta().base()),
     };
     let state = NodeState {
         incarnation: Incarnation(2),
         up: true,
         status: NodeStatus { votes: vec![(NodeId(1), true); 3], ..NodeStatus::default() },
         hard: AnyHard::Raft(raft::HardState::default()),
-        log: (8..40).map(entry).collect(),
-        base: meta().base(),
-        snapshot: Some(meta()),
+        log: (8..40).map(sample_entry).collect(),
+        base: sample_meta().base(),
+        snapshot: Some(sample_meta()),
         new_disk: false,
     };
     vec![
-        record(1, Body::WriteBegan(write)),
-        record(2, Body::NodeState(Box::new(state))),
-        record(3, Body::LinksCut { cut: vec![(Endpoint::Node(NodeId(1)), Endpoint::Client(ClientId(1)))] }),
-        record(4, Body::DeadlineReached),
+        sample_record(1, Body::WriteBegan(write)),
+        sample_record(2, Body::NodeState(Box::new(state))),
+        sample_record(3, Body::LinksCut { cut: vec![(Endpoint::Node(NodeId(1)), Endpoint::Client(ClientId(1)))] }),
+        sample_record(4, Body::DeadlineReached),
     ]
 }
 
-fn frames() -> Vec<Frame> {
+fn sample_frames() -> Vec<Frame> {
     let id = RecordId { origin: NodeId(1), sequence: 12 };
     let append = raft::Message::AppendEntries(raft::AppendEntries {
         term: Term(3),
         prev_log_index: LogIndex(8),
         prev_log_term: Term(2),
-        entries: (9..20).map(entry).collect(),
+        entries: (9..20).map(sample_entry).collect(),
         leader_commit: LogIndex(8),
         round: 5,
     });
     let data = Bytes::from_static(b"part");
-    let install = raft::InstallSnapshot { term: Term(3), meta: meta(), total: 9, offset: 5, data, round: 2 };
+    let install = raft::InstallSnapshot { term: Term(3), meta: sample_meta(), total: 9, offset: 5, data, round: 2 };
     let install = raft::Message::InstallSnapshot(Box::new(install));
     let proposal = Proposal {
         client: ClientId(1),
@@ -151,27 +151,27 @@ fn frames() -> Vec<Frame> {
         Frame::Read(ClientRead { to: NodeId(1), id, request }),
         Frame::Answer(ClientResponse { from: NodeId(1), client: ClientId(1), number: RequestNumber(2), id, outcome }),
         Frame::Returned { message: id, reason: DropReason::Cut },
-        Frame::Records(Records { round: Some(4), at: Time(6), records: records() }),
+        Frame::Records(Records { round: Some(4), at: Time(6), records: sample_records() }),
         Frame::Resync { round: 4 },
         Frame::Command { number: 1, command: Command::Partition(vec![vec![NodeId(1)], vec![NodeId(2), NodeId(3)]]) },
-        Frame::Done { number: 1, problem: Some(ErrorCode::WrongState.with("n1 is down already")) },
+        Frame::Done { number: 1, problem: Some(ErrorCode::WrongState.with_message("n1 is down already")) },
         Frame::Links { cut: vec![(Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)))] },
         Frame::Joined(NodeId(1)),
         Frame::Left(NodeId(1)),
-        Frame::Problem(ErrorCode::TooFast.with("slow down")),
+        Frame::Problem(ErrorCode::TooFast.with_message("slow down")),
     ]
 }
 
 #[test]
 fn every_frame_round_trips() {
-    for frame in frames() {
+    for frame in sample_frames() {
         assert_eq!(Frame::decode(&frame.encode()), Ok(frame));
     }
 }
 
 #[test]
 fn decode_rejects_truncated_frame() {
-    for frame in frames() {
+    for frame in sample_frames() {
         let bytes = frame.encode();
         for length in 0..bytes.len() {
             assert!(Frame::decode(&bytes[..length]).is_err(), "{frame:?} cut to {length} of {} bytes", bytes.len());
@@ -181,7 +181,7 @@ fn decode_rejects_truncated_frame() {
 
 #[test]
 fn decode_rejects_trailing_bytes() {
-    for frame in frames() {
+    for frame in sample_frames() {
         let mut bytes = frame.encode().to_vec();
         bytes.push(0);
         assert_eq!(Frame::decode(&bytes), Err(WireError::Trailing));
@@ -206,10 +206,10 @@ fn random_bytes_round_trip_or_fail() {
 #[test]
 fn corrupted_frames_round_trip_or_fail() {
     let mut rng = Rng::new(2, 1);
-    for frame in frames() {
-        let whole = frame.encode();
+    for frame in sample_frames() {
+        let intact = frame.encode();
         for _ in quorumscope_testing::sweep::seeds(0..5_000) {
-            let mut bytes = whole.to_vec();
+            let mut bytes = intact.to_vec();
             for _ in 0..=rng.below(3) {
                 let position = rng.below(bytes.len() as u64) as usize;
                 // 0xFF produces large varints, which corrupt length prefixes.
@@ -224,8 +224,9 @@ fn corrupted_frames_round_trip_or_fail() {
 
 #[test]
 fn decode_rejects_length_exceeding_input() {
+    // The varint after the kind is `u32::MAX`, and only three bytes follow it.
     let oversized_frame = |kind: u8| [&[VERSION, kind], [0xFF; 4].as_slice(), &[0x0F, 1, 2, 3]].concat();
-    for kind in 0..frames().len() as u8 {
+    for kind in 0..sample_frames().len() as u8 {
         assert!(Frame::decode(&oversized_frame(kind)).is_err());
     }
 }
@@ -241,8 +242,8 @@ fn decode_distinguishes_empty_input_from_wrong_version() {
 
 #[test]
 fn decode_reports_which_limit_is_exceeded() {
-    let long = "x".repeat(MAX_NAME_BYTES + 1);
-    let hello = Hello { role: Role::Observer, room: String::new(), token: long, cluster: None };
+    let oversized_token = "x".repeat(MAX_NAME_BYTES + 1);
+    let hello = Hello { role: Role::Observer, room: String::new(), token: oversized_token, cluster: None };
     assert_eq!(Frame::decode(&Frame::Hello(hello).encode()), Err(WireError::PartTooLarge { part: "a token" }));
 
     let operation = Bytes::from(vec![0; MAX_OPERATION_BYTES + 1]);
@@ -255,7 +256,7 @@ fn decode_reports_which_limit_is_exceeded() {
 
 #[test]
 fn decoded_size_is_bounded_by_frame_size() {
-    let smallest = postcard::to_allocvec(&Record {
+    let encoded = postcard::to_allocvec(&Record {
         id: RecordId::default(),
         cause: None,
         at: Time(0),
@@ -264,8 +265,8 @@ fn decoded_size_is_bounded_by_frame_size() {
         body: Body::DeadlineReached,
         evaluations: Vec::new(),
     });
-    let smallest = smallest.expect("encodes").len();
-    assert!(size_of::<Record>() * 2 <= smallest * MAX_EXPANSION);
+    let smallest_record_bytes = encoded.expect("encodes").len();
+    assert!(size_of::<Record>() * 2 <= smallest_record_bytes * MAX_EXPANSION);
     // The smallest evaluation is three bytes, and the smallest operand is one.
     assert!(size_of::<crate::protocol::Evaluation>() * 2 <= 3 * MAX_EXPANSION);
     assert!(size_of::<crate::protocol::Operand>() * 2 <= MAX_EXPANSION);
@@ -278,10 +279,10 @@ fn decoded_size_is_bounded_by_frame_size() {
 #[test]
 fn batched_records_decode_as_records_frame() {
     let mut batch = RecordBatch::default();
-    for record in records() {
+    for record in sample_records() {
         assert!(batch.push(&RecordBatch::encode(&record)));
     }
-    let expected = Frame::Records(Records { round: None, at: Time(6), records: records() });
+    let expected = Frame::Records(Records { round: None, at: Time(6), records: sample_records() });
     assert_eq!(Frame::decode(&batch.finish(Time(6))), Ok(expected));
 }
 

@@ -94,7 +94,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
         }
     }
 
-    fn each(&self, targets: &Targets) -> Result<Vec<NodeId>, String> {
+    fn each_node(&self, targets: &Targets) -> Result<Vec<NodeId>, String> {
         self.nodes(targets)
     }
 
@@ -102,7 +102,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
         nodes(self.simulation, self.bindings, targets, &[])
     }
 
-    fn ends(&self, ends: &Targets, others: &Targets) -> Result<Vec<Endpoint>, String> {
+    fn endpoints(&self, ends: &Targets, others: &Targets) -> Result<Vec<Endpoint>, String> {
         let others = resolve(self.simulation, self.bindings, others, &[])?;
         resolve(self.simulation, self.bindings, ends, &others)
     }
@@ -166,7 +166,7 @@ impl Translate<Ids, Selectors> for ToSelectors {
         Ok(Selector::Node(*node))
     }
 
-    fn each(&self, node: &NodeId) -> Result<Vec<Targets>, String> {
+    fn each_node(&self, node: &NodeId) -> Result<Vec<Targets>, String> {
         Ok(vec![vec![Selector::Node(*node)]])
     }
 
@@ -174,7 +174,7 @@ impl Translate<Ids, Selectors> for ToSelectors {
         Ok(nodes.iter().copied().map(Selector::Node).collect())
     }
 
-    fn ends(&self, ends: &Vec<Endpoint>, _: &Vec<NodeId>) -> Result<Targets, String> {
+    fn endpoints(&self, ends: &Vec<Endpoint>, _: &Vec<NodeId>) -> Result<Targets, String> {
         Ok(ends.iter().copied().map(selector_of).collect())
     }
 

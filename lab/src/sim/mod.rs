@@ -339,13 +339,13 @@ impl Simulation {
     #[must_use]
     pub fn waiting(&self) -> usize {
         let clients = world!(self, world => world.clients.as_slice());
-        clients.iter().map(|client| client.session.waiting()).sum()
+        clients.iter().map(|client| client.session.retrying_count()).sum()
     }
 
     /// Whether a request of an honest client awaits a response.
     pub(crate) fn is_honest_client_waiting(&self) -> bool {
         let clients = world!(self, world => world.clients.as_slice());
-        clients.iter().any(|client| !client.setup.is_byzantine() && client.session.waiting() > 0)
+        clients.iter().any(|client| !client.setup.is_byzantine() && client.session.retrying_count() > 0)
     }
 
     /// The clients' recent operations, as the clients see them.

@@ -83,7 +83,7 @@ impl Recorder {
     /// must not depend on whether the caller has taken that earlier one.
     pub(crate) fn attach(&mut self, first: RecordId, now: Time, evaluation: Evaluation) {
         let earlier = self.records.partition_point(|record| record.at < now);
-        record::attach(&mut self.records[earlier..], first, evaluation);
+        record::attach_evaluation(&mut self.records[earlier..], first, evaluation);
     }
 
     /// Numbers a record, and builds it if recording is on.

@@ -213,7 +213,7 @@ impl DaemonHost {
             }
             Command::Heal => self.cut.clear(),
             _ => {
-                return Err(ErrorCode::NotSupported.with("the page cannot do this to daemons; use `quorumscope serve`"));
+                return Err(ErrorCode::NotSupported.with_message("the page cannot do this to daemons; use `quorumscope serve`"));
             }
         }
         self.last_cut = Some(self.record_cuts(None));
@@ -231,11 +231,11 @@ impl DaemonHost {
         let (done, result) = oneshot::channel();
         // If the supervisor has stopped, `done` is dropped.
         drop(self.supervisor.send(ProcessRequest { node, action, done }).await);
-        let result = result.await.map_err(|_| ErrorCode::ShuttingDown.with("the cluster is stopping"))?;
+        let result = result.await.map_err(|_| ErrorCode::ShuttingDown.with_message("the cluster is stopping"))?;
         if action == ProcessAction::Kill && result.is_ok() {
             self.running_nodes.remove(&node);
         }
-        result.map_err(|reason| ErrorCode::WrongState.with(reason))
+        result.map_err(|reason| ErrorCode::WrongState.with_message(reason))
     }
 
     async fn inject_cuts(&mut self, node: NodeId) -> Result<(), Problem> {
@@ -245,7 +245,7 @@ impl DaemonHost {
     }
 
     async fn administer(&mut self, node: NodeId, method: Method, path: &str, body: String) -> Result<(), Problem> {
-        let failed = |reason: String| ErrorCode::WrongState.with(format!("{path} failed on {node}: {reason}"));
+        let failed = |reason: String| ErrorCode::WrongState.with_message(format!("{path} failed on {node}: {reason}"));
         let client = self.admin.with_endpoints(vec![self.endpoint(node)?]);
         let mut client = client.ok_or_else(|| failed("its API does not use TLS".into()))?;
         client.request(method, path, body).await.map(drop).map_err(|error| failed(error.to_string()))
@@ -253,11 +253,11 @@ impl DaemonHost {
 
     /// Starts an operation. The records show its first attempt and its result, but not the client's retries.
     fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
-        let operation = Operation::decode(operation).ok_or_else(|| ErrorCode::Malformed.with(UNSUPPORTED))?;
+        let operation = Operation::decode(operation).ok_or_else(|| ErrorCode::Malformed.with_message(UNSUPPORTED))?;
         let to = to.or_else(|| self.default_target());
-        let to = to.ok_or_else(|| ErrorCode::WrongState.with("all nodes are down; restart one"))?;
+        let to = to.ok_or_else(|| ErrorCode::WrongState.with_message("all nodes are down; restart one"))?;
         let endpoint = self.endpoint(to)?;
-        let busy = || ErrorCode::Busy.with("too many operations are pending; wait for one to complete");
+        let busy = || ErrorCode::Busy.with_message("too many operations are pending; wait for one to complete");
         let mut client = self.idle_clients.pop().ok_or_else(busy)?;
         client.set_target(&endpoint);
 
@@ -302,7 +302,7 @@ impl DaemonHost {
     }
 
     fn endpoint(&self, node: NodeId) -> Result<String, Problem> {
-        let unknown = || ErrorCode::UnknownNode.with(format!("there is no {node} in this cluster"));
+        let unknown = || ErrorCode::UnknownNode.with_message(format!("there is no {node} in this cluster"));
         self.endpoints.get(&node).cloned().ok_or_else(unknown)
     }
 

@@ -216,7 +216,7 @@ impl Connection {
             sleep(CONFIRMATION_INTERVAL).await;
             for peer in before.members.voters.iter().chain(&goal.voters) {
                 if self.administrator(Some(*peer)).has_reached(goal, before.status.applied).await {
-                    return self.learn_of(&goal.remaining(&before.members).unwrap_or_default()).await;
+                    return self.learn_of(&goal.remaining_change(&before.members).unwrap_or_default()).await;
                 }
             }
         }
@@ -308,7 +308,7 @@ impl Connection {
         authority: &SecretKey,
         observation: Observation,
     ) -> Result<(), AdminError> {
-        let Some(MembershipChange { promote, remove, .. }) = goal.remaining(&observation.members) else {
+        let Some(MembershipChange { promote, remove, .. }) = goal.remaining_change(&observation.members) else {
             return Ok(());
         };
         let change =

@@ -101,7 +101,7 @@ impl Administrator<'_> {
     /// Whether the replica reports that `goal` is in effect, at index `since` or later.
     pub async fn has_reached(&self, goal: &MembershipGoal, since: LogIndex) -> bool {
         let Ok(report) = self.send(OperatorRequest::Members).await else { return false };
-        report.applied >= since && report.is_in_effect && goal.remaining(&report.members).is_none()
+        report.applied >= since && report.is_in_effect && goal.remaining_change(&report.members).is_none()
     }
 
     /// Checks that the protocol can transfer leadership.

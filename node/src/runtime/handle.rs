@@ -114,7 +114,7 @@ impl Handle {
         self.request(Request::OpenSession(None)).await.and_then(opened_session)
     }
 
-    /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::of`] for each request.
+    /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::for_owner`] for each request.
     ///
     /// # Errors
     /// As for [`Self::execute`].

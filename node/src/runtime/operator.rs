@@ -110,7 +110,7 @@ impl<P: NativeProtocol> Replica<P> {
     ///
     /// Any peer may ask for the members, but only a voter may change them or the leader.
     pub(super) fn on_operator_packet(&mut self, now: MonoTime, from: NodeId, packet: OperatorPacket) {
-        if !self.driver.forwards() {
+        if !self.driver.forwards_commands() {
             return;
         }
         match packet {

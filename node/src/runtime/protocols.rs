@@ -92,7 +92,7 @@ impl NativeProtocol for Raft<AllOn> {
     }
 
     fn progress_hint(message: &raft::Message) -> Option<ProgressHint> {
-        ProgressHint::of_raft(message)
+        ProgressHint::from_raft(message)
     }
 
     fn unwrap_message(message: AnyMessage) -> Option<raft::Message> {
@@ -124,7 +124,7 @@ impl NativeProtocol for paxos::Paxos<AllOn> {
     }
 
     fn progress_hint(message: &paxos::Message) -> Option<ProgressHint> {
-        ProgressHint::of_paxos(message)
+        ProgressHint::from_paxos(message)
     }
 
     fn unwrap_message(message: AnyMessage) -> Option<Self::Message> {

@@ -22,7 +22,7 @@ impl State {
     /// Validates a member's records and appends them to the stream.
     pub(super) fn publish(&mut self, role: Role, records: Records) -> Result<(), Problem> {
         if !records.records.iter().all(|record| self.may_publish(role, record)) {
-            return Err(ErrorCode::NotAllowed.with("a connection may only publish its own records"));
+            return Err(ErrorCode::NotAllowed.with_message("a connection may only publish its own records"));
         }
 
         let items = records.records.into_iter().map(|record| Item::Record(Box::new(record)));

@@ -73,7 +73,7 @@ impl Class {
         match self.rng.below(40) {
             0..5 if self.is_up(node) => self.run.command(Command::Crash(node)).unwrap(),
             0..3 => self.run.command(Command::Restart(node)).unwrap(),
-            5 => self.health[index].is_dismissed = true,
+            5 => self.health[index].is_demotion_requested = true,
             _ => {}
         }
     }
@@ -99,10 +99,10 @@ impl Class {
         let Some((_, leader)) = leader else { return };
         let members = &self.members[leader.0 as usize - 1];
         for health in &mut self.health {
-            health.is_dismissed &= members.voters.contains(&health.node);
+            health.is_demotion_requested &= members.voters.contains(&health.node);
         }
-        match policy::next(Mode::Class { seats: SEATS }, members, &self.health, false) {
-            Some(PolicyAction::Trust(tabs)) => {
+        match policy::next_action(Mode::Class { seats: SEATS }, members, &self.health, false) {
+            Some(PolicyAction::GrantVotingRights(tabs)) => {
                 for tab in tabs.iter() {
                     self.health[tab.0 as usize - 1].may_vote = true;
                 }

@@ -60,19 +60,22 @@ impl Host {
         let tabs = self.nodes.iter().filter(|(node, _)| self.is_tab(**node));
         HostState {
             secret: self.endpoint.key.secret(),
-            cluster: self.settings.terms.cluster,
+            cluster: self.settings.params.cluster,
             next_id: self.next_id,
             keys: self.keys().to_vec(),
-            tabs: tabs.map(|(node, info)| (*node, info.key, info.is_wanted)).collect(),
+            tabs: tabs.map(|(node, info)| (*node, info.key, info.is_promotion_requested)).collect(),
         }
     }
 
-    pub(super) fn on_guest(&mut self, guest: &Credential, message: Message) {
+    pub(super) fn on_guest_message(&mut self, guest: &Credential, message: Message) {
         let address = guest.address();
         let key = *guest.key();
         match message {
             Message::Apply { secret } => match self.admit(key, &secret) {
-                Ok(node) => self.grant(address, node, !self.is_tab(node)),
+                Ok(node) => {
+                    let may_vote = !self.is_tab(node);
+                    self.send_grant(address, node, may_vote);
+                }
                 Err(rejection) => {
                     self.endpoint.send(self.now.mono, address, &Message::Rejected(rejection));
                 }
@@ -98,8 +101,9 @@ impl Host {
         if !self.is_invited(secret) || self.now.wall >= self.presenter.expires {
             return Err(Rejection::Expired);
         }
-        if self.nodes.keys().filter(|node| self.is_tab(**node)).count() >= self.settings.max_tabs {
-            return Err(Rejection::Full { is_class: self.settings.terms.is_class });
+        let tab_count = self.nodes.keys().filter(|node| self.is_tab(**node)).count();
+        if tab_count >= self.settings.max_tabs {
+            return Err(Rejection::Full { is_class: self.settings.params.is_class });
         }
         if self.members.is_none() {
             return Err(Rejection::NoLeader);
@@ -109,7 +113,7 @@ impl Host {
         self.next_id = NodeId(node.0.checked_add(1).ok_or(Rejection::Expired)?);
         if let Some(operator) = &mut self.operator {
             if !operator.keys.push(Identity::Node(node), key) {
-                return Err(Rejection::Full { is_class: self.settings.terms.is_class });
+                return Err(Rejection::Full { is_class: self.settings.params.is_class });
             }
             // The voters need the key before the tab's first request.
             for voter in self.members.clone().unwrap_or_default().voters {
@@ -126,9 +130,9 @@ impl Host {
     }
 
     /// Signs the rights of `node`, and sends them to the address `to`.
-    pub(super) fn grant(&mut self, to: Address, node: NodeId, may_vote: bool) {
+    pub(super) fn send_grant(&mut self, to: Address, node: NodeId, may_vote: bool) {
         let Some(info) = self.nodes.get(&node) else { return };
-        let params = self.settings.terms.clone();
+        let params = self.settings.params.clone();
         let may_write = may_vote || !self.settings.has_daemons;
         let rights = Rights { cluster: params.cluster, node, key: info.key, may_vote, may_write };
         let admission = Admission { grant: Grant::new(&self.endpoint.key, rights), params };

@@ -19,7 +19,7 @@ use serde::Serialize;
 use crate::tab::describe_command;
 
 /// The number of values, and of certificates, that are kept for each voter. A voter can evict only its own.
-const MAX_KEPT: usize = 64;
+const MAX_HISTORY_LEN: usize = 64;
 
 /// Two values that are both committed at one sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -74,7 +74,7 @@ impl AgreementCheck {
         if !self.quorum.is_voter(node) {
             return None;
         }
-        let slots = || write.slots.iter().take(MAX_KEPT).map(|(_, slot)| slot);
+        let slots = || write.slots.iter().take(MAX_HISTORY_LEN).map(|(_, slot)| slot);
         let history = self.histories.entry(node).or_default();
         for slot in slots() {
             for value in &slot.values {
@@ -84,29 +84,29 @@ impl AgreementCheck {
                 history.certificates.push_front(Arc::clone(certificate));
             }
         }
-        history.values.truncate(MAX_KEPT);
-        history.certificates.truncate(MAX_KEPT);
-        slots().find_map(|slot| self.fork_with(slot.committed.as_ref()?, keys))
+        history.values.truncate(MAX_HISTORY_LEN);
+        history.certificates.truncate(MAX_HISTORY_LEN);
+        slots().find_map(|slot| self.find_fork(slot.committed.as_ref()?, keys))
     }
 
     /// Returns the fork between `commit` and a known certificate, if any. Verifies signatures only if two conflict.
-    fn fork_with(&self, commit: &CommitCertificate, keys: &dyn Verifier) -> Option<Fork> {
+    fn find_fork(&self, commit: &CommitCertificate, keys: &dyn Verifier) -> Option<Fork> {
         let sequence = commit.subject.sequence;
         let certificates = self.histories.values().filter_map(|history| history.certificate_at(sequence));
         let mut conflicting = certificates.filter(|other| other.subject.hash != commit.subject.hash);
-        let rival = conflicting.find(|other| self.is_valid(other, keys))?;
-        if !self.is_valid(commit, keys) {
+        let rival = conflicting.find(|other| self.is_valid_certificate(other, keys))?;
+        if !self.is_valid_certificate(commit, keys) {
             return None;
         }
 
-        let mut branches = [self.branch(rival, commit), self.branch(commit, rival)];
+        let mut branches = [self.describe_branch(rival, commit), self.describe_branch(commit, rival)];
         branches.sort_by(|a, b| a.text.cmp(&b.text));
         let rival_signers: Vec<NodeId> = rival.certificate.voters().collect();
         let signed_both = commit.certificate.voters().filter(|voter| rival_signers.contains(voter)).collect();
         Some(Fork { sequence, branches, signed_both })
     }
 
-    fn is_valid(&self, commit: &CommitCertificate, keys: &dyn Verifier) -> bool {
+    fn is_valid_certificate(&self, commit: &CommitCertificate, keys: &dyn Verifier) -> bool {
         if !commit.certificate.is_quorum(&self.quorum) {
             return false;
         }
@@ -116,18 +116,18 @@ impl AgreementCheck {
     }
 
     /// The requests of a committed value. Empty if no voter has published the value.
-    fn requests(&self, commit: &CommitCertificate) -> impl Iterator<Item = &Proposal> {
+    fn committed_requests(&self, commit: &CommitCertificate) -> impl Iterator<Item = &Proposal> {
         let mut values = self.histories.values().flat_map(|history| &history.values);
         let value = values.find(|value| value.hash() == commit.subject.hash);
         value.into_iter().flat_map(|value| value.batch().proposals())
     }
 
     /// Describes the value of `commit` by its first request that differs from the value of `rival`.
-    fn branch(&self, commit: &CommitCertificate, rival: &CommitCertificate) -> Branch {
+    fn describe_branch(&self, commit: &CommitCertificate, rival: &CommitCertificate) -> Branch {
         let hash = commit.subject.hash;
         let mut text = format!("batch {hash:?}");
-        let mut rival_requests = self.requests(rival);
-        for request in self.requests(commit) {
+        let mut rival_requests = self.committed_requests(rival);
+        for request in self.committed_requests(commit) {
             if rival_requests.next() != Some(request) {
                 text = describe_command(&request.payload);
                 break;
@@ -172,8 +172,9 @@ mod tests {
             ring.register(signer.identity(), signer.public_key()).unwrap();
             signers.push((node, Arc::new(signer)));
         }
+
         let mut check = AgreementCheck::new(domain, quorum.clone());
-        let mut report = |node: u32, value: u8, valid_votes: usize| {
+        let mut report_commit = |node: u32, value: u8, valid_votes: usize| {
             let subject = VoteTarget { view: Term(0), sequence: Sequence(1), hash: Hash256([value; 32]) };
             let mut forger = Forger { quorum: &quorum, signers: &signers[..valid_votes], rng: &mut Rng::new(1, 1) };
             let certificate = forger.certificate(&|_| subject.commit(&domain));
@@ -181,9 +182,13 @@ mod tests {
             let slots = vec![(Sequence(1), HardSlot { committed, ..HardSlot::default() })];
             check.on_write(NodeId(node), &HardState { slots, ..HardState::default() }, &ring)
         };
-        assert_eq!(report(1, 7, 2), None);
-        assert_eq!(report(2, 8, 3), None, "the earlier certificate is forged");
-        assert_eq!(report(3, 9, 2), None, "the later certificate is forged");
-        assert_eq!(report(4, 9, 3).unwrap().signed_both, [1, 2, 3].map(NodeId));
+
+        // Each node reports a value with a certificate that has two or three valid votes.
+        const FORGED: usize = 2;
+        const VALID: usize = 3;
+        assert_eq!(report_commit(1, 7, FORGED), None);
+        assert_eq!(report_commit(2, 8, VALID), None, "the earlier certificate is forged");
+        assert_eq!(report_commit(3, 9, FORGED), None, "the later certificate is forged");
+        assert_eq!(report_commit(4, 9, VALID).unwrap().signed_both, [1, 2, 3].map(NodeId));
     }
 }

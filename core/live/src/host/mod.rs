@@ -40,7 +40,7 @@ const NOTICE_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
 /// A node counts as responsive for this long after its last report.
 const RESPONSIVE_FOR: TimeDelta = TimeDelta::from_millis(3_500);
 
-/// The interval at which a policy step is retried while it still applies.
+/// The interval at which a policy action is retried while it still applies.
 const RETRY_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
 
 /// A learner counts as caught up if it lags by at most this many committed entries. The leader checks again.
@@ -50,7 +50,7 @@ const MAX_LAG_ENTRIES: u64 = 256;
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The cluster parameters.
-    pub terms: ClusterParams,
+    pub params: ClusterParams,
     /// Determines which nodes are the voters.
     pub mode: Mode,
     /// The native nodes and their keys.
@@ -78,7 +78,7 @@ pub struct Output {
     /// The tabs and their names, if they have changed.
     pub roster: Option<Roster>,
     /// Records that the host creates on behalf of a tab.
-    pub notes: Vec<(NodeId, Body)>,
+    pub host_records: Vec<(NodeId, Body)>,
     /// Responses from tabs to the host's client.
     pub responses: Vec<ClientResponse>,
     /// The reason the relay closed the connection, if it did.
@@ -96,11 +96,11 @@ pub struct Host {
     /// The newest configuration that a leader has reported.
     members: Option<Membership>,
     /// The tabs shown in the live view.
-    shown: Vec<NodeId>,
+    shown_tabs: Vec<NodeId>,
     /// The directed links that the simulated partition blocks.
-    cut: BTreeSet<(NodeId, NodeId)>,
-    /// The last policy step, and when it may be retried.
-    last_step: Option<(PolicyAction, MonoTime)>,
+    cut_links: BTreeSet<(NodeId, NodeId)>,
+    /// The last policy action, and when it may be retried.
+    last_action: Option<(PolicyAction, MonoTime)>,
     next_notices: MonoTime,
     /// Whether the persistent state has changed since the last [`Output`].
     has_changed: bool,
@@ -126,19 +126,19 @@ struct NodeInfo {
     is_applicant: bool,
     may_vote: bool,
     /// Whether the presenter asked to promote the node.
-    is_wanted: bool,
+    is_promotion_requested: bool,
     /// Whether the presenter asked to demote the node.
-    is_dismissed: bool,
+    is_demotion_requested: bool,
     /// The number of times that the node has been a voter.
-    turns: u32,
+    times_as_voter: u32,
     /// Changed to make the node resend its full state.
-    resync: u64,
+    resync_token: u64,
     /// The number of the next expected batch of records, or `None` after a gap.
     next_batch: Option<u64>,
     /// The node's persistent state, rebuilt from its records, for observers that connect while the node is down.
-    stored: Option<Box<NodeState>>,
+    stored_state: Option<Box<NodeState>>,
     /// The violated invariant, if the node has halted. A halted node sends no reports, but it has not crashed.
-    halted: Option<String>,
+    halt_reason: Option<String>,
 }
 
 impl NodeInfo {
@@ -152,14 +152,14 @@ impl NodeInfo {
             is_disconnected: true,
             is_applicant: false,
             may_vote: false,
-            is_wanted: false,
-            is_dismissed: false,
-            turns: 0,
+            is_promotion_requested: false,
+            is_demotion_requested: false,
+            times_as_voter: 0,
             // Seeded from the clock, so that it differs from the values used before a host restart.
-            resync: now.wall.0,
+            resync_token: now.wall.0,
             next_batch: None,
-            stored: None,
-            halted: None,
+            stored_state: None,
+            halt_reason: None,
         }
     }
 
@@ -187,16 +187,16 @@ impl Host {
             nodes.insert(node, NodeInfo::new(key, now));
         }
         // The stored tabs and keys are void if they belong to another cluster.
-        let is_same_cluster = state.cluster == settings.terms.cluster;
+        let is_same_cluster = state.cluster == settings.params.cluster;
         if is_same_cluster {
-            for &(node, key, is_wanted) in &state.tabs {
-                nodes.insert(node, NodeInfo { is_wanted, ..NodeInfo::new(key, now) });
+            for &(node, key, is_promotion_requested) in &state.tabs {
+                nodes.insert(node, NodeInfo { is_promotion_requested, ..NodeInfo::new(key, now) });
             }
         }
 
         Self {
             nodes,
-            next_id: state.next_id.max(settings.terms.first_tab),
+            next_id: state.next_id.max(settings.params.first_tab),
             presenter: presenter::PresenterState::new(entropy.bytes(), now.wall + settings.invitation_ttl),
             endpoint: Endpoint::new(room, key, credential, now.wall.0, entropy),
             operator: pbft::Operator::new(&settings, if is_same_cluster { &state.keys } else { &[] }),
@@ -204,9 +204,9 @@ impl Host {
             now,
             cluster_time: Time(0),
             members: None,
-            shown: Vec::new(),
-            cut: BTreeSet::new(),
-            last_step: None,
+            shown_tabs: Vec::new(),
+            cut_links: BTreeSet::new(),
+            last_action: None,
             next_notices: now.mono,
             has_changed: true,
             roster: roster::RosterState::default(),
@@ -223,13 +223,13 @@ impl Host {
     /// Returns the parameters that all nodes of the room share.
     #[must_use]
     pub fn params(&self) -> &ClusterParams {
-        &self.settings.terms
+        &self.settings.params
     }
 
     /// Returns the tabs shown in the live view.
     #[must_use]
-    pub fn shown(&self) -> &[NodeId] {
-        &self.shown
+    pub fn shown_tabs(&self) -> &[NodeId] {
+        &self.shown_tabs
     }
 
     /// The newest configuration that a leader has reported. Under PBFT these are the voters of the latest proven
@@ -252,8 +252,8 @@ impl Host {
     }
 
     /// Replaces the simulated partition, given as the directed links that nodes must not use.
-    pub fn set_cut(&mut self, cut: BTreeSet<(NodeId, NodeId)>) {
-        self.cut = cut;
+    pub fn set_cut(&mut self, cut_links: BTreeSet<(NodeId, NodeId)>) {
+        self.cut_links = cut_links;
         self.next_notices = self.now.mono;
     }
 
@@ -276,8 +276,8 @@ impl Host {
         let Some(frame) = frame else { return self.endpoint.on_closed() };
         match self.endpoint.on_frame(self.now.mono, frame, |_| true) {
             Some(Event::Registered) => self.next_notices = self.now.mono,
-            Some(Event::Message(from @ Credential::Guest(_), message)) => self.on_guest(&from, message),
-            Some(Event::Message(Credential::Node(grant), message)) => self.on_node(&grant.rights, message),
+            Some(Event::Message(from @ Credential::Guest(_), message)) => self.on_guest_message(&from, message),
+            Some(Event::Message(Credential::Node(grant), message)) => self.on_node_message(&grant.rights, message),
             Some(Event::Disconnected(Address::Node(node))) => {
                 if let Some(info) = self.nodes.get_mut(&node) {
                     info.is_disconnected = true;
@@ -304,15 +304,17 @@ impl Host {
         } else {
             self.apply_policy()
         }
-        self.choose_shown();
-        self.note_crashes();
-        self.abandon_requests();
+
+        self.select_shown_tabs();
+        self.record_crashes();
+        self.abandon_unresponsive_requests();
         self.publish_roster();
+
         if now >= self.next_notices {
             self.next_notices = now + NOTICE_INTERVAL;
             let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
             for node in nodes {
-                self.notify(node);
+                self.send_notice(node);
             }
             self.broadcast_bulletin();
         }
@@ -323,11 +325,11 @@ impl Host {
     }
 
     /// Handles a message from a node. Rejects the sender if its grant is not that of a current node.
-    fn on_node(&mut self, rights: &Rights, message: Message) {
+    fn on_node_message(&mut self, rights: &Rights, message: Message) {
         let node = rights.node;
         let now = self.now.mono;
         let info = match self.nodes.get_mut(&node) {
-            Some(info) if info.key == rights.key && rights.cluster == self.settings.terms.cluster => info,
+            Some(info) if info.key == rights.key && rights.cluster == self.settings.params.cluster => info,
             Some(_) | None => {
                 let rejection = self.presenter.rejection_for(node);
                 self.send(node, &Message::Rejected(rejection));
@@ -344,16 +346,16 @@ impl Host {
                 info.may_vote = rights.may_vote;
                 info.report = Some(*report);
                 if !was_responsive {
-                    self.notify(node);
+                    self.send_notice(node);
                 }
             }
             Message::Name(name) => {
                 info.name = sanitize_name(&name);
-                self.notify(node);
+                self.send_notice(node);
             }
             Message::Activity(client, number, activity) => self.on_activity(node, client, number, activity),
             Message::Pbft(_, bytes) => {
-                if let Some(Packet::Status(status)) = frame::read(&bytes) {
+                if let Some(Packet::Status(status)) = frame::deserialize(&bytes) {
                     self.on_status(node, status);
                 }
             }
@@ -375,14 +377,14 @@ impl Host {
     /// Removes tabs that have timed out. Voters are never removed, because the cluster may need their logs.
     fn remove_timed_out(&mut self) {
         let Some(members) = &self.members else { return };
-        let mut overdue = Vec::new();
+        let mut timed_out = Vec::new();
         for (&node, info) in &self.nodes {
             let timeout = if info.is_applicant { admit::PERSIST_TIMEOUT } else { REMOVE_AFTER };
             if self.is_tab(node) && !members.is_voter(node) && self.now.mono - info.last_contact >= timeout {
-                overdue.push(node);
+                timed_out.push(node);
             }
         }
-        for tab in overdue {
+        for tab in timed_out {
             self.remove_tab(tab);
         }
     }
@@ -402,6 +404,7 @@ impl Host {
 
         let trusted = self.nodes.iter().filter(|(_, info)| info.may_vote && info.is_responsive(self.now.mono));
         let reports = trusted.filter_map(|(node, info)| Some((*node, info.report.as_ref()?)));
+        // Within the highest term, a leader's report wins.
         let (node, report) = reports.max_by_key(|(_, report)| (report.term, report.role == Role::Leader))?;
         if report.role == Role::Leader { Some((node, report)) } else { None }
     }
@@ -412,7 +415,7 @@ impl Host {
         let Some((members, is_applied)) = report.members.clone() else { return };
         let commit = report.commit;
         if self.members.as_ref() != Some(&members) {
-            self.on_members(&members);
+            self.adopt_members(&members);
         }
         let health = self.node_health(commit);
 
@@ -424,35 +427,36 @@ impl Host {
             }
         }
 
-        let Some(step) = policy::next(self.settings.mode, &members, &health, self.presenter.starts_early) else {
+        let Some(action) = policy::next_action(self.settings.mode, &members, &health, self.presenter.starts_early)
+        else {
             return;
         };
-        let changes_voters = match &step {
-            PolicyAction::Trust(_) => true,
+        let changes_voters = match &action {
+            PolicyAction::GrantVotingRights(_) => true,
             PolicyAction::Change(change) => !change.promote.is_empty() || !change.demote.is_empty(),
         };
         // Keep the voters unchanged during a partition: a node that reaches the host may not reach the leader.
-        if !is_applied || (changes_voters && !self.cut.is_empty()) {
+        if !is_applied || (changes_voters && !self.cut_links.is_empty()) {
             return;
         }
-        if let Some(change) = self.take_step(step) {
+        if let Some(change) = self.take_policy_action(action) {
             self.send_command(leader, HostCommand::Change(Box::new((members, change))));
         }
     }
 
-    /// Takes a policy step, unless it was tried just now. Returns the change that the caller must request.
-    fn take_step(&mut self, step: PolicyAction) -> Option<MembershipChange> {
-        if let Some((last_step, retry_at)) = &self.last_step
-            && *last_step == step
+    /// Takes a policy action, unless it was tried just now. Returns the change that the caller must request.
+    fn take_policy_action(&mut self, action: PolicyAction) -> Option<MembershipChange> {
+        if let Some((last_action, retry_at)) = &self.last_action
+            && *last_action == action
             && self.now.mono < *retry_at
         {
             return None;
         }
-        self.last_step = Some((step.clone(), self.now.mono + RETRY_INTERVAL));
-        match step {
-            PolicyAction::Trust(tabs) => {
+        self.last_action = Some((action.clone(), self.now.mono + RETRY_INTERVAL));
+        match action {
+            PolicyAction::GrantVotingRights(tabs) => {
                 for tab in tabs {
-                    self.grant(Address::Node(tab), tab, true);
+                    self.send_grant(Address::Node(tab), tab, true);
                 }
                 None
             }
@@ -461,24 +465,24 @@ impl Host {
     }
 
     /// Adopts a new configuration, and clears the presenter's requests that it fulfils.
-    fn on_members(&mut self, members: &Membership) {
+    fn adopt_members(&mut self, members: &Membership) {
         for (node, info) in &mut self.nodes {
             if !members.voters.contains(node) {
-                info.is_dismissed = false;
+                info.is_demotion_requested = false;
                 continue;
             }
             let was_voter = self.members.as_ref().is_some_and(|old| old.voters.contains(node));
             if !was_voter {
-                info.turns += 1;
+                info.times_as_voter += 1;
             }
-            if self.settings.terms.is_class {
-                info.is_wanted = false;
+            if self.settings.params.is_class {
+                info.is_promotion_requested = false;
             }
         }
 
         // Even if the host has lost its state file, it must not give a member's ID to a tab with an empty store.
-        let highest = members.members().max().unwrap_or_default();
-        self.next_id = self.next_id.max(NodeId(highest.0.saturating_add(1)));
+        let highest_id = members.members().max().unwrap_or_default();
+        self.next_id = self.next_id.max(NodeId(highest_id.0.saturating_add(1)));
         self.members = Some(members.clone());
     }
 
@@ -493,9 +497,9 @@ impl Host {
                 silent_for: self.now.mono - info.last_contact,
                 is_caught_up: info.is_caught_up(commit),
                 may_vote: info.may_vote,
-                is_wanted: info.is_wanted,
-                is_dismissed: info.is_dismissed,
-                turns: info.turns,
+                is_promotion_requested: info.is_promotion_requested,
+                is_demotion_requested: info.is_demotion_requested,
+                times_as_voter: info.times_as_voter,
             });
         }
 
@@ -509,19 +513,23 @@ impl Host {
     }
 
     /// Sends a notice to a node, unless it is still an applicant.
-    fn notify(&mut self, node: NodeId) {
-        let Some(info) = self.nodes.get(&node).filter(|info| !info.is_applicant) else { return };
-        let visible = self.nodes.iter().filter(|(id, _)| **id == node || self.shown.contains(id));
+    fn send_notice(&mut self, node: NodeId) {
+        let Some(info) = self.nodes.get(&node) else { return };
+        if info.is_applicant {
+            return;
+        }
+
+        let visible = self.nodes.iter().filter(|(id, _)| **id == node || self.shown_tabs.contains(id));
         let named = visible.filter(|(_, info)| !info.name.is_empty());
         let notice = Notice {
             wall: self.now.wall,
             at: self.cluster_time,
             tabs: self.nodes.keys().copied().filter(|node| self.is_tab(*node)).collect(),
             next_id: self.next_id,
-            shown: self.shown.clone(),
-            resync: info.resync,
-            cut_to: self.nodes.keys().copied().filter(|to| self.cut.contains(&(node, *to))).collect(),
-            cut_from: self.nodes.keys().copied().filter(|from| self.cut.contains(&(*from, node))).collect(),
+            shown_tabs: self.shown_tabs.clone(),
+            resync_token: info.resync_token,
+            cut_to: self.nodes.keys().copied().filter(|to| self.cut_links.contains(&(node, *to))).collect(),
+            cut_from: self.nodes.keys().copied().filter(|from| self.cut_links.contains(&(*from, node))).collect(),
             names: named.map(|(node, info)| (*node, info.name.clone())).collect(),
             pace: self.presenter.pace,
         };
@@ -534,7 +542,7 @@ impl Host {
     }
 
     fn is_tab(&self, node: NodeId) -> bool {
-        node >= self.settings.terms.first_tab
+        node >= self.settings.params.first_tab
     }
 
     fn is_responsive(&self, node: NodeId) -> bool {

@@ -58,17 +58,19 @@ pub(super) struct Operator {
 }
 
 impl Operator {
-    /// Returns `None` under Raft. `stored` is the key list of the host's earlier runs with this cluster.
-    pub(super) fn new(settings: &Settings, stored: &[(Identity, PublicKey)]) -> Option<Self> {
+    /// Returns `None` under Raft. `stored_keys` is the key list of the host's earlier runs with this cluster.
+    pub(super) fn new(settings: &Settings, stored_keys: &[(Identity, PublicKey)]) -> Option<Self> {
         let ClientKeys { operator, client } = settings.client_keys.as_ref()?;
         let natives = settings.natives.iter().map(|(node, key)| (Identity::Node(*node), *key));
-        let clients = [(ClientId::OPERATOR, operator.public()), *client].map(|(id, key)| (Identity::Client(id), key));
+        let client_keys = [(ClientId::OPERATOR, operator.public()), *client];
+        let clients = client_keys.map(|(id, key)| (Identity::Client(id), key));
         let mut keys = KeyList::default();
-        for (identity, key) in stored.iter().copied().chain(natives).chain(clients) {
+        for (identity, key) in stored_keys.iter().copied().chain(natives).chain(clients) {
             keys.push(identity, key);
         }
-        let cluster = settings.terms.cluster;
-        let voters = TrustedVoters::new(cluster, Family::Pbft, 0, &settings.terms.first_voters);
+
+        let cluster = settings.params.cluster;
+        let voters = TrustedVoters::new(cluster, Family::Pbft, 0, &settings.params.first_voters);
         Some(Self {
             keys,
             signer: Ed25519Signer::new(Identity::Client(ClientId::OPERATOR), operator.secret()),
@@ -80,7 +82,7 @@ impl Operator {
     }
 
     /// Enters the next epoch if `proof` is valid. Returns whether it did.
-    fn follow(&mut self, cluster: u64, proof: &EpochProof) -> bool {
+    fn enter_next_epoch(&mut self, cluster: u64, proof: &EpochProof) -> bool {
         if proof.epoch <= self.voters.epoch() || self.voters.follow(proof, &*self.keys.verifier()).is_err() {
             return false;
         }
@@ -94,12 +96,12 @@ impl Host {
     /// Returns all public keys of a PBFT cluster. The list only grows, until a new round begins.
     #[must_use]
     pub fn keys(&self) -> &[(Identity, PublicKey)] {
-        self.operator.as_ref().map_or(&[], |operator| operator.keys.all())
+        self.operator.as_ref().map_or(&[], |operator| operator.keys.as_slice())
     }
 
     /// Like [`Self::send_request`], for a signed request.
     pub fn send_signed(&mut self, tab: NodeId, id: RecordId, bundle: Arc<Bundle>) -> bool {
-        self.is_responsive(tab) && self.send(tab, &Packet::Request(Some(id), bundle).wrap())
+        self.is_responsive(tab) && self.send(tab, &Packet::Request(Some(id), bundle).to_message())
     }
 
     /// Returns whether the last membership change is complete, so that the former voters are no longer needed. Under
@@ -109,13 +111,13 @@ impl Host {
         let Some(operator) = &self.operator else {
             return self.members.as_ref().is_some_and(|members| !members.is_joint());
         };
-        let with_state = self.current_reports().filter(|(_, report)| report.commit >= operator.previous_epoch_end);
-        operator.voters.quorum().is_quorum(with_state.map(|(node, _)| node))
+        let caught_up = self.current_reports().filter(|(_, report)| report.commit >= operator.previous_epoch_end);
+        operator.voters.quorum().is_quorum(caught_up.map(|(node, _)| node))
     }
 
     /// Returns the primary of the highest view that f+1 voters have reported.
     pub(super) fn primary(&self) -> Option<NodeId> {
-        self.operator.as_ref()?.voters.quorum().primary_of(self.view()?)
+        self.operator.as_ref()?.voters.quorum().primary_of(self.attested_view()?)
     }
 
     /// Handles the PBFT-specific part of a node's report.
@@ -124,7 +126,7 @@ impl Host {
         let Some(info) = self.nodes.get_mut(&node) else { return };
         if let Some(proof) = status.proof.take()
             && info.may_vote
-            && operator.follow(self.settings.terms.cluster, &proof)
+            && operator.enter_next_epoch(self.settings.params.cluster, &proof)
         {
             self.next_notices = self.now.mono;
         }
@@ -138,11 +140,11 @@ impl Host {
 
         let old_status = core::mem::replace(&mut info.status, status);
         if old_status.attack != info.status.attack {
-            self.output.notes.push((node, attack_record(info.status.attack)));
+            self.output.host_records.push((node, attack_record(info.status.attack)));
             self.next_notices = self.now.mono;
         }
-        if info.status.keys < old_status.keys {
-            self.notify(node); // The node has restarted.
+        if info.status.key_count < old_status.key_count {
+            self.send_notice(node); // The node has restarted.
         }
     }
 
@@ -153,17 +155,17 @@ impl Host {
         let directory = Directory {
             epoch: operator.voters.epoch(),
             voters: operator.voters.quorum().voters().to_vec(),
-            view: self.view().map(|view| view.0),
+            view: self.attested_view().map(|view| view.0),
             coalition: colluding.map(|(node, _)| node).collect(),
             is_forked: operator.fork.is_some(),
         };
-        self.send(node, &Packet::Directory(directory, operator.keys.after(info.status.keys)).wrap());
+        self.send(node, &Packet::Directory(directory, operator.keys.update_from(info.status.key_count)).to_message());
     }
 
     /// Applies the policy, with the tabs that are clients in the place of learners.
     pub(super) fn apply_pbft_policy(&mut self) {
         // A restarted host first catches up on the epochs.
-        if self.members.is_none() && self.view().is_none() {
+        if self.members.is_none() && self.attested_view().is_none() {
             return;
         }
         let Some(operator) = &self.operator else { return };
@@ -171,9 +173,9 @@ impl Host {
         let mut members = Membership::of(operator.voters.quorum().voters().to_vec());
         let joined = self.nodes.iter().filter(|(_, info)| !info.is_applicant).map(|(node, _)| *node);
         members.learners = joined.filter(|node| self.is_tab(*node) && !members.is_voter(*node)).collect();
-        let may_change = operator.fork.is_none() && self.cut.is_empty() && self.is_settled();
+        let may_change = operator.fork.is_none() && self.cut_links.is_empty() && self.is_settled();
         if self.members.as_ref() != Some(&members) {
-            self.on_members(&members);
+            self.adopt_members(&members);
         }
         if !may_change {
             return;
@@ -184,8 +186,9 @@ impl Host {
         for node in &mut health {
             node.is_caught_up = true;
         }
-        if let Some(step) = policy::next_under_pbft(self.settings.mode, &members, &health, self.presenter.starts_early)
-            && let Some(change) = self.take_step(step)
+        if let Some(action) =
+            policy::next_action_under_pbft(self.settings.mode, &members, &health, self.presenter.starts_early)
+            && let Some(change) = self.take_policy_action(action)
         {
             self.request_change(change, &members.voters);
         }
@@ -198,7 +201,7 @@ impl Host {
         let Some(AnyHard::Pbft(hard)) = &write.hard else { return };
         let Some(fork) = operator.agreement.on_write(tab, hard, &*operator.keys.verifier()) else { return };
         match &operator.fork {
-            None => self.output.notes.push((tab, violation_record(&fork))),
+            None => self.output.host_records.push((tab, violation_record(&fork))),
             Some(first) if first.sequence != fork.sequence => return,
             Some(_) => {}
         }
@@ -208,12 +211,12 @@ impl Host {
     /// Repeats the host's own records, for an observer that has just connected.
     pub(super) fn resync_pbft(&mut self) {
         let attacks: Vec<_> = self.attacks().map(|(node, attack)| (node, attack_record(Some(attack)))).collect();
-        self.output.notes.extend(attacks);
+        self.output.host_records.extend(attacks);
         if let Some(operator) = &self.operator
             && let Some(fork) = &operator.fork
-            && let Some(tab) = self.shown.first()
+            && let Some(tab) = self.shown_tabs.first()
         {
-            self.output.notes.push((*tab, violation_record(fork)));
+            self.output.host_records.push((*tab, violation_record(fork)));
         }
     }
 
@@ -221,8 +224,8 @@ impl Host {
         let operator = self.operator.as_ref()?;
         let quorum = operator.voters.quorum();
         let is_convicted = |culprit: &NodeId| {
-            let witnesses = self.pbft_voters().filter(|(_, info)| info.status.convicted.contains(culprit));
-            quorum.distinct(witnesses.map(|(node, _)| node)) >= quorum.one_honest()
+            let accusers = self.pbft_voters().filter(|(_, info)| info.status.convicted.contains(culprit));
+            quorum.distinct(accusers.map(|(node, _)| node)) >= quorum.one_honest()
         };
         Some(PbftOverview {
             tolerated: quorum.max_faulty(),
@@ -234,7 +237,7 @@ impl Host {
     }
 
     /// Explains why the voters of a PBFT cluster cannot change now.
-    pub(super) fn pbft_obstacle(&self) -> Option<&'static str> {
+    pub(super) fn pbft_change_obstacle(&self) -> Option<&'static str> {
         let operator = self.operator.as_ref()?;
         if operator.fork.is_some() {
             return Some("The replicas disagree, so they cannot change their voters. Start a new round.");
@@ -251,8 +254,8 @@ impl Host {
         let request = ChangeRequest { epoch: operator.voters.epoch(), change };
         // Replicas cache replies by request number, so a retry must reuse it and another change must not.
         let number = RequestNumber(u32::from_le_bytes(trust::digest("change", &request)).into());
-        let bundle = request.signed(self.settings.terms.cluster, number, &operator.signer);
-        let message = Packet::Request(None, Arc::new(bundle)).wrap();
+        let bundle = request.signed(self.settings.params.cluster, number, &operator.signer);
+        let message = Packet::Request(None, Arc::new(bundle)).to_message();
         for voter in voters {
             self.send(*voter, &message);
         }
@@ -276,11 +279,11 @@ impl Host {
     }
 
     /// The highest view that f+1 voters have reached, so at least one honest voter has.
-    fn view(&self) -> Option<Term> {
-        let faulty = self.operator.as_ref()?.voters.quorum().max_faulty();
+    fn attested_view(&self) -> Option<Term> {
+        let max_faulty = self.operator.as_ref()?.voters.quorum().max_faulty();
         let mut views: Vec<Term> = self.current_reports().map(|(_, report)| report.term.within_instance()).collect();
         views.sort_unstable();
-        views.into_iter().nth_back(faulty as usize)
+        views.into_iter().nth_back(max_faulty as usize)
     }
 }
 

@@ -22,7 +22,7 @@ const MAX_PREDICTIONS: usize = 4_096;
 const MAX_CHOICES: usize = 16;
 
 /// The maximum number of former tabs to remember.
-const MAX_FORMER: usize = 1_024;
+const MAX_FORMER_TABS: usize = 1_024;
 
 const MINUTE: TimeDelta = TimeDelta::from_secs(60);
 
@@ -149,7 +149,7 @@ impl PresenterState {
     }
 
     fn record_departure(&mut self, tab: NodeId, reason: DepartureReason) {
-        self.former_tabs.truncate(MAX_FORMER - 1);
+        self.former_tabs.truncate(MAX_FORMER_TABS - 1);
         self.former_tabs.push_front((tab, reason));
     }
 }
@@ -164,7 +164,7 @@ impl Host {
     /// The current invitation as a link to the relay at this base URL.
     #[must_use]
     pub fn link(&self, relay: &str) -> String {
-        self.invitation().link(relay, self.settings.terms.protocol)
+        self.invitation().link(relay, self.settings.params.protocol)
     }
 
     /// Accepts a presenter command. Membership changes are deferred until the policy considers them safe.
@@ -173,8 +173,8 @@ impl Host {
     /// Returns a one-sentence explanation for the presenter if the command cannot be executed.
     pub fn on_command(&mut self, command: PresenterCommand) -> Result<(), String> {
         match command {
-            PresenterCommand::Seat(tab) => return self.seat(tab),
-            PresenterCommand::Unseat(tab) => return self.unseat(tab),
+            PresenterCommand::Seat(tab) => return self.request_promotion(tab),
+            PresenterCommand::Unseat(tab) => return self.request_demotion(tab),
             PresenterCommand::Remove(tab) => {
                 self.tab_mut(tab)?;
                 if self.is_voter(tab) {
@@ -192,7 +192,7 @@ impl Host {
                 self.presenter.secret = self.endpoint.entropy.bytes();
                 self.presenter.expires = self.now.wall + self.settings.invitation_ttl;
             }
-            PresenterCommand::Show(slide) => return self.show(slide),
+            PresenterCommand::Show(slide) => return self.show_slide(slide),
             PresenterCommand::Pace(pace) => return self.set_pace(pace),
             PresenterCommand::Cut | PresenterCommand::Heal | PresenterCommand::NewRound => {
                 return Err("This requires classroom mode. Start with --class.".into());
@@ -204,14 +204,18 @@ impl Host {
     /// Returns the two sides of a partition. The first has the leader and a minority of the voters. Learners alternate.
     /// Under PBFT the minority has f voters, so that the other side keeps a quorum.
     #[must_use]
-    pub fn sides(&self) -> [Vec<NodeId>; 2] {
+    pub fn partition_sides(&self) -> [Vec<NodeId>; 2] {
         let leader = self.leader().map(|(leader, _)| leader);
         let (mut minority, learners): (Vec<NodeId>, Vec<NodeId>) =
             self.nodes.keys().partition(|node| self.is_voter(**node));
         // The leader comes first, so it stays in the minority.
         minority.sort_by_key(|voter| Some(*voter) != leader);
-        let tolerated = self.pbft_overview().map_or(usize::MAX, |pbft| pbft.tolerated.max(1) as usize);
-        let mut majority = minority.split_off(tolerated.min(minority.len() / 2));
+        let max_minority_size = match self.pbft_overview() {
+            Some(pbft) => pbft.tolerated.max(1) as usize,
+            None => usize::MAX,
+        };
+        let minority_size = max_minority_size.min(minority.len() / 2);
+        let mut majority = minority.split_off(minority_size);
 
         minority.extend(learners.iter().step_by(2));
         majority.extend(learners.iter().skip(1).step_by(2));
@@ -227,19 +231,19 @@ impl Host {
         }
 
         self.nodes = natives.iter().map(|(node, key)| (*node, NodeInfo::new(*key, self.now))).collect();
-        self.settings.terms.cluster = cluster;
+        self.settings.params.cluster = cluster;
         self.settings.natives = natives;
         self.settings.client_keys = client_keys;
         self.operator = Operator::new(&self.settings, &[]);
 
         self.members = None;
-        self.last_step = None;
+        self.last_action = None;
         self.has_changed = true;
         self.presenter.starts_early = false;
         self.presenter.expires = self.now.wall + self.settings.invitation_ttl;
         self.presenter.pace = Pace::Full;
-        self.cut.clear();
-        self.shown.clear();
+        self.cut_links.clear();
+        self.shown_tabs.clear();
     }
 
     /// The room's state.
@@ -251,27 +255,27 @@ impl Host {
             None => 0,
         };
         let slide = self.presenter.bulletin.slide.as_ref().map(|(_, slide)| slide.clone());
-        let choices = slide.as_ref().map_or(0, |slide| slide.choices.len());
+        let choice_count = slide.as_ref().map_or(0, |slide| slide.choices.len());
         let seats = if let Mode::Class { seats } = self.settings.mode { Some(seats) } else { None };
         Overview {
             seats,
-            is_founding: seats.is_some() && (self.members.is_none() || self.native_voters() > 0),
+            is_founding: seats.is_some() && (self.members.is_none() || self.native_voter_count() > 0),
             voters,
             places: self.settings.max_tabs,
             tabs: tabs.map(|(node, info)| self.tab_overview(*node, info)).collect(),
             leader: self.leader().map(|(leader, _)| leader),
-            is_cut: !self.cut.is_empty(),
+            is_cut: !self.cut_links.is_empty(),
             pace: self.presenter.pace,
             has_relay: self.endpoint.is_registered(),
             minutes_left: (self.presenter.expires - self.now.wall).0.div_ceil(MINUTE.0),
-            tally: (0..choices).map(|choice| self.predictions_for(choice)).collect(),
+            tally: (0..choice_count).map(|choice| self.prediction_count(choice)).collect(),
             slide,
             pbft: self.pbft_overview(),
         }
     }
 
     fn tab_overview(&self, node: NodeId, info: &NodeInfo) -> TabOverview {
-        let part = match &self.members {
+        let role = match &self.members {
             Some(members) if members.is_voter(node) => "voter",
             Some(members) if members.contains(node) && self.operator.is_some() => "client",
             Some(members) if members.contains(node) => "learner",
@@ -280,21 +284,21 @@ impl Host {
         TabOverview {
             node,
             name: info.name.clone(),
-            part,
+            part: role,
             is_awake: info.is_responsive(self.now.mono),
-            is_changing: if self.is_voter(node) { info.is_dismissed } else { info.is_wanted },
+            is_changing: if self.is_voter(node) { info.is_demotion_requested } else { info.is_promotion_requested },
         }
     }
 
     /// The number of phones that have predicted `choice`.
-    fn predictions_for(&self, choice: usize) -> usize {
+    fn prediction_count(&self, choice: usize) -> usize {
         self.presenter.predictions.values().filter(|chosen| usize::from(**chosen) == choice).count()
     }
 
     /// Records a prediction. Each phone has one, which it can change while the question is open.
     pub(super) fn on_prediction(&mut self, from: Address, ballot: u64, question: u64, choice: u8) {
         let Some((current_question, slide)) = &self.presenter.bulletin.slide else { return };
-        if *current_question != question || !slide.accepts(choice) {
+        if *current_question != question || !slide.accepts_choice(choice) {
             return;
         }
         let predictions = &mut self.presenter.predictions;
@@ -313,7 +317,7 @@ impl Host {
 
     /// Native nodes keep real time, so they would depose a slowed leader.
     fn set_pace(&mut self, pace: Pace) -> Result<(), String> {
-        if self.members.is_none() || self.native_voters() > 0 {
+        if self.members.is_none() || self.native_voter_count() > 0 {
             return Err("Only phones can slow down. Wait until they hold all seats of a class.".into());
         }
         self.presenter.pace = pace;
@@ -323,16 +327,16 @@ impl Host {
         Ok(())
     }
 
-    fn show(&mut self, slide: Option<Slide>) -> Result<(), String> {
+    fn show_slide(&mut self, slide: Option<Slide>) -> Result<(), String> {
         let number = self.now.wall.0.max(self.presenter.bulletin.number + 1);
 
         // The question continues while the page stays the same. Returning to a closed question makes it a new one.
         let mut question = number;
-        if let Some((last_question, last)) = &self.presenter.bulletin.slide
-            && let Some(next) = &slide
+        if let Some((last_question, last_slide)) = &self.presenter.bulletin.slide
+            && let Some(new_slide) = &slide
         {
-            let is_reopened = next.asks && !last.asks;
-            if last.link == next.link && !is_reopened {
+            let is_reopened = new_slide.asks && !last_slide.asks;
+            if last_slide.link == new_slide.link && !is_reopened {
                 question = *last_question;
             }
         }
@@ -355,8 +359,8 @@ impl Host {
     }
 
     /// Asks the policy to promote `tab`. In a full class, also asks it to demote a voter.
-    fn seat(&mut self, tab: NodeId) -> Result<(), String> {
-        let is_wanted = self.tab_mut(tab)?.is_wanted;
+    fn request_promotion(&mut self, tab: NodeId) -> Result<(), String> {
+        let is_promotion_requested = self.tab_mut(tab)?.is_promotion_requested;
         if self.is_voter(tab) {
             return Err(format!("{tab} is already a voter."));
         }
@@ -366,26 +370,27 @@ impl Host {
 
         match self.settings.mode {
             Mode::Natives => {
-                let wanted_tabs = self.nodes.iter().filter(|(node, info)| info.is_wanted && **node != tab).count();
-                if wanted_tabs >= max_voting_tabs(self.settings.terms.protocol, self.native_voters()) {
+                let wanted_tabs =
+                    self.nodes.iter().filter(|(node, info)| info.is_promotion_requested && **node != tab).count();
+                if wanted_tabs >= max_voting_tabs(self.settings.params.protocol, self.native_voter_count()) {
                     let share = if self.operator.is_some() { "over two thirds of the votes" } else { "a majority" };
                     return Err(format!("Native nodes must keep {share}. Demote another tab, or start more nodes."));
                 }
             }
             Mode::Class { seats } => {
                 let voters = self.nodes.keys().filter(|node| self.is_voter(**node)).count();
-                let is_full = self.native_voters() == 0 && voters >= seats;
+                let is_full = self.native_voter_count() == 0 && voters >= seats;
                 if is_full
-                    && !is_wanted
+                    && !is_promotion_requested
                     && let Some(leaving) = self.voter_to_replace()
                 {
                     self.check_replaceable(leaving)?;
-                    self.tab_mut(leaving)?.is_dismissed = true;
+                    self.tab_mut(leaving)?.is_demotion_requested = true;
                 }
             }
         }
 
-        self.tab_mut(tab)?.is_wanted = true;
+        self.tab_mut(tab)?.is_promotion_requested = true;
         self.has_changed = true;
         Ok(())
     }
@@ -396,34 +401,34 @@ impl Host {
         let voters = self.nodes.iter().filter(|(node, _)| self.is_voter(**node));
         let (node, _) = voters.rev().max_by_key(|(_, info)| {
             let silent_for = if info.is_responsive(now) { None } else { Some(now - info.last_contact) };
-            (!info.is_dismissed, silent_for)
+            (!info.is_demotion_requested, silent_for)
         })?;
         Some(*node)
     }
 
     /// Asks the policy to demote `tab`, or withdraws the request to promote it.
-    fn unseat(&mut self, tab: NodeId) -> Result<(), String> {
+    fn request_demotion(&mut self, tab: NodeId) -> Result<(), String> {
         self.tab_mut(tab)?;
         let is_voter = self.is_voter(tab);
-        if is_voter && self.settings.terms.is_class {
+        if is_voter && self.settings.params.is_class {
             if self.responsive_learners().next().is_none() {
                 return Err("No other phone is online to replace this voter. Let another phone join.".into());
             }
             self.check_replaceable(tab)?;
         }
         let info = self.tab_mut(tab)?;
-        info.is_wanted = false;
-        info.is_dismissed = is_voter;
+        info.is_promotion_requested = false;
+        info.is_demotion_requested = is_voter;
         self.has_changed = true;
         Ok(())
     }
 
     /// Returns an explanation for the presenter if `voter` cannot be replaced now.
     fn check_replaceable(&self, voter: NodeId) -> Result<(), String> {
-        if let Some(obstacle) = self.pbft_obstacle() {
+        if let Some(obstacle) = self.pbft_change_obstacle() {
             return Err(obstacle.into());
         }
-        if !self.cut.is_empty() {
+        if !self.cut_links.is_empty() {
             return Err("Voters cannot be swapped during a partition. Heal it first.".into());
         }
         if self.operator.is_none() && self.leader().is_none() {
@@ -432,9 +437,12 @@ impl Host {
             );
         }
         if self.is_responsive(voter)
-            && let Some(silent) = self.nodes.keys().find(|node| self.is_voter(**node) && !self.is_responsive(**node))
+            && let Some(silent_voter) =
+                self.nodes.keys().find(|node| self.is_voter(**node) && !self.is_responsive(**node))
         {
-            return Err(format!("An online voter can be swapped only while all voters respond. Swap {silent} first."));
+            return Err(format!(
+                "An online voter can be swapped only while all voters respond. Swap {silent_voter} first."
+            ));
         }
         Ok(())
     }
@@ -456,7 +464,7 @@ impl Host {
         learners.filter(|node| self.is_tab(*node) && self.is_responsive(*node))
     }
 
-    fn native_voters(&self) -> usize {
+    fn native_voter_count(&self) -> usize {
         self.members.iter().flat_map(|members| &members.voters).filter(|node| !self.is_tab(**node)).count()
     }
 }

@@ -56,11 +56,11 @@ impl Host {
                 Body::RequestCompleted { client, number, verdict, result }
             }
         };
-        self.output.notes.push((tab, body));
+        self.output.host_records.push((tab, body));
     }
 
     /// Gives the pending requests of unresponsive tabs an unknown outcome. A tab that returns may still report another.
-    pub(super) fn abandon_requests(&mut self) {
+    pub(super) fn abandon_unresponsive_requests(&mut self) {
         for (tab, client, number) in core::mem::take(&mut self.roster.pending) {
             let Some(info) = self.nodes.get(&tab) else { continue };
             if info.is_responsive(self.now.mono) {
@@ -68,7 +68,7 @@ impl Host {
             } else {
                 let result = OperationResult::Error(RequestError::TabUnresponsive);
                 let body = Body::RequestCompleted { client, number, verdict: Verdict::Unknown, result };
-                self.output.notes.push((tab, body));
+                self.output.host_records.push((tab, body));
             }
         }
     }
@@ -76,7 +76,7 @@ impl Host {
     /// Publishes the roster if it has changed.
     pub(super) fn publish_roster(&mut self) {
         let mut roster = Roster::default();
-        for tab in &self.shown {
+        for tab in &self.shown_tabs {
             let name = self.nodes.get(tab).map(|info| info.name.clone());
             roster.tabs.push((*tab, name.unwrap_or_default()));
         }

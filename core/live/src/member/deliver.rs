@@ -32,23 +32,23 @@ impl Member {
         message: Message,
     ) -> Option<ClientResponse> {
         match from {
-            Credential::Host(_) => self.on_host(node, message),
+            Credential::Host(_) => self.on_host_message(node, message),
             Credential::Node(grant) if self.is_peer(&grant.rights) => {
-                return self.on_peer(node, &grant.rights, message);
+                return self.on_peer_message(node, &grant.rights, message);
             }
             Credential::Node(_) | Credential::Guest(_) => {}
         }
         None
     }
 
-    /// Returns whether to trust `party`'s claim that our store was rolled back. Otherwise any learner could make every
-    /// voter retire. Under PBFT a tab that votes may be Byzantine too.
-    pub(crate) fn trusts_rollback_claim(&self, party: &Credential) -> bool {
-        let Credential::Node(grant) = party else { return party.is_trusted() };
+    /// Returns whether to trust `claimant`'s claim that our store was rolled back. Otherwise any learner could make
+    /// every voter retire. Under PBFT a tab that votes may be Byzantine too.
+    pub(crate) fn trusts_rollback_claim(&self, claimant: &Credential) -> bool {
+        let Credential::Node(grant) = claimant else { return claimant.is_trusted() };
         let trusts_tabs =
             self.admission.as_ref().is_some_and(|admission| admission.params.protocol == RoomProtocol::Raft);
         let may_be_byzantine = self.is_tab(grant.rights.node) && !trusts_tabs;
-        party.is_trusted() && self.is_peer(&grant.rights) && !may_be_byzantine
+        claimant.is_trusted() && self.is_peer(&grant.rights) && !may_be_byzantine
     }
 
     /// Returns whether the simulated partition blocks messages from `peer`.
@@ -68,7 +68,7 @@ impl Member {
         is_other_member && is_admitted(peer.node, self.admission.as_ref(), self.notice.as_ref())
     }
 
-    fn on_host<C: Clock, M: LogApplier>(&mut self, node: &mut RaftNode<C, M>, message: Message) {
+    fn on_host_message<C: Clock, M: LogApplier>(&mut self, node: &mut RaftNode<C, M>, message: Message) {
         match message {
             Message::Command(HostCommand::Change(request)) => {
                 // A change for a different configuration is stale.
@@ -80,12 +80,12 @@ impl Member {
             Message::Command(HostCommand::Transfer(to)) => drop(node.on_transfer_request(to)),
             Message::Propose(Some(id), proposal) => node.on_request(id, proposal),
             Message::Read(Some(id), request) => node.on_client_read(id, without_lease(request)),
-            message => self.on_any_host_message(node, message),
+            message => self.on_common_host_message(node, message),
         }
     }
 
     /// Handles the host's messages that are the same for all protocols.
-    pub(crate) fn on_any_host_message<P: Recordable, C: Clock, M: LogApplier>(
+    pub(crate) fn on_common_host_message<P: Recordable, C: Clock, M: LogApplier>(
         &mut self,
         node: &mut RecordingExecutor<P, C, M>,
         message: Message,
@@ -102,7 +102,7 @@ impl Member {
         }
     }
 
-    fn on_peer<C: Clock, M: LogApplier>(
+    fn on_peer_message<C: Clock, M: LogApplier>(
         &self,
         node: &mut RaftNode<C, M>,
         peer: &Rights,
@@ -183,7 +183,9 @@ pub(crate) fn may_execute<P: Recordable, C, M>(node: &RecordingExecutor<P, C, M>
 fn may_come_from_learner<C, M>(node: &RaftNode<C, M>, message: &raft::Message) -> bool {
     let is_passive = match message {
         raft::Message::AppendEntriesReply(reply) => {
-            !matches!(reply.outcome, AppendOutcome::Matched(index) if index > node.log().last_index())
+            let claims_unsent_entries =
+                matches!(reply.outcome, AppendOutcome::Matched(index) if index > node.log().last_index());
+            !claims_unsent_entries
         }
         raft::Message::InstallSnapshotReply(_) | raft::Message::ReadIndex(_) => true,
         raft::Message::PreVote(_)

@@ -46,7 +46,7 @@ pub struct Member {
     /// The last report sent. Cleared to force a new report.
     last_report: Option<Report>,
     next_report: MonoTime,
-    records: records::Filter,
+    records: records::RecordFilter,
 }
 
 impl Member {
@@ -65,7 +65,7 @@ impl Member {
         start: u64,
         entropy: Entropy,
     ) -> Self {
-        let credential = credential(&key, admission.as_ref());
+        let credential = credential_for(&key, admission.as_ref());
         Self {
             endpoint: Endpoint::new(room, key, credential, start, entropy),
             apply_at: if admission.is_none() { Some(MonoTime(0)) } else { None },
@@ -74,7 +74,7 @@ impl Member {
             secret,
             last_report: None,
             next_report: MonoTime(0),
-            records: records::Filter::default(),
+            records: records::RecordFilter::default(),
         }
     }
 
@@ -138,7 +138,7 @@ impl Member {
     }
 
     pub(crate) fn set_admission(&mut self, key: Key, admission: Option<Admission>) {
-        let credential = credential(&key, admission.as_ref());
+        let credential = credential_for(&key, admission.as_ref());
         self.endpoint.set_credential(key, credential);
         if admission.is_some() {
             self.apply_at = None;
@@ -146,7 +146,7 @@ impl Member {
             // Apply again at once.
             self.apply_at = Some(MonoTime(0));
             self.notice = None;
-            self.records = records::Filter::default();
+            self.records = records::RecordFilter::default();
         }
         self.admission = admission;
     }
@@ -166,8 +166,8 @@ impl Member {
         }
     }
 
-    /// Keeps a halted node in contact with the host. It sends no reports, and would otherwise miss a new round. The host
-    /// ignores an application from a node that it still knows.
+    /// Keeps a halted node in contact with the host. It sends no reports, and would otherwise miss a new round. The
+    /// host ignores an application from a node that it still knows.
     pub(crate) fn on_halted(&mut self, now: MonoTime) {
         if now >= self.next_report {
             self.next_report = now + REPORT_INTERVAL;
@@ -187,12 +187,12 @@ impl Member {
         }
     }
 
-    /// Sends the room's messages and responses. `wrap` takes the sequence number of a message's record.
+    /// Sends the room's messages and responses. `wrap_message` takes the sequence number of a message's record.
     pub(crate) fn send_outbox<P: Recordable, C: Clock, M: LogApplier>(
         &mut self,
         now: MonoTime,
         node: &mut RecordingExecutor<P, C, M>,
-        wrap: impl Fn(u64, P::Message) -> Message,
+        wrap_message: impl Fn(u64, P::Message) -> Message,
     ) {
         let Some(own_id) = self.rights().map(|rights| rights.node) else { return };
         let is_tab = self.is_tab(own_id);
@@ -203,7 +203,7 @@ impl Member {
         for Outgoing { to, id, message, .. } in messages {
             if self.notice.as_ref().is_some_and(|notice| notice.cut_to.contains(&to)) {
                 node.on_undelivered(id, DropReason::Cut);
-            } else if !self.endpoint.send(now, Address::Node(to), &wrap(id.sequence, message)) {
+            } else if !self.endpoint.send(now, Address::Node(to), &wrap_message(id.sequence, message)) {
                 node.on_undelivered(id, DropReason::ReceiverDown);
             }
         }
@@ -217,9 +217,9 @@ impl Member {
             // The live view shows only the host's client, not the tabs' clients.
             let to = tab_of(response.client).map_or(Address::Host, Address::Node);
             if to == Address::Host {
-                node.on_response_sent(response.id)
+                node.on_response_sent(response.id);
             } else {
-                node.on_response_delivered(response.id)
+                node.on_response_delivered(response.id);
             }
             self.endpoint.send(now, to, &Message::Response(response));
         }
@@ -227,10 +227,10 @@ impl Member {
 
     /// Reports changes of role, term or membership immediately. A new commit index waits for the next regular report.
     pub(crate) fn send_report(&mut self, now: MonoTime, report: Report) {
-        let is_unchanged = self
-            .last_report
-            .as_ref()
-            .is_some_and(|last| last.role == report.role && last.term == report.term && last.members == report.members);
+        let is_unchanged = match &self.last_report {
+            Some(last) => last.role == report.role && last.term == report.term && last.members == report.members,
+            None => false,
+        };
         if now >= self.next_report || !is_unchanged {
             self.endpoint.send(now, Address::Host, &Message::Report(Box::new(report.clone())));
             self.last_report = Some(report);
@@ -243,13 +243,13 @@ impl Member {
     }
 }
 
-fn credential(key: &Key, admission: Option<&Admission>) -> Credential {
+fn credential_for(key: &Key, admission: Option<&Admission>) -> Credential {
     admission.map_or(Credential::Guest(key.public()), |admission| Credential::Node(admission.grant))
 }
 
 /// Returns the client ID for one incarnation of a tab.
-pub(crate) fn client_of(tab: NodeId, starts: u32) -> ClientId {
-    ClientId(u64::from(tab.0) * CLIENTS_PER_TAB + u64::from(starts) % CLIENTS_PER_TAB)
+pub(crate) fn client_of(tab: NodeId, startup_count: u32) -> ClientId {
+    ClientId(u64::from(tab.0) * CLIENTS_PER_TAB + u64::from(startup_count) % CLIENTS_PER_TAB)
 }
 
 /// Returns the tab that owns a client ID. The IDs of native nodes' clients are far higher, and the host's is lower.

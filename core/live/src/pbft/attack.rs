@@ -1,7 +1,7 @@
 //! The attacks that a tab's holder can choose.
 //!
-//! As in the simulator, the replica runs the honest protocol, and the attack rewrites its outgoing messages. The journal
-//! therefore stays honest, and a reload ends the attack. A tab signs only with its own key.
+//! As in the simulator, the replica runs the honest protocol, and the attack rewrites its outgoing messages. The
+//! journal therefore stays honest, and a reload ends the attack. A tab signs only with its own key.
 //!
 //! The simulator equivocates with twins, whose proposals may differ only in their timestamps. Here a primary replaces a
 //! client's write by its own write to the same key, so that the two values differ visibly.
@@ -24,7 +24,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{MonoTime, NodeId, Sequence, Term, TimeDelta};
 use serde::{Deserialize, Serialize};
 
-use super::{PbftNode, inner};
+use super::{PbftNode, without_envelope};
 
 /// The number of splits that an attacker remembers. It equals the window of sequence numbers.
 const MAX_SPLITS: usize = 64;
@@ -123,7 +123,7 @@ impl Attacker {
     }
 
     /// Rewrites the node's outbox. Returns the splits that the other members of `coalition` must receive first.
-    pub(crate) fn apply<C: Clock>(
+    pub(crate) fn rewrite_outbox<C: Clock>(
         &mut self,
         now: MonoTime,
         node: &mut PbftNode<C>,
@@ -132,8 +132,8 @@ impl Attacker {
     ) -> Vec<Split> {
         let mut new_splits = Vec::new();
         match self.attack {
-            Attack::Silent => stay_silent(node),
-            Attack::Forge => self.forge(node),
+            Attack::Silent => withhold_everything(node),
+            Attack::Forge => self.forge_commit_certificate(node),
             Attack::FalseReply => self.falsify_replies(node),
             Attack::Equivocate if self.proposes_rivals(node) => {
                 self.split_proposals(node, client, &[]);
@@ -148,7 +148,7 @@ impl Attacker {
         }
 
         let epoch = node.protocol().epoch();
-        withhold(node, |to, message| self.splits.iter().any(|split| split.hides(epoch, to, message)));
+        withhold_messages(node, |to, message| self.splits.iter().any(|split| split.must_withhold(epoch, to, message)));
         for (to, forgery) in self.forgeries.drain(..) {
             let message = if epoch == 0 { forgery } else { Message::Later { epoch, message: Box::new(forgery) } };
             node.inject_message(to, message);
@@ -157,34 +157,36 @@ impl Attacker {
     }
 
     /// Watches a peer's message for a sign that the peer has left the current view.
-    pub(crate) fn observe<C>(&mut self, node: &PbftNode<C>, message: &Message) {
+    pub(crate) fn observe_message<C>(&mut self, node: &PbftNode<C>, message: &Message) {
         let replica = node.protocol().instance();
-        if matches!(inner(message), Message::ViewChange(change) if change.view > replica.view()) {
+        if matches!(without_envelope(message), Message::ViewChange(change) if change.view > replica.view()) {
             self.abandoned_view = Some(replica.term());
         }
     }
 
     /// Votes for the rival value of the colluding primary `from`.
     pub(crate) fn on_split<C>(&mut self, node: &PbftNode<C>, from: NodeId, mut split: Split) {
-        let quorum = quorum(node);
+        let quorum = current_quorum(node);
         let is_current = split.epoch == node.protocol().epoch() && quorum.primary_of(split.rival.view) == Some(from);
         if self.attack == Attack::Collude && is_current {
-            split.victims = self.others(node).into_iter().filter(|voter| split.victims.contains(voter)).collect();
-            self.support(node, &self.prepare(node, split.rival), split);
+            split.victims = self.other_voters(node).into_iter().filter(|voter| split.victims.contains(voter)).collect();
+            let prepare = self.signed_prepare(node, split.rival);
+            self.vote_for_rival(node, &prepare, split);
         }
     }
 
-    fn forge<C>(&mut self, node: &PbftNode<C>) {
-        let Some(slot) = self.next_slot(node) else { return };
+    fn forge_commit_certificate<C>(&mut self, node: &PbftNode<C>) {
+        let Some(slot) = self.take_next_slot(node) else { return };
         let domain = self.domain(node);
         let signers = [(self.id, Arc::clone(&self.signer))];
-        let mut forger = Forger { quorum: &quorum(node), signers: &signers, rng: &mut self.rng };
+        let mut forger = Forger { quorum: &current_quorum(node), signers: &signers, rng: &mut self.rng };
         let forgery = forger.pbft_decision(&domain, slot);
-        self.send(&self.others(node), &forgery);
+        self.queue_forgery(&self.other_voters(node), &forgery);
     }
 
     fn falsify_replies<C: Clock>(&self, node: &mut PbftNode<C>) {
-        let result = SessionResponse::Result(CommandResult::Value(Some(self.value.clone())).encode()).encode();
+        let false_value = CommandResult::Value(Some(self.value.clone()));
+        let result = SessionResponse::Result(false_value.encode()).encode();
         for response in core::mem::take(&mut node.outbox().responses) {
             match &response.outcome {
                 Outcome::Replied(reply) if has_value(reply) => {
@@ -201,17 +203,19 @@ impl Attacker {
     /// As a backup, sends half of the replicas its prepares for another digest. Nobody could prove that, so it also
     /// shows everyone two conflicting prepares until it is convicted.
     fn vote_twice<C: Clock>(&mut self, node: &mut PbftNode<C>) {
-        let victims = self.victims(node, &[]);
-        let prepares = withhold(node, |to, message| victims.contains(&to) && matches!(message, Message::Prepare(_)));
+        let victims = self.choose_victims(node, &[]);
+        let prepares =
+            withhold_messages(node, |to, message| victims.contains(&to) && matches!(message, Message::Prepare(_)));
         for (to, message) in prepares {
-            if let Message::Prepare(vote) = inner(&message) {
-                self.forgeries.push((to, self.prepare(node, conflicting(vote.subject))));
+            if let Message::Prepare(vote) = without_envelope(&message) {
+                self.forgeries.push((to, self.signed_prepare(node, conflicting_target(vote.subject))));
             }
         }
         let is_convicted = node.machine().convicted().iter().any(|conviction| conviction.culprit == self.id);
-        if !is_convicted && let Some(slot) = self.next_slot(node) {
-            for subject in [slot, conflicting(slot)] {
-                self.send(&self.others(node), &self.prepare(node, subject));
+        if !is_convicted && let Some(slot) = self.take_next_slot(node) {
+            for subject in [slot, conflicting_target(slot)] {
+                let prepare = self.signed_prepare(node, subject);
+                self.queue_forgery(&self.other_voters(node), &prepare);
             }
         }
     }
@@ -226,7 +230,7 @@ impl Attacker {
         let is_due = self.complaint.is_none_or(|(term, repeat_at)| term != replica.term() || now >= repeat_at);
         if (is_primary_honest || is_view_abandoned) && is_due {
             self.complaint = Some((replica.term(), now + COMPLAINT_INTERVAL));
-            self.send(&self.others(node), &Message::Complaint(replica.view()));
+            self.queue_forgery(&self.other_voters(node), &Message::Complaint(replica.view()));
         }
     }
 
@@ -238,24 +242,28 @@ impl Attacker {
         coalition: &[NodeId],
     ) -> Vec<Split> {
         let outgoing: Vec<Message> =
-            node.outbox().messages.iter().map(|outgoing| inner(&outgoing.message).clone()).collect();
+            node.outbox().messages.iter().map(|outgoing| without_envelope(&outgoing.message).clone()).collect();
         let mut splits = Vec::new();
         for message in outgoing {
             let Message::PrePrepare(proposal) = message else { continue };
-            let Some((replaced, value)) = self.rival_of(&proposal, client) else { continue };
+            let Some((replaced, value)) = self.build_rival(&proposal, client) else { continue };
             let rival = VoteTarget { hash: value.hash(), ..proposal.target() };
             let signature = self.signer.sign(&rival.pre_prepare(&self.domain(node)));
             let forgery = Message::PrePrepare(PrePrepare { value: Arc::new(value), signature, ..proposal });
-            let split =
-                Split { epoch: node.protocol().epoch(), rival, replaced, victims: self.victims(node, coalition) };
+            let split = Split {
+                epoch: node.protocol().epoch(),
+                rival,
+                replaced,
+                victims: self.choose_victims(node, coalition),
+            };
             splits.push(split.clone());
-            self.support(node, &forgery, split);
+            self.vote_for_rival(node, &forgery, split);
         }
         splits
     }
 
     /// Replaces the first write of a proposal, unless it was replaced before. Also returns the hash of that write.
-    fn rival_of(&self, proposal: &PrePrepare, client: &mut Client<u64>) -> Option<(Hash256, Value)> {
+    fn build_rival(&self, proposal: &PrePrepare, client: &mut Client<u64>) -> Option<(Hash256, Value)> {
         let batch = proposal.value.batch();
         let mut bundles = batch.bundles().to_vec();
         let (key, write) = bundles.iter_mut().find_map(|bundle| Some((written_key(bundle)?, bundle)))?;
@@ -268,18 +276,18 @@ impl Attacker {
         Some((replaced, Value::new(proposal.view, Batch::new(batch.log_time(), bundles))))
     }
 
-    /// Sends the victims `first`, which is a pre-prepare or a prepare for the rival value, and then a commit.
-    fn support<C>(&mut self, node: &PbftNode<C>, first: &Message, split: Split) {
+    /// Sends the victims `first_message`, which is a pre-prepare or a prepare for the rival value, and then a commit.
+    fn vote_for_rival<C>(&mut self, node: &PbftNode<C>, first_message: &Message, split: Split) {
         let signature = self.signer.sign(&split.rival.commit(&self.domain(node)));
-        self.send(&split.victims, first);
-        self.send(&split.victims, &Message::Commit(Vote { subject: split.rival, signature }));
+        self.queue_forgery(&split.victims, first_message);
+        self.queue_forgery(&split.victims, &Message::Commit(Vote { subject: split.rival, signature }));
         self.splits.truncate(MAX_SPLITS - 1);
         self.splits.push_front(split);
     }
 
     /// Returns the next sequence number to execute, once. Faster replicas would ignore a lie about an earlier one
     /// without checking it.
-    fn next_slot<C>(&mut self, node: &PbftNode<C>) -> Option<VoteTarget> {
+    fn take_next_slot<C>(&mut self, node: &PbftNode<C>) -> Option<VoteTarget> {
         let replica = node.protocol().instance();
         let sequence = replica.executed().next();
         let slot = (replica.term(), sequence);
@@ -290,21 +298,22 @@ impl Attacker {
         Some(VoteTarget { view: replica.view(), sequence, hash: Value::null().hash() })
     }
 
-    fn prepare<C>(&self, node: &PbftNode<C>, subject: VoteTarget) -> Message {
-        Message::Prepare(Vote { subject, signature: self.signer.sign(&subject.prepare(&self.domain(node))) })
+    fn signed_prepare<C>(&self, node: &PbftNode<C>, subject: VoteTarget) -> Message {
+        let signature = self.signer.sign(&subject.prepare(&self.domain(node)));
+        Message::Prepare(Vote { subject, signature })
     }
 
-    fn send(&mut self, receivers: &[NodeId], forgery: &Message) {
+    fn queue_forgery(&mut self, receivers: &[NodeId], forgery: &Message) {
         self.forgeries.extend(receivers.iter().map(|to| (*to, forgery.clone())));
     }
 
-    fn others<C>(&self, node: &PbftNode<C>) -> Vec<NodeId> {
+    fn other_voters<C>(&self, node: &PbftNode<C>) -> Vec<NodeId> {
         node.protocol().members().voters.iter().copied().filter(|voter| *voter != self.id).collect()
     }
 
     /// Returns half of the other voters outside the coalition, rounded down.
-    fn victims<C>(&self, node: &PbftNode<C>, coalition: &[NodeId]) -> Vec<NodeId> {
-        let mut honest = self.others(node);
+    fn choose_victims<C>(&self, node: &PbftNode<C>, coalition: &[NodeId]) -> Vec<NodeId> {
+        let mut honest = self.other_voters(node);
         honest.retain(|voter| !coalition.contains(voter));
         honest.split_off(honest.len().div_ceil(2))
     }
@@ -316,7 +325,7 @@ impl Attacker {
 
 impl Split {
     /// Returns whether `message` would reveal the first value to a victim.
-    fn hides(&self, epoch: u64, to: NodeId, message: &Message) -> bool {
+    fn must_withhold(&self, epoch: u64, to: NodeId, message: &Message) -> bool {
         let subject = match message {
             Message::PrePrepare(proposal) => proposal.target(),
             Message::Prepare(vote) | Message::Commit(vote) => vote.subject,
@@ -329,28 +338,32 @@ impl Split {
     }
 }
 
-fn stay_silent<C: Clock>(node: &mut PbftNode<C>) {
-    withhold(node, |_, _| true);
+fn withhold_everything<C: Clock>(node: &mut PbftNode<C>) {
+    withhold_messages(node, |_, _| true);
     for response in core::mem::take(&mut node.outbox().responses) {
         node.on_undelivered(response.id, DropReason::Manual);
     }
 }
 
 /// Removes the matching messages from the outbox, records them as dropped, and returns them with their receivers.
-fn withhold<C: Clock>(node: &mut PbftNode<C>, matches: impl Fn(NodeId, &Message) -> bool) -> Vec<(NodeId, Message)> {
+fn withhold_messages<C: Clock>(
+    node: &mut PbftNode<C>,
+    matches: impl Fn(NodeId, &Message) -> bool,
+) -> Vec<(NodeId, Message)> {
     let messages = &mut node.outbox().messages;
-    let withheld: Vec<_> = messages.extract_if(.., |outgoing| matches(outgoing.to, inner(&outgoing.message))).collect();
+    let withheld: Vec<_> =
+        messages.extract_if(.., |outgoing| matches(outgoing.to, without_envelope(&outgoing.message))).collect();
     for outgoing in &withheld {
         node.on_undelivered(outgoing.id, DropReason::Manual);
     }
     withheld.into_iter().map(|outgoing| (outgoing.to, outgoing.message)).collect()
 }
 
-fn quorum<C>(node: &PbftNode<C>) -> ByzantineQuorum {
+fn current_quorum<C>(node: &PbftNode<C>) -> ByzantineQuorum {
     ByzantineQuorum::of(&node.protocol().members().voters, false)
 }
 
-fn conflicting(subject: VoteTarget) -> VoteTarget {
+fn conflicting_target(subject: VoteTarget) -> VoteTarget {
     VoteTarget { hash: Hash256::of(&subject.hash.0), ..subject }
 }
 

@@ -31,17 +31,17 @@ pub(crate) struct KeyList {
 }
 
 impl KeyList {
-    pub(crate) fn all(&self) -> &[(Identity, PublicKey)] {
+    pub(crate) fn as_slice(&self) -> &[(Identity, PublicKey)] {
         &self.keys
     }
 
-    pub(crate) fn has(&self, identity: Identity) -> bool {
+    pub(crate) fn contains(&self, identity: Identity) -> bool {
         self.keys.iter().any(|(known, _)| *known == identity)
     }
 
     /// Appends a key. Returns `false` if the list is full, the identity is listed, or the key is invalid or in use.
     pub(crate) fn push(&mut self, identity: Identity, key: PublicKey) -> bool {
-        if self.keys.len() >= MAX_KEYS || self.has(identity) {
+        if self.keys.len() >= MAX_KEYS || self.contains(identity) {
             return false;
         }
         if Arc::make_mut(&mut self.ring).register(identity, key).is_err() {
@@ -51,9 +51,9 @@ impl KeyList {
         true
     }
 
-    /// Returns the update for a node that knows `known` keys.
-    pub(crate) fn after(&self, known: usize) -> KeyUpdate {
-        KeyUpdate { start: known, keys: self.keys.iter().skip(known).copied().collect() }
+    /// Returns the update for a node that knows `known_count` keys.
+    pub(crate) fn update_from(&self, known_count: usize) -> KeyUpdate {
+        KeyUpdate { start: known_count, keys: self.keys.iter().skip(known_count).copied().collect() }
     }
 
     /// Applies an update. Returns `false` if it would leave a gap.

@@ -52,11 +52,11 @@ impl ReplicaLink {
     ) -> Option<RelayRejection> {
         member.on_native_frame(now, frame, node, |member, node, from, message| match message {
             Message::Pbft(_, bytes) => {
-                if let Some(packet) = frame::read(&bytes) {
+                if let Some(packet) = frame::deserialize(&bytes) {
                     self.deliver(member, node, from, packet);
                 }
             }
-            message if matches!(from, Credential::Host(_)) => member.on_any_host_message(node, message),
+            message if matches!(from, Credential::Host(_)) => member.on_common_host_message(node, message),
             _ => {}
         })
     }
@@ -91,7 +91,7 @@ impl ReplicaLink {
             (Credential::Host(_), Packet::Request(Some(id), bundle)) => node.on_signed_request(id, bundle),
             (Credential::Host(_), Packet::Request(None, bundle)) => node.on_bundle(NodeId(0), bundle),
             (Credential::Node(grant), packet) if member.is_peer(&grant.rights) => {
-                self.on_peer(member, node, &grant.rights, packet);
+                self.on_peer_packet(member, node, &grant.rights, packet);
             }
             // The host sends nothing else, and other senders are not admitted.
             _ => {}
@@ -115,8 +115,10 @@ impl ReplicaLink {
         if member.rights().is_none() {
             return;
         }
-        let keys = self.keys.all().len();
-        member.send_outbox(now, node, |record, message| Packet::Peer { keys, record, message }.wrap());
+        let key_count = self.keys.as_slice().len();
+        member.send_outbox(now, node, |record_sequence, message| {
+            Packet::Peer { key_count, record_sequence, message }.to_message()
+        });
         if node.stop_reason().is_some() {
             return;
         }
@@ -126,7 +128,7 @@ impl ReplicaLink {
         member.send_report(now, Report { role: replica.role(), term: replica.term(), commit, members: None });
         let status = self.status(node, attack);
         if self.last_status.as_ref() != Some(&status) {
-            member.endpoint.send(now, Address::Host, &Packet::Status(status.clone()).wrap());
+            member.endpoint.send(now, Address::Host, &Packet::Status(status.clone()).to_message());
             self.last_status = Some(status);
         }
     }
@@ -144,7 +146,7 @@ impl ReplicaLink {
         }
     }
 
-    fn on_peer<C: Clock, M: LogApplier>(
+    fn on_peer_packet<C: Clock, M: LogApplier>(
         &self,
         member: &Member,
         node: &mut PbftNode<C, M>,
@@ -153,11 +155,11 @@ impl ReplicaLink {
     ) {
         let is_cut = member.is_cut_from(peer.node);
         match packet {
-            Packet::Peer { keys, record, message } if peer.may_vote => {
-                let id = RecordId { origin: peer.node, sequence: record };
+            Packet::Peer { key_count, record_sequence, message } if peer.may_vote => {
+                let id = RecordId { origin: peer.node, sequence: record_sequence };
                 if is_cut {
                     node.on_undelivered(id, DropReason::Cut);
-                } else if keys > self.keys.all().len() {
+                } else if key_count > self.keys.as_slice().len() {
                     node.on_undelivered(id, DropReason::Loss);
                 } else {
                     node.on_message(peer.node, id, message);
@@ -177,15 +179,21 @@ impl ReplicaLink {
     fn may_request<C, M>(&self, node: &PbftNode<C, M>, peer: &Rights, bundle: &Bundle) -> bool {
         peer.may_write
             && tab_of(bundle.client()) == Some(peer.node)
-            && self.keys.has(Identity::Node(peer.node))
+            && self.keys.contains(Identity::Node(peer.node))
             && matches!(bundle.proposals(), [proposal] if may_propose(node, proposal))
     }
 
     fn status<C: Clock, M: LogApplier>(&self, node: &PbftNode<C, M>, attack: Option<Attack>) -> Status {
-        let known_epochs = self.directory.as_ref().and_then(|directory| usize::try_from(directory.epoch).ok());
+        // The host lacks the proof of the epoch that follows the one in its directory.
+        let mut proof = None;
+        if let Some(directory) = &self.directory
+            && let Ok(host_epoch) = usize::try_from(directory.epoch)
+        {
+            proof = node.protocol().proofs().get(host_epoch).cloned();
+        }
         Status {
-            keys: self.keys.all().len(),
-            proof: known_epochs.and_then(|known| node.protocol().proofs().get(known).cloned()),
+            key_count: self.keys.as_slice().len(),
+            proof,
             attack,
             convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
         }

@@ -71,9 +71,9 @@ pub(crate) enum Packet {
     Peer {
         /// The number of keys that the sender knows. A receiver with fewer could mistake a new client's signature for
         /// a forgery, so it drops the message.
-        keys: usize,
+        key_count: usize,
         /// The sequence number of the record that logged the sending.
-        record: u64,
+        record_sequence: u64,
         message: pbft::Message,
     },
     /// A signed request. The host's client includes the ID of the record that logged it.
@@ -87,12 +87,12 @@ pub(crate) enum Packet {
 }
 
 impl Packet {
-    pub(crate) fn wrap(&self) -> Message {
+    pub(crate) fn to_message(&self) -> Message {
         let lane = match self {
-            Self::Peer { message, .. } if matches!(inner(message), pbft::Message::Chunk(_)) => Lane::Bulk,
+            Self::Peer { message, .. } if matches!(without_envelope(message), pbft::Message::Chunk(_)) => Lane::Bulk,
             _ => Lane::Control,
         };
-        Message::Pbft(lane, frame::write(self))
+        Message::Pbft(lane, frame::serialize(self))
     }
 }
 
@@ -113,7 +113,7 @@ pub(crate) struct Directory {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Status {
     /// The number of keys that the node knows.
-    pub(crate) keys: usize,
+    pub(crate) key_count: usize,
     /// The proof of the epoch after the directory's, if the node has it.
     pub(crate) proof: Option<Arc<EpochProof>>,
     pub(crate) attack: Option<Attack>,
@@ -124,7 +124,7 @@ pub(crate) struct Status {
 pub(crate) fn build_checkpoints<C: Clock>(node: &mut PbftNode<C>) {
     for (state, _) in core::mem::take(&mut node.outbox().checkpoints) {
         match state.make(Sessions::default()) {
-            Ok(taken) => node.on_snapshot_made(taken),
+            Ok(snapshot) => node.on_snapshot_made(snapshot),
             Err(reason) => node.halt(reason),
         }
     }
@@ -139,6 +139,6 @@ pub(crate) fn domain(cluster: u64, epoch: u64) -> Domain {
 }
 
 /// Returns a message without its epoch envelope.
-pub(crate) fn inner(message: &pbft::Message) -> &pbft::Message {
+pub(crate) fn without_envelope(message: &pbft::Message) -> &pbft::Message {
     if let pbft::Message::Later { message, .. } = message { message } else { message }
 }

@@ -120,7 +120,7 @@ impl<P: TabProtocol> Tab<P> {
 
     pub(super) fn on_predict(&mut self, choice: u8) {
         if let Some((question, slide)) = self.admission.slide()
-            && slide.accepts(choice)
+            && slide.accepts_choice(choice)
         {
             self.admission.prediction = Some(Prediction { question: *question, choice, is_counted: false });
             self.admission.resend_at = self.clock.mono;
@@ -135,7 +135,7 @@ impl<P: TabProtocol> Tab<P> {
     }
 
     /// Resends the name and the prediction if the host has not confirmed them.
-    pub(super) fn resend_pending(&mut self) {
+    pub(super) fn resend_unconfirmed(&mut self) {
         let now = self.clock.mono;
         if now < self.admission.resend_at {
             return;
@@ -144,7 +144,7 @@ impl<P: TabProtocol> Tab<P> {
 
         if let Some(rights) = self.member.rights()
             && let Some(name) = &self.admission.name
-            && self.name_of(rights.node).unwrap_or_default() != *name
+            && self.display_name_of(rights.node).unwrap_or_default() != *name
         {
             self.member.endpoint.send(now, Address::Host, &Message::Name(name.clone()));
         }
@@ -253,7 +253,7 @@ impl<P: TabProtocol> Tab<P> {
         if self.admission.name.is_none()
             && let Some(rights) = self.member.rights()
         {
-            self.admission.name = self.name_of(rights.node);
+            self.admission.name = self.display_name_of(rights.node);
         }
         if let Some(running) = self.running.take() {
             for &number in P::client(&running.local).tags() {

@@ -51,7 +51,7 @@ const MAX_QUEUED: usize = 4_096;
 /// The maximum interval between turns, which drive the pings and the application to the host.
 const TURN_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
 
-/// Each frame reserves 2 to this power of record IDs, which is about a million.
+/// Each frame reserves `1 << RECORD_ID_BITS` record IDs, which is about a million.
 const RECORD_ID_BITS: u32 = 20;
 
 /// An input to a tab.
@@ -115,7 +115,7 @@ pub enum Failure {
 struct Clock {
     mono: MonoTime,
     /// The clock of the node and its client. It falls behind `mono` in slow motion.
-    paced: MonoTime,
+    node_time: MonoTime,
     pace: Pace,
     /// The offset from `mono` to the host's wall clock, in microseconds.
     wall_offset_us: i64,
@@ -125,13 +125,13 @@ struct Clock {
 
 impl Clock {
     fn advance(&mut self, now: MonoTime) {
-        self.paced = self.paced + self.pace.to_node(now - self.mono);
+        self.node_time = self.node_time + self.pace.to_node_time(now - self.mono);
         self.mono = self.mono.max(now);
     }
 
-    /// The reading of `mono` at which `paced` reaches `deadline`.
-    fn to_real(self, deadline: MonoTime) -> MonoTime {
-        self.mono + self.pace.to_real(deadline - self.paced)
+    /// The reading of `mono` at which `node_time` reaches `deadline`.
+    fn to_real_time(self, deadline: MonoTime) -> MonoTime {
+        self.mono + self.pace.to_real_time(deadline - self.node_time)
     }
 
     /// Adopts the host's clocks and pace. Notices can only be delayed, so the largest offset is the most accurate, even
@@ -149,7 +149,7 @@ impl Clock {
 
 impl executor::Clock for Clock {
     fn now(&self) -> Now {
-        Now { mono: self.paced, wall: WallTime(self.mono.0.saturating_add_signed(self.wall_offset_us)) }
+        Now { mono: self.node_time, wall: WallTime(self.mono.0.saturating_add_signed(self.wall_offset_us)) }
     }
 
     fn global(&self, _: MonoTime) -> Time {
@@ -165,14 +165,14 @@ pub(crate) trait TabProtocol: Recordable {
     const KIND: RoomProtocol;
 
     /// The tab's volatile state beside its node, which includes its client.
-    type Local;
+    type LocalState;
 
     /// Returns the node's configuration and its keys, or `None` if the cluster parameters are invalid.
     fn configure(admission: &Admission, key: &Key) -> Option<(Self::Config, InitialKeys)>;
 
-    fn local(admission: &Admission, key: &Key, client: ClientId) -> Self::Local;
+    fn new_local_state(admission: &Admission, key: &Key, client: ClientId) -> Self::LocalState;
 
-    fn client(local: &Self::Local) -> &Client<u64>;
+    fn client(local: &Self::LocalState) -> &Client<u64>;
 
     fn on_message(tab: &mut Tab<Self>, from: &Credential, message: Message);
 
@@ -188,7 +188,7 @@ pub(crate) trait TabProtocol: Recordable {
     fn flush(tab: &mut Tab<Self>);
 
     /// Fills in the role and the voters, and whatever else the protocol shows differently.
-    fn describe(running: &Running<Self>, screen: &mut Screen);
+    fn fill_screen(running: &RunningNode<Self>, screen: &mut Screen);
 }
 
 /// A node running in a browser tab. `P` is [`Raft`] or PBFT's [`Replica`](crate::pbft::Replica).
@@ -196,7 +196,7 @@ pub(crate) trait TabProtocol: Recordable {
 pub struct Tab<P: TabProtocol = Raft> {
     journal: Journal,
     member: Member,
-    running: Option<Running<P>>,
+    running: Option<RunningNode<P>>,
     clock: Clock,
     queue: VecDeque<Input>,
     /// Messages from peers that slow motion holds back, with their arrival times.
@@ -216,9 +216,9 @@ enum PendingFrame {
     Retired,
 }
 
-pub(crate) struct Running<P: TabProtocol> {
+pub(crate) struct RunningNode<P: TabProtocol> {
     node: RecordingExecutor<P, Clock>,
-    local: P::Local,
+    local: P::LocalState,
 }
 
 #[expect(private_bounds, reason = "only this crate adapts protocols to tabs")]
@@ -252,7 +252,7 @@ impl<P: TabProtocol> Tab<P> {
             running: None,
             clock: Clock {
                 mono: now,
-                paced: now,
+                node_time: now,
                 pace: Pace::Full,
                 wall_offset_us: i64::MIN,
                 cluster_offset_us: i64::MIN,
@@ -286,9 +286,9 @@ impl<P: TabProtocol> Tab<P> {
 
     /// When the next turn is due.
     pub fn next_turn(&mut self) -> MonoTime {
-        let latest = self.clock.mono + TURN_INTERVAL;
-        let Some(Running { node, local }) = &mut self.running else {
-            return if self.queue.is_empty() { latest } else { MonoTime(0) };
+        let latest_turn = self.clock.mono + TURN_INTERVAL;
+        let Some(RunningNode { node, local }) = &mut self.running else {
+            return if self.queue.is_empty() { latest_turn } else { MonoTime(0) };
         };
         let outbox = node.outbox();
         let has_snapshots =
@@ -299,9 +299,9 @@ impl<P: TabProtocol> Tab<P> {
         }
 
         let timers = [node.next_wake(), P::client(local).next_deadline()];
-        let mut next_turn = latest;
+        let mut next_turn = latest_turn;
         for deadline in timers.into_iter().flatten() {
-            next_turn = next_turn.min(self.clock.to_real(deadline));
+            next_turn = next_turn.min(self.clock.to_real_time(deadline));
         }
         if let Some(delivery) = self.next_delivery() {
             next_turn = next_turn.min(delivery);
@@ -314,8 +314,8 @@ impl<P: TabProtocol> Tab<P> {
         self.clock.advance(now);
         self.set_clock();
         // The messages of this turn depend on the frame that it is about to write.
-        let last = self.journal.last();
-        self.member.endpoint.mark = JournalMark { frame: last.frame + 1, ..last };
+        let last_mark = self.journal.last_mark();
+        self.member.endpoint.mark = JournalMark { frame: last_mark.frame + 1, ..last_mark };
 
         // Handle inputs before timers, so that a busy tab sees queued heartbeats before its election timeout fires. A
         // change of identity ends the turn.
@@ -332,7 +332,7 @@ impl<P: TabProtocol> Tab<P> {
         self.write_in_flight = last_write.map(|write| write.write_id);
         let frame = match (self.pending_frame.take(), writes) {
             (Some(PendingFrame::Retired), _) => Frame::Retired,
-            (None, Some(writes)) if !self.journal.wants_checkpoint() => Frame::Turn(writes),
+            (None, Some(writes)) if !self.journal.is_checkpoint_due() => Frame::Turn(writes),
             (Some(PendingFrame::Checkpoint) | None, _) => {
                 let image = self.running.as_ref()?.node.image();
                 let admission = self.member.admission.clone()?;
@@ -344,17 +344,17 @@ impl<P: TabProtocol> Tab<P> {
 
     /// Ends the turn. Call this only after its frame is durable.
     pub fn end_turn(&mut self) -> Output {
-        if let Some(Running { node, .. }) = &mut self.running {
+        if let Some(RunningNode { node, .. }) = &mut self.running {
             if let Some(write_id) = self.write_in_flight.take() {
                 node.on_written(write_id);
             }
             P::flush(self);
         }
-        if let Some(Running { node, .. }) = &mut self.running {
-            let incarnation = Incarnation(self.journal.starts());
+        if let Some(RunningNode { node, .. }) = &mut self.running {
+            let incarnation = Incarnation(self.journal.startup_count());
             let started =
-                Body::Started { incarnation, mono: self.clock.paced, rate_ppm: TRUE_RATE_PPM, new_disk: false };
-            self.member.publish(self.clock.mono, node, started);
+                Body::Started { incarnation, mono: self.clock.node_time, rate_ppm: TRUE_RATE_PPM, new_disk: false };
+            self.member.publish_records(self.clock.mono, node, started);
         }
         Output {
             frames: core::mem::take(&mut self.member.endpoint.frames),
@@ -367,16 +367,18 @@ impl<P: TabProtocol> Tab<P> {
         let Some(admission) = &self.member.admission else { return };
         let Some((config, verifier)) = P::configure(admission, &self.member.endpoint.key) else { return };
         let id = admission.grant.rights.node;
-        let starts = self.journal.starts();
-        let image = DiskImage { incarnation: Incarnation(starts), ..image };
+        let startup_count = self.journal.startup_count();
+        let image = DiskImage { incarnation: Incarnation(startup_count), ..image };
         // Record IDs start at the first clock reading. No frame has a million records, so IDs increase across restarts.
-        let first_record = i64::try_from(self.journal.last().frame << RECORD_ID_BITS).unwrap_or(i64::MAX);
+        let first_record = i64::try_from(self.journal.last_mark().frame << RECORD_ID_BITS).unwrap_or(i64::MAX);
         let clock = Clock { cluster_offset_us: first_record - to_signed(self.clock.mono.0), ..self.clock };
         let seed = self.member.endpoint.entropy.number();
-        let node = RecordingExecutor::start(&config, id, (&image, Default::default()), seed, clock, verifier, false);
+        let is_recording = false;
+        let node =
+            RecordingExecutor::start(&config, id, (&image, Default::default()), seed, clock, verifier, is_recording);
 
-        let local = P::local(admission, &self.member.endpoint.key, client_of(id, starts));
-        self.running = Some(Running { node, local });
+        let local = P::new_local_state(admission, &self.member.endpoint.key, client_of(id, startup_count));
+        self.running = Some(RunningNode { node, local });
         // These messages were meant for the tab's previous node.
         self.delayed.clear();
         self.set_clock();
@@ -397,7 +399,7 @@ impl<P: TabProtocol> Tab<P> {
             }
             Input::Closed => self.on_closed(),
             Input::Execute(number, operation) => {
-                if let Err(failure) = self.execute(number, operation) {
+                if let Err(failure) = self.execute_operation(number, operation) {
                     self.outcomes.push((number, Err(failure)));
                 }
             }
@@ -424,7 +426,7 @@ impl<P: TabProtocol> Tab<P> {
     }
 
     fn next_delivery(&self) -> Option<MonoTime> {
-        self.delayed.front().map(|(arrived, ..)| *arrived + self.clock.pace.delay())
+        self.delayed.front().map(|(arrived, ..)| *arrived + self.clock.pace.message_delay())
     }
 
     fn deliver_delayed(&mut self) {
@@ -450,7 +452,7 @@ impl<P: TabProtocol> Tab<P> {
         if self.running.as_ref().is_some_and(|running| running.node.stop_reason().is_some()) {
             self.member.on_halted(now);
         }
-        self.resend_pending();
+        self.resend_unconfirmed();
         if let Some(running) = &mut self.running {
             running.node.on_wake();
         }
@@ -458,8 +460,8 @@ impl<P: TabProtocol> Tab<P> {
     }
 
     /// Submits the user's operation, if the tab is allowed to execute it.
-    fn execute(&mut self, number: u64, operation: Operation) -> Result<(), Failure> {
-        let Running { node, local } = self.running.as_ref().ok_or(Failure::NoNode)?;
+    fn execute_operation(&mut self, number: u64, operation: Operation) -> Result<(), Failure> {
+        let RunningNode { node, local } = self.running.as_ref().ok_or(Failure::NoNode)?;
         let rights = self.member.rights().ok_or(Failure::NoNode)?;
         if operation.encode().len() > MAX_OPERATION_BYTES {
             return Err(Failure::TooLarge);
@@ -484,7 +486,7 @@ impl<P: TabProtocol> Tab<P> {
 
     /// Takes the node's responses to the tab's own client.
     fn take_own_responses(&mut self) -> Vec<ClientResponse> {
-        let Some(Running { node, .. }) = &mut self.running else { return Vec::new() };
+        let Some(RunningNode { node, .. }) = &mut self.running else { return Vec::new() };
         let own_id = self.member.rights().map(|rights| rights.node);
         let is_own = |response: &mut ClientResponse| tab_of(response.client) == own_id;
         let responses: Vec<_> = node.outbox().responses.extract_if(.., is_own).collect();
@@ -495,7 +497,7 @@ impl<P: TabProtocol> Tab<P> {
     }
 }
 
-fn outcome(verdict: Verdict, response: Option<kv::CommandResult>) -> Result<Option<String>, Failure> {
+fn to_outcome(verdict: Verdict, response: Option<kv::CommandResult>) -> Result<Option<String>, Failure> {
     match (verdict, response) {
         (Verdict::Ok, Some(kv::CommandResult::Value(value))) => Ok(value),
         (Verdict::Ok | Verdict::Failed, _) => Err(Failure::Rejected),

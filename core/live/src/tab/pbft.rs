@@ -16,12 +16,13 @@ use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term};
 use quorumscope_core::wire::ClientResponse;
 use serde::Serialize;
 
-use super::{Failure, Running, Screen, Tab, TabProtocol, outcome, screen};
+use super::screen::Direction;
+use super::{Failure, RunningNode, Screen, Tab, TabProtocol, screen, to_outcome};
 use crate::frame;
 use crate::message::{Activity, Admission, Message, RoomProtocol};
 use crate::pbft::attack::Attacker;
 use crate::pbft::keys::{KeyList, OwnSigner};
-use crate::pbft::{Attack, CLIENT_TIMEOUT, Packet, Replica, ReplicaLink, build_checkpoints, inner};
+use crate::pbft::{Attack, CLIENT_TIMEOUT, Packet, Replica, ReplicaLink, build_checkpoints, without_envelope};
 use crate::trust::{Address, Credential, Key};
 
 /// The PBFT-specific part of a [`Screen`].
@@ -49,7 +50,7 @@ pub struct PbftScreen {
 }
 
 /// A tab's volatile state beside its replica.
-pub(crate) struct Local {
+pub(crate) struct LocalState {
     link: ReplicaLink,
     client: Client<u64>,
     /// The cluster ID, which every signature covers.
@@ -60,8 +61,8 @@ pub(crate) struct Local {
     verifier: Arc<dyn Verifier>,
     attacker: Option<Attacker>,
     /// Whether the session was renewed for the attacker's rival writes. An idle one may have expired.
-    has_renewed: bool,
-    latest: LatestRequest,
+    has_renewed_session: bool,
+    latest_request: LatestRequest,
 }
 
 #[derive(Default)]
@@ -74,42 +75,42 @@ struct LatestRequest {
 impl TabProtocol for Replica {
     const KIND: RoomProtocol = RoomProtocol::Pbft;
 
-    type Local = Local;
+    type LocalState = LocalState;
 
     fn configure(admission: &Admission, key: &Key) -> Option<(Config, Option<Arc<dyn Verifier>>)> {
-        let signers = Arc::new(OwnSigner(signer(admission.grant.rights.node, key)));
+        let signers = Arc::new(OwnSigner(new_signer(admission.grant.rights.node, key)));
         let config = Config::new(admission.params.pbft_settings(), AllOn, signers).ok()?;
         Some((config, Some(KeyList::default().verifier())))
     }
 
-    fn local(admission: &Admission, key: &Key, client: ClientId) -> Local {
+    fn new_local_state(admission: &Admission, key: &Key, client: ClientId) -> LocalState {
         let link = ReplicaLink::default();
         let config = ClientConfig { timeout: CLIENT_TIMEOUT, ..ClientConfig::interactive(Routing::Primary) };
-        Local {
+        LocalState {
             client: Client::new(client, Vec::new(), config),
             cluster: admission.params.cluster,
-            signer: signer(admission.grant.rights.node, key),
+            signer: new_signer(admission.grant.rights.node, key),
             verifier: link.keys.verifier(),
             link,
             attacker: None,
-            has_renewed: false,
-            latest: LatestRequest::default(),
+            has_renewed_session: false,
+            latest_request: LatestRequest::default(),
         }
     }
 
-    fn client(local: &Local) -> &Client<u64> {
+    fn client(local: &LocalState) -> &Client<u64> {
         &local.client
     }
 
     fn on_message(tab: &mut Tab<Self>, from: &Credential, message: Message) {
-        let Some(Running { node, .. }) = &mut tab.running else { return };
+        let Some(RunningNode { node, .. }) = &mut tab.running else { return };
         match (from, message) {
             (_, Message::Pbft(_, bytes)) => {
-                if let Some(packet) = frame::read(&bytes) {
+                if let Some(packet) = frame::deserialize(&bytes) {
                     tab.on_packet(from, packet);
                 }
             }
-            (Credential::Host(_), message) => tab.member.on_any_host_message(node, message),
+            (Credential::Host(_), message) => tab.member.on_common_host_message(node, message),
             (Credential::Node(grant), Message::Response(response)) if tab.member.is_reachable_voter(&grant.rights) => {
                 tab.on_response(response);
             }
@@ -119,29 +120,29 @@ impl TabProtocol for Replica {
     }
 
     fn on_wake(tab: &mut Tab<Self>) {
-        let now = tab.clock.paced;
+        let now = tab.clock.node_time;
         let Some(running) = &mut tab.running else { return };
         if !running.is_voter() {
             running.local.attacker = None;
         }
-        let Running { node, local } = running;
+        let RunningNode { node, local } = running;
         build_checkpoints(node);
         let mut actions = local.client.on_wake(now);
         let needs_session = local.attacker.as_ref().is_some_and(|attacker| attacker.proposes_rivals(node));
-        if needs_session && !local.has_renewed {
+        if needs_session && !local.has_renewed_session {
             actions.append(&mut local.client.open_session(now, Some(node.protocol().instance().id())));
         }
-        local.has_renewed = needs_session;
-        tab.perform(actions);
+        local.has_renewed_session = needs_session;
+        tab.perform_actions(actions);
     }
 
     fn submit(tab: &mut Tab<Self>, number: u64, operation: Operation) {
         let Some(running) = &mut tab.running else { return };
-        if let (_, Some(primary)) = running.view() {
+        if let (_, Some(primary)) = running.view_and_primary() {
             running.local.client.set_leader_hint(primary);
         }
-        let actions = running.local.client.submit(tab.clock.paced, Submission::new(&operation, None, number));
-        tab.perform(actions);
+        let actions = running.local.client.submit(tab.clock.node_time, Submission::new(&operation, None, number));
+        tab.perform_actions(actions);
     }
 
     fn set_attack(tab: &mut Tab<Self>, attack: Option<Attack>, value: &str) -> Result<(), Failure> {
@@ -150,7 +151,7 @@ impl TabProtocol for Replica {
         if attack.is_some() && !running.is_voter() {
             return Err(Failure::NoSeat);
         }
-        let signer = signer(rights.node, &tab.member.endpoint.key);
+        let signer = new_signer(rights.node, &tab.member.endpoint.key);
         running.local.attacker = attack.map(|attack| Attacker::new(attack, value, rights.node, rights.cluster, signer));
         Ok(())
     }
@@ -161,20 +162,20 @@ impl TabProtocol for Replica {
             tab.on_response(response);
         }
         tab.apply_attack();
-        let Some(Running { node, local }) = &mut tab.running else { return };
+        let Some(RunningNode { node, local }) = &mut tab.running else { return };
         for outgoing in &node.outbox().messages {
             if let Some(kind) = message_kind(&outgoing.message) {
-                screen::count_message(&mut tab.traffic, &tab.member, true, outgoing.to, kind);
+                screen::count_message(&mut tab.traffic, &tab.member, Direction::Sent, outgoing.to, kind);
             }
         }
         let attack = local.attacker.as_ref().map(|attacker| attacker.attack);
         local.link.send_all(&mut tab.member, tab.clock.mono, node, attack);
     }
 
-    fn describe(running: &Running<Self>, screen: &mut Screen) {
-        let Running { node, local } = running;
+    fn fill_screen(running: &RunningNode<Self>, screen: &mut Screen) {
+        let RunningNode { node, local } = running;
         let directory = local.link.directory.clone().unwrap_or_default();
-        let (view, primary) = running.view();
+        let (view, primary) = running.view_and_primary();
         screen.term = view.0;
         screen.leader = primary;
         screen.role = if local.link.directory.is_none() {
@@ -196,19 +197,19 @@ impl TabProtocol for Replica {
         screen.pbft = Some(PbftScreen {
             needed: ByzantineQuorum::of(&directory.voters, false).one_honest(),
             attack: local.attacker.as_ref().map(|attacker| attacker.attack),
-            splits_writes: local.has_renewed && local.client.has_session(),
+            splits_writes: local.has_renewed_session && local.client.has_session(),
             coalition: directory.coalition,
             convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
             is_forked: directory.is_forked,
-            replies: local.latest.replies.iter().map(|(voter, result)| (*voter, result.to_string())).collect(),
-            accepted: local.latest.accepted.as_ref().map(ToString::to_string),
-            outvoted: local.latest.outvoted(),
+            replies: local.latest_request.replies.iter().map(|(voter, result)| (*voter, result.to_string())).collect(),
+            accepted: local.latest_request.accepted.as_ref().map(ToString::to_string),
+            outvoted: local.latest_request.outvoted_replicas(),
         });
         screen.voters = directory.voters;
     }
 }
 
-impl Running<Replica> {
+impl RunningNode<Replica> {
     /// A replica that was down during its removal learns of that from the host first.
     fn is_voter(&self) -> bool {
         let own_id = self.node.protocol().instance().id();
@@ -217,7 +218,7 @@ impl Running<Replica> {
     }
 
     /// Returns the view, and its primary unless a view change is in progress. A client takes both from the host.
-    fn view(&self) -> (Term, Option<NodeId>) {
+    fn view_and_primary(&self) -> (Term, Option<NodeId>) {
         match &self.local.link.directory {
             Some(directory) if !self.is_voter() => {
                 let view = Term(directory.view.unwrap_or_default());
@@ -230,7 +231,7 @@ impl Running<Replica> {
 
 impl Tab<Replica> {
     fn on_packet(&mut self, from: &Credential, packet: Packet) {
-        let Some(Running { node, local }) = &mut self.running else { return };
+        let Some(RunningNode { node, local }) = &mut self.running else { return };
         match (from, packet) {
             (Credential::Node(grant), Packet::Split(split)) => {
                 if self.member.is_reachable_voter(&grant.rights)
@@ -244,7 +245,7 @@ impl Tab<Replica> {
                 if let Packet::Peer { message, .. } = &packet {
                     kind = message_kind(message);
                     if let Some(attacker) = &mut local.attacker {
-                        attacker.observe(node, message);
+                        attacker.observe_message(node, message);
                     }
                 }
 
@@ -256,7 +257,13 @@ impl Tab<Replica> {
                 if let Some(kind) = kind
                     && self.member.is_reachable_voter(&grant.rights)
                 {
-                    screen::count_message(&mut self.traffic, &self.member, false, grant.rights.node, kind);
+                    screen::count_message(
+                        &mut self.traffic,
+                        &self.member,
+                        Direction::Received,
+                        grant.rights.node,
+                        kind,
+                    );
                 }
             }
             (Credential::Host(_) | Credential::Guest(_), packet) => {
@@ -270,12 +277,12 @@ impl Tab<Replica> {
     }
 
     fn apply_attack(&mut self) {
-        let Some(Running { node, local }) = &mut self.running else { return };
+        let Some(RunningNode { node, local }) = &mut self.running else { return };
         let Some(attacker) = &mut local.attacker else { return };
         let Some(directory) = &local.link.directory else { return };
         let own_id = node.protocol().instance().id();
-        for split in attacker.apply(self.clock.paced, node, &mut local.client, &directory.coalition) {
-            let message = Packet::Split(split).wrap();
+        for split in attacker.rewrite_outbox(self.clock.node_time, node, &mut local.client, &directory.coalition) {
+            let message = Packet::Split(split).to_message();
             for accomplice in directory.coalition.iter().filter(|node| **node != own_id) {
                 self.member.endpoint.send(self.clock.mono, Address::Node(*accomplice), &message);
             }
@@ -283,19 +290,19 @@ impl Tab<Replica> {
     }
 
     fn on_response(&mut self, response: ClientResponse) {
-        let Some(Running { local, .. }) = &mut self.running else { return };
+        let Some(RunningNode { local, .. }) = &mut self.running else { return };
         if let Outcome::Replied(reply) = response.outcome
-            && let Ok(actions) = local.client.on_reply(self.clock.paced, &reply, local.cluster, &*local.verifier)
+            && let Ok(actions) = local.client.on_reply(self.clock.node_time, &reply, local.cluster, &*local.verifier)
         {
-            self.perform(actions);
+            self.perform_actions(actions);
         }
     }
 
-    fn perform(&mut self, actions: Vec<ClientAction<u64>>) {
-        let Some(Running { node, local }) = &mut self.running else { return };
+    fn perform_actions(&mut self, actions: Vec<ClientAction<u64>>) {
+        let Some(RunningNode { node, local }) = &mut self.running else { return };
         let now = self.clock.mono;
         for action in actions {
-            if let Some((number, activity)) = local.latest.track(&action) {
+            if let Some((number, activity)) = local.latest_request.track(&action) {
                 self.member.endpoint.send(now, Address::Host, &Message::Activity(local.client.id(), number, activity));
             }
             match action {
@@ -306,7 +313,11 @@ impl Tab<Replica> {
                         if to == node.protocol().instance().id() {
                             node.on_bundle(to, bundle);
                         } else {
-                            self.member.endpoint.send(now, Address::Node(to), &Packet::Request(None, bundle).wrap());
+                            self.member.endpoint.send(
+                                now,
+                                Address::Node(to),
+                                &Packet::Request(None, bundle).to_message(),
+                            );
                         }
                     }
                 }
@@ -314,7 +325,7 @@ impl Tab<Replica> {
                 ClientAction::Send { request: RequestKind::Read(_), .. } => {}
                 ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => {}
                 ClientAction::Complete(Completion { tag: Some(number), verdict, response, .. }) => {
-                    self.outcomes.push((number, outcome(verdict, response)));
+                    self.outcomes.push((number, to_outcome(verdict, response)));
                 }
                 ClientAction::Complete(Completion { tag: None, .. }) => {}
             }
@@ -323,7 +334,7 @@ impl Tab<Replica> {
 }
 
 impl LatestRequest {
-    fn outvoted(&self) -> Vec<NodeId> {
+    fn outvoted_replicas(&self) -> Vec<NodeId> {
         let Some(accepted) = &self.accepted else { return Vec::new() };
         self.replies.iter().filter(|(_, result)| result != accepted).map(|(voter, _)| *voter).collect()
     }
@@ -354,26 +365,28 @@ impl LatestRequest {
     }
 }
 
-fn signer(node: NodeId, key: &Key) -> Arc<dyn Signer> {
+fn new_signer(node: NodeId, key: &Key) -> Arc<dyn Signer> {
     Arc::new(Ed25519Signer::new(Identity::Node(node), key.secret()))
 }
 
 /// Names a message for the screen. Returns `None` for periodic messages, which would crowd out the others.
 fn message_kind(message: &pbft::Message) -> Option<&'static str> {
-    use pbft::Message as M;
-    Some(match inner(message) {
-        M::Requests(_) => "forwarded request",
-        M::PrePrepare(_) => "pre-prepare",
-        M::Prepare(_) => "prepare",
-        M::Commit(_) => "commit",
-        M::Checkpoint(_) | M::Stable(_) => "checkpoint",
-        M::ViewChange(_) => "view-change",
-        M::NewView(_) => "new-view",
-        M::Committed(_) => "commit certificate",
-        M::FetchValues(_) | M::Body(..) | M::FetchChunk(_) | M::Chunk(_) => "state transfer",
-        M::Evidence(_) => "evidence",
-        M::Complaint(_) => "complaint",
-        M::Epoch(_) => "membership change",
-        M::StatusReport(_) | M::Probe(_) | M::Later { .. } => return None,
+    Some(match without_envelope(message) {
+        pbft::Message::Requests(_) => "forwarded request",
+        pbft::Message::PrePrepare(_) => "pre-prepare",
+        pbft::Message::Prepare(_) => "prepare",
+        pbft::Message::Commit(_) => "commit",
+        pbft::Message::Checkpoint(_) | pbft::Message::Stable(_) => "checkpoint",
+        pbft::Message::ViewChange(_) => "view-change",
+        pbft::Message::NewView(_) => "new-view",
+        pbft::Message::Committed(_) => "commit certificate",
+        pbft::Message::FetchValues(_)
+        | pbft::Message::Body(..)
+        | pbft::Message::FetchChunk(_)
+        | pbft::Message::Chunk(_) => "state transfer",
+        pbft::Message::Evidence(_) => "evidence",
+        pbft::Message::Complaint(_) => "complaint",
+        pbft::Message::Epoch(_) => "membership change",
+        pbft::Message::StatusReport(_) | pbft::Message::Probe(_) | pbft::Message::Later { .. } => return None,
     })
 }

@@ -11,7 +11,8 @@ use quorumscope_core::protocols::raft::{self, AppendOutcome, Raft};
 use quorumscope_core::types::{ClientId, RequestNumber, TimeDelta};
 use quorumscope_core::wire::ClientResponse;
 
-use super::{Failure, Running, Screen, Tab, TabProtocol, outcome, screen};
+use super::screen::Direction;
+use super::{Failure, RunningNode, Screen, Tab, TabProtocol, screen, to_outcome};
 use crate::message::{Activity, Admission, Message, RoomProtocol};
 use crate::pbft::Attack;
 use crate::trust::{Address, Credential, Key};
@@ -22,7 +23,7 @@ const CLASS_WRITE_TIMEOUT: TimeDelta = TimeDelta::from_secs(8);
 impl TabProtocol for Raft {
     const KIND: RoomProtocol = RoomProtocol::Raft;
 
-    type Local = Client<u64>;
+    type LocalState = Client<u64>;
 
     fn configure(admission: &Admission, _: &Key) -> Option<(raft::Config, Option<Arc<dyn Verifier>>)> {
         let config = admission.params.config();
@@ -30,7 +31,7 @@ impl TabProtocol for Raft {
         Some((config, None))
     }
 
-    fn local(admission: &Admission, _: &Key, client: ClientId) -> Client<u64> {
+    fn new_local_state(admission: &Admission, _: &Key, client: ClientId) -> Client<u64> {
         let config = ClientConfig::interactive(Routing::PresumedLeader);
         let mut client = Client::new(client, vec![admission.grant.rights.node], config);
         if admission.params.is_class {
@@ -45,46 +46,54 @@ impl TabProtocol for Raft {
 
     fn on_message(tab: &mut Tab, from: &Credential, message: Message) {
         if let (Credential::Node(grant), Message::Raft(_, message)) = (from, &message) {
-            screen::count_message(&mut tab.traffic, &tab.member, false, grant.rights.node, message_kind(message));
+            screen::count_message(
+                &mut tab.traffic,
+                &tab.member,
+                Direction::Received,
+                grant.rights.node,
+                message_kind(message),
+            );
         }
-        let Some(Running { node, .. }) = &mut tab.running else { return };
+        let Some(RunningNode { node, .. }) = &mut tab.running else { return };
         if let Some(response) = tab.member.deliver(node, from, message) {
             tab.on_response(response);
         }
     }
 
     fn on_wake(tab: &mut Tab) {
-        let Some(Running { node, local: client }) = &mut tab.running else { return };
+        let Some(RunningNode { node, local: client }) = &mut tab.running else { return };
         client.set_nodes(node.protocol().membership().voters.clone());
-        let mut actions = client.on_wake(tab.clock.paced);
+        let mut actions = client.on_wake(tab.clock.node_time);
+
         // A minority cannot open a session, so a write during a partition would otherwise enter no log.
         if let Some(leader) = node.protocol().leader()
             && tab.member.admission.as_ref().is_some_and(|admission| admission.params.is_class)
             && client.last_number() == RequestNumber(0)
         {
-            actions.append(&mut client.open_session(tab.clock.paced, Some(leader)));
+            actions.append(&mut client.open_session(tab.clock.node_time, Some(leader)));
         }
-        tab.perform(actions);
+        tab.perform_actions(actions);
         tab.respond_to_own_client();
-        let Some(Running { node, .. }) = &mut tab.running else { return };
+
+        let Some(RunningNode { node, .. }) = &mut tab.running else { return };
         for state in core::mem::take(&mut node.outbox().snapshots) {
             match state.make(Sessions::default()) {
-                Ok(taken) => node.on_snapshot_made(taken),
+                Ok(snapshot) => node.on_snapshot_made(snapshot),
                 Err(reason) => node.halt(reason),
             }
         }
     }
 
     fn submit(tab: &mut Tab, number: u64, operation: Operation) {
-        let Some(Running { node, local: client }) = &mut tab.running else { return };
-        let now = tab.clock.paced;
+        let Some(RunningNode { node, local: client }) = &mut tab.running else { return };
+        let now = tab.clock.node_time;
         let raft = node.protocol();
         let actions = if matches!(operation, Operation::Get { .. }) {
             client.read(now, Submission::new(&operation, Some(raft.id()), number), ReadConsistency::Index)
         } else {
             client.submit(now, Submission::new(&operation, raft.leader(), number))
         };
-        tab.perform(actions);
+        tab.perform_actions(actions);
     }
 
     fn set_attack(_: &mut Tab, _: Option<Attack>, _: &str) -> Result<(), Failure> {
@@ -93,14 +102,20 @@ impl TabProtocol for Raft {
 
     fn flush(tab: &mut Tab) {
         tab.respond_to_own_client();
-        let Some(Running { node, .. }) = &mut tab.running else { return };
+        let Some(RunningNode { node, .. }) = &mut tab.running else { return };
         for outgoing in &node.outbox().messages {
-            screen::count_message(&mut tab.traffic, &tab.member, true, outgoing.to, message_kind(&outgoing.message));
+            screen::count_message(
+                &mut tab.traffic,
+                &tab.member,
+                Direction::Sent,
+                outgoing.to,
+                message_kind(&outgoing.message),
+            );
         }
         tab.member.send_all(tab.clock.mono, node);
     }
 
-    fn describe(running: &Running<Self>, screen: &mut Screen) {
+    fn fill_screen(running: &RunningNode<Self>, screen: &mut Screen) {
         let raft = running.node.protocol();
         let members = raft.membership();
         screen.voters = members.members().filter(|node| members.is_voter(*node)).collect();
@@ -121,17 +136,17 @@ impl Tab {
     }
 
     fn on_response(&mut self, response: ClientResponse) {
-        let Some(Running { local: client, .. }) = &mut self.running else { return };
+        let Some(RunningNode { local: client, .. }) = &mut self.running else { return };
         if client.id() == response.client {
-            let actions = client.on_response(self.clock.paced, response.number, response.outcome);
-            self.perform(actions);
+            let actions = client.on_response(self.clock.node_time, response.number, response.outcome);
+            self.perform_actions(actions);
         }
     }
 
-    fn perform(&mut self, actions: Vec<ClientAction<u64>>) {
-        let Some(Running { node, local: client }) = &mut self.running else { return };
+    fn perform_actions(&mut self, actions: Vec<ClientAction<u64>>) {
+        let Some(RunningNode { node, local: client }) = &mut self.running else { return };
         for action in actions {
-            if let Some((number, activity)) = activity(&action) {
+            if let Some((number, activity)) = to_activity(&action) {
                 let message = Message::Activity(client.id(), number, activity);
                 self.member.endpoint.send(self.clock.mono, Address::Host, &message);
             }
@@ -154,7 +169,7 @@ impl Tab {
                 }
                 ClientAction::ReportReply { .. } | ClientAction::ReportEarlyAck { .. } => {}
                 ClientAction::Complete(Completion { tag: Some(number), verdict, response, .. }) => {
-                    self.outcomes.push((number, outcome(verdict, response)));
+                    self.outcomes.push((number, to_outcome(verdict, response)));
                 }
                 ClientAction::Complete(Completion { tag: None, .. }) => {}
             }
@@ -163,7 +178,7 @@ impl Tab {
 }
 
 /// The step that the live view shows: a request's first attempt, or its outcome.
-fn activity(action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
+fn to_activity(action: &ClientAction<u64>) -> Option<(RequestNumber, Activity)> {
     match action {
         ClientAction::Send { recipients, operation, attempt: 1, request } => {
             let to = *recipients.first()?;

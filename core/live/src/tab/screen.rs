@@ -150,8 +150,8 @@ impl<P: TabProtocol> Tab<P> {
         let screen = Screen {
             role: "joining",
             was_rolled_back: self.admission.was_rolled_back,
-            start_frame: self.journal.start().frame,
-            frame: self.journal.last().frame,
+            start_frame: self.journal.last_start_mark().frame,
+            frame: self.journal.last_mark().frame,
             problem: self.problem().map(|problem| (problem, problem.to_string())),
             slide: self.admission.slide().map(|(_, slide)| slide.clone()),
             prediction: self.current_prediction(),
@@ -164,7 +164,7 @@ impl<P: TabProtocol> Tab<P> {
         let log = running.node.log();
         let newest_first = (0..=log.last_index().0).rev().map_while(|index| log.get(LogIndex(index)));
         let without_evidence = newest_first.filter(|entry| !submission::is_marked(entry.payload));
-        let mut lines: Vec<Line> = without_evidence.take(MAX_LINES).map(line).collect();
+        let mut lines: Vec<Line> = without_evidence.take(MAX_LINES).map(to_log_line).collect();
         lines.reverse();
 
         let rights = admission.grant.rights;
@@ -186,7 +186,7 @@ impl<P: TabProtocol> Tab<P> {
             is_class: admission.params.is_class,
             ..screen
         };
-        P::describe(running, &mut screen);
+        P::fill_screen(running, &mut screen);
         let is_cut = |voter: &NodeId| notice.is_some_and(|notice| notice.cut_to.contains(voter));
         screen.cut = screen.voters.iter().copied().filter(is_cut).collect();
         screen
@@ -201,15 +201,16 @@ impl<P: TabProtocol> Tab<P> {
 
     /// The total and the remaining duration of `timer`, in milliseconds of real time.
     fn timer_millis(&self, timer: Timer) -> (u64, u64) {
-        let to_millis = |span: TimeDelta| self.clock.pace.to_real(span).0 / 1_000;
+        let to_millis = |duration: TimeDelta| self.clock.pace.to_real_time(duration).0 / 1_000;
         let total = timer.deadline - timer.armed;
-        let remaining = timer.deadline - self.clock.paced.max(timer.armed);
+        let remaining = timer.deadline - self.clock.node_time.max(timer.armed);
         (to_millis(total), to_millis(remaining))
     }
 
-    pub(super) fn name_of(&self, node: NodeId) -> Option<String> {
+    pub(super) fn display_name_of(&self, node: NodeId) -> Option<String> {
         let names = &self.member.notice.as_ref()?.names;
-        names.iter().find(|(named, _)| *named == node).map(|(_, name)| name.clone())
+        let (_, name) = names.iter().find(|(id, _)| *id == node)?;
+        Some(name.clone())
     }
 
     /// The most important current problem. A lost connection hides the rejections that are only temporary.
@@ -229,7 +230,7 @@ impl<P: TabProtocol> Tab<P> {
     }
 }
 
-fn line(entry: EntryRef<'_>) -> Line {
+fn to_log_line(entry: EntryRef<'_>) -> Line {
     let text = match entry.kind {
         EntryKind::Configuration => describe_members(&Membership::decode(entry.payload).unwrap_or_default()),
         EntryKind::Command => describe_command(entry.payload),
@@ -241,10 +242,10 @@ fn line(entry: EntryRef<'_>) -> Line {
 }
 
 fn describe_members(members: &Membership) -> String {
-    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
-    let voters = list(&members.voters);
+    let join_ids = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(" ");
+    let voters = join_ids(&members.voters);
     if members.is_joint() {
-        return format!("voters {} → {voters}", list(&members.outgoing));
+        return format!("voters {} → {voters}", join_ids(&members.outgoing));
     }
     match members.learners.len() {
         0 => format!("voters {voters}"),
@@ -269,19 +270,28 @@ pub(crate) fn describe_command(payload: &[u8]) -> String {
     text.chars().take(MAX_LINE_CHARS).collect()
 }
 
+/// Whether a counted message leaves or reaches the tab.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    Sent,
+    Received,
+}
+
 /// Counts a message, unless the peer is a hidden learner. Those messages would crowd out all others.
 pub(super) fn count_message(
     traffic: &mut VecDeque<Traffic>,
     member: &Member,
-    sent: bool,
+    direction: Direction,
     peer: NodeId,
     kind: &'static str,
 ) {
     let is_native = member.admission.as_ref().is_some_and(|admission| peer < admission.params.first_tab);
-    let is_shown = member.notice.as_ref().is_some_and(|notice| notice.shown.contains(&peer));
+    let is_shown = member.notice.as_ref().is_some_and(|notice| notice.shown_tabs.contains(&peer));
     if !is_native && !is_shown {
         return;
     }
+
+    let sent = direction == Direction::Sent;
     match traffic.iter_mut().find(|counter| counter.sent == sent && counter.peer == peer && counter.kind == kind) {
         Some(counter) => counter.count = counter.count.saturating_add(1),
         None => traffic.push_front(Traffic { sent, peer, kind, count: 1 }),

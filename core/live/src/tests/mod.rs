@@ -34,11 +34,11 @@ const CHALLENGE: [u8; 32] = [9; 32];
 const STEP: TimeDelta = TimeDelta::from_millis(25);
 
 /// The initial wall-clock time, in microseconds since the Unix epoch.
-const WALL: u64 = 1_800_000_000_000_000;
+const INITIAL_WALL_US: u64 = 1_800_000_000_000_000;
 
 type Disk = BTreeMap<u64, Vec<u8>>;
 
-/// The relay's forwarding function: maps a sent packet to the packets that are delivered.
+/// The relay's forwarding function: maps a sent `(from, to, packet)` to those that are delivered.
 type Forwarding = Box<dyn FnMut(Address, Address, Bytes) -> Vec<(Address, Address, Bytes)>>;
 
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +46,7 @@ struct Clock(MonoTime);
 
 impl executor::Clock for Clock {
     fn now(&self) -> Now {
-        Now { mono: self.0, wall: WallTime(WALL + self.0.0) }
+        Now { mono: self.0, wall: WallTime(INITIAL_WALL_US + self.0.0) }
     }
 
     fn global(&self, mono: MonoTime) -> Time {
@@ -96,7 +96,7 @@ struct Phone<P: TestProtocol> {
     is_running: bool,
     /// Whether a write has failed because its key already existed.
     is_fenced: bool,
-    sent: usize,
+    sent_frames: usize,
     outcomes: BTreeMap<u64, Result<Option<String>, Failure>>,
 }
 
@@ -111,38 +111,60 @@ struct World<P: TestProtocol = Raft> {
     frames: VecDeque<(Party, Bytes)>,
     relay: Forwarding,
     /// The number of responses that the host has accepted for its client.
-    responses: usize,
+    response_count: usize,
     /// The tabs' records, as the host has published them.
     records: Vec<Record>,
     /// The records that the host has created on behalf of tabs.
-    notes: Vec<(NodeId, Body)>,
+    host_records: Vec<(NodeId, Body)>,
+}
+
+/// The shape of a room under test.
+struct RoomSetup {
+    native_count: u32,
+    mode: Mode,
+    max_tabs: usize,
+    has_daemons: bool,
+}
+
+impl RoomSetup {
+    fn with_natives(native_count: u32) -> Self {
+        Self { native_count, mode: Mode::Natives, max_tabs: 3, has_daemons: false }
+    }
+
+    /// A class that one native node founds.
+    fn class(seats: usize, max_tabs: usize) -> Self {
+        Self { native_count: 1, mode: Mode::Class { seats }, max_tabs, has_daemons: false }
+    }
 }
 
 impl World {
-    fn with_natives(natives: u32) -> Self {
-        Self::new(natives, Mode::Natives, 3, false)
+    fn with_natives(native_count: u32) -> Self {
+        Self::start_raft(RoomSetup::with_natives(native_count))
     }
 
-    fn new(natives: u32, mode: Mode, max_tabs: usize, has_daemons: bool) -> Self {
-        Self::start(natives, mode, max_tabs, has_daemons)
+    fn start_raft(setup: RoomSetup) -> Self {
+        Self::start(setup)
     }
 }
 
 impl<P: TestProtocol> World<P> {
-    fn start(natives: u32, mode: Mode, max_tabs: usize, has_daemons: bool) -> Self {
+    /// Starts the host and the native nodes, and runs until they have a leader.
+    fn start(setup: RoomSetup) -> Self {
+        let RoomSetup { native_count, mode, max_tabs, has_daemons } = setup;
         let mut entropy = Entropy::new([1; 32]);
-        let voters: Vec<NodeId> = (1..=natives).map(NodeId).collect();
+        let voters: Vec<NodeId> = (1..=native_count).map(NodeId).collect();
         let Config { election_timeout, heartbeat, .. } = Config::wan(voters.clone(), AllOn);
         let params = ClusterParams {
             protocol: P::KIND,
             cluster: CLUSTER,
             first_voters: voters.clone(),
-            first_tab: NodeId(natives + 1),
+            first_tab: NodeId(native_count + 1),
             election_timeout: election_timeout.0,
             heartbeat,
             is_class: mode != Mode::Natives,
         };
-        let natives = voters.iter().map(|node| (*node, key_of(CLUSTER, *node).public())).collect();
+
+        let natives = voters.iter().map(|node| (*node, native_key(CLUSTER, *node).public())).collect();
         let client_keys = match P::KIND {
             RoomProtocol::Raft => None,
             RoomProtocol::Pbft => {
@@ -150,7 +172,7 @@ impl<P: TestProtocol> World<P> {
             }
         };
         let settings = Settings {
-            terms: params,
+            params,
             mode,
             natives,
             max_tabs,
@@ -160,6 +182,7 @@ impl<P: TestProtocol> World<P> {
         };
         let now = executor::Clock::now(&Clock(MonoTime(0)));
         let host = Host::new(settings, &HostState::new(entropy.bytes()), TOKEN, Entropy::new(entropy.bytes()), now);
+
         let mut world = Self {
             now: now.mono,
             entropy,
@@ -169,9 +192,9 @@ impl<P: TestProtocol> World<P> {
             disks: Vec::new(),
             addresses: BTreeMap::new(),
             frames: VecDeque::from([(Party::Host, frame::encode(&DownFrame::Challenge(CHALLENGE)))]),
-            responses: 0,
+            response_count: 0,
             records: Vec::new(),
-            notes: Vec::new(),
+            host_records: Vec::new(),
             relay: Box::new(|from, to, packet| vec![(from, to, packet)]),
         };
         for node in &voters {
@@ -184,30 +207,39 @@ impl<P: TestProtocol> World<P> {
     fn start_native(&mut self, cluster: u64, id: NodeId, voters: &[NodeId]) {
         let image = DiskImage::formatted(cluster, id, Membership::of(voters.to_vec()));
         let (config, verifier) = P::native_config(self.host.params(), id);
+        let seed = self.entropy.number();
+        let is_recording = false;
         let node = RecordingExecutor::start(
             &config,
             id,
             (&image, Default::default()),
-            self.entropy.number(),
+            seed,
             Clock(self.now),
             verifier,
-            false,
+            is_recording,
         );
-        let member = Member::native(self.host.room(), key_of(cluster, id), 1, Entropy::new(self.entropy.bytes()));
+        let member = Member::native(self.host.room(), native_key(cluster, id), 1, Entropy::new(self.entropy.bytes()));
         self.send_from_relay(Party::Native(self.natives.len()), &DownFrame::Challenge(CHALLENGE));
         self.natives.push(Native { id, node, link: ReplicaLink::default(), member, is_running: true });
     }
 
     /// Opens the invitation in a new browser.
-    fn open(&mut self) -> usize {
+    fn open_tab(&mut self) -> usize {
         self.disks.push(Disk::new());
-        self.open_on(self.disks.len() - 1, self.host.invitation())
+        self.open_tab_on_disk(self.disks.len() - 1, self.host.invitation())
     }
 
-    fn open_on(&mut self, disk: usize, invitation: Invitation) -> usize {
-        let (tab, start) = Tab::start(invitation, self.disks[disk].clone(), self.entropy.bytes(), self.now);
-        assert!(store(&mut self.disks[disk], &start));
-        self.phones.push(Phone { tab, disk, is_running: true, is_fenced: false, sent: 0, outcomes: BTreeMap::new() });
+    fn open_tab_on_disk(&mut self, disk: usize, invitation: Invitation) -> usize {
+        let (tab, start_frame) = Tab::start(invitation, self.disks[disk].clone(), self.entropy.bytes(), self.now);
+        assert!(store_frame(&mut self.disks[disk], &start_frame));
+        self.phones.push(Phone {
+            tab,
+            disk,
+            is_running: true,
+            is_fenced: false,
+            sent_frames: 0,
+            outcomes: BTreeMap::new(),
+        });
         self.send_from_relay(Party::Tab(self.phones.len() - 1), &DownFrame::Challenge(CHALLENGE));
         self.phones.len() - 1
     }
@@ -215,19 +247,19 @@ impl<P: TestProtocol> World<P> {
     /// Stops a tab and starts a new one on the same disk.
     fn reload(&mut self, phone: usize) -> usize {
         self.phones[phone].is_running = false;
-        self.open_on(self.phones[phone].disk, self.host.invitation())
+        self.open_tab_on_disk(self.phones[phone].disk, self.host.invitation())
     }
 
     fn add_learner(&mut self) -> usize {
-        let phone = self.open();
+        let phone = self.open_tab();
         self.run_until("a learner", |world| world.screen(phone).role == "learner");
         phone
     }
 
     fn add_voter(&mut self) -> usize {
         let phone = self.add_learner();
-        self.host.on_command(PresenterCommand::Seat(self.id(phone))).unwrap();
-        self.run_until("a voter", |world| world.voters().contains(&world.id(phone)));
+        self.host.on_command(PresenterCommand::Seat(self.node_id(phone))).unwrap();
+        self.run_until("a voter", |world| world.voters().contains(&world.node_id(phone)));
         phone
     }
 
@@ -243,7 +275,7 @@ impl<P: TestProtocol> World<P> {
         self.phones[phone].tab.screen()
     }
 
-    fn id(&self, phone: usize) -> NodeId {
+    fn node_id(&self, phone: usize) -> NodeId {
         self.screen(phone).node.expect("the tab is a node")
     }
 
@@ -254,11 +286,11 @@ impl<P: TestProtocol> World<P> {
         self.phones[phone].outcomes[&number].clone()
     }
 
-    fn set(&mut self, phone: usize, value: &str) -> Result<Option<String>, Failure> {
+    fn write_value(&mut self, phone: usize, value: &str) -> Result<Option<String>, Failure> {
         self.execute(phone, Operation::Set { key: "x".into(), value: value.into() })
     }
 
-    fn get(&mut self, phone: usize) -> Option<String> {
+    fn read_value(&mut self, phone: usize) -> Option<String> {
         self.execute(phone, Operation::Get { key: "x".into() }).unwrap()
     }
 
@@ -297,9 +329,9 @@ impl<P: TestProtocol> World<P> {
         }
 
         let output = self.host.flush();
-        self.responses += output.responses.len();
+        self.response_count += output.responses.len();
         self.records.extend(output.records);
-        self.notes.extend(output.notes);
+        self.host_records.extend(output.host_records);
         for bytes in &output.frames {
             self.send_to_relay(Party::Host, bytes);
         }
@@ -337,7 +369,7 @@ impl<P: TestProtocol> World<P> {
             return;
         }
         if let Some(frame) = phone.tab.begin_turn(self.now)
-            && !store(&mut self.disks[phone.disk], &frame)
+            && !store_frame(&mut self.disks[phone.disk], &frame)
         {
             phone.is_running = false;
             phone.is_fenced = true;
@@ -345,7 +377,7 @@ impl<P: TestProtocol> World<P> {
         }
         let output = phone.tab.end_turn();
         phone.outcomes.extend(output.outcomes);
-        phone.sent += output.frames.len();
+        phone.sent_frames += output.frames.len();
         for bytes in &output.frames {
             self.send_to_relay(Party::Tab(index), bytes);
         }
@@ -381,12 +413,12 @@ impl<P: TestProtocol> World<P> {
     }
 }
 
-fn key_of(cluster: u64, node: NodeId) -> Key {
+fn native_key(cluster: u64, node: NodeId) -> Key {
     Key::new(crate::trust::digest("test", &(cluster, node)))
 }
 
 /// Adds a frame with the semantics of IndexedDB. Returns `false` if its key already exists.
-fn store(disk: &mut Disk, JournalWrite { key, bytes, prune }: &JournalWrite) -> bool {
+fn store_frame(disk: &mut Disk, JournalWrite { key, bytes, prune }: &JournalWrite) -> bool {
     if disk.contains_key(key) {
         return false;
     }

@@ -30,7 +30,8 @@ impl Rogue {
         let saved = saved.unwrap();
         let key = Key::new(saved.secret);
         let credential = Credential::Node(saved.admission.grant);
-        let endpoint = Endpoint::new(world.host.room(), key, credential, 99, Entropy::new([8; 32]));
+        let later_start = 99;
+        let endpoint = Endpoint::new(world.host.room(), key, credential, later_start, Entropy::new([8; 32]));
         let mut rogue = Self { endpoint, phone };
         world.send_from_relay(Party::Tab(phone), &DownFrame::Challenge(CHALLENGE));
         rogue.run_one_second(world);
@@ -40,7 +41,7 @@ impl Rogue {
     /// Runs the world for one second. Returns the number of frames that the rogue received.
     fn run_one_second(&mut self, world: &mut World) -> usize {
         let mut received = 0;
-        for _ in 0..40 {
+        for _ in 0..TimeDelta::from_secs(1).0 / STEP.0 {
             for (_, frame) in world.frames.iter().filter(|(party, _)| *party == Party::Tab(self.phone)) {
                 received += 1;
                 self.endpoint.on_frame(world.now, frame, |_| true);
@@ -65,20 +66,21 @@ fn non_voter_cannot_make_tab_discard_store() {
         let mut world = World::with_natives(2);
         let victim = world.add_learner();
         let phone = if was_voter { world.add_voter() } else { world.add_learner() };
-        let id = world.id(victim);
-        let rogue_id = world.id(phone);
+        let victim_id = world.node_id(victim);
+        let rogue_id = world.node_id(phone);
         let mut rogue = Rogue::take_over(&mut world, phone);
         if was_voter {
             world.run_until("the demotion", |world| world.voters().len() == 2);
             world.host.on_command(PresenterCommand::Remove(rogue_id)).unwrap();
         }
+
         // After the restart, the rogue's hello reaches the victim before the first notice does.
         let victim = world.reload(victim);
-        rogue.endpoint.set_known_mark(Address::Node(id), 1_000_000);
+        rogue.endpoint.set_known_mark(Address::Node(victim_id), 1_000_000);
         for _ in 0..3 {
-            rogue.send(&mut world, Address::Node(id), &Message::Leave);
+            rogue.send(&mut world, Address::Node(victim_id), &Message::Leave);
         }
-        assert_eq!((world.screen(victim).node, world.screen(victim).was_rolled_back), (Some(id), false));
+        assert_eq!((world.screen(victim).node, world.screen(victim).was_rolled_back), (Some(victim_id), false));
     }
 }
 
@@ -86,10 +88,11 @@ fn non_voter_cannot_make_tab_discard_store() {
 fn learner_cannot_overflow_host_or_forge_response() {
     let mut world = World::with_natives(1);
     let phone = world.add_learner();
-    let from = world.id(phone);
+    let from = world.node_id(phone);
     let mut rogue = Rogue::take_over(&mut world, phone);
     let report = Report { commit: LogIndex(u64::MAX), ..Report::default() };
     rogue.send(&mut world, Address::Host, &Message::Report(Box::new(report)));
+
     let response = ClientResponse {
         from,
         client: ClientId(1),
@@ -98,7 +101,7 @@ fn learner_cannot_overflow_host_or_forge_response() {
         outcome: Outcome::Unknown,
     };
     rogue.send(&mut world, Address::Host, &Message::Response(response));
-    assert_eq!(world.responses, 0);
+    assert_eq!(world.response_count, 0);
 }
 
 #[test]
@@ -107,17 +110,18 @@ fn tab_cannot_propose_tags_or_reserved_keys() {
     let phone = world.add_learner();
     let reserved = Operation::Set { key: "\0reserved".into(), value: "200".into() };
     assert_eq!(world.execute(phone, reserved.clone()), Err(Failure::NotAllowed));
-    let client = client_of(world.id(phone), 1);
+
+    let client = client_of(world.node_id(phone), 1);
     let mut rogue = Rogue::take_over(&mut world, phone);
-    let plain = Proposal::new(client, RequestNumber(1), Payload::Open.encode());
+    let open_session = Proposal::new(client, RequestNumber(1), Payload::Open.encode());
     let command = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command: reserved.encode() };
-    let proposals = [
-        Proposal { tags: (0..1_000).collect(), ..plain.clone() },
-        Proposal { payload: command.encode(), ..plain.clone() },
-        Proposal { payload: Payload::RaiseFormat { level: 200 }.encode(), ..plain.clone() },
-        plain,
+    let cases = [
+        (Proposal { tags: (0..1_000).collect(), ..open_session.clone() }, false),
+        (Proposal { payload: command.encode(), ..open_session.clone() }, false),
+        (Proposal { payload: Payload::RaiseFormat { level: 200 }.encode(), ..open_session.clone() }, false),
+        (open_session, true),
     ];
-    for (proposal, is_allowed) in proposals.into_iter().zip([false, false, false, true]) {
+    for (proposal, is_allowed) in cases {
         let old_last_index = world.natives[0].node.log().last_index();
         rogue.send(&mut world, Address::Node(NodeId(1)), &Message::Propose(None, proposal));
         assert_eq!(world.natives[0].node.log().last_index() > old_last_index, is_allowed);
@@ -129,7 +133,7 @@ fn handshakes_are_rate_limited() {
     let mut world = World::with_natives(1);
     let phone = world.add_learner();
     let mut rogue = Rogue::take_over(&mut world, phone);
-    let packet = frame::write(&Packet::Open(Handshake::new([1; 32]).unwrap().message));
+    let packet = frame::serialize(&Packet::Open(Handshake::new([1; 32]).unwrap().message));
     let open = frame::encode(&UpFrame::Send { to: Address::Node(NodeId(1)), lane: Lane::Control, packet });
     rogue.endpoint.frames = vec![open; 1_000];
     assert!(rogue.run_one_second(&mut world) < 100);

@@ -8,12 +8,12 @@ use crate::machine::session::{Fingerprint, OneOff, Owner, Payload, SessionRespon
 use crate::types::{ClientId, LogIndex, MonoTime, RequestNumber};
 use bytes::Bytes;
 
-use super::{Gateway, OWNED, PendingRequest, client_of, gateway_of, is_internal};
+use super::{Gateway, OWNED_BIT, PendingRequest, client_of, gateway_of, is_internal};
 use crate::driver::request::{RequestId, Session};
 use crate::driver::response::{ProposeError, ProposeResponse, Response};
 
 /// The request number that closes a session. Greater than all other request numbers.
-const LAST_NUMBER: RequestNumber = RequestNumber(1 << 53);
+const CLOSE_NUMBER: RequestNumber = RequestNumber(1 << 53);
 
 impl Session {
     /// Whether a gateway could have opened this session for a caller.
@@ -24,10 +24,11 @@ impl Session {
 
     /// Resolves this session ID for `owner`. A session without an owner is returned unchanged.
     #[must_use]
-    pub fn of(self, owner: Owner) -> Self {
+    pub fn for_owner(self, owner: Owner) -> Self {
         match gateway_of(self.client) {
-            Some(node) if self.client.0 & OWNED != 0 => {
-                Self { client: ClientId(client_of(node, owner.bind(self.client.0)).0 | OWNED), ..self }
+            Some(node) if self.client.0 & OWNED_BIT != 0 => {
+                let bound_id = client_of(node, owner.bind(self.client.0));
+                Self { client: ClientId(bound_id.0 | OWNED_BIT), ..self }
             }
             Some(_) | None => self,
         }
@@ -36,33 +37,25 @@ impl Session {
 
 impl Gateway {
     pub fn open_session(&mut self, now: MonoTime, owner: Option<Owner>, caller: RequestId) {
-        let random_id = self.new_client();
+        let random_id = self.new_client_id();
         let number = RequestNumber(1);
         let Some(owner) = owner else {
-            return self.submit(
-                now,
-                Proposal::open_session(random_id, number),
-                PendingRequest::Open(random_id, caller),
-            );
+            let proposal = Proposal::open_session(random_id, number);
+            return self.submit(now, proposal, PendingRequest::Open(random_id, caller));
         };
-        let session_id = ClientId(random_id.0 | OWNED);
-        let client = Session { client: session_id, opened: LogIndex::ZERO }.of(owner).client;
-        self.submit(
-            now,
-            Proposal::new(client, number, Payload::OpenFor { owner }.encode()),
-            PendingRequest::Open(session_id, caller),
-        );
+
+        let session_id = ClientId(random_id.0 | OWNED_BIT);
+        let client = Session { client: session_id, opened: LogIndex::ZERO }.for_owner(owner).client;
+        let proposal = Proposal::new(client, number, Payload::OpenFor { owner }.encode());
+        self.submit(now, proposal, PendingRequest::Open(session_id, caller));
     }
 
     pub fn close_session(&mut self, now: MonoTime, session: Session, caller: RequestId) {
-        if self.waiting.contains_key(&(session.client, LAST_NUMBER)) {
+        if self.pending_requests.contains_key(&(session.client, CLOSE_NUMBER)) {
             return self.respond(caller, Err(ProposeError::AlreadyPending));
         }
-        self.submit(
-            now,
-            Proposal::new(session.client, LAST_NUMBER, Payload::Close.encode()),
-            PendingRequest::Close(caller),
-        );
+        let proposal = Proposal::new(session.client, CLOSE_NUMBER, Payload::Close.encode());
+        self.submit(now, proposal, PendingRequest::Close(caller));
     }
 }
 

@@ -22,18 +22,18 @@ const MAX_DOUBLINGS: u32 = 3;
 #[derive(Clone, Debug, Default)]
 pub(super) struct ResubmissionTimer {
     /// The turn of the oldest pending request.
-    turn: Option<u64>,
+    oldest_turn: Option<u64>,
     /// The latest turn of which a request has committed.
-    committed: u64,
-    started: MonoTime,
+    committed_turn: u64,
+    started_at: MonoTime,
     doublings: u32,
     /// The time of the last call of `resubmit`.
-    polled: MonoTime,
+    last_poll: MonoTime,
 }
 
 impl ResubmissionTimer {
     pub(super) fn on_committed(&mut self, turn: u64) {
-        self.committed = self.committed.max(turn);
+        self.committed_turn = self.committed_turn.max(turn);
     }
 }
 
@@ -48,7 +48,10 @@ pub(super) enum Attempt {
 
 impl PendingEntry {
     pub(super) fn is_retryable(&self) -> bool {
-        matches!(self.request, PendingRequest::Anonymous(..) | PendingRequest::OneOff(_) | PendingRequest::OpenInternal)
+        matches!(
+            self.request,
+            PendingRequest::InInternalSession(..) | PendingRequest::OneOff(_) | PendingRequest::OpenInternal
+        )
     }
 
     /// Returns the proposal for another attempt.
@@ -63,7 +66,7 @@ impl PendingEntry {
 impl Gateway {
     /// Records that a proposal was forwarded to `leader`. Returns whether it adds data.
     pub fn on_sent(&mut self, now: MonoTime, proposal: &Proposal, leader: NodeId) -> bool {
-        let Some(pending) = self.waiting.get_mut(&(proposal.client, proposal.number)) else { return false };
+        let Some(pending) = self.pending_requests.get_mut(&(proposal.client, proposal.number)) else { return false };
         pending.attempt = Attempt::InFlight { sent_at: now, leader: Some(leader) };
         pending.adds_data
     }
@@ -75,7 +78,7 @@ impl Gateway {
         if !self.retries || !is_temporary {
             return false;
         }
-        let Some(pending) = self.waiting.get_mut(&name) else { return false };
+        let Some(pending) = self.pending_requests.get_mut(&name) else { return false };
         if !pending.is_retryable() {
             return false;
         }
@@ -90,8 +93,9 @@ impl Gateway {
             Attempt::InFlight { leader: recipient, .. } => recipient.is_some() && recipient != leader,
             Attempt::Failed(_) => false,
         };
-        let lost: Vec<_> = self.waiting.iter().filter(|(_, pending)| is_lost(pending)).map(|(name, _)| *name).collect();
-        for name in lost {
+        let lost_requests: Vec<_> =
+            self.pending_requests.iter().filter(|(_, pending)| is_lost(pending)).map(|(name, _)| *name).collect();
+        for name in lost_requests {
             self.on_response(name, Err(ProposeError::LeadershipLost));
         }
         if leader.is_some() {
@@ -102,7 +106,7 @@ impl Gateway {
     /// Queues another attempt for each request that has failed, or that the leader has not answered in time.
     pub fn retry_forwarded(&mut self, now: MonoTime) {
         let delay = self.window.response_delay();
-        for pending in self.waiting.values_mut() {
+        for pending in self.pending_requests.values_mut() {
             let is_due = match pending.attempt {
                 Attempt::InFlight { sent_at, leader } => leader.is_some() && sent_at + FORWARD_TIMEOUT + delay < now,
                 Attempt::Failed(_) => true,
@@ -123,27 +127,33 @@ impl Gateway {
     ///
     /// Each group was first submitted together. Signing it again yields the same bundles, which replicas recognize.
     pub fn resubmit(&mut self, now: MonoTime, interval: TimeDelta) -> Vec<Vec<Proposal>> {
-        let submitted = self.waiting.values().filter(|pending| pending.proposal.is_some() && pending.turn < self.turn);
-        let oldest = submitted.map(|pending| (pending.turn, pending.since)).min();
+        let submitted =
+            self.pending_requests.values().filter(|pending| pending.proposal.is_some() && pending.turn < self.turn);
+        let oldest = submitted.map(|pending| (pending.turn, pending.received_at)).min();
         let timer = &mut self.resubmission;
-        let previous_poll = std::mem::replace(&mut timer.polled, now);
-        let Some((turn, since)) = oldest else { return Vec::new() };
+        let previous_poll = std::mem::replace(&mut timer.last_poll, now);
+        let Some((oldest_turn, received_at)) = oldest else { return Vec::new() };
+
         // A request that a later one has overtaken is lost, not queued, so it does not get a new interval.
-        let is_overtaken = turn < timer.committed;
-        if timer.turn.replace(turn) != Some(turn) {
-            timer.started = since.max(if is_overtaken { timer.started } else { previous_poll });
+        let is_overtaken = oldest_turn < timer.committed_turn;
+        if timer.oldest_turn.replace(oldest_turn) != Some(oldest_turn) {
+            let earliest_start = if is_overtaken { timer.started_at } else { previous_poll };
+            timer.started_at = received_at.max(earliest_start);
             timer.doublings = 0;
         }
-        let waited = now - (timer.started + self.window.response_delay());
-        let is_stalled = waited.0 > interval.0.saturating_mul(1 << timer.doublings);
+
+        let waited = now - (timer.started_at + self.window.response_delay());
+        let timeout_us = interval.0.saturating_mul(1 << timer.doublings);
+        let is_stalled = waited.0 > timeout_us;
         if is_stalled {
-            timer.started = now;
+            timer.started_at = now;
             timer.doublings = (timer.doublings + 1).min(MAX_DOUBLINGS);
         }
+
         // A state transfer may have skipped the overtaken requests. Peers then run a timer only for the later ones.
-        let end = if is_overtaken && timer.doublings <= 1 { timer.committed } else { self.turn };
+        let end = if is_overtaken && timer.doublings <= 1 { timer.committed_turn } else { self.turn };
         let mut groups = LiteMap::<u64, Vec<Proposal>>::new();
-        for pending in self.waiting.values_mut() {
+        for pending in self.pending_requests.values_mut() {
             let has_failed = matches!(pending.attempt, Attempt::Failed(_));
             let is_due = has_failed || (is_stalled && pending.turn < end);
             if is_due && let Some(proposal) = pending.retry(now) {
@@ -163,15 +173,16 @@ impl Gateway {
             self.backlog = remaining;
             self.reject_queued(expired, &rejection);
         }
-        let due: Vec<_> =
-            self.waiting.iter().filter(|(_, pending)| pending.deadline < now).map(|(name, _)| *name).collect();
-        for name in due {
-            let Some(pending) = self.waiting.remove(&name) else { continue };
+
+        let expired_names: Vec<_> =
+            self.pending_requests.iter().filter(|(_, pending)| pending.deadline < now).map(|(name, _)| *name).collect();
+        for name in expired_names {
+            let Some(pending) = self.pending_requests.remove(&name) else { continue };
             let error = match &pending.attempt {
                 Attempt::Failed(error) if !pending.is_in_doubt => error.clone(),
                 Attempt::Failed(_) | Attempt::InFlight { .. } => ProposeError::TimedOut,
             };
-            self.finish(name, *pending, Err(error));
+            self.finish_request(name, *pending, Err(error));
         }
     }
 
@@ -179,8 +190,8 @@ impl Gateway {
     pub fn fail_pending(&mut self, reason: &ProposeError) {
         let queued = std::mem::take(&mut self.backlog);
         self.reject_queued(queued, reason);
-        for (name, pending) in std::mem::take(&mut self.waiting) {
-            self.finish(name, *pending, Err(reason.clone()));
+        for (name, pending) in std::mem::take(&mut self.pending_requests) {
+            self.finish_request(name, *pending, Err(reason.clone()));
         }
     }
 }

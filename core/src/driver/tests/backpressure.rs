@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use super::{Leader, cluster};
+use super::{Leader, leader_and_driver};
 use crate::driver::{Command, Driver, EntryTimer, MachineLoad, Output, Packet, ProposeError, ProtocolFamily};
 use crate::driver::{Request, RequestId, RequestName, SWEEP_INTERVAL, Stall};
 use crate::entry::Proposal;
@@ -19,6 +19,10 @@ use crate::types::{LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 const TICK: TimeDelta = TimeDelta::from_millis(20);
 
 const N2: NodeId = NodeId(2);
+
+/// The request ID of the commands that create load, and of the one request that a test follows.
+const LOAD_ID: u64 = 0;
+const TRACKED_ID: u64 = 1;
 
 /// A driver whose proposals commit at once. The machine is the leader's, which is n2 if the node is a follower.
 struct Fixture {
@@ -34,7 +38,7 @@ struct Fixture {
 
 impl Fixture {
     fn new(family: ProtocolFamily, role: Role) -> Self {
-        let (mut host, driver) = cluster(family, &[10, 10, 10]);
+        let (mut host, driver) = leader_and_driver(family, &[10, 10, 10]);
         host.load = Some(MachineLoad::default());
         host.status.role = role;
         if role == Role::Follower {
@@ -52,7 +56,7 @@ impl Fixture {
         }
     }
 
-    fn all() -> [Self; 3] {
+    fn for_each_protocol() -> [Self; 3] {
         [
             Self::new(ProtocolFamily::Raft, Role::Leader),
             Self::new(ProtocolFamily::Paxos, Role::Follower),
@@ -60,7 +64,7 @@ impl Fixture {
         ]
     }
 
-    fn request(&mut self, id: u64, bytes: &[u8], timeout_ms: u64) {
+    fn submit_command(&mut self, id: u64, bytes: &[u8], timeout_ms: u64) {
         let command =
             Command { timeout: Duration::from_millis(timeout_ms), ..Command::new(Bytes::copy_from_slice(bytes)) };
         let request = Request::Execute(command, None);
@@ -84,6 +88,7 @@ impl Fixture {
         if self.hung_since.is_none() {
             self.apply_next();
         }
+
         let load = MachineLoad {
             entry_time: self.timer.mean(),
             queue_wait: now - self.queue.front().map_or(now, |(_, since)| *since),
@@ -92,6 +97,7 @@ impl Fixture {
         if self.host.status.role == Role::Leader {
             self.host.load = Some(load);
         }
+
         let cx = self.host.context();
         if now.0.is_multiple_of(SWEEP_INTERVAL.0) {
             self.driver.on_packet(&cx, &self.host.pressure, N2, Packet::Load(load));
@@ -124,7 +130,7 @@ impl Fixture {
         }
     }
 
-    fn run_for(&mut self, millis: u64) {
+    fn run_for_ms(&mut self, millis: u64) {
         for _ in 0..TimeDelta::from_millis(millis).0 / TICK.0 {
             self.tick();
         }
@@ -134,64 +140,64 @@ impl Fixture {
     fn overload(&mut self, timeout_ms: u64) {
         for _ in 0..1_000 {
             for _ in 0..4 {
-                self.request(0, b"x", timeout_ms);
+                self.submit_command(LOAD_ID, b"x", timeout_ms);
             }
             self.tick();
             assert!(self.queue.len() < 150, "the queue holds 3 s of work");
         }
     }
 
-    fn count(&self, wanted: &Result<(), ProposeError>) -> usize {
-        self.results.iter().filter(|(_, result)| result == wanted).count()
+    fn count_results(&self, expected: &Result<(), ProposeError>) -> usize {
+        self.results.iter().filter(|(_, result)| result == expected).count()
     }
 }
 
 #[test]
 fn overload_is_rejected_and_machine_stays_useful() {
-    for mut fixture in Fixture::all() {
+    for mut fixture in Fixture::for_each_protocol() {
         fixture.overload(3_000);
-        let applied = fixture.count(&Ok(()));
+        let applied = fixture.count_results(&Ok(()));
         assert!(applied > 990, "{applied}");
-        assert_eq!(applied + fixture.count(&Err(ProposeError::Overloaded)), fixture.results.len());
+        assert_eq!(applied + fixture.count_results(&Err(ProposeError::Overloaded)), fixture.results.len());
 
-        fixture.request(1, b"", 3_000);
-        fixture.run_for(300);
-        assert!(fixture.results.contains(&(RequestId(1), Ok(()))), "a read overtakes the waiting commands");
+        fixture.submit_command(TRACKED_ID, b"", 3_000);
+        fixture.run_for_ms(300);
+        assert!(fixture.results.contains(&(RequestId(TRACKED_ID), Ok(()))), "a read overtakes the waiting commands");
     }
 }
 
 /// Snapshots and restarted peers wait for this node's report.
 #[test]
 fn control_command_overtakes_full_backlog() {
-    for mut fixture in Fixture::all() {
+    for mut fixture in Fixture::for_each_protocol() {
         fixture.tick();
         for _ in 0..17_000 {
-            fixture.request(0, b"x", 600_000);
+            fixture.submit_command(LOAD_ID, b"x", 600_000);
         }
-        fixture.request(1, &Control::Report { check: LogIndex(1), hashes: None }.encode(), 30_000);
-        fixture.run_for(300);
-        assert!(fixture.count(&Err(ProposeError::Overloaded)) > 0, "the backlog was full");
-        assert!(fixture.results.contains(&(RequestId(1), Ok(()))));
+        fixture.submit_command(TRACKED_ID, &Control::Report { check: LogIndex(1), hashes: None }.encode(), 30_000);
+        fixture.run_for_ms(300);
+        assert!(fixture.count_results(&Err(ProposeError::Overloaded)) > 0, "the backlog was full");
+        assert!(fixture.results.contains(&(RequestId(TRACKED_ID), Ok(()))));
     }
 }
 
 #[test]
 fn short_timeouts_do_not_grow_queue() {
-    for mut fixture in Fixture::all() {
+    for mut fixture in Fixture::for_each_protocol() {
         fixture.overload(50);
     }
 }
 
 #[test]
 fn long_call_causes_no_retry() {
-    for mut fixture in Fixture::all() {
-        fixture.request(0, b"x", 60_000);
-        fixture.run_for(40);
+    for mut fixture in Fixture::for_each_protocol() {
+        fixture.submit_command(LOAD_ID, b"x", 60_000);
+        fixture.run_for_ms(40);
         fixture.hung_since = Some(fixture.host.now);
-        fixture.run_for(15_000);
+        fixture.run_for_ms(15_000);
         fixture.hung_since = None;
-        fixture.run_for(100);
-        assert_eq!((fixture.count(&Ok(())), fixture.transfers), (1, 0));
+        fixture.run_for_ms(100);
+        assert_eq!((fixture.count_results(&Ok(())), fixture.transfers), (1, 0));
     }
 }
 
@@ -200,11 +206,11 @@ fn hung_leader_reports_stall_and_transfers_leadership() {
     for family in [ProtocolFamily::Raft, ProtocolFamily::Paxos] {
         let mut fixture = Fixture::new(family, Role::Leader);
         fixture.host.status.applied = LogIndex(10);
-        fixture.run_for(1_000);
+        fixture.run_for_ms(1_000);
         assert_eq!(fixture.announcements, 0);
         fixture.hung_since = Some(fixture.host.now);
-        fixture.request(0, b"x", 60_000);
-        fixture.run_for(20_200);
+        fixture.submit_command(LOAD_ID, b"x", 60_000);
+        fixture.run_for_ms(20_200);
         assert_eq!(fixture.driver.health(&fixture.host.context()).stall, Some(Stall::StateMachine));
         assert!(fixture.announcements > 0);
         assert_eq!(fixture.transfers, 1);

@@ -4,7 +4,11 @@ use super::*;
 
 const PEER: NodeId = NodeId(2);
 
-fn order(term: u64, round: u64) -> ResponseOrder {
+/// Whether a commit index is the cluster's current one, or only a lower bound.
+const CURRENT: bool = true;
+const LOWER_BOUND: bool = false;
+
+fn term_and_round(term: u64, round: u64) -> ResponseOrder {
     ResponseOrder { term: Term(term), round }
 }
 
@@ -13,47 +17,55 @@ fn order(term: u64, round: u64) -> ResponseOrder {
 fn catch_up_target_rises_until_log_is_current() {
     let mut tracker = ProgressTracker::default();
     assert_eq!(tracker.catching_up_to(LogIndex(7)), Some(LogIndex(7)));
-    tracker.on_commit(LogIndex(136), false, LogIndex(136));
+    tracker.on_commit(LogIndex(136), LOWER_BOUND, LogIndex(136));
     assert!(tracker.catching_up_to(LogIndex(136)).is_some());
-    tracker.on_commit(LogIndex(242), true, LogIndex(140));
-    tracker.on_commit(LogIndex(250), true, LogIndex(250));
+    tracker.on_commit(LogIndex(242), CURRENT, LogIndex(140));
+    tracker.on_commit(LogIndex(250), CURRENT, LogIndex(250));
     assert_eq!(tracker.catching_up_to(LogIndex(242)), Some(LogIndex(250)));
-    tracker.on_commit(LogIndex(260), true, LogIndex(261));
+    tracker.on_commit(LogIndex(260), CURRENT, LogIndex(261));
     assert_eq!(tracker.catching_up_to(LogIndex(250)), None, "a busy replica applies a little later");
 }
 
 #[test]
 fn lagging_replica_must_catch_up_again() {
     let mut tracker = ProgressTracker::default();
-    tracker.on_commit(LogIndex(5), true, LogIndex(5));
+    tracker.on_commit(LogIndex(5), CURRENT, LogIndex(5));
     assert_eq!(tracker.catching_up_to(LogIndex(5)), None);
-    tracker.on_commit(LogIndex(90), true, LogIndex(5));
+    tracker.on_commit(LogIndex(90), CURRENT, LogIndex(5));
     assert_eq!(tracker.catching_up_to(LogIndex(5)), Some(LogIndex(90)));
 }
 
 #[test]
 fn stale_or_other_term_rejection_reports_no_loss() {
     let mut tracker = ProgressTracker::default();
-    assert_eq!(tracker.on_holds_at_most(PEER, order(1, 9), LogIndex(0)), None);
-    tracker.on_holds(PEER, order(2, 5), LogIndex(37));
-    for (response_order, held) in
-        [(order(2, 5), 3), (order(2, 4), 3), (order(1, 9), 3), (order(3, 9), 3), (order(2, 6), 37)]
-    {
-        assert_eq!(tracker.on_holds_at_most(PEER, response_order, LogIndex(held)), None, "{response_order:?}");
+    assert_eq!(tracker.on_log_ends_by(PEER, term_and_round(1, 9), LogIndex(0)), None);
+    tracker.on_durable_through(PEER, term_and_round(2, 5), LogIndex(37));
+    for (response_order, held) in [
+        (term_and_round(2, 5), 3),
+        (term_and_round(2, 4), 3),
+        (term_and_round(1, 9), 3),
+        (term_and_round(3, 9), 3),
+        (term_and_round(2, 6), 37),
+    ] {
+        assert_eq!(tracker.on_log_ends_by(PEER, response_order, LogIndex(held)), None, "{response_order:?}");
     }
-    tracker.on_holds(PEER, order(3, 1), LogIndex(30));
-    assert_eq!(tracker.on_holds_at_most(PEER, order(3, 2), LogIndex(30)), None, "a later term replaced the entries");
+    tracker.on_durable_through(PEER, term_and_round(3, 1), LogIndex(30));
+    assert_eq!(
+        tracker.on_log_ends_by(PEER, term_and_round(3, 2), LogIndex(30)),
+        None,
+        "a later term replaced the entries"
+    );
 }
 
 #[test]
 fn loss_is_reported_once_and_remembered() {
     let mut tracker = ProgressTracker::default();
-    tracker.on_holds(PEER, order(2, 5), LogIndex(37));
+    tracker.on_durable_through(PEER, term_and_round(2, 5), LogIndex(37));
     let loss = LogLoss { node: PEER, acknowledged: LogIndex(37), held: LogIndex(3), is_missing: true };
-    assert_eq!(tracker.on_holds_at_most(PEER, order(2, 6), LogIndex(3)), Some(loss));
-    assert_eq!(tracker.on_holds_at_most(PEER, order(2, 7), LogIndex(3)), None);
-    tracker.on_holds(PEER, order(2, 8), LogIndex(36));
+    assert_eq!(tracker.on_log_ends_by(PEER, term_and_round(2, 6), LogIndex(3)), Some(loss));
+    assert_eq!(tracker.on_log_ends_by(PEER, term_and_round(2, 7), LogIndex(3)), None);
+    tracker.on_durable_through(PEER, term_and_round(2, 8), LogIndex(36));
     assert_eq!(tracker.losses(), [loss]);
-    tracker.on_holds(PEER, order(2, 9), LogIndex(37));
+    tracker.on_durable_through(PEER, term_and_round(2, 9), LogIndex(37));
     assert_eq!(tracker.losses(), [LogLoss { is_missing: false, ..loss }]);
 }

@@ -26,10 +26,10 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     pub fn on_batch_finished(&mut self, batch: FinishedBatch<M>, elapsed: TimeDelta) {
         let recorder = &mut self.node.hook;
         let now = recorder.read_clock();
-        let started = MonoTime(recorder.real.0.saturating_sub(elapsed.0));
+        let started = MonoTime(recorder.last_reading.0.saturating_sub(elapsed.0));
         recorder.cause = None;
         if batch.has_restored() {
-            recorder.restoring = Some((started, recorder.real));
+            recorder.restoring = Some((started, recorder.last_reading));
         } else if batch.entries > 0 {
             recorder.applying.0 = started;
         }

@@ -35,7 +35,7 @@ use crate::types::{
 const MAX_LOG_BYTES: u64 = 3 << 20;
 
 /// The size of one entry without its payload.
-const ENTRY_BYTES: u64 = 64;
+const ENTRY_OVERHEAD_BYTES: u64 = 64;
 
 /// A live node cannot measure its clock's drift, so it assumes the rate of global time.
 const TRUE_RATE_PPM: u32 = 1_000_000;
@@ -47,7 +47,7 @@ const SIGNATURE_CACHE_SIZE: usize = 1_024;
 /// its state, and the results of all entries much larger. An earlier request is ordered again if its client retries.
 const REPLAYED_REPLIES: usize = 1_024;
 
-type Values = Sessions<KeyValue>;
+type KeyValueSessions = Sessions<KeyValue>;
 
 /// The clocks of a live node.
 pub trait Clock {
@@ -60,14 +60,14 @@ pub trait Clock {
 
 /// A node that publishes records. It dereferences to its [`DurableExecutor`] for read-only access.
 #[derive(Debug)]
-pub struct RecordingExecutor<P: Recordable, C, M = Values> {
+pub struct RecordingExecutor<P: Recordable, C, M = KeyValueSessions> {
     node: DurableExecutor<P, M, Recorder<C>>,
     /// `None` if the protocol does not use signatures.
-    keys: Option<Arc<dyn Verifier>>,
-    verified: SignatureCache,
+    verifier: Option<Arc<dyn Verifier>>,
+    signature_cache: SignatureCache,
     claims: Vec<SignatureCheck>,
-    forged: u64,
-    tracker: StatusTracker,
+    forged_count: u64,
+    status_tracker: StatusTracker,
 }
 
 /// A copy of a node's state, for comparison with its records.
@@ -113,19 +113,21 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
 
 impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     /// Starts a node from its store and the state machine that precedes the first entry. Byzantine protocols require
-    /// `keys`. The node creates records only if `watched` is set.
+    /// `verifier`. The node creates records only if `is_recording` is set.
     pub fn start(
         config: &P::Config,
         id: NodeId,
         (image, machine): (&DiskImage<P::Hard>, M),
         seed: u64,
         clock: C,
-        keys: Option<Arc<dyn Verifier>>,
-        watched: bool,
+        verifier: Option<Arc<dyn Verifier>>,
+        is_recording: bool,
     ) -> Self {
-        let cached_replies = if keys.is_some() { REPLAYED_REPLIES } else { 0 };
+        let cached_replies = if verifier.is_some() { REPLAYED_REPLIES } else { 0 };
         let now = clock.now();
         let last_uncached = image.log.iter().nth_back(cached_replies);
+        let snapshot_has_edges =
+            image.snapshot.as_ref().is_some_and(|snapshot| !snapshot.meta.membership.edges.is_empty());
         let mut recorder = Recorder {
             records: Vec::new(),
             applying: (MonoTime(0), MonoTime(0)),
@@ -135,24 +137,33 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
             // microsecond.
             sequence: clock.global(now.mono).0,
             clock,
-            real: now.mono,
-            ahead: TimeDelta(0),
-            recording: watched,
+            last_reading: now.mono,
+            clock_offset: TimeDelta(0),
+            is_recording,
             cause: None,
             applier: LiveApplier {
-                replayed: last_uncached.map_or(LogBase::NONE, |entry| LogBase { index: entry.index, term: entry.term }),
+                last_replayed: last_uncached
+                    .map_or(LogBase::NONE, |entry| LogBase { index: entry.index, term: entry.term }),
             },
-            tags: image.snapshot.as_ref().is_some_and(|snapshot| !snapshot.meta.membership.edges.is_empty())
-                || image.log.iter().any(|entry| has_edges(entry.borrowed())),
+            tags_proposals: snapshot_has_edges || image.log.iter().any(|entry| has_edges(entry.borrowed())),
         };
+
         let incarnation = image.incarnation;
         let mono = now.mono;
         let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: image.format.is_none() };
         recorder.cause = Some(recorder.record(None, body));
+
         let node = DurableExecutor::recover(config, id, image, machine, recorder, seed, now);
-        let verified = SignatureCache::new(SIGNATURE_CACHE_SIZE);
-        let mut node = Self { node, keys, verified, claims: Vec::new(), forged: 0, tracker: StatusTracker::default() };
-        node.set_recording(watched);
+        let signature_cache = SignatureCache::new(SIGNATURE_CACHE_SIZE);
+        let mut node = Self {
+            node,
+            verifier,
+            signature_cache,
+            claims: Vec::new(),
+            forged_count: 0,
+            status_tracker: StatusTracker::default(),
+        };
+        node.set_recording(is_recording);
         node.record_status();
         node
     }
@@ -172,51 +183,55 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.hook.clock = clock;
     }
 
-    /// Replaces the keys with which signatures are verified. `keys` must accept all signatures that the old ones did.
-    pub fn set_verifier(&mut self, keys: Arc<dyn Verifier>) {
-        self.keys = Some(keys);
+    /// Replaces the keys with which signatures are verified. `verifier` must accept all signatures that the old ones
+    /// did.
+    pub fn set_verifier(&mut self, verifier: Arc<dyn Verifier>) {
+        self.verifier = Some(verifier);
     }
 
     /// Starts or stops recording.
-    pub fn set_recording(&mut self, watched: bool) {
-        self.node.hook.recording = watched;
-        self.node.set_listening(watched);
+    pub fn set_recording(&mut self, is_recording: bool) {
+        self.node.hook.is_recording = is_recording;
+        self.node.set_listening(is_recording);
     }
 
     /// The time at which to call [`Self::on_wake`], on the caller's clock.
     pub fn next_wake(&self) -> Option<MonoTime> {
-        self.next_deadline().map(|deadline| MonoTime(deadline.0.saturating_sub(self.hook.ahead.0)))
+        self.next_deadline().map(|deadline| MonoTime(deadline.0.saturating_sub(self.hook.clock_offset.0)))
     }
 
     /// Handles a message from a peer. `id` is the record that sent it.
     pub fn on_message(&mut self, from: NodeId, id: RecordId, message: P::Message) {
-        let now = self.begin(Some(id), Body::Delivered { message: id });
-        if self.keys.is_none() || self.verify(|protocol, claims| protocol.claims(from, &message, claims)) {
+        let now = self.begin_step(Some(id), Body::Delivered { message: id });
+        if self.verifier.is_none() || self.verify_signatures(|protocol, claims| protocol.claims(from, &message, claims))
+        {
             return self.step(now, Input::Receive { from, message });
         }
-        self.forged += 1;
+        self.forged_count += 1;
         self.step(now, Input::Forged { from });
     }
 
     /// Handles a signed bundle of requests from a node, which may be this node.
     pub fn on_bundle(&mut self, from: NodeId, bundle: Arc<Bundle>) {
-        let now = self.begin_requests(bundle.proposals().iter().map(|proposal| (proposal.client, proposal.number)));
-        if from == self.hook.node || self.verify(|protocol, claims| protocol.request_claims(&bundle, claims)) {
+        let now =
+            self.begin_step_with_requests(bundle.proposals().iter().map(|proposal| (proposal.client, proposal.number)));
+        if from == self.hook.node || self.verify_signatures(|protocol, claims| protocol.request_claims(&bundle, claims))
+        {
             return self.step(now, Input::Requests(vec![bundle]));
         }
-        self.forged += 1;
+        self.forged_count += 1;
         self.step(now, Input::Forged { from });
     }
 
     /// Handles commands from this node's own clients.
     pub fn on_proposals(&mut self, proposals: Vec<Proposal>) {
-        let now = self.begin_requests(proposals.iter().map(|proposal| (proposal.client, proposal.number)));
+        let now = self.begin_step_with_requests(proposals.iter().map(|proposal| (proposal.client, proposal.number)));
         self.propose(now, proposals);
     }
 
     /// Handles reads from this node's own clients.
     pub fn on_reads(&mut self, reads: Vec<ReadRequest>) {
-        let now = self.begin_requests(reads.iter().map(|read| (read.client, read.number)));
+        let now = self.begin_step_with_requests(reads.iter().map(|read| (read.client, read.number)));
         self.step(now, Input::Read(reads));
     }
 
@@ -224,15 +239,16 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     pub fn on_request(&mut self, id: RecordId, proposal: Proposal) {
         let client = proposal.client;
         let number = proposal.number;
-        let now = self.begin_relayed(id, client, number);
+        let now = self.begin_relayed_step(id, client, number);
+
         let log = self.log();
         let is_full = |after: LogIndex, bytes: u64| {
             let entries = log.last_index().0.saturating_sub(after.0) + 1;
-            bytes + entries * ENTRY_BYTES + proposal.payload.len() as u64 > MAX_LOG_BYTES
+            bytes + entries * ENTRY_OVERHEAD_BYTES + proposal.payload.len() as u64 > MAX_LOG_BYTES
         };
         // Entries retained for a lagging peer do not count. Only a snapshot drops them, and that needs new entries.
-        let saved = self.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
-        if is_full(log.base().index, log.bytes()) && is_full(saved, log.bytes_after(saved)) {
+        let snapshot_index = self.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
+        if is_full(log.base().index, log.bytes()) && is_full(snapshot_index, log.bytes_after(snapshot_index)) {
             return self.node.act(|_, effects| effects.respond(client, number, Outcome::Overloaded));
         }
         self.propose(now, vec![proposal]);
@@ -242,17 +258,17 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     /// with an invalid signature are counted and dropped.
     pub fn on_signed_request(&mut self, id: RecordId, bundle: Arc<Bundle>) {
         let number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);
-        let now = self.begin_relayed(id, bundle.client(), number);
-        if self.verify(|protocol, claims| protocol.request_claims(&bundle, claims)) {
+        let now = self.begin_relayed_step(id, bundle.client(), number);
+        if self.verify_signatures(|protocol, claims| protocol.request_claims(&bundle, claims)) {
             self.step(now, Input::Requests(vec![bundle]));
         } else {
-            self.forged += 1;
+            self.forged_count += 1;
         }
     }
 
     /// Handles a client read that arrived through the relay. `id` is the record that sent it.
     pub fn on_client_read(&mut self, id: RecordId, request: ReadRequest) {
-        let now = self.begin_relayed(id, request.client, request.number);
+        let now = self.begin_relayed_step(id, request.client, request.number);
         self.step(now, Input::Read(vec![request]));
     }
 
@@ -287,7 +303,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         let Some(deadline) = self.next_deadline() else { return };
         self.node.act(|protocol, _| protocol.clock_skipped(deadline - now.mono));
         let now = Now { mono: deadline.max(now.mono), ..now };
-        self.node.hook.ahead = now.mono - self.hook.real;
+        self.node.hook.clock_offset = now.mono - self.hook.last_reading;
         let clock_change = self.node.hook.record(None, Body::ClockChanged { mono: now.mono, rate_ppm: TRUE_RATE_PPM });
         self.record_cause(Some(clock_change), Body::DeadlineReached);
         self.step(now, Input::DeadlineReached);
@@ -295,14 +311,15 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Reports that this write and all earlier writes are durable.
     pub fn on_written(&mut self, write_id: WriteId) {
-        let now = self.begin(None, Body::Written { write_id });
+        let now = self.begin_step(None, Body::Written { write_id });
         self.step(now, Input::Written(write_id));
     }
 
     /// Reports that the caller has finished building a snapshot.
-    pub fn on_snapshot_made(&mut self, taken: TakenSnapshot) {
-        let now = self.begin(None, Body::SnapshotTaken { index: taken.index, bytes: taken.data.len() as u64 });
-        self.step(now, Input::SnapshotTaken(Box::new(taken)));
+    pub fn on_snapshot_made(&mut self, snapshot: TakenSnapshot) {
+        let now =
+            self.begin_step(None, Body::SnapshotTaken { index: snapshot.index, bytes: snapshot.data.len() as u64 });
+        self.step(now, Input::SnapshotTaken(Box::new(snapshot)));
     }
 
     /// Reports that the caller has prepared the file of the snapshot at `index`, or that it did not fit.
@@ -314,7 +331,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Handles a snapshot request.
     pub fn on_snapshot_request(&mut self) {
-        let now = self.begin(None, Body::SnapshotRequested);
+        let now = self.begin_step(None, Body::SnapshotRequested);
         self.step(now, Input::TakeSnapshot);
     }
 
@@ -347,7 +364,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Records an event that is not a protocol input.
     pub fn record(&mut self, body: Body) {
-        self.begin(None, body);
+        self.begin_step(None, body);
     }
 
     /// Records the delivery of a response to a client in this process.
@@ -362,7 +379,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// Records that a message was dropped before it reached its receiver.
     pub fn on_undelivered(&mut self, message: RecordId, reason: DropReason) {
-        self.begin(Some(message), Body::Dropped { message, reason });
+        self.begin_step(Some(message), Body::Dropped { message, reason });
     }
 
     /// Stops the node because of a fault in its environment.
@@ -371,20 +388,21 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.halt(reason);
     }
 
-    /// Records the node's complete state, for observers that missed records. Set `gap` if records were lost.
-    pub fn record_state(&mut self, gap: bool, paused: bool) {
+    /// Records the node's complete state, for observers that missed records. Set `has_gap` if records were lost.
+    pub fn record_state(&mut self, has_gap: bool, is_paused: bool) {
         let mono = self.node.hook.read_clock().mono;
-        if gap {
+        if has_gap {
             self.node.hook.record(None, Body::Gap { missing: None });
         }
+
         let image = self.image();
-        let base = self.shown_base();
+        let base = self.published_base();
         let status = self.status();
-        let writing = self.last_pending_write();
+        let pending_write = self.last_pending_write();
         // Observers treat the log in `NodeState` as durable, so record the unsynced entries as a separate write.
-        let shown = image.log.into_iter().filter(|entry| entry.index > base.index);
+        let published_entries = image.log.into_iter().filter(|entry| entry.index > base.index);
         let (log, append): (Vec<_>, Vec<_>) =
-            shown.partition(|entry| writing.is_none() || entry.index <= status.durable);
+            published_entries.partition(|entry| pending_write.is_none() || entry.index <= status.durable);
         let state = NodeState {
             incarnation: image.incarnation,
             up: self.stop_reason().is_none(),
@@ -397,7 +415,8 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         };
         self.record_cause(None, Body::NodeState(Box::new(state)));
         self.reset_status();
-        if let Some(write_id) = writing {
+
+        if let Some(write_id) = pending_write {
             let write = Write {
                 write_id,
                 hard: None,
@@ -410,17 +429,17 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         }
         self.node.hook.record_effect(|| Body::ClockChanged { mono, rate_ppm: TRUE_RATE_PPM });
         if self.applied() > LogIndex::ZERO {
-            let applied = recorder::applied(self.applied(), self.machine());
+            let applied = recorder::applied_record(self.applied(), self.machine());
             self.node.hook.record_effect(|| applied);
         }
-        if paused {
+        if is_paused {
             self.node.hook.record_effect(|| Body::Paused);
         }
     }
 
     /// Makes the next step record the complete status, because observers may not know the last recorded one.
     pub fn reset_status(&mut self) {
-        self.tracker = StatusTracker::default();
+        self.status_tracker = StatusTracker::default();
     }
 
     /// The node's current status.
@@ -436,7 +455,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// The number of messages dropped because of an invalid signature.
     pub fn forged(&self) -> u64 {
-        self.forged
+        self.forged_count
     }
 
     /// Returns the voter with the highest match index, as the successor of a leader that is shutting down.
@@ -449,18 +468,18 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
 
     /// The node's own estimate of the cluster's time at its last step.
     pub fn global_time(&self) -> Time {
-        self.hook.clock.global(self.hook.real)
+        self.hook.clock.global(self.hook.last_reading)
     }
 
     /// Reads the clock, and records the event that begins a step.
-    fn begin(&mut self, cause: Option<RecordId>, body: Body) -> Now {
+    fn begin_step(&mut self, cause: Option<RecordId>, body: Body) -> Now {
         let now = self.node.hook.read_clock();
         self.record_cause(cause, body);
         now
     }
 
     /// Records each request. The last one becomes the step's cause.
-    fn begin_requests(&mut self, requests: impl Iterator<Item = (ClientId, RequestNumber)>) -> Now {
+    fn begin_step_with_requests(&mut self, requests: impl Iterator<Item = (ClientId, RequestNumber)>) -> Now {
         let now = self.node.hook.read_clock();
         for (client, number) in requests {
             self.record_cause(None, Body::Proposed { client, number });
@@ -468,8 +487,8 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         now
     }
 
-    fn begin_relayed(&mut self, id: RecordId, client: ClientId, number: RequestNumber) -> Now {
-        let now = self.begin(Some(id), Body::Delivered { message: id });
+    fn begin_relayed_step(&mut self, id: RecordId, client: ClientId, number: RequestNumber) -> Now {
+        let now = self.begin_step(Some(id), Body::Delivered { message: id });
         self.record_cause(self.hook.cause, Body::Proposed { client, number });
         now
     }
@@ -479,16 +498,16 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.hook.cause = Some(self.node.hook.record(cause, body));
     }
 
-    /// Returns whether the node has keys and all signatures that `list` adds are valid.
-    fn verify(&mut self, list: impl FnOnce(&P, &mut Vec<SignatureCheck>)) -> bool {
-        let Some(keys) = &self.keys else { return false };
+    /// Returns whether the node has keys and all signatures that `list_claims` adds are valid.
+    fn verify_signatures(&mut self, list_claims: impl FnOnce(&P, &mut Vec<SignatureCheck>)) -> bool {
+        let Some(verifier) = &self.verifier else { return false };
         self.claims.clear();
-        list(self.node.protocol(), &mut self.claims);
-        self.verified.check(&**keys, &self.claims).is_ok()
+        list_claims(self.node.protocol(), &mut self.claims);
+        self.signature_cache.check(&**verifier, &self.claims).is_ok()
     }
 
     fn propose(&mut self, now: Now, mut proposals: Vec<Proposal>) {
-        if self.hook.tags {
+        if self.hook.tags_proposals {
             for proposal in &mut proposals {
                 self.machine().tag(proposal);
             }
@@ -504,7 +523,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         text: String,
         input: Input<P::Message>,
     ) -> Option<OperatorResponse> {
-        let now = self.begin(None, Body::ConditionChanged { kind, text });
+        let now = self.begin_step(None, Body::ConditionChanged { kind, text });
         self.step(now, input);
         self.node.outbox.operator.drain(..).next()
     }
@@ -516,21 +535,21 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     }
 
     fn record_status(&mut self) {
-        if !self.hook.recording {
+        if !self.hook.is_recording {
             return;
         }
-        if let Some(change) = self.tracker.update(self.node.take_status(), self.node.protocol()) {
+        if let Some(change) = self.status_tracker.update(self.node.take_status(), self.node.protocol()) {
             self.node.hook.record_effect(|| Body::Status(change));
         }
     }
 
     /// Returns the earliest base for which the rest of the log fits in one frame.
-    fn shown_base(&self) -> LogBase {
+    fn published_base(&self) -> LogBase {
         let log = self.log();
         let mut bytes = 0;
         for index in (log.base().index.0..=log.last_index().0).rev() {
             let Some(entry) = log.get(LogIndex(index)) else { continue };
-            bytes += entry.payload.len() as u64 + ENTRY_BYTES;
+            bytes += entry.payload.len() as u64 + ENTRY_OVERHEAD_BYTES;
             if bytes > MAX_LOG_BYTES {
                 return LogBase { index: entry.index, term: entry.term };
             }

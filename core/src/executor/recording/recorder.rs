@@ -22,31 +22,31 @@ pub struct Recorder<C> {
     pub(super) node: NodeId,
     pub(super) clock: C,
     /// The last reading of the clock.
-    pub(super) real: MonoTime,
-    /// How far an operator has advanced the node's clock beyond `real`.
-    pub(super) ahead: TimeDelta,
+    pub(super) last_reading: MonoTime,
+    /// How far an operator has advanced the node's clock beyond `last_reading`.
+    pub(super) clock_offset: TimeDelta,
     /// Whether recording is enabled. Recording costs more than running the protocol.
-    pub(super) recording: bool,
+    pub(super) is_recording: bool,
     pub(super) sequence: u64,
     /// The first record of the current step.
     pub(super) cause: Option<RecordId>,
     pub(super) applier: LiveApplier,
     /// Whether any configuration has included an edge. Once set, proposals are tagged.
-    pub(super) tags: bool,
+    pub(super) tags_proposals: bool,
 }
 
 /// The [`ApplyHook`] of a live node, without the records.
 #[derive(Clone, Copy, Debug)]
 pub struct LiveApplier {
     /// The last entry in the log at startup. No client of this process waits for the results of entries up to it.
-    pub(super) replayed: LogBase,
+    pub(super) last_replayed: LogBase,
 }
 
 impl<C: Clock> Recorder<C> {
     pub(super) fn read_clock(&mut self) -> Now {
         let now = self.clock.now();
-        self.real = self.real.max(now.mono);
-        Now { mono: self.real + self.ahead, wall: now.wall }
+        self.last_reading = self.last_reading.max(now.mono);
+        Now { mono: self.last_reading + self.clock_offset, wall: now.wall }
     }
 
     pub(super) fn record(&mut self, cause: Option<RecordId>, body: Body) -> RecordId {
@@ -62,10 +62,10 @@ impl<C: Clock> Recorder<C> {
     fn record_with(&mut self, cause: Option<RecordId>, body: impl FnOnce() -> Body) -> RecordId {
         self.sequence += 1;
         let id = RecordId { origin: self.node, sequence: self.sequence };
-        if self.recording {
-            let at = self.clock.global(self.real);
+        if self.is_recording {
+            let at = self.clock.global(self.last_reading);
             let node = Some(self.node);
-            let mono = self.real + self.ahead;
+            let mono = self.last_reading + self.clock_offset;
             self.records.push(Record { id, cause, at, node, mono, body: body(), evaluations: Vec::new() });
         }
         id
@@ -82,12 +82,12 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
                 return self.record_effect(|| Body::ResponseSent { client, number, outcome: outcome.clone() });
             }
             Effect::Write(write) => {
-                self.tags |= write.append.iter().any(|entry| has_edges(entry));
+                self.tags_proposals |= write.append.iter().any(|entry| has_edges(entry));
                 self.record_effect(|| Body::WriteBegan(write.recorded()));
             }
             Effect::Note(event) => _ = self.record_effect(|| Body::Event(event.clone().into())),
             Effect::Evaluated(evaluation) => {
-                record::attach(&mut self.records, self.cause.unwrap_or_default(), evaluation.clone());
+                record::attach_evaluation(&mut self.records, self.cause.unwrap_or_default(), evaluation.clone());
             }
             Effect::Apply { .. } => self.applying.0 = self.clock.now().mono,
             Effect::Snapshot { .. }
@@ -117,7 +117,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
 
     fn on_applied(&mut self, through: LogIndex, machine: &M) {
         self.applying.1 = self.clock.now().mono;
-        self.record_effect(|| applied(through, machine));
+        self.record_effect(|| applied_record(through, machine));
     }
 
     fn on_halted(&mut self, reason: &StopReason) {
@@ -129,7 +129,7 @@ impl<M: LogApplier> ApplyHook<M> for LiveApplier {
     /// Discards the results of the entries that are replayed at startup, which could be larger than the log.
     fn apply(&mut self, machine: &mut M, entry: EntryRef<'_>) -> Option<ApplyResult> {
         let result = machine.apply(entry);
-        let is_new = entry.index > self.replayed.index || entry.term > self.replayed.term;
+        let is_new = entry.index > self.last_replayed.index || entry.term > self.last_replayed.term;
         if is_new { result } else { None }
     }
 
@@ -147,13 +147,13 @@ impl<C: Clock, M: LogApplier> ApplyHook<M> for Recorder<C> {
         let started = self.clock.now().mono;
         self.applier.restore(machine, snapshot)?;
         self.restoring = Some((started, self.clock.now().mono));
-        self.record_effect(|| applied(snapshot.meta.index, machine));
+        self.record_effect(|| applied_record(snapshot.meta.index, machine));
         Ok(())
     }
 }
 
 /// Builds the `AppliedThrough` record for this state.
-pub(super) fn applied(through: LogIndex, machine: &impl LogApplier) -> Body {
+pub(super) fn applied_record(through: LogIndex, machine: &impl LogApplier) -> Body {
     Body::AppliedThrough { through, state: machine.recorded_digest() }
 }
 

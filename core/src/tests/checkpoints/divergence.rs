@@ -9,15 +9,15 @@ const ONE_DIFFERS: [Option<u8>; 4] = [None, None, None, Some(1)];
 const TWO_AGAINST_TWO: [Option<u8>; 4] = [None, None, Some(1), Some(1)];
 const ALL_DIFFER: [Option<u8>; 4] = [Some(1), Some(2), Some(3), Some(4)];
 
-fn diverging<P: Windowed>(noise: [Option<u8>; 4]) -> Cluster<Epochs<P>> {
+fn diverging_cluster<P: WindowedProtocol>(noise: [Option<u8>; 4]) -> Cluster<Epochs<P>> {
     let machines = noise.map(|noise| MachineFaults { noise, ..MachineFaults::default() });
-    let mut cluster = with_machines(settings(4), machines);
+    let mut cluster = cluster_with_machines(settings(4), machines);
     cluster.retry_ms = Some(2_000);
     cluster
 }
 
 /// Restarts a replica on its data, with a correct state machine.
-fn correct<S: TestProtocol>(cluster: &mut Cluster<S>, node: u32) {
+fn restart_corrected<S: TestProtocol>(cluster: &mut Cluster<S>, node: u32) {
     assert!(matches!(cluster.node(node).stop_reason(), None | Some(StopReason::Diverged { .. })));
     assert!(cluster.contradictions.is_empty(), "{:?}", cluster.contradictions);
     cluster.machines.remove(&n(node));
@@ -27,14 +27,14 @@ fn correct<S: TestProtocol>(cluster: &mut Cluster<S>, node: u32) {
     cluster.promised.retain(|(by, _), _| *by != n(node));
 }
 
-fn correct_all<S: TestProtocol>(cluster: &mut Cluster<S>, pause_ms: u64) {
+fn restart_all_corrected<S: TestProtocol>(cluster: &mut Cluster<S>, pause_ms: u64) {
     for node in 1..=4 {
-        correct(cluster, node);
+        restart_corrected(cluster, node);
         cluster.run(pause_ms);
     }
 }
 
-fn disputes<S: TestProtocol>(cluster: &Cluster<S>) -> [Option<LogIndex>; 4] {
+fn disputed_checkpoints<S: TestProtocol>(cluster: &Cluster<S>) -> [Option<LogIndex>; 4] {
     [1, 2, 3, 4].map(|node| cluster.replica(node).disputed_checkpoint())
 }
 
@@ -48,51 +48,51 @@ fn assert_recovers<S: TestProtocol>(cluster: &mut Cluster<S>) {
     }
     cluster.wait_for(10_000, Cluster::has_converged);
     cluster.assert_acks_retained(&cluster.accepted_replies());
-    assert_eq!(disputes(cluster), [None; 4]);
+    assert_eq!(disputed_checkpoints(cluster), [None; 4]);
     assert!(cluster.honest().all(|node| node.machine().convicted().is_empty()));
 }
 
 under_each_protocol!(diverged_replica_stops_and_recovers);
-fn diverged_replica_stops_and_recovers<P: Windowed>() {
-    let mut cluster = diverging::<P>(ONE_DIFFERS);
-    offer(&mut cluster, 2..5, 100);
+fn diverged_replica_stops_and_recovers<P: WindowedProtocol>() {
+    let mut cluster = diverging_cluster::<P>(ONE_DIFFERS);
+    submit_paced(&mut cluster, 2..5, 100);
     assert_eq!(cluster.node(4).stop_reason(), Some(&StopReason::Diverged { index: LogIndex(4) }));
     assert_eq!(cluster.node(4).disk().log.len(), 4);
-    correct(&mut cluster, 4);
+    restart_corrected(&mut cluster, 4);
     assert_recovers(&mut cluster);
     assert_no_transfer(&cluster);
 }
 
 under_each_protocol!(false_checkpoint_stops_nobody_else);
-fn false_checkpoint_stops_nobody_else<P: Windowed>() {
-    let mut cluster = diverging::<P>(ONE_DIFFERS);
+fn false_checkpoint_stops_nobody_else<P: WindowedProtocol>() {
+    let mut cluster = diverging_cluster::<P>(ONE_DIFFERS);
     // The false vote is among the first three.
     cluster.machines.entry(n(3)).or_default().checkpoint_ms = 200;
-    offer(&mut cluster, 2..5, 100);
-    assert_eq!(disputes(&cluster)[..3], [None; 3]);
-    offer(&mut cluster, 5..25, 50);
+    submit_paced(&mut cluster, 2..5, 100);
+    assert_eq!(disputed_checkpoints(&cluster)[..3], [None; 3]);
+    submit_paced(&mut cluster, 5..25, 50);
     assert!(cluster.run_until(10_000, Cluster::all_done));
     assert!((1..=3).all(|node| cluster.node(node).stop_reason().is_none()));
-    assert!(stored_index(&cluster) > LogIndex::ZERO);
+    assert!(stored_snapshot_index(&cluster) > LogIndex::ZERO);
 }
 
 /// Submits requests until the window is full, and waits for several timeouts.
-fn stalled<P: Windowed>(noise: [Option<u8>; 4]) -> Cluster<Epochs<P>> {
-    let mut cluster = diverging::<P>(noise);
-    offer(&mut cluster, 2..20, 30);
+fn stalled_cluster<P: WindowedProtocol>(noise: [Option<u8>; 4]) -> Cluster<Epochs<P>> {
+    let mut cluster = diverging_cluster::<P>(noise);
+    submit_paced(&mut cluster, 2..20, 30);
     cluster.run(1_000);
     assert!(cluster.incomplete() > 0);
-    assert_eq!(disputes(&cluster), [Some(LogIndex(4)); 4]);
+    assert_eq!(disputed_checkpoints(&cluster), [Some(LogIndex(4)); 4]);
     assert_no_blame(&cluster);
     cluster
 }
 
 under_each_protocol!(split_cluster_reports_index_and_recovers);
-fn split_cluster_reports_index_and_recovers<P: Windowed>() {
+fn split_cluster_reports_index_and_recovers<P: WindowedProtocol>() {
     for noise in [TWO_AGAINST_TWO, ALL_DIFFER] {
         for pause_ms in [0, 1_000] {
-            let mut cluster = stalled::<P>(noise);
-            correct_all(&mut cluster, pause_ms);
+            let mut cluster = stalled_cluster::<P>(noise);
+            restart_all_corrected(&mut cluster, pause_ms);
             assert_recovers(&mut cluster);
         }
     }
@@ -100,7 +100,7 @@ fn split_cluster_reports_index_and_recovers<P: Windowed>() {
 
 #[test]
 fn split_cluster_recovers_during_view_change() {
-    let mut cluster = stalled::<Pbft<Switches>>(ALL_DIFFER);
+    let mut cluster = stalled_cluster::<Pbft<Switches>>(ALL_DIFFER);
     cluster.lose(|_, _, message| matches!(message, pbft::Message::NewView(_)));
     for (from, to) in [(1, 3), (2, 3), (1, 4), (2, 4)] {
         cluster.deliver(n(from), n(to), pbft::Message::Complaint(Term(0)));
@@ -108,7 +108,7 @@ fn split_cluster_recovers_during_view_change() {
     cluster.run(1_000);
     assert_eq!(cluster.replica(1).status().leader, None);
     cluster.tamper = None;
-    correct_all(&mut cluster, 0);
+    restart_all_corrected(&mut cluster, 0);
     assert_recovers(&mut cluster);
 }
 
@@ -118,15 +118,15 @@ fn correct_final_state<S: TestProtocol>(cluster: &mut Cluster<S>, noise: [Option
     if noise == ONE_DIFFERS {
         assert_eq!(cluster.node(4).stop_reason(), Some(&StopReason::Diverged { index }));
     } else {
-        assert_eq!(disputes(cluster), [Some(index); 4]);
+        assert_eq!(disputed_checkpoints(cluster), [Some(index); 4]);
     }
-    correct_all(cluster, 500);
+    restart_all_corrected(cluster, 500);
 }
 
 under_each_protocol!(epoch_ends_after_correction);
-fn epoch_ends_after_correction<P: Windowed>() {
+fn epoch_ends_after_correction<P: WindowedProtocol>() {
     for noise in [ONE_DIFFERS, TWO_AGAINST_TWO, ALL_DIFFER] {
-        let mut cluster = diverging::<P>(noise).with_new_nodes(1);
+        let mut cluster = diverging_cluster::<P>(noise).with_new_nodes(1);
         end_epoch(&mut cluster);
         cluster.run(200);
         correct_final_state(&mut cluster, noise);
@@ -138,7 +138,7 @@ fn epoch_ends_after_correction<P: Windowed>() {
 #[test]
 fn era_ends_after_correction() {
     for noise in [ONE_DIFFERS, ALL_DIFFER] {
-        let mut cluster = diverging::<Hybrid<Switches>>(noise);
+        let mut cluster = diverging_cluster::<Hybrid<Switches>>(noise);
         end_era(&mut cluster);
         cluster.run(3_000);
         correct_final_state(&mut cluster, noise);

@@ -6,7 +6,10 @@ use crate::replica::epoch::{ClassifiedRef, EndVote, EpochProof, MAX_EPOCH, Messa
 use crate::replica::{Certificate, Checkpoint};
 use crate::types::{LogIndex, Sequence, Term, WallTime};
 
-pub(super) fn checkpoint(members: &Membership) -> Checkpoint {
+/// The node whose key makes the invalid signatures.
+const NON_MEMBER: u32 = 99;
+
+pub(super) fn sample_checkpoint(members: &Membership) -> Checkpoint {
     Checkpoint {
         sequence: Sequence(3),
         index: LogIndex(3),
@@ -19,123 +22,132 @@ pub(super) fn checkpoint(members: &Membership) -> Checkpoint {
     }
 }
 
-/// Builds a proof for `epoch` with the signers `by`. The signatures of the nodes in `forged` are invalid.
-pub(super) fn proof<P: EpochProtocol>(epoch: u64, members: &Membership, by: &[u32], forged: &[u32]) -> Arc<EpochProof> {
-    let domain = domain::<P>(epoch);
-    let checkpoint = checkpoint(members);
+/// Builds a proof for `epoch` with these `signers`. The signatures of the nodes in `forged` are invalid.
+pub(super) fn build_proof<P: EpochProtocol>(
+    epoch: u64,
+    members: &Membership,
+    signers: &[u32],
+    forged: &[u32],
+) -> Arc<EpochProof> {
+    let domain = epoch_domain::<P>(epoch);
+    let checkpoint = sample_checkpoint(members);
     let signature_of = |id: &u32| {
-        let key_holder = if forged.contains(id) { 99 } else { *id };
+        let key_holder = if forged.contains(id) { NON_MEMBER } else { *id };
         (n(*id), sign(n(key_holder), &proof::statement(&checkpoint, &domain)))
     };
-    let certificate = Certificate::of(by.iter().map(signature_of), 4);
+    let certificate = Certificate::of(signers.iter().map(signature_of), 4);
     Arc::new(EpochProof { epoch, checkpoint, members: members.clone(), certificate })
 }
 
-fn send<P: EpochProtocol>(cluster: &mut Cluster<P>, from: u32, to: u32, message: Message) {
+fn send_control<P: EpochProtocol>(cluster: &mut Cluster<P>, from: u32, to: u32, message: Message) {
     cluster.post(n(from), n(to), P::epoch_control(message));
 }
 
 fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
-    let mut cluster = cluster::<P>(1, 1);
-    cluster.serves(1, 1);
-    let old = Membership::of(ids(&[1, 2, 3, 4]));
-    let new = Membership::of(ids(&[5]));
-    let valid_proof = proof::<P>(1, &new, &[1, 2, 3], &[]);
+    let mut cluster = cluster_with_spares::<P>(1, 1);
+    cluster.assert_serves(1, 1);
+    let old_members = Membership::of(ids(&[1, 2, 3, 4]));
+    let new_members = Membership::of(ids(&[5]));
+    let valid_proof = build_proof::<P>(1, &new_members, &[1, 2, 3], &[]);
     let other_members = EpochProof { members: Membership::of(ids(&[4])), ..(*valid_proof).clone() };
-    let learners = Membership { learners: ids(&[6]), ..new.clone() };
+    let learners = Membership { learners: ids(&[6]), ..new_members.clone() };
     let repeated_signer = {
-        let domain = domain::<P>(1);
-        let signature = sign(n(4), &proof::statement(&checkpoint(&new), &domain));
+        let domain = epoch_domain::<P>(1);
+        let signature = sign(n(4), &proof::statement(&sample_checkpoint(&new_members), &domain));
         let doubled = postcard::to_allocvec(&vec![(n(4), signature), (n(4), signature), (n(4), signature)]);
         let certificate = postcard::from_bytes(&doubled.expect("a list")).expect("a certificate");
         EpochProof { certificate, ..(*valid_proof).clone() }
     };
+
     for false_proof in [
-        proof::<P>(1, &new, &[4], &[]),
-        proof::<P>(1, &new, &[3, 4], &[]),
-        proof::<P>(1, &new, &[1, 2, 4], &[1, 2]),
-        proof::<P>(1, &new, &[4, 5, 6], &[]),
-        proof::<P>(1, &learners, &[1, 2, 3], &[]),
+        // Too few signers.
+        build_proof::<P>(1, &new_members, &[4], &[]),
+        build_proof::<P>(1, &new_members, &[3, 4], &[]),
+        // Forged signatures, signers that are not voters, and a membership with learners.
+        build_proof::<P>(1, &new_members, &[1, 2, 4], &[1, 2]),
+        build_proof::<P>(1, &new_members, &[4, 5, 6], &[]),
+        build_proof::<P>(1, &learners, &[1, 2, 3], &[]),
         Arc::new(other_members),
         Arc::new(repeated_signer),
         Arc::new(EpochProof { epoch: 2, ..(*valid_proof).clone() }),
-        proof::<P>(MAX_EPOCH + 1, &new, &[1, 2, 3], &[]),
+        build_proof::<P>(MAX_EPOCH + 1, &new_members, &[1, 2, 3], &[]),
     ] {
         for to in [1, 2, 3, 5] {
-            send(&mut cluster, 4, to, Message::Proofs(vec![Arc::clone(&false_proof)]));
+            send_control(&mut cluster, 4, to, Message::Proofs(vec![Arc::clone(&false_proof)]));
         }
         cluster.run(200);
         assert!((1..=5).all(|node| cluster.epoch(node) == 0), "{false_proof:?}");
     }
     assert!(cluster.epoch_events(1, |event| matches!(event, Event::ProofRejected { .. })) > 0);
-    let quorum = ByzantineQuorum::of(&old.voters, false);
+
+    let quorum = ByzantineQuorum::of(&old_members.voters, false);
     assert!(
         valid_proof.follows(0, &quorum, true) && !valid_proof.follows(1, &quorum, true),
         "the genuine proof is valid"
     );
-    cluster.serves(1, 2);
+    cluster.assert_serves(1, 2);
 }
 
 /// Only the voters of the previous epoch can sign a proof.
 fn proof_chain_is_followed_until_invalid_proof<P: EpochProtocol>() {
-    let mut cluster = cluster::<P>(4, 2);
-    let new = Membership::of(ids(&[5, 6, 7, 8]));
-    let newer = Membership::of(ids(&[4]));
+    let mut cluster = cluster_with_spares::<P>(4, 2);
+    let new_members = Membership::of(ids(&[5, 6, 7, 8]));
+    let newer_members = Membership::of(ids(&[4]));
     let chain = vec![
-        proof::<P>(1, &new, &[1, 2, 3], &[]),
+        build_proof::<P>(1, &new_members, &[1, 2, 3], &[]),
         // A quorum of the first voters signs this one, but they do not vote in the second epoch.
-        proof::<P>(2, &newer, &[1, 2, 3], &[]),
+        build_proof::<P>(2, &newer_members, &[1, 2, 3], &[]),
     ];
-    send(&mut cluster, 4, 5, Message::Proofs(chain));
+    send_control(&mut cluster, 4, 5, Message::Proofs(chain));
     cluster.run(50);
-    assert_eq!((cluster.epoch(5), cluster.replica(5).members()), (1, &new));
+    assert_eq!((cluster.epoch(5), cluster.replica(5).members()), (1, &new_members));
 }
 
 /// A vote for the wrong final state is not counted, and the remaining voters still form a quorum.
 fn false_end_vote_does_not_block_change<P: EpochProtocol>() {
     for seed in sweep::seeds(0..10) {
-        let mut cluster = cluster::<P>(1, seed);
+        let mut cluster = cluster_with_spares::<P>(1, seed);
         cluster.byzantine.insert(n(1));
         cluster.tamper = Some(Box::new(|from, _, message| match P::classify_ref(&message) {
             ClassifiedRef::Epoch(Message::EndVote(vote)) if from == n(1) => {
-                let domain = domain::<P>(vote.epoch);
+                let domain = epoch_domain::<P>(vote.epoch);
                 let checkpoint = Checkpoint { digest: Digest(9), ..vote.checkpoint };
                 let signature = sign(n(1), &proof::statement(&checkpoint, &domain));
                 vec![P::epoch_control(Message::EndVote(Box::new(EndVote { checkpoint, signature, ..**vote })))]
             }
             _ => vec![message],
         }));
-        cluster.serves(1, 1);
-        cluster.change_to(0, swap(&[5], &[1]));
-        cluster.serves(1, 2);
-        cluster.assert_one_state();
+        cluster.assert_serves(1, 1);
+        cluster.complete_change(0, swap(&[5], &[1]));
+        cluster.assert_serves(1, 2);
+        cluster.assert_states_converge();
     }
 }
 
 /// Votes from non-voters and messages for far-future epochs have no effect.
 fn end_votes_of_non_members_and_far_epochs_are_ignored<P: EpochProtocol>() {
-    let mut cluster = cluster::<P>(1, 3);
-    cluster.serves(1, 1);
-    let new = Membership::of(ids(&[5]));
+    let mut cluster = cluster_with_spares::<P>(1, 3);
+    cluster.assert_serves(1, 1);
+    let new_members = Membership::of(ids(&[5]));
     for (by, epoch) in [(5, 1), (4, 1), (4, 2), (4, MAX_EPOCH), (4, u64::MAX)] {
-        let checkpoint = checkpoint(&new);
-        let domain = domain::<P>(epoch);
+        let checkpoint = sample_checkpoint(&new_members);
+        let domain = epoch_domain::<P>(epoch);
         let signature = sign(n(by), &proof::statement(&checkpoint, &domain));
         for to in 1..=3 {
-            send(&mut cluster, by, to, Message::EndVote(Box::new(EndVote { epoch, checkpoint, signature })));
-            send(&mut cluster, by, to, Message::Here { epoch });
+            send_control(&mut cluster, by, to, Message::EndVote(Box::new(EndVote { epoch, checkpoint, signature })));
+            send_control(&mut cluster, by, to, Message::Here { epoch });
             let nested = P::in_later_epoch(epoch, P::in_later_epoch(epoch, P::epoch_control(Message::Here { epoch })));
             cluster.post(n(by), n(to), nested);
         }
     }
     cluster.run(1_000);
     assert!((1..=5).all(|node| cluster.epoch(node) == 0));
-    cluster.serves(1, 2);
-    cluster.change_to(0, swap(&[5], &[4]));
-    cluster.serves(1, 3);
+    cluster.assert_serves(1, 2);
+    cluster.complete_change(0, swap(&[5], &[4]));
+    cluster.assert_serves(1, 3);
 }
 
-claims!(
+test_each_protocol!(
     invalid_epoch_proofs_are_rejected,
     proof_chain_is_followed_until_invalid_proof,
     false_end_vote_does_not_block_change,

@@ -13,13 +13,13 @@ use crate::replica::epoch::Envelope;
 fn assert_round_trips_and_rejects_nesting<M: Envelope + Clone + Debug + PartialEq + Serialize + DeserializeOwned>(
     inner: M,
 ) {
-    let bytes = |message: &M| postcard::to_allocvec(message).expect("bytes");
-    let later = M::in_later_epoch(2, inner.clone());
-    for message in [&inner, &later] {
-        assert_eq!(postcard::from_bytes::<M>(&bytes(message)).as_ref(), Ok(message));
+    let encode = |message: &M| postcard::to_allocvec(message).expect("bytes");
+    let enveloped = M::in_later_epoch(2, inner.clone());
+    for message in [&inner, &enveloped] {
+        assert_eq!(postcard::from_bytes::<M>(&encode(message)).as_ref(), Ok(message));
     }
-    let nested = M::in_later_epoch(3, later);
-    assert!(postcard::from_bytes::<M>(&bytes(&nested)).is_err());
+    let nested = M::in_later_epoch(3, enveloped);
+    assert!(postcard::from_bytes::<M>(&encode(&nested)).is_err());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests that a membership change never causes an ordered request to be lost, executed twice, or executed differently.
 //!
-//! Each test is a generic function. The `claims` macro instantiates it for PBFT, the hybrid protocol and HotStuff.
+//! Each test is a generic function. The `test_each_protocol` macro instantiates it for PBFT, the hybrid protocol and
+//! HotStuff.
 
 mod byzantine;
 mod catch_up;
@@ -29,16 +30,16 @@ use crate::types::{ClientId, Digest, NodeId, RequestNumber};
 type Cluster<P> = cluster::Cluster<Epochs<P>>;
 
 /// Creates a cluster of four voters and `spares` non-voting nodes.
-fn cluster<P: EpochProtocol>(spares: u32, seed: u64) -> Cluster<P> {
+fn cluster_with_spares<P: EpochProtocol>(spares: u32, seed: u64) -> Cluster<P> {
     Cluster::new(4, seed).with_new_nodes(spares)
 }
 
-fn domain<P: EpochProtocol>(epoch: u64) -> Domain {
+fn epoch_domain<P: EpochProtocol>(epoch: u64) -> Domain {
     P::epoch_settings(&P::config(settings(4), Switches::all_on())).domain_of(epoch)
 }
 
 /// Builds the operator's signed request for a membership change in `epoch`.
-fn change(epoch: u64, change: MembershipChange) -> Arc<Bundle> {
+fn operator_change(epoch: u64, change: MembershipChange) -> Arc<Bundle> {
     change_by(OPERATOR, epoch, epoch + 1, change)
 }
 
@@ -49,8 +50,8 @@ fn has_replaced_4_by_5<P: EpochProtocol>(cluster: &Cluster<P>) -> bool {
 #[easy_ext::ext(EpochCluster)]
 impl<P: EpochProtocol> Cluster<P> {
     /// Delivers the operator's membership change to all voters.
-    fn reconfigure(&mut self, epoch: u64, next: MembershipChange) {
-        self.deliver_to_all(&change(epoch, next));
+    fn reconfigure(&mut self, epoch: u64, change: MembershipChange) {
+        self.deliver_to_all(&operator_change(epoch, change));
     }
 
     fn deliver_to_all(&mut self, bundle: &Arc<Bundle>) {
@@ -61,33 +62,33 @@ impl<P: EpochProtocol> Cluster<P> {
 
     /// Requests a membership change, and waits until all running new voters have started the next epoch.
     #[track_caller]
-    fn change_to(&mut self, epoch: u64, next: MembershipChange) {
-        let expected =
-            crate::replica::epoch::change::after(&Membership::of(self.voters()), &next).expect("a valid change");
-        self.reconfigure(epoch, next);
+    fn complete_change(&mut self, epoch: u64, change: MembershipChange) {
+        let members = Membership::of(self.voters());
+        let expected = crate::replica::epoch::change::after(&members, &change).expect("a valid change");
+        self.reconfigure(epoch, change);
         self.wait_for(20_000, |cluster| cluster.is_in(epoch + 1));
         assert_eq!(self.voters(), expected.voters);
     }
 
     /// Sends a random voter a membership change that replaces one of `leaving` with a random spare node.
-    fn replace_any(&mut self, leaving: &[NodeId]) {
+    fn replace_random_voter(&mut self, leaving: &[NodeId]) {
         let voters = self.voters();
         let spares: Vec<_> = self.nodes.keys().copied().filter(|node| !voters.contains(node)).collect();
         let to = self.any_of(&voters);
         let promote = self.any_of(&spares);
         let remove = self.any_of(leaving);
-        self.request(to, &change(self.newest_epoch(), swap(&[promote.0], &[remove.0])));
+        self.request(to, &operator_change(self.newest_epoch(), swap(&[promote.0], &[remove.0])));
     }
 
     /// Sends a client request to all voters, and asserts that all requests so far complete.
     #[track_caller]
-    fn serves(&mut self, client: u64, number: u64) {
+    fn assert_serves(&mut self, client: u64, number: u64) {
         self.submit_at(&self.voters(), client, &[number]);
         self.complete_all();
     }
 
     #[track_caller]
-    fn assert_one_state(&mut self) {
+    fn assert_states_converge(&mut self) {
         self.wait_for(8_000, Self::has_one_state);
     }
 
@@ -99,17 +100,17 @@ impl<P: EpochProtocol> Cluster<P> {
 }
 
 /// Declares a test for each given function and each protocol.
-macro_rules! claims {
-    ($($claim:ident),* $(,)?) => {
+macro_rules! test_each_protocol {
+    ($($test:ident),* $(,)?) => {
         mod pbft {
-            $(#[test] fn $claim() { super::$claim::<crate::protocols::pbft::Pbft<crate::rules::Switches>>(); })*
+            $(#[test] fn $test() { super::$test::<crate::protocols::pbft::Pbft<crate::rules::Switches>>(); })*
         }
         mod hybrid {
-            $(#[test] fn $claim() { super::$claim::<crate::protocols::hybrid::Hybrid<crate::rules::Switches>>(); })*
+            $(#[test] fn $test() { super::$test::<crate::protocols::hybrid::Hybrid<crate::rules::Switches>>(); })*
         }
         mod hotstuff {
-            $(#[test] fn $claim() { super::$claim::<crate::protocols::hotstuff::HotStuff<crate::rules::Switches>>(); })*
+            $(#[test] fn $test() { super::$test::<crate::protocols::hotstuff::HotStuff<crate::rules::Switches>>(); })*
         }
     };
 }
-use claims;
+use test_each_protocol;

@@ -1,22 +1,24 @@
 //! Tests of each epoch rule, enabled and disabled.
 
-use super::byzantine::proof;
+use super::byzantine::build_proof;
 use super::*;
 use crate::replica::epoch::{ClassifiedRef, Message};
 use crate::rules::Rule;
 
-fn without<P: EpochProtocol>(rule: Rule, spares: u32, seed: u64) -> Cluster<P> {
+fn cluster_without_rule<P: EpochProtocol>(rule: Rule, spares: u32, seed: u64) -> Cluster<P> {
     Cluster::without(4, seed, rule).with_new_nodes(spares)
 }
 
 /// With the rule disabled, an ordinary client can replace all voters.
 fn operator_rule_blocks_client_membership_change<P: EpochProtocol>() {
     let client_change = change_by(ClientId(7), 0, 1, swap(&[5], &[1, 2, 3, 4]));
-    for (mut cluster, epoch) in [(cluster::<P>(1, 1), 0), (without::<P>(Rule::EpochChangeByOperatorOnly, 1, 1), 1)] {
-        cluster.serves(1, 1);
+    for (mut cluster, expected_epoch) in
+        [(cluster_with_spares::<P>(1, 1), 0), (cluster_without_rule::<P>(Rule::EpochChangeByOperatorOnly, 1, 1), 1)]
+    {
+        cluster.assert_serves(1, 1);
         cluster.deliver_to_all(&client_change);
         cluster.run(3_000);
-        assert!((1..=4).all(|node| cluster.epoch(node) == epoch));
+        assert!((1..=4).all(|node| cluster.epoch(node) == expected_epoch));
     }
 }
 
@@ -24,7 +26,7 @@ fn operator_rule_blocks_client_membership_change<P: EpochProtocol>() {
 /// entries.
 fn epoch_must_end_at_membership_change<P: EpochProtocol>() {
     let violates_safety_or_liveness = |mut cluster: Cluster<P>| {
-        cluster.serves(1, 1);
+        cluster.assert_serves(1, 1);
         let voters = cluster.voters();
         // Delay the epoch proof, so that an instance that fails to stop executes more batches.
         cluster.lose(|_, _, message| matches!(P::classify_ref(message), ClassifiedRef::Epoch(_)));
@@ -43,25 +45,28 @@ fn epoch_must_end_at_membership_change<P: EpochProtocol>() {
         cluster.run(8_000);
         !cluster.agrees() || !cluster.all_done() || !cluster.has_one_state()
     };
-    assert!(sweep::seeds(0..10).all(|seed| !violates_safety_or_liveness(cluster::<P>(1, seed))));
-    assert!((0..10).any(|seed| violates_safety_or_liveness(without::<P>(Rule::EpochEndsAtChange, 1, seed))));
+    assert!(sweep::seeds(0..10).all(|seed| !violates_safety_or_liveness(cluster_with_spares::<P>(1, seed))));
+    let without_rule = |seed| cluster_without_rule::<P>(Rule::EpochEndsAtChange, 1, seed);
+    assert!((0..10).any(|seed| violates_safety_or_liveness(without_rule(seed))));
 }
 
 /// With the rule disabled, one Byzantine node can start an epoch in which it is the only voter.
 fn epoch_proof_requires_quorum_of_old_voters<P: EpochProtocol>() {
-    for (mut cluster, epoch) in [(cluster::<P>(0, 1), 0), (without::<P>(Rule::EpochLinkOfQuorum, 0, 1), 1)] {
+    for (mut cluster, expected_epoch) in
+        [(cluster_with_spares::<P>(0, 1), 0), (cluster_without_rule::<P>(Rule::EpochLinkOfQuorum, 0, 1), 1)]
+    {
         cluster.byzantine.insert(n(4));
-        cluster.serves(1, 1);
-        let false_proof = proof::<P>(1, &Membership::of(ids(&[4])), &[4], &[]);
+        cluster.assert_serves(1, 1);
+        let false_proof = build_proof::<P>(1, &Membership::of(ids(&[4])), &[4], &[]);
         for to in 1..=3 {
             cluster.post(n(4), n(to), P::epoch_control(Message::Proofs(vec![Arc::clone(&false_proof)])));
         }
         cluster.run(1_000);
-        assert!((1..=3).all(|node| cluster.epoch(node) == epoch));
+        assert!((1..=3).all(|node| cluster.epoch(node) == expected_epoch));
     }
 }
 
-claims!(
+test_each_protocol!(
     operator_rule_blocks_client_membership_change,
     epoch_must_end_at_membership_change,
     epoch_proof_requires_quorum_of_old_voters,

@@ -5,7 +5,7 @@ use super::*;
 /// Runs random requests, crashes, link failures and membership changes on a lossy network, followed by a fault-free
 /// period.
 fn run_with_faults<P: EpochProtocol>(seed: u64) -> Cluster<P> {
-    let mut cluster = cluster::<P>(3, seed);
+    let mut cluster = cluster_with_spares::<P>(3, seed);
     cluster.network = cluster::FAULTY;
     for number in 1..=30 {
         match cluster.rng.below(12) {
@@ -13,7 +13,7 @@ fn run_with_faults<P: EpochProtocol>(seed: u64) -> Cluster<P> {
             5 => cluster.crash_any(1_500),
             6 => cluster.cut_any(),
             7 => cluster.cut.clear(),
-            8 | 9 => cluster.replace_any(&cluster.voters()),
+            8 | 9 => cluster.replace_random_voter(&cluster.voters()),
             _ => {}
         }
         cluster.pause(300);
@@ -25,28 +25,28 @@ fn run_with_faults<P: EpochProtocol>(seed: u64) -> Cluster<P> {
         cluster.await_newest_epoch(20_000);
         cluster.run(2_000);
         cluster.complete_all();
-        cluster.serves(9, number);
+        cluster.assert_serves(9, number);
     }
     cluster.await_newest_epoch(20_000);
-    cluster.assert_one_state();
+    cluster.assert_states_converge();
     cluster
 }
 
 fn membership_changes_are_safe_and_live_under_faults<P: EpochProtocol>() {
-    let mut changes = 0;
-    let mut without_state = 0;
+    let mut change_count = 0;
+    let mut runs_with_state_fetch = 0;
     for seed in costly_seeds(0..200) {
         let cluster = run_with_faults::<P>(seed);
-        changes += cluster.newest_epoch();
-        let fetched = |event: &Event| matches!(event, Event::Begun { with_state: false, votes: true, .. });
-        if (1..=7).any(|node| cluster.epoch_events(node, fetched) > 0) {
-            without_state += 1;
+        change_count += cluster.newest_epoch();
+        let began_without_state = |event: &Event| matches!(event, Event::Begun { with_state: false, votes: true, .. });
+        if (1..=7).any(|node| cluster.epoch_events(node, began_without_state) > 0) {
+            runs_with_state_fetch += 1;
         }
     }
     if sweep::is_whole() {
-        assert!(changes > 200, "{changes} changes");
-        assert!(without_state > 60, "{without_state} runs in which a state was fetched");
+        assert!(change_count > 200, "{change_count} changes");
+        assert!(runs_with_state_fetch > 60, "{runs_with_state_fetch} runs in which a state was fetched");
     }
 }
 
-claims!(membership_changes_are_safe_and_live_under_faults);
+test_each_protocol!(membership_changes_are_safe_and_live_under_faults);

@@ -12,8 +12,11 @@ use crate::types::TimeDelta;
 
 type Replica = Hybrid<Switches>;
 
+/// The number of forged messages after which a voter wants to switch to PBFT.
+const FORGERIES_TO_SWITCH: u32 = 6;
+
 /// Creates a cluster of four voters and one spare node, with a threat window of ten seconds.
-fn with_long_threat_window(seed: u64) -> Cluster<Replica> {
+fn cluster_with_long_threat_window(seed: u64) -> Cluster<Replica> {
     let window = TimeDelta::from_secs(10);
     let threat = threat::Settings { window, dwell: window, longest_dwell: window };
     Cluster::of(4, seed, hybrid_config(settings(4), threat, Switches::all_on())).with_new_nodes(1)
@@ -32,34 +35,34 @@ fn phases(cluster: &Cluster<Replica>) -> Vec<Phase> {
     cluster.honest().map(|node| node.protocol().instance().phase()).collect()
 }
 
-fn all_in(cluster: &Cluster<Replica>, phase: Phase) -> bool {
+fn are_all_in_phase(cluster: &Cluster<Replica>, phase: Phase) -> bool {
     phases(cluster).into_iter().all(|current| current == phase)
 }
 
 /// Raises the threat level at two voters, and waits until all voters have switched to PBFT.
-fn switch(cluster: &mut Cluster<Replica>) {
+fn switch_to_pbft(cluster: &mut Cluster<Replica>) {
     for voter in cluster.voters().iter().skip(1).take(2) {
-        deliver_forgeries(cluster, voter.0, 6);
+        deliver_forgeries(cluster, voter.0, FORGERIES_TO_SWITCH);
     }
-    cluster.wait_for(5_000, |cluster| all_in(cluster, Phase::Bft));
+    cluster.wait_for(5_000, |cluster| are_all_in_phase(cluster, Phase::Bft));
 }
 
-fn events(cluster: &Cluster<Replica>, node: u32) -> Vec<AnyEvent> {
+fn node_events(cluster: &Cluster<Replica>, node: u32) -> Vec<AnyEvent> {
     cluster.events(node).iter().cloned().map(AnyEvent::from).collect()
 }
 
 fn has_switched(cluster: &Cluster<Replica>, node: u32) -> bool {
     let is_switch = |event: &AnyEvent| matches!(event, AnyEvent::Hybrid(hybrid::Event::Switched { .. }));
-    events(cluster, node).iter().any(is_switch)
+    node_events(cluster, node).iter().any(is_switch)
 }
 
 /// An attacker can hold the threat level at *medium*, which must not delay its removal.
 #[test]
 fn change_is_immediate_at_medium_threat() {
-    let mut cluster = with_long_threat_window(1);
-    cluster.serves(1, 1);
+    let mut cluster = cluster_with_long_threat_window(1);
+    cluster.assert_serves(1, 1);
     for node in 1..=4 {
-        deliver_forgeries(&mut cluster, node, 5);
+        deliver_forgeries(&mut cluster, node, FORGERIES_TO_SWITCH - 1);
     }
     cluster.reconfigure(0, swap(&[5], &[4]));
     cluster.wait_for(400, has_replaced_4_by_5);
@@ -68,26 +71,26 @@ fn change_is_immediate_at_medium_threat() {
 /// The change takes effect long before the dwell time ends, also if replicas restart at any point of it.
 #[test]
 fn change_ordered_by_pbft_ends_epoch() {
-    for events in sample((0..120).step_by(3)) {
-        let mut cluster = with_long_threat_window(events);
-        cluster.serves(1, 1);
-        switch(&mut cluster);
+    for ticks in sample((0..120).step_by(3)) {
+        let mut cluster = cluster_with_long_threat_window(ticks);
+        cluster.assert_serves(1, 1);
+        switch_to_pbft(&mut cluster);
         cluster.reconfigure(0, swap(&[5], &[4]));
         cluster.submit_to_all(1, 2);
-        cluster.tick(events);
+        cluster.tick(ticks);
         for node in 1..=cluster.any_node().0 {
             cluster.restart(node);
         }
         cluster.reconfigure(0, swap(&[5], &[4]));
         cluster.wait_for(3_000, has_replaced_4_by_5);
-        assert!(all_in(&cluster, Phase::Rounds));
+        assert!(are_all_in_phase(&cluster, Phase::Rounds));
         assert!(
             !cluster.messages().any(|message| matches!(message, hybrid::Message::Root(_))),
             "no era of the old voters follows"
         );
         cluster.crash(1);
-        cluster.serves(1, 3);
-        cluster.assert_one_state();
+        cluster.assert_serves(1, 3);
+        cluster.assert_states_converge();
         cluster.assert_terms_rise();
     }
 }
@@ -95,64 +98,71 @@ fn change_ordered_by_pbft_ends_epoch() {
 /// The primary orders a change in the same batch as the request to leave PBFT.
 #[test]
 fn change_takes_precedence_over_leaving_pbft() {
-    let mut cluster = cluster::<Replica>(1, 3);
-    cluster.serves(1, 1);
-    switch(&mut cluster);
+    let mut cluster = cluster_with_spares::<Replica>(1, 3);
+    cluster.assert_serves(1, 1);
+    switch_to_pbft(&mut cluster);
     cluster.tamper = Some(Box::new(|_, to, message| match message {
         hybrid::Message::Calm(_) if to == n(1) => vec![],
         hybrid::Message::Bft(pbft::Message::Requests(mut relayed)) => {
-            relayed.bundles.push(change(0, swap(&[5], &[4])));
+            relayed.bundles.push(operator_change(0, swap(&[5], &[4])));
             vec![hybrid::Message::Bft(pbft::Message::Requests(relayed))]
         }
         message => vec![message],
     }));
     cluster.wait_for(5_000, has_replaced_4_by_5);
-    assert!(!events(&cluster, 2).iter().any(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Returned { .. }))));
+    assert!(
+        !node_events(&cluster, 2).iter().any(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Returned { .. })))
+    );
 }
 
 /// Two voters detect a threat at each possible point of a membership change. If the surviving history contains the
 /// change, the epoch ends there and PBFT does not start. Otherwise PBFT orders the change.
 #[test]
 fn change_in_stopped_history_ends_epoch_on_conclusion() {
-    let mut concluded = 0;
-    let mut waited = 0;
+    let mut ended_by_conclusion_count = 0;
+    let mut ended_by_pbft_count = 0;
     for ticks in sample((0..160).step_by(2)) {
-        let mut cluster = cluster::<Replica>(1, 7);
-        cluster.serves(1, 1);
+        let mut cluster = cluster_with_spares::<Replica>(1, 7);
+        cluster.assert_serves(1, 1);
         let voters = cluster.voters();
         cluster.submit_at(&voters, 2, &[1, 2]);
         cluster.reconfigure(0, swap(&[5], &[4]));
         cluster.submit_at(&voters, 3, &[1, 2]);
         cluster.tick(ticks);
-        let before = cluster.accepted_replies();
+        let acknowledged = cluster.accepted_replies();
         for node in [2, 3] {
-            deliver_forgeries(&mut cluster, node, 6);
+            deliver_forgeries(&mut cluster, node, FORGERIES_TO_SWITCH);
         }
+
         let has_changed_epoch = cluster.run_until(20_000, has_replaced_4_by_5);
         assert!(has_changed_epoch, "after {ticks}: {:?}", phases(&cluster));
         cluster.complete_all();
-        cluster.serves(1, 2);
-        cluster.assert_one_state();
-        cluster.assert_acks_retained(&before);
+        cluster.assert_serves(1, 2);
+        cluster.assert_states_converge();
+        cluster.assert_acks_retained(&acknowledged);
         cluster.assert_terms_rise();
-        let events = events(&cluster, 2);
-        let index = |wanted: fn(&AnyEvent) -> bool| events.iter().position(wanted);
-        let ended = index(|event| matches!(event, AnyEvent::Epoch(Event::Ended { .. })));
-        let stopped = index(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Stopped { .. })));
-        let switched = index(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Switched { .. })));
-        let in_order = |first: Option<usize>, second: Option<usize>| first.zip(second).is_some_and(|(a, b)| a < b);
-        let by_conclusion = in_order(stopped, ended) && switched.is_none();
+
+        let events = node_events(&cluster, 2);
+        let position_of = |wanted: fn(&AnyEvent) -> bool| events.iter().position(wanted);
+        let ended_at = position_of(|event| matches!(event, AnyEvent::Epoch(Event::Ended { .. })));
+        let stopped_at = position_of(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Stopped { .. })));
+        let switched_at = position_of(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::Switched { .. })));
+        let precedes = |first: Option<usize>, second: Option<usize>| first.is_some() && first < second;
+        let by_conclusion = precedes(stopped_at, ended_at) && switched_at.is_none();
         let is_reported =
             events.iter().any(|event| matches!(event, AnyEvent::Hybrid(hybrid::Event::EndedByConclusion { .. })));
         assert_eq!(is_reported, by_conclusion, "after {ticks}");
         if by_conclusion {
-            concluded += 1;
+            ended_by_conclusion_count += 1;
         }
-        if in_order(switched, ended) {
-            waited += 1;
+        if precedes(switched_at, ended_at) {
+            ended_by_pbft_count += 1;
         }
     }
-    assert!((concluded > 3 && waited > 3) || !sweep::is_whole(), "{concluded} concluded, {waited} waited");
+    assert!(
+        (ended_by_conclusion_count > 3 && ended_by_pbft_count > 3) || !sweep::is_whole(),
+        "{ended_by_conclusion_count} concluded, {ended_by_pbft_count} waited"
+    );
 }
 
 /// A node becomes a voter while it is down. The others then switch to PBFT in the new epoch, and optionally switch
@@ -160,28 +170,29 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
 #[test]
 fn new_voter_catches_up_in_any_phase() {
     for switches_back in [false, true] {
-        let mut cluster = cluster::<Replica>(1, 4);
+        let mut cluster = cluster_with_spares::<Replica>(1, 4);
         for number in 1..=6 {
-            cluster.serves(1, number);
+            cluster.assert_serves(1, number);
         }
         cluster.crash(5);
         cluster.reconfigure(0, swap(&[5], &[4]));
         cluster.wait_for(10_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1));
-        cluster.serves(1, 7);
-        switch(&mut cluster);
+        cluster.assert_serves(1, 7);
+        switch_to_pbft(&mut cluster);
         for number in 8..=20 {
-            cluster.serves(1, number);
+            cluster.assert_serves(1, number);
         }
         if switches_back {
-            cluster.wait_for(8_000, |cluster| all_in(cluster, Phase::Rounds));
-            cluster.serves(1, 21);
+            cluster.wait_for(8_000, |cluster| are_all_in_phase(cluster, Phase::Rounds));
+            cluster.assert_serves(1, 21);
         }
+
         cluster.restart(5);
-        cluster.assert_one_state();
+        cluster.assert_states_converge();
         assert_eq!(cluster.epoch(5), 1);
         cluster.run(4_000);
         cluster.crash(1);
-        cluster.serves(1, 22);
+        cluster.assert_serves(1, 22);
         cluster.assert_terms_rise();
     }
 }
@@ -189,52 +200,54 @@ fn new_voter_catches_up_in_any_phase() {
 /// Each membership change starts a new era. The dwell time must be computed from the first era of the current epoch.
 #[test]
 fn membership_changes_do_not_extend_dwell_time() {
-    let mut cluster = cluster::<Replica>(1, 5);
-    cluster.serves(1, 1);
+    let mut cluster = cluster_with_spares::<Replica>(1, 5);
+    cluster.assert_serves(1, 1);
     for epoch in 0..8 {
-        cluster.change_to(epoch, if epoch % 2 == 0 { swap(&[5], &[4]) } else { swap(&[4], &[5]) });
+        cluster.complete_change(epoch, if epoch % 2 == 0 { swap(&[5], &[4]) } else { swap(&[4], &[5]) });
     }
-    cluster.serves(1, 2);
-    switch(&mut cluster);
-    let has_returned = cluster.run_until(2_500, |cluster| all_in(cluster, Phase::Rounds));
+    cluster.assert_serves(1, 2);
+    switch_to_pbft(&mut cluster);
+    let has_returned = cluster.run_until(2_500, |cluster| are_all_in_phase(cluster, Phase::Rounds));
     assert!(has_returned, "after the first dwell time: {:?}", phases(&cluster));
-    cluster.serves(1, 3);
+    cluster.assert_serves(1, 3);
     cluster.assert_terms_rise();
 }
 
 /// Forged messages from a non-voter do not raise the threat level.
 #[test]
 fn forgeries_from_non_voter_raise_no_threat() {
-    let mut cluster = cluster::<Replica>(1, 6);
-    cluster.serves(1, 1);
-    cluster.change_to(0, swap(&[5], &[4]));
+    let mut cluster = cluster_with_spares::<Replica>(1, 6);
+    cluster.assert_serves(1, 1);
+    cluster.complete_change(0, swap(&[5], &[4]));
     for node in [1, 2, 3, 5] {
         for _ in 0..9 {
             cluster.step(n(node), Input::Forged { from: n(4) });
         }
     }
     cluster.run(1_000);
-    assert!(all_in(&cluster, Phase::Rounds));
-    switch(&mut cluster);
+    assert!(are_all_in_phase(&cluster, Phase::Rounds));
+    switch_to_pbft(&mut cluster);
 }
 
 /// Randomly interleaves membership changes, protocol switches, crashes, link failures and message loss. Half of the
 /// runs have a Byzantine node. Every entry acknowledged to a client must stay at its log index.
 #[test]
 fn commits_survive_epochs_switches_and_returns() {
-    let mut changes = 0;
-    let mut switches = 0;
+    let mut change_count = 0;
+    let mut runs_with_switch = 0;
     for seed in costly_seeds(0..150) {
-        let mut cluster = cluster::<Replica>(2, seed);
+        let mut cluster = cluster_with_spares::<Replica>(2, seed);
         if seed % 2 == 1 {
             cluster.byzantine.insert(n(1));
             let mut rng = crate::rng::Rng::new(seed, 11);
-            cluster.tamper = Some(Box::new(
-                move |from, _, message| {
-                    if from == n(1) { noise(&mut rng, message) } else { vec![message] }
-                },
-            ));
+            cluster.tamper = Some(Box::new(move |from, _, message| {
+                if from != n(1) {
+                    return vec![message];
+                }
+                disturb_message(&mut rng, message)
+            }));
         }
+
         let mut acknowledged = Vec::new();
         for number in 1..=24 {
             let voters = cluster.voters();
@@ -243,7 +256,7 @@ fn commits_survive_epochs_switches_and_returns() {
             match cluster.rng.below(10) {
                 0 => {
                     for node in &voters {
-                        deliver_forgeries(&mut cluster, node.0, 6);
+                        deliver_forgeries(&mut cluster, node.0, FORGERIES_TO_SWITCH);
                     }
                 }
                 1 | 2 => cluster.crash_any(2_500),
@@ -253,7 +266,7 @@ fn commits_survive_epochs_switches_and_returns() {
                 }
                 4 => cluster.cut.clear(),
                 // Never remove replica 1, so that the Byzantine node, if any, stays a voter throughout the run.
-                5..=7 => cluster.replace_any(&voters[1..]),
+                5..=7 => cluster.replace_random_voter(&voters[1..]),
                 _ => {}
             }
             if number % 8 == 0 {
@@ -261,6 +274,7 @@ fn commits_survive_epochs_switches_and_returns() {
             }
             cluster.pause(700);
         }
+
         acknowledged.extend(cluster.accepted_replies());
         cluster.heal();
         cluster.await_newest_epoch(40_000);
@@ -268,22 +282,25 @@ fn commits_survive_epochs_switches_and_returns() {
         cluster.wait_for(20_000, |cluster| cluster.is_in(cluster.newest_epoch()) && cluster.has_converged());
         cluster.assert_acks_retained(&acknowledged);
         cluster.assert_terms_rise();
-        changes += cluster.newest_epoch();
+        change_count += cluster.newest_epoch();
         if (1..=6).any(|node| has_switched(&cluster, node)) {
-            switches += 1;
+            runs_with_switch += 1;
         }
     }
-    assert!((changes > 100 && switches > 60) || !sweep::is_whole(), "{changes} changes, {switches} runs with a switch");
+    assert!(
+        (change_count > 100 && runs_with_switch > 60) || !sweep::is_whole(),
+        "{change_count} changes, {runs_with_switch} runs with a switch"
+    );
 }
 
 /// Randomly drops a message, duplicates it, replays it in another epoch, or leaves it unchanged.
-fn noise(rng: &mut crate::rng::Rng, message: hybrid::Message) -> Vec<hybrid::Message> {
+fn disturb_message(rng: &mut crate::rng::Rng, message: hybrid::Message) -> Vec<hybrid::Message> {
     match rng.below(8) {
         0 => Vec::new(),
         1 => vec![message.clone(), message],
         2 => {
-            let far = Replica::in_later_epoch(1 + rng.below(3), message.clone());
-            vec![far, message]
+            let replayed = Replica::in_later_epoch(1 + rng.below(3), message.clone());
+            vec![replayed, message]
         }
         _ => vec![message],
     }

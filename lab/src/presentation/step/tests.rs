@@ -131,7 +131,7 @@ fn long_step_omits_only_repetitions() {
     let repeated = vec![evaluation("request.new", RuleOutcome::Passed); 10_000];
     let others = [evaluation("request.new", RuleOutcome::Failed), evaluation("order.assign", RuleOutcome::Passed)];
     for evaluation in repeated.into_iter().chain(others.clone()) {
-        quorumscope_core::record::attach(&mut records, first, evaluation);
+        quorumscope_core::record::attach_evaluation(&mut records, first, evaluation);
     }
     assert_eq!(records[0].evaluations[512..], others);
 }

@@ -20,9 +20,9 @@ pub struct Selectors;
 
 impl Addressing for Selectors {
     type Node = Selector;
-    type Each = Targets;
+    type EachNode = Targets;
     type Nodes = Targets;
-    type Ends = Targets;
+    type Endpoints = Targets;
     type Link = Links;
     type Groups = Groups;
     type Message = MessageTarget;

@@ -105,8 +105,8 @@ impl DriverLayer<AnyProtocol> for Drivers {
             return false;
         }
         let hint = match message {
-            AnyMessage::Raft(message) => ProgressHint::of_raft(message),
-            AnyMessage::Paxos(message) => ProgressHint::of_paxos(message),
+            AnyMessage::Raft(message) => ProgressHint::from_raft(message),
+            AnyMessage::Paxos(message) => ProgressHint::from_paxos(message),
             AnyMessage::Pbft(_) | AnyMessage::HotStuff(_) | AnyMessage::Hybrid(_) => None,
         };
         node.hint = hint.map(|hint| (from, hint));

@@ -181,7 +181,7 @@ pub(super) async fn close_session(
     if !session.is_valid() {
         return Err(ProposeError::NoSession.into());
     }
-    api.with_timeout(api.context.node.close_session(session.of(Owner::named(&capability.subject)))).await??;
+    api.with_timeout(api.context.node.close_session(session.for_owner(Owner::named(&capability.subject)))).await??;
     Ok(body::json(&SessionResponse { session: name, time_ms: None }))
 }
 
@@ -258,7 +258,7 @@ fn scope_to_owner(capability: &Capability, request: Option<SessionRequest>) -> R
     if !request.session.is_valid() {
         return Err(ProposeError::NoSession.into());
     }
-    Ok(Some(SessionRequest { session: request.session.of(Owner::named(&capability.subject)), ..request }))
+    Ok(Some(SessionRequest { session: request.session.for_owner(Owner::named(&capability.subject)), ..request }))
 }
 
 /// Parses the `Session`, `Request-Number` and `Acknowledged` headers.

@@ -30,7 +30,7 @@ impl HostLoop {
         }
         let protocol = self.settings.protocol;
         if let Some(feature) = super::protocol::missing_feature(protocol, &command) {
-            return Err(ErrorCode::NotSupported.with(format!("this {protocol} cluster does not support {feature}")));
+            return Err(ErrorCode::NotSupported.with_message(format!("this {protocol} cluster does not support {feature}")));
         }
         match command {
             Command::Propose { to, operation } => self.propose(to, &operation)?,
@@ -61,7 +61,7 @@ impl HostLoop {
             }
             _ => {
                 return Err(
-                    ErrorCode::NotSupported.with("this command is only supported in a simulation, not on native nodes")
+                    ErrorCode::NotSupported.with_message("this command is only supported in a simulation, not on native nodes")
                 );
             }
         }
@@ -70,7 +70,7 @@ impl HostLoop {
 
     fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
         let Some(operation) = Operation::decode(operation) else {
-            return Err(ErrorCode::Malformed.with("cannot decode the operation: encode it as a set, get or delete"));
+            return Err(ErrorCode::Malformed.with_message("cannot decode the operation: encode it as a set, get or delete"));
         };
         self.check_request(to)?;
         self.submit(to, operation);
@@ -79,7 +79,7 @@ impl HostLoop {
 
     fn read(&mut self, to: Option<NodeId>, consistency: ReadConsistency, query: &[u8]) -> Result<(), Problem> {
         let Some(Operation::Get { key }) = Operation::decode(query) else {
-            return Err(ErrorCode::Malformed.with("cannot decode the query: encode it as a get"));
+            return Err(ErrorCode::Malformed.with_message("cannot decode the query: encode it as a get"));
         };
         self.check_request(to)?;
         self.submit_read(to, key, consistency);
@@ -110,16 +110,16 @@ impl HostLoop {
             }
             state @ (Lifecycle::Down | Lifecycle::Stopping { .. }) => {
                 hosted.state = state;
-                Err(ErrorCode::WrongState.with(format!("{id} is already down")))
+                Err(ErrorCode::WrongState.with_message(format!("{id} is already down")))
             }
         }
     }
 
     fn restart(&mut self, node: NodeId) -> Result<(), Problem> {
         match hosted_node(&mut self.nodes, node)?.state {
-            Lifecycle::Down => self.start(node).map_err(|error| ErrorCode::WrongState.with(error.to_string())),
-            Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState.with(format!("{node} is still shutting down"))),
-            Lifecycle::Running { .. } => Err(ErrorCode::WrongState.with(format!("{node} is already running"))),
+            Lifecycle::Down => self.start(node).map_err(|error| ErrorCode::WrongState.with_message(error.to_string())),
+            Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState.with_message(format!("{node} is still shutting down"))),
+            Lifecycle::Running { .. } => Err(ErrorCode::WrongState.with_message(format!("{node} is already running"))),
         }
     }
 
@@ -129,9 +129,9 @@ impl HostLoop {
                 *paused = pause;
                 Ok(())
             }
-            Lifecycle::Running { .. } if pause => Err(ErrorCode::WrongState.with(format!("{id} is already paused"))),
-            Lifecycle::Running { .. } => Err(ErrorCode::WrongState.with(format!("{id} is not paused"))),
-            Lifecycle::Down | Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState.with(format!("{id} is down"))),
+            Lifecycle::Running { .. } if pause => Err(ErrorCode::WrongState.with_message(format!("{id} is already paused"))),
+            Lifecycle::Running { .. } => Err(ErrorCode::WrongState.with_message(format!("{id} is not paused"))),
+            Lifecycle::Down | Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState.with_message(format!("{id} is down"))),
         }
     }
 
@@ -140,7 +140,7 @@ impl HostLoop {
             Lifecycle::Running { node, paused: false } if node.fire_timer().await => Ok(()),
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => {
                 Err(ErrorCode::WrongState
-                    .with(format!("only a running node's timer can fire, and {id} is not running")))
+                    .with_message(format!("only a running node's timer can fire, and {id} is not running")))
             }
         }
     }
@@ -150,7 +150,7 @@ impl HostLoop {
             Lifecycle::Running { node, paused: false } if node.take_snapshot().await => Ok(()),
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => {
                 Err(ErrorCode::WrongState
-                    .with(format!("only a running node can take a snapshot, and {id} is not running")))
+                    .with_message(format!("only a running node can take a snapshot, and {id} is not running")))
             }
         }
     }
@@ -181,7 +181,7 @@ impl HostLoop {
             self.check_known(Endpoint::Node(node))?;
         }
         if !self.client.has_capacity() {
-            return Err(ErrorCode::Busy.with("too many operations are pending; wait for one to complete"));
+            return Err(ErrorCode::Busy.with_message("too many operations are pending; wait for one to complete"));
         }
         Ok(())
     }
@@ -194,7 +194,7 @@ impl HostLoop {
         if is_known {
             Ok(())
         } else {
-            Err(ErrorCode::UnknownNode.with(format!("there is no {endpoint} in this cluster")))
+            Err(ErrorCode::UnknownNode.with_message(format!("there is no {endpoint} in this cluster")))
         }
     }
 
@@ -250,7 +250,7 @@ fn to_result(node: NodeId, action: &str, response: Option<OperatorResponse>) -> 
         ) => return Ok(()),
         None => format!("only a running node can {action}, and {node} is not running"),
     };
-    Err(ErrorCode::WrongState.with(rejection))
+    Err(ErrorCode::WrongState.with_message(rejection))
 }
 
 /// Describes why a leadership transfer was rejected.
@@ -282,5 +282,5 @@ fn change_error(rejection: ChangeRejection) -> String {
 }
 
 fn hosted_node(nodes: &mut BTreeMap<NodeId, HostedNode>, node: NodeId) -> Result<&mut HostedNode, Problem> {
-    nodes.get_mut(&node).ok_or_else(|| ErrorCode::UnknownNode.with(format!("there is no {node} in this cluster")))
+    nodes.get_mut(&node).ok_or_else(|| ErrorCode::UnknownNode.with_message(format!("there is no {node} in this cluster")))
 }

@@ -175,7 +175,7 @@ impl HostLoop {
         let client_keys = if daemons.is_none() { self.client_keys() } else { None };
         let after_natives = NodeId(self.cluster.nodes.last().map_or(1, |last| last.0.saturating_add(1)));
         let settings = Settings {
-            terms: ClusterParams {
+            params: ClusterParams {
                 protocol: if client_keys.is_some() { RoomProtocol::Pbft } else { RoomProtocol::Raft },
                 cluster: self.cluster.id,
                 first_voters: self.cluster.voters.clone(),
@@ -252,7 +252,7 @@ impl HostLoop {
             tab_host.error = Some(rejection.to_string());
         }
 
-        let nodes = [&tab_host.natives, tab_host.host.shown()].concat();
+        let nodes = [&tab_host.natives, tab_host.host.shown_tabs()].concat();
         match (tab_host.params().protocol, tab_host.host.members()) {
             (RoomProtocol::Raft, _) => self.client.set_nodes(nodes.clone()),
             (RoomProtocol::Pbft, Some(members)) => self.client.set_nodes(members.voters.clone()),
@@ -268,7 +268,7 @@ impl HostLoop {
         if let Some(roster) = output.roster {
             self.record(None, None, Body::Roster(roster));
         }
-        for (tab, body) in output.notes {
+        for (tab, body) in output.host_records {
             self.record(Some(tab), None, body);
         }
         for response in output.responses {

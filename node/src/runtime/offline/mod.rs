@@ -57,11 +57,11 @@ pub struct RetiredStore {
 /// those of other survivors. The call can be repeated.
 pub fn retire(config: &ReplicaConfig, lost: &[NodeId], votes: &[Vec<u8>]) -> Result<RetiredStore, NodeError> {
     match config.cluster.protocol {
-        ProtocolKind::Raft => retire_as(config, lost, votes, |image, _| Salvage::of_raft(image)),
-        ProtocolKind::Paxos => retire_as(config, lost, votes, Salvage::of_paxos),
-        ProtocolKind::Pbft => retire_as(config, lost, votes, Salvage::of_pbft),
-        ProtocolKind::HotStuff => retire_as(config, lost, votes, Salvage::of_hotstuff),
-        ProtocolKind::Hybrid => retire_as(config, lost, votes, Salvage::of_hybrid),
+        ProtocolKind::Raft => retire_as(config, lost, votes, |image, _| Salvage::from_raft(image)),
+        ProtocolKind::Paxos => retire_as(config, lost, votes, Salvage::from_paxos),
+        ProtocolKind::Pbft => retire_as(config, lost, votes, Salvage::from_pbft),
+        ProtocolKind::HotStuff => retire_as(config, lost, votes, Salvage::from_hotstuff),
+        ProtocolKind::Hybrid => retire_as(config, lost, votes, Salvage::from_hybrid),
     }
 }
 

@@ -89,5 +89,5 @@ fn send(host: &mut Host, tab: NodeId, host_command: HostCommand) -> Result<(), P
 }
 
 fn reject(reason: String) -> Result<(), Problem> {
-    Err(ErrorCode::WrongState.with(reason))
+    Err(ErrorCode::WrongState.with_message(reason))
 }

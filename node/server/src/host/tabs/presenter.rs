@@ -82,7 +82,7 @@ impl HostLoop {
                 return Err("The phones are not voters yet. Wait until they are.".into());
             }
             (PresenterCommand::Cut, Mode::Class { .. }) => {
-                let sides = tab_host.host.sides();
+                let sides = tab_host.host.partition_sides();
                 self.cut_into(&sides, &sides.concat());
             }
             (PresenterCommand::Heal, _) => self.cut_into(&[], &[]),
