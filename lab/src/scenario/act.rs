@@ -95,7 +95,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
         }
     }
 
-    fn each(&self, targets: &Targets) -> Result<Vec<NodeId>, String> {
+    fn each_node(&self, targets: &Targets) -> Result<Vec<NodeId>, String> {
         self.nodes(targets)
     }
 
@@ -103,7 +103,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
         resolve_nodes(self.simulation, self.bindings, targets, &[])
     }
 
-    fn ends(&self, ends: &Targets, other_targets: &Targets) -> Result<Vec<Endpoint>, String> {
+    fn endpoints(&self, ends: &Targets, other_targets: &Targets) -> Result<Vec<Endpoint>, String> {
         let other_endpoints = resolve(self.simulation, self.bindings, other_targets, &[])?;
         resolve(self.simulation, self.bindings, ends, &other_endpoints)
     }
@@ -179,7 +179,7 @@ impl Translate<Ids, Selectors> for ToSelectors {
         Ok(Selector::Node(*node))
     }
 
-    fn each(&self, node: &NodeId) -> Result<Vec<Targets>, String> {
+    fn each_node(&self, node: &NodeId) -> Result<Vec<Targets>, String> {
         Ok(vec![vec![Selector::Node(*node)]])
     }
 
@@ -187,7 +187,7 @@ impl Translate<Ids, Selectors> for ToSelectors {
         Ok(nodes.iter().copied().map(Selector::Node).collect())
     }
 
-    fn ends(&self, ends: &Vec<Endpoint>, _: &Vec<NodeId>) -> Result<Targets, String> {
+    fn endpoints(&self, ends: &Vec<Endpoint>, _: &Vec<NodeId>) -> Result<Targets, String> {
         Ok(ends.iter().copied().map(selector_of).collect())
     }
 

@@ -83,7 +83,7 @@ impl Recorder {
     /// must not depend on whether the caller has taken that earlier one.
     pub(crate) fn attach_evaluation(&mut self, step_record: RecordId, now: Time, evaluation: Evaluation) {
         let first_current = self.records.partition_point(|record| record.at < now);
-        record::attach(&mut self.records[first_current..], step_record, evaluation);
+        record::attach_evaluation(&mut self.records[first_current..], step_record, evaluation);
     }
 
     /// Numbers a record, and builds it if recording is on.

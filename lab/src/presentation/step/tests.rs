@@ -138,7 +138,7 @@ fn long_step_omits_only_repetitions() {
     let distinct_evaluations =
         [evaluation("request.new", RuleOutcome::Failed), evaluation("order.assign", RuleOutcome::Passed)];
     for evaluation in repeated_evaluations.into_iter().chain(distinct_evaluations.clone()) {
-        quorumscope_core::record::attach(&mut records, step_id, evaluation);
+        quorumscope_core::record::attach_evaluation(&mut records, step_id, evaluation);
     }
 
     let kept_repetitions = 512;
