@@ -41,7 +41,7 @@ impl Forger<'_> {
         for node in self.quorum.voters() {
             signatures.push((*node, self.signature(*node, &statement(*node))));
         }
-        Certificate::of(signatures.into_iter(), self.quorum.needed())
+        Certificate::from_signatures(signatures.into_iter(), self.quorum.needed())
     }
 
     /// Forges a quorum of PBFT commit votes for the null request, in the view and at the sequence number of `slot`.

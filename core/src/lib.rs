@@ -21,7 +21,7 @@
 //! let id = NodeId(1);
 //! let seed = 7;
 //! let mut now = Now::default();
-//! let mut disk = DiskImage::formatted(1, id, Membership::of(vec![id]));
+//! let mut disk = DiskImage::formatted(1, id, Membership::from_voters(vec![id]));
 //! disk.incarnation.0 += 1;
 //! let config = Config::new(vec![id], AllOn);
 //! let machine = Sessions::<KeyValue>::default();

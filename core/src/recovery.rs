@@ -121,9 +121,9 @@ impl Salvage {
         }
         let survivors = || members.members().filter(|node| members.is_voter(*node) && !lost.contains(node));
         let has_quorum = if self.is_byzantine {
-            ByzantineQuorum::of(&members.voters, false).is_quorum(survivors())
+            ByzantineQuorum::new(&members.voters, false).is_quorum(survivors())
         } else {
-            Majority::of(members, false).is_quorum(|voter| !lost.contains(&voter))
+            Majority::new(members, false).is_quorum(|voter| !lost.contains(&voter))
         };
         if has_quorum {
             return Err(RetireError::QuorumSurvives);
@@ -273,7 +273,7 @@ fn hybrid_batches<'a>(image: &'a DiskImage<hybrid::HardState>, others: &'a [hybr
     let Some(bft) = &pbft_survivor.bft else { return Vec::new() };
     let peers: Vec<_> = same_era.filter_map(|other| other.bft.as_deref()).collect();
     let mut batches = pbft_batches(bft, &peers, image.last_index());
-    let quorum = ByzantineQuorum::of(&epoch_members(image, &hard.epoch).voters, false);
+    let quorum = ByzantineQuorum::new(&epoch_members(image, &hard.epoch).voters, false);
     if let Some(last) = batches.iter().position(|batch| quorumscope_hybrid::ends_pbft(batch, &quorum)) {
         batches.truncate(last + 1);
     }

@@ -100,7 +100,7 @@ impl Log {
     fn create(dir: &Path) -> Result<Self> {
         let identity = Identity { cluster: 1, node: NodeId(1), key: [0; 32], protocol: "raft".into() };
         let settings = DiskSettings::new(dir, identity);
-        DiskStore::<HardState>::init(&settings, &DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)])))?;
+        DiskStore::<HardState>::init(&settings, &DiskImage::formatted(1, NodeId(1), Membership::from_voters(vec![NodeId(1)])))?;
         let mut store = DiskStore::new(settings.clone());
         store.open()?;
         Ok(Self { settings, store, last_index: LogIndex::ZERO })
@@ -111,7 +111,7 @@ impl Log {
         let log_time = WallTime(0);
         let mut snapshot = None;
         if self.store.disk().usage().log_bytes > compact_bytes {
-            let membership = Membership::of(vec![NodeId(1)]);
+            let membership = Membership::from_voters(vec![NodeId(1)]);
             let meta = SnapshotMeta {
                 index: self.last_index,
                 term,

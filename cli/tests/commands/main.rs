@@ -402,7 +402,7 @@ fn explore_json_reports_success_and_coverage() {
         ("disk faults", 1),
         ("messages duplicated", 1),
     ] {
-        assert!(count(name) >= runs * min_per_run || !sweep::is_whole(), "{name}: {} in {runs} runs", count(name));
+        assert!(count(name) >= runs * min_per_run || !sweep::is_full_tier(), "{name}: {} in {runs} runs", count(name));
     }
 }
 

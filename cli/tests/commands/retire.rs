@@ -24,7 +24,7 @@ fn empty_backup() -> Vec<u8> {
         index: LogIndex(1),
         term: Term(1),
         log_time: WallTime(0),
-        membership: Membership::of(vec![NodeId(1)]),
+        membership: Membership::from_voters(vec![NodeId(1)]),
         digest: machine.snapshot_digest(),
         subscription: None,
     };

@@ -14,6 +14,15 @@ use serde::Serialize;
 use crate::sink::put;
 use crate::types::Digest;
 
+/// The first 64 fractional bits of π: an arbitrary value other than zero.
+const INITIAL_STATE: u64 = 0x243F_6A88_85A3_08D3;
+
+/// 2⁶⁴ divided by the golden ratio. Multiplying by it spreads a word over the higher bits.
+const MIX_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
+
+/// The odd multiplier of the final xorshift-multiply step, which spreads the high bits over the low ones.
+const FINISH_MULTIPLIER: u64 = 0xD6E8_FEB8_6659_FD93;
+
 impl Digest {
     /// The digest of a value's postcard encoding. It is the same for every compiler and target, and needs no buffer.
     ///
@@ -38,21 +47,25 @@ struct ByteDigest {
 
 impl ByteDigest {
     fn write(&mut self, mut bytes: &[u8]) {
-        while let Some((byte, rest)) = bytes.split_first() {
-            let offset = self.length % 8;
-            if offset == 0 && bytes.len() >= 8 {
-                let (words, rest) = bytes.split_at(bytes.len() / 8 * 8);
+        while let Some((byte, after_byte)) = bytes.split_first() {
+            let offset_in_word = self.length % 8;
+
+            // At a word boundary, mix all complete words at once.
+            if offset_in_word == 0 && bytes.len() >= 8 {
+                let (words, after_words) = bytes.split_at(bytes.len() / 8 * 8);
                 self.chain.write(words);
                 self.length += words.len() as u64;
-                bytes = rest;
+                bytes = after_words;
                 continue;
             }
-            self.pending |= u64::from(*byte) << (8 * offset);
-            if offset == 7 {
+
+            // Otherwise collect single bytes until they form a word.
+            self.pending |= u64::from(*byte) << (8 * offset_in_word);
+            if offset_in_word == 7 {
                 self.chain.mix(core::mem::take(&mut self.pending));
             }
             self.length += 1;
-            bytes = rest;
+            bytes = after_byte;
         }
     }
 
@@ -71,12 +84,12 @@ impl DigestChain {
     /// Creates a digest with no input.
     #[must_use]
     pub const fn new() -> Self {
-        Self(0x243F_6A88_85A3_08D3)
+        Self(INITIAL_STATE)
     }
 
     #[inline]
     fn mix(&mut self, word: u64) {
-        self.0 = (self.0.rotate_left(23) ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        self.0 = (self.0.rotate_left(23) ^ word).wrapping_mul(MIX_MULTIPLIER);
     }
 }
 
@@ -89,18 +102,19 @@ impl Default for DigestChain {
 impl Hasher for DigestChain {
     fn finish(&self) -> u64 {
         let mut word = self.0;
-        word = (word ^ (word >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93);
+        word = (word ^ (word >> 32)).wrapping_mul(FINISH_MULTIPLIER);
         word ^ (word >> 32)
     }
 
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
-        let (words, rest) = bytes.as_chunks::<8>();
+        let (words, trailing_bytes) = bytes.as_chunks::<8>();
         for word in words {
             self.mix(u64::from_le_bytes(*word));
         }
-        if !rest.is_empty() {
-            self.mix(rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)));
+        if !trailing_bytes.is_empty() {
+            let partial_word = trailing_bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
+            self.mix(partial_word);
         }
     }
 
@@ -141,7 +155,7 @@ mod tests {
 
     use super::*;
 
-    fn digest(value: &impl Hash) -> u64 {
+    fn digest_of_hash(value: &impl Hash) -> u64 {
         let mut chain = DigestChain::new();
         value.hash(&mut chain);
         chain.finish()
@@ -149,14 +163,14 @@ mod tests {
 
     #[test]
     fn digest_depends_on_order_and_length() {
-        assert_ne!(digest(&[1u64, 2]), digest(&[2u64, 1]));
-        assert_ne!(digest(&("ab", "c")), digest(&("a", "bc")));
-        assert_ne!(digest(&vec![0u8]), digest(&vec![0u8, 0]));
+        assert_ne!(digest_of_hash(&[1u64, 2]), digest_of_hash(&[2u64, 1]));
+        assert_ne!(digest_of_hash(&("ab", "c")), digest_of_hash(&("a", "bc")));
+        assert_ne!(digest_of_hash(&vec![0u8]), digest_of_hash(&vec![0u8, 0]));
     }
 
     #[test]
     fn digest_matches_golden_value() {
-        assert_eq!(digest(&(1u64, "raft", Some(3u32), vec![1u8, 2, 3])), KNOWN);
+        assert_eq!(digest_of_hash(&(1u64, "raft", Some(3u32), vec![1u8, 2, 3])), GOLDEN_DIGEST);
     }
 
     /// Stored snapshots depend on this value.
@@ -176,5 +190,5 @@ mod tests {
     }
 
     /// Recorded on x86-64. The wasm tests compare against the same value.
-    const KNOWN: u64 = 1_064_122_250_598_105_011;
+    const GOLDEN_DIGEST: u64 = 1_064_122_250_598_105_011;
 }

@@ -24,7 +24,7 @@ use crate::types::Digest;
 #[must_use]
 pub fn entry_for(ranges: &[u64], entry: &Arc<Entry>) -> Arc<Entry> {
     let is_subscribed = entry.tags.is_empty() || entry.tags.iter().any(|tag| ranges.binary_search(tag).is_ok());
-    if !is_subscribed && let Some(elided) = without_body(entry) {
+    if !is_subscribed && let Some(elided) = without_payload(entry) {
         return Arc::new(elided);
     }
     Arc::clone(entry)
@@ -33,7 +33,7 @@ pub fn entry_for(ranges: &[u64], entry: &Arc<Entry>) -> Arc<Entry> {
 /// The entry without its payload. `None` if it is not a session's command, because every node needs such entries in
 /// full.
 #[must_use]
-pub fn without_body(entry: &Entry) -> Option<Entry> {
+pub fn without_payload(entry: &Entry) -> Option<Entry> {
     if entry.kind != EntryKind::Command {
         return None;
     }

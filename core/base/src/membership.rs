@@ -41,7 +41,7 @@ pub struct Membership {
 impl Membership {
     /// A configuration of voters only.
     #[must_use]
-    pub fn of(voters: Vec<NodeId>) -> Self {
+    pub fn from_voters(voters: Vec<NodeId>) -> Self {
         Self { voters: small_sort::distinct(voters), ..Self::default() }
     }
 
@@ -90,8 +90,8 @@ impl Membership {
     /// Decodes a configuration entry. Returns `None` if it is invalid: unsorted lists, no voters, or too many members.
     #[must_use]
     pub fn decode(payload: &[u8]) -> Option<Self> {
-        let (members, rest) = postcard::take_from_bytes::<Self>(payload).ok()?;
-        (rest.is_empty() && members.is_well_formed()).then_some(members)
+        let (members, trailing_bytes) = postcard::take_from_bytes::<Self>(payload).ok()?;
+        if trailing_bytes.is_empty() && members.is_well_formed() { Some(members) } else { None }
     }
 
     /// Whether there is at least one voter, all lists are sorted, free of duplicates and within the size limit, and no
@@ -118,8 +118,8 @@ impl Membership {
     ///
     /// # Errors
     /// Returns the first reason why the change is invalid for this configuration.
-    pub fn after(&self, change: &MembershipChange) -> Result<Self, InvalidMembershipChange> {
-        self.check_nodes_of(change)?;
+    pub fn with_change(&self, change: &MembershipChange) -> Result<Self, InvalidMembershipChange> {
+        self.check_roles(change)?;
         let MembershipChange { add, promote, remove, observe, edge, demote } = change;
 
         let kept_voters = self.voters.iter().filter(|node| !remove.contains(node) && !demote.contains(node));
@@ -151,7 +151,7 @@ impl Membership {
     }
 
     /// Checks that each node in `change` has the role that its part of the change requires.
-    fn check_nodes_of(&self, change: &MembershipChange) -> Result<(), InvalidMembershipChange> {
+    fn check_roles(&self, change: &MembershipChange) -> Result<(), InvalidMembershipChange> {
         let MembershipChange { add, promote, remove, observe, edge, demote } = change;
 
         // A joining node must be new, and must join in one role only.
@@ -251,109 +251,128 @@ mod tests {
 
     #[test]
     fn joint_voters_exclude_learners_and_observers() {
-        let [a, b, c, d] = [1, 2, 3, 4].map(NodeId);
+        let [n1, n2, n3, n4] = [1, 2, 3, 4].map(NodeId);
         let joint =
-            Membership { voters: vec![a], outgoing: vec![b], learners: vec![c], observers: vec![d], edges: vec![] };
-        assert!(joint.is_joint() && joint.is_voter(a) && joint.is_voter(b) && !joint.is_voter(c));
-        assert!(joint.contains(c) && joint.contains(d) && !joint.contains(NodeId(5)));
-        assert!(joint.is_observer(d) && !joint.is_voter(d) && !joint.is_observer(c));
-        assert_eq!(joint.members().collect::<Vec<_>>(), [a, b, c, d]);
-        assert_eq!(joint.leave_joint().observers, [d], "observers survive a joint configuration");
-        assert!(!Membership::of(vec![b, a, b]).is_joint());
-        assert_eq!(Membership::of(vec![b, a, b]).voters, [a, b]);
+            Membership { voters: vec![n1], outgoing: vec![n2], learners: vec![n3], observers: vec![n4], edges: vec![] };
+        assert!(joint.is_joint() && joint.is_voter(n1) && joint.is_voter(n2) && !joint.is_voter(n3));
+        assert!(joint.contains(n3) && joint.contains(n4) && !joint.contains(NodeId(5)));
+        assert!(joint.is_observer(n4) && !joint.is_voter(n4) && !joint.is_observer(n3));
+        assert_eq!(joint.members().collect::<Vec<_>>(), [n1, n2, n3, n4]);
+        assert_eq!(joint.leave_joint().observers, [n4], "observers survive a joint configuration");
+        assert!(!Membership::from_voters(vec![n2, n1, n2]).is_joint());
+        assert_eq!(Membership::from_voters(vec![n2, n1, n2]).voters, [n1, n2]);
     }
 
     #[test]
     fn change_adds_promotes_and_removes_members() {
-        let [a, b, c, d] = [1, 2, 3, 4].map(NodeId);
-        let before = Membership { voters: vec![a, b], learners: vec![c], ..Membership::default() };
-        let swap = MembershipChange { add: vec![d], promote: vec![c], remove: vec![a], ..MembershipChange::default() };
-        let after = Membership { voters: vec![b, c], learners: vec![d], ..Membership::default() };
-        assert_eq!(before.after(&swap), Ok(after));
+        let [n1, n2, n3, n4] = [1, 2, 3, 4].map(NodeId);
+        let before = Membership { voters: vec![n1, n2], learners: vec![n3], ..Membership::default() };
+        let swap =
+            MembershipChange { add: vec![n4], promote: vec![n3], remove: vec![n1], ..MembershipChange::default() };
+        let after = Membership { voters: vec![n2, n3], learners: vec![n4], ..Membership::default() };
+        assert_eq!(before.with_change(&swap), Ok(after));
+
         let change =
-            |add, promote, remove| before.after(&MembershipChange { add, promote, remove, ..Default::default() });
-        assert_eq!(change(vec![c], vec![], vec![]), Err(InvalidMembershipChange::IsMember(c)));
-        assert_eq!(change(vec![], vec![d], vec![]), Err(InvalidMembershipChange::IsNoLearner(d)));
-        assert_eq!(change(vec![], vec![], vec![d]), Err(InvalidMembershipChange::IsNoMember(d)));
-        assert_eq!(change(vec![], vec![c], vec![c]), Err(InvalidMembershipChange::IsNoMember(c)));
-        assert_eq!(change(vec![], vec![], vec![a, b]), Err(InvalidMembershipChange::NobodyVotes));
+            |add, promote, remove| before.with_change(&MembershipChange { add, promote, remove, ..Default::default() });
+        assert_eq!(change(vec![n3], vec![], vec![]), Err(InvalidMembershipChange::IsMember(n3)));
+        assert_eq!(change(vec![], vec![n4], vec![]), Err(InvalidMembershipChange::IsNoLearner(n4)));
+        assert_eq!(change(vec![], vec![], vec![n4]), Err(InvalidMembershipChange::IsNoMember(n4)));
+        assert_eq!(change(vec![], vec![n3], vec![n3]), Err(InvalidMembershipChange::IsNoMember(n3)));
+        assert_eq!(change(vec![], vec![], vec![n1, n2]), Err(InvalidMembershipChange::NobodyVotes));
         assert_eq!(change(vec![], vec![], vec![]), Err(InvalidMembershipChange::Nothing));
     }
 
     #[test]
     fn voter_can_be_demoted_to_learner() {
-        let [a, b, c] = [1, 2, 3].map(NodeId);
-        let before = Membership { voters: vec![a, b], learners: vec![c], ..Membership::default() };
+        let [n1, n2, n3] = [1, 2, 3].map(NodeId);
+        let before = Membership { voters: vec![n1, n2], learners: vec![n3], ..Membership::default() };
         let demote = |demote: &[NodeId], promote: &[NodeId], remove: &[NodeId]| {
             let [demote, promote, remove] = [demote, promote, remove].map(<[NodeId]>::to_vec);
-            before.after(&MembershipChange { demote, promote, remove, ..MembershipChange::default() })
+            before.with_change(&MembershipChange { demote, promote, remove, ..MembershipChange::default() })
         };
-        let after = |voters, learners| Ok(Membership { voters, learners, ..Membership::default() });
-        assert_eq!(demote(&[b], &[], &[]), after(vec![a], vec![b, c]));
-        assert_eq!(demote(&[b], &[c], &[]), after(vec![a, c], vec![b]), "the roles are swapped in one change");
-        assert_eq!(demote(&[c], &[], &[]), Err(InvalidMembershipChange::IsNoVoter(c)));
-        assert_eq!(demote(&[b], &[], &[b]), Err(InvalidMembershipChange::IsNoVoter(b)), "the change is ambiguous");
-        assert_eq!(demote(&[a, b], &[], &[]), Err(InvalidMembershipChange::NobodyVotes));
+        let membership = |voters, learners| Ok(Membership { voters, learners, ..Membership::default() });
+        assert_eq!(demote(&[n2], &[], &[]), membership(vec![n1], vec![n2, n3]));
+        assert_eq!(
+            demote(&[n2], &[n3], &[]),
+            membership(vec![n1, n3], vec![n2]),
+            "the roles are swapped in one change"
+        );
+        assert_eq!(demote(&[n3], &[], &[]), Err(InvalidMembershipChange::IsNoVoter(n3)));
+        assert_eq!(demote(&[n2], &[], &[n2]), Err(InvalidMembershipChange::IsNoVoter(n2)), "the change is ambiguous");
+        assert_eq!(demote(&[n1, n2], &[], &[]), Err(InvalidMembershipChange::NobodyVotes));
     }
 
     #[test]
     fn observer_joins_and_leaves_but_is_never_promoted() {
-        let [a, b, c, d] = [1, 2, 3, 4].map(NodeId);
-        let before = Membership { voters: vec![a], learners: vec![b], observers: vec![c], ..Membership::default() };
+        let [n1, n2, n3, n4] = [1, 2, 3, 4].map(NodeId);
+        let before = Membership { voters: vec![n1], learners: vec![n2], observers: vec![n3], ..Membership::default() };
         let observe = |observe: &[NodeId], add: &[NodeId], promote: &[NodeId], remove: &[NodeId]| {
             let [observe, add, promote, remove] = [observe, add, promote, remove].map(<[NodeId]>::to_vec);
-            before.after(&MembershipChange { add, promote, remove, observe, ..MembershipChange::default() })
+            before.with_change(&MembershipChange { add, promote, remove, observe, ..MembershipChange::default() })
         };
-        assert_eq!(observe(&[d], &[], &[], &[]).map(|next| next.observers), Ok(vec![c, d]));
-        assert_eq!(observe(&[], &[], &[b], &[]).map(|next| next.observers), Ok(vec![c]), "promotion keeps observers");
-        assert_eq!(observe(&[], &[], &[], &[c]).map(|next| next.observers), Ok(vec![]));
-        assert_eq!(observe(&[], &[], &[c], &[]), Err(InvalidMembershipChange::IsObserver(c)));
-        assert_eq!(observe(&[c], &[], &[], &[]), Err(InvalidMembershipChange::IsMember(c)));
-        assert_eq!(observe(&[b], &[], &[], &[]), Err(InvalidMembershipChange::IsMember(b)));
-        assert_eq!(observe(&[a], &[], &[], &[a]), Err(InvalidMembershipChange::IsMember(a)));
-        assert_eq!(observe(&[d], &[d], &[], &[]), Err(InvalidMembershipChange::IsMember(d)));
+        assert_eq!(observe(&[n4], &[], &[], &[]).map(|next| next.observers), Ok(vec![n3, n4]));
+        assert_eq!(observe(&[], &[], &[n2], &[]).map(|next| next.observers), Ok(vec![n3]), "promotion keeps observers");
+        assert_eq!(observe(&[], &[], &[], &[n3]).map(|next| next.observers), Ok(vec![]));
+        assert_eq!(observe(&[], &[], &[n3], &[]), Err(InvalidMembershipChange::IsObserver(n3)));
+        assert_eq!(observe(&[n3], &[], &[], &[]), Err(InvalidMembershipChange::IsMember(n3)));
+        assert_eq!(observe(&[n2], &[], &[], &[]), Err(InvalidMembershipChange::IsMember(n2)));
+        assert_eq!(observe(&[n1], &[], &[], &[n1]), Err(InvalidMembershipChange::IsMember(n1)));
+        assert_eq!(observe(&[n4], &[n4], &[], &[]), Err(InvalidMembershipChange::IsMember(n4)));
     }
 
     #[test]
     fn edge_must_leave_to_change_ranges() {
-        let [a, b, c] = [1, 2, 3].map(NodeId);
-        let before = Membership { observers: vec![b], edges: vec![Edge::new(c, [7])], ..Membership::of(vec![a]) };
-        assert!(before.contains(c) && !before.is_voter(c) && !before.is_observer(c));
-        let join = |remove: &[NodeId], edge: &[Edge]| {
-            before.after(&MembershipChange {
+        let [n1, n2, n3] = [1, 2, 3].map(NodeId);
+        let before =
+            Membership { observers: vec![n2], edges: vec![Edge::new(n3, [7])], ..Membership::from_voters(vec![n1]) };
+        assert!(before.contains(n3) && !before.is_voter(n3) && !before.is_observer(n3));
+        let change_edges = |remove: &[NodeId], edge: &[Edge]| {
+            before.with_change(&MembershipChange {
                 remove: remove.to_vec(),
                 edge: edge.to_vec(),
                 ..MembershipChange::default()
             })
         };
-        let edges = vec![Edge::new(c, [7]), Edge::new(NodeId(4), [1, 2])];
-        assert_eq!(join(&[], &edges[1..]).map(|next| next.edges), Ok(edges.clone()));
-        assert_eq!(join(&[c], &[]).map(|next| next.edges), Ok(vec![]));
-        assert_eq!(join(&[], &[Edge::new(c, [8])]), Err(InvalidMembershipChange::IsMember(c)));
+
+        // A new edge can join, and an edge can leave.
+        let edges = vec![Edge::new(n3, [7]), Edge::new(NodeId(4), [1, 2])];
+        assert_eq!(change_edges(&[], &edges[1..]).map(|next| next.edges), Ok(edges.clone()));
+        assert_eq!(change_edges(&[n3], &[]).map(|next| next.edges), Ok(vec![]));
+
+        // A member cannot join as an edge, and an edge needs ranges.
+        assert_eq!(change_edges(&[], &[Edge::new(n3, [8])]), Err(InvalidMembershipChange::IsMember(n3)));
         assert_eq!(
-            join(&[c], &[Edge::new(c, [8])]),
-            Err(InvalidMembershipChange::IsMember(c)),
+            change_edges(&[n3], &[Edge::new(n3, [8])]),
+            Err(InvalidMembershipChange::IsMember(n3)),
             "a member must be removed first"
         );
-        assert_eq!(join(&[], &[Edge::new(b, [8])]), Err(InvalidMembershipChange::IsMember(b)));
-        assert_eq!(join(&[], &[edges[1].clone(), edges[1].clone()]), Err(InvalidMembershipChange::IsMember(NodeId(4))));
-        assert_eq!(join(&[], &[Edge::new(NodeId(4), [])]), Err(InvalidMembershipChange::NoSubscription(NodeId(4))));
-        let promote = MembershipChange { promote: vec![c], ..MembershipChange::default() };
-        assert_eq!(before.after(&promote), Err(InvalidMembershipChange::IsObserver(c)));
+        assert_eq!(change_edges(&[], &[Edge::new(n2, [8])]), Err(InvalidMembershipChange::IsMember(n2)));
+        assert_eq!(
+            change_edges(&[], &[edges[1].clone(), edges[1].clone()]),
+            Err(InvalidMembershipChange::IsMember(NodeId(4)))
+        );
+        assert_eq!(
+            change_edges(&[], &[Edge::new(NodeId(4), [])]),
+            Err(InvalidMembershipChange::NoSubscription(NodeId(4)))
+        );
+
+        let promote = MembershipChange { promote: vec![n3], ..MembershipChange::default() };
+        assert_eq!(before.with_change(&promote), Err(InvalidMembershipChange::IsObserver(n3)));
+
         assert_eq!(Membership::decode(&before.encode()), Some(before.clone()));
-        let two_roles = Membership { observers: vec![b, c], ..before.clone() };
+        let two_roles = Membership { observers: vec![n2, n3], ..before.clone() };
         assert_eq!(Membership::decode(&two_roles.encode()), None);
     }
 
     #[test]
     fn decode_rejects_malformed_membership() {
-        let [a, b, c] = [1, 2, 3].map(NodeId);
-        let voter_sets = Membership { voters: vec![a], outgoing: vec![a, b], ..Membership::default() };
-        let joint = Membership { learners: vec![b], observers: vec![c], ..voter_sets };
-        assert_eq!(Membership::decode(&Membership { observers: vec![b], ..joint.clone() }.encode()), None);
+        let [n1, n2, n3] = [1, 2, 3].map(NodeId);
+        let voter_sets = Membership { voters: vec![n1], outgoing: vec![n1, n2], ..Membership::default() };
+        let joint = Membership { learners: vec![n2], observers: vec![n3], ..voter_sets };
+        assert_eq!(Membership::decode(&Membership { observers: vec![n2], ..joint.clone() }.encode()), None);
         assert_eq!(Membership::decode(&joint.encode()), Some(joint.clone()));
         assert_eq!(Membership::decode(&Membership::default().encode()), None);
-        assert_eq!(Membership::decode(&Membership { voters: vec![b, a], ..joint.clone() }.encode()), None);
+        assert_eq!(Membership::decode(&Membership { voters: vec![n2, n1], ..joint.clone() }.encode()), None);
         let bytes = joint.encode();
         assert_eq!(Membership::decode(&[&bytes[..], &[0]].concat()), None);
         assert_eq!(Membership::decode(&bytes[..bytes.len() - 1]), None);

@@ -16,9 +16,9 @@ const INLINE_VOTERS: usize = 8;
 
 /// Defines which sets of voters form a quorum.
 pub trait QuorumSystem: Clone + Debug {
-    /// Creates the quorum system for `members`. If `weakened` is set, quorums are one vote too small. This is unsafe
+    /// Creates the quorum system for `members`. If `is_weakened` is set, quorums are one vote too small. This is unsafe
     /// and used only by the laboratory, never by the native node.
-    fn of(members: &Membership, weakened: bool) -> Self;
+    fn new(members: &Membership, is_weakened: bool) -> Self;
 
     /// The quorum size. In a joint configuration, the quorum size of the new voter set.
     fn needed(&self) -> u32;
@@ -57,14 +57,14 @@ pub fn majority(voters: u32) -> u32 {
 
 /// Half of the voters, rounded up. Any set of this size includes an honest voter.
 #[must_use]
-pub fn half(voters: u32) -> u32 {
+pub fn half_rounded_up(voters: u32) -> u32 {
     voters.div_ceil(2)
 }
 
 impl VoterSet {
-    fn of(voters: &[NodeId], weakened: bool) -> Self {
-        let size = majority(count(voters));
-        let needed = if weakened { one_vote_short(size) } else { size };
+    fn new(voters: &[NodeId], is_weakened: bool) -> Self {
+        let size = majority(voter_count(voters));
+        let needed = if is_weakened { one_vote_short(size) } else { size };
         Self { voters: voters.into(), needed }
     }
 
@@ -95,9 +95,9 @@ impl VoterSet {
 }
 
 impl QuorumSystem for Majority {
-    fn of(members: &Membership, weakened: bool) -> Self {
-        let outgoing = members.is_joint().then(|| VoterSet::of(&members.outgoing, weakened));
-        Self { incoming: VoterSet::of(&members.voters, weakened), outgoing }
+    fn new(members: &Membership, is_weakened: bool) -> Self {
+        let outgoing = members.is_joint().then(|| VoterSet::new(&members.outgoing, is_weakened));
+        Self { incoming: VoterSet::new(&members.voters, is_weakened), outgoing }
     }
 
     fn needed(&self) -> u32 {
@@ -148,14 +148,14 @@ pub struct ByzantineQuorum {
 }
 
 impl ByzantineQuorum {
-    /// Creates the quorum system for `voters`. If `weakened` is set, quorums are one vote too small. This is unsafe and
-    /// used only by the laboratory.
+    /// Creates the quorum system for `voters`. If `is_weakened` is set, quorums are one vote too small. This is unsafe
+    /// and used only by the laboratory.
     #[must_use]
-    pub fn of(voters: &[NodeId], weakened: bool) -> Self {
+    pub fn new(voters: &[NodeId], is_weakened: bool) -> Self {
         let mut sorted: SmallVec<[NodeId; INLINE_VOTERS]> = voters.into();
         small_sort::sort(&mut sorted, |a, b| a < b);
-        let size = byzantine_quorum(count(&sorted));
-        let needed = if weakened { one_vote_short(size) } else { size };
+        let size = byzantine_quorum(voter_count(&sorted));
+        let needed = if is_weakened { one_vote_short(size) } else { size };
         Self { voters: sorted, needed }
     }
 
@@ -174,13 +174,13 @@ impl ByzantineQuorum {
     /// The number of Byzantine voters that can be tolerated, f.
     #[must_use]
     pub fn max_faulty(&self) -> u32 {
-        max_faulty(count(&self.voters))
+        max_faulty(voter_count(&self.voters))
     }
 
     /// The smallest number of voters that must include an honest one: f+1.
     #[must_use]
     pub fn one_honest(&self) -> u32 {
-        one_honest(count(&self.voters))
+        one_honest(voter_count(&self.voters))
     }
 
     /// Whether `node` is a voter.
@@ -192,28 +192,29 @@ impl ByzantineQuorum {
     /// Returns the primary of `view`, chosen round-robin (PBFT §4: p = v mod |R|), or `None` if there are no voters.
     #[must_use]
     pub fn primary_of(&self, view: Term) -> Option<NodeId> {
-        let turn = view.0.checked_rem(self.voters.len() as u64)?;
-        self.voters.get(usize::try_from(turn).ok()?).copied()
+        let position = view.0.checked_rem(self.voters.len() as u64)?;
+        self.voters.get(usize::try_from(position).ok()?).copied()
     }
 
     /// Returns the next voter to try if `source` does not respond, skipping `this_node`.
     #[must_use]
-    pub fn after(&self, source: NodeId, this_node: NodeId) -> NodeId {
+    pub fn next_voter(&self, source: NodeId, this_node: NodeId) -> NodeId {
         small_sort::next_peer(&self.voters, source, this_node)
     }
 
     /// Whether `nodes` contains a quorum of voters. Duplicates count once, even if they are not adjacent.
     pub fn is_quorum(&self, nodes: impl Iterator<Item = NodeId>) -> bool {
-        self.distinct(nodes) >= self.needed
+        self.count_distinct_voters(nodes) >= self.needed
     }
 
     /// Counts the distinct voters in `nodes`.
-    pub fn distinct(&self, nodes: impl Iterator<Item = NodeId>) -> u32 {
+    pub fn count_distinct_voters(&self, nodes: impl Iterator<Item = NodeId>) -> u32 {
         let mut is_present: SmallVec<[bool; INLINE_VOTERS]> = SmallVec::from_elem(false, self.voters.len());
         for position in nodes.filter_map(|node| self.voters.binary_search(&node).ok()) {
             is_present[position] = true;
         }
-        u32::try_from(is_present.into_iter().filter(|is_listed| *is_listed).count()).unwrap_or(u32::MAX)
+        let present_count = is_present.into_iter().filter(|is_listed| *is_listed).count();
+        u32::try_from(present_count).unwrap_or(u32::MAX)
     }
 }
 
@@ -222,7 +223,7 @@ fn one_vote_short(quorum_size: u32) -> u32 {
     quorum_size.saturating_sub(1).max(1)
 }
 
-fn count(voters: &[NodeId]) -> u32 {
+fn voter_count(voters: &[NodeId]) -> u32 {
     u32::try_from(voters.len()).unwrap_or(u32::MAX)
 }
 
@@ -251,37 +252,46 @@ mod tests {
 
     #[test]
     fn quorum_ignores_duplicates_and_non_members() {
-        let quorum = ByzantineQuorum::of(&[3, 1, 4, 2].map(NodeId), false);
+        let quorum = ByzantineQuorum::new(&[3, 1, 4, 2].map(NodeId), false);
         assert!(!quorum.is_quorum([1, 2, 2, 1, 9, 8].map(NodeId).into_iter()));
         assert!(quorum.is_quorum([1, 2, 2, 1, 9, 4].map(NodeId).into_iter()));
         assert_eq!([0, 1, 5].map(|view| quorum.primary_of(Term(view))), [1, 2, 2].map(|id| Some(NodeId(id))));
-        assert_eq!(ByzantineQuorum::of(&[], false).primary_of(Term(3)), None);
+        assert_eq!(ByzantineQuorum::new(&[], false).primary_of(Term(3)), None);
     }
 
-    fn voters(count: u32) -> Membership {
-        Membership::of((1..=count).map(NodeId).collect())
+    fn membership_of_size(count: u32) -> Membership {
+        Membership::from_voters((1..=count).map(NodeId).collect())
+    }
+
+    /// Whether the set of nodes `mask`, in which bit 0 stands for n1, contains `node`.
+    fn mask_contains(mask: u32, node: NodeId) -> bool {
+        mask & (1 << (node.0 - 1)) != 0
     }
 
     #[test]
     fn any_two_majorities_intersect() {
         for count in 1..=7 {
-            let system = Majority::of(&voters(count), false);
-            let quorums: Vec<u32> =
-                (0..1u32 << count).filter(|set| system.is_quorum(|node| set & (1 << (node.0 - 1)) != 0)).collect();
-            assert!(quorums.iter().all(|a| quorums.iter().all(|b| a & b != 0)), "{count} voters");
+            let system = Majority::new(&membership_of_size(count), false);
+            let is_quorum = |mask: &u32| system.is_quorum(|node| mask_contains(*mask, node));
+            let quorum_masks: Vec<u32> = (0..1u32 << count).filter(is_quorum).collect();
+            for first in &quorum_masks {
+                for second in &quorum_masks {
+                    assert!(first & second != 0, "{count} voters");
+                }
+            }
         }
     }
 
     #[test]
     fn weakened_quorum_is_one_vote_short() {
-        assert_eq!(Majority::of(&voters(5), true).needed(), 2);
-        assert_eq!(Majority::of(&voters(3), true).needed(), 1);
-        assert_eq!(Majority::of(&voters(1), true).needed(), 1);
+        assert_eq!(Majority::new(&membership_of_size(5), true).needed(), 2);
+        assert_eq!(Majority::new(&membership_of_size(3), true).needed(), 1);
+        assert_eq!(Majority::new(&membership_of_size(1), true).needed(), 1);
     }
 
     #[test]
     fn quorum_index_matches_brute_force() {
-        let system = Majority::of(&voters(5), false);
+        let system = Majority::new(&membership_of_size(5), false);
         let match_indexes = [9, 3, 7, 5, 1];
         let actual = system.quorum_index(|node| LogIndex(match_indexes[node.0 as usize - 1]));
         let expected = (0..=9)
@@ -304,9 +314,11 @@ mod tests {
                 continue;
             }
             let joint = Membership { voters: voters.clone(), outgoing: outgoing.clone(), ..Membership::default() };
-            let system = Majority::of(&joint, false);
+            let system = Majority::new(&joint, false);
+
+            // Check every set of votes.
             for set in 0..1u32 << 4 {
-                let has_voted = |node: NodeId| set & (1 << (node.0 - 1)) != 0;
+                let has_voted = |node: NodeId| mask_contains(set, node);
                 let has_majority = |voter_set: &[NodeId]| {
                     voter_set.iter().filter(|node| has_voted(**node)).count() * 2 > voter_set.len()
                 };
@@ -316,6 +328,8 @@ mod tests {
                     "{joint:?}, set {set:b}"
                 );
             }
+
+            // Check the quorum index for arbitrary, distinct match indexes.
             let match_index = |node: NodeId| LogIndex(u64::from(node.0 * 7 % 5));
             let expected =
                 (0..5).rev().map(LogIndex).find(|index| system.is_quorum(|node| match_index(node) >= *index));

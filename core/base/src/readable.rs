@@ -6,6 +6,8 @@
 use bytes::Bytes;
 use serde::{Deserialize as _, Deserializer, Serializer, de};
 
+const HEX_DIGITS: [char; 16] = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9', 'a', 'b', 'c', 'd', 'e', 'f'];
+
 /// Serializes bytes as hexadecimal text in human-readable formats, and as raw bytes otherwise.
 ///
 /// # Errors
@@ -14,9 +16,8 @@ pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S:
     if !serializer.is_human_readable() {
         return serializer.serialize_bytes(bytes);
     }
-    const DIGITS: [char; 16] = ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9', 'a', 'b', 'c', 'd', 'e', 'f'];
-    let text: String =
-        bytes.iter().flat_map(|byte| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]]).collect();
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0x0f]);
+    let text: String = digits.map(|digit| HEX_DIGITS[usize::from(digit)]).collect();
     serializer.serialize_str(&text)
 }
 
@@ -36,11 +37,15 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, 
 }
 
 fn decode_hex(text: &str) -> Option<Vec<u8>> {
-    let (pairs, rest) = text.as_bytes().as_chunks::<2>();
-    if !rest.is_empty() {
+    let (pairs, odd_digit) = text.as_bytes().as_chunks::<2>();
+    if !odd_digit.is_empty() {
         return None;
     }
-    pairs.iter().map(|[high, low]| Some(digit_value(*high)? << 4 | digit_value(*low)?)).collect()
+    let mut bytes = Vec::with_capacity(pairs.len());
+    for [high, low] in pairs {
+        bytes.push(digit_value(*high)? << 4 | digit_value(*low)?);
+    }
+    Some(bytes)
 }
 
 fn digit_value(character: u8) -> Option<u8> {

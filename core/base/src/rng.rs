@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::TimeDelta;
 
+/// 2⁶⁴ divided by the golden ratio. Multiplying by it spreads a small stream number over all bits of a seed.
+const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
+
 /// A deterministic pseudorandom number generator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rng(Xoshiro256PlusPlus);
@@ -17,7 +20,8 @@ impl Rng {
     /// Creates a generator from `seed`. Different values of `stream` select independent streams for the same seed.
     #[must_use]
     pub fn new(seed: u64, stream: u64) -> Self {
-        Self(Xoshiro256PlusPlus::seed_from_u64(seed ^ stream.wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(17)))
+        let stream_bits = stream.wrapping_mul(GOLDEN_RATIO).rotate_left(17);
+        Self(Xoshiro256PlusPlus::seed_from_u64(seed ^ stream_bits))
     }
 
     /// The next 64 random bits.
@@ -35,8 +39,7 @@ impl Rng {
             return (high * bound + ((low * bound) >> 32)) >> 32;
         }
         let product = u128::from(bits) * u128::from(bound);
-        let upper = (product >> 64) as u64; // the upper half of a product of two u64 fits
-        upper
+        (product >> 64) as u64
     }
 
     /// Returns a uniformly distributed duration in the inclusive `range`.

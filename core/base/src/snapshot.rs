@@ -94,7 +94,7 @@ pub struct Snapshot {
 pub struct InvalidSnapshot;
 
 /// A [`SnapshotAssembler`] reserves at most this multiple of the bytes received so far.
-const GROWTH: usize = 8;
+const MAX_GROWTH_FACTOR: usize = 8;
 
 /// A snapshot that is being reassembled from chunks.
 #[derive(Clone, Debug)]
@@ -123,7 +123,7 @@ impl SnapshotAssembler {
 
     /// Whether a chunk with this metadata and total size belongs to this snapshot.
     #[must_use]
-    pub fn is_of(&self, meta: &SnapshotMeta, total: u64) -> bool {
+    pub fn is_same_snapshot(&self, meta: &SnapshotMeta, total: u64) -> bool {
         self.total == total && self.meta == *meta
     }
 
@@ -147,8 +147,8 @@ impl SnapshotAssembler {
         // Reallocation copies the data. The last step grows from an eighth to the full size, which keeps peak memory
         // low.
         let mut capacity = self.total as usize;
-        while capacity / GROWTH >= new_length.max(1) {
-            capacity /= GROWTH;
+        while capacity / MAX_GROWTH_FACTOR >= new_length.max(1) {
+            capacity /= MAX_GROWTH_FACTOR;
         }
         self.data.reserve_exact(capacity - self.data.len());
         self.data.extend_from_slice(new_bytes);
@@ -156,14 +156,14 @@ impl SnapshotAssembler {
 
     /// Whether all bytes have been received.
     #[must_use]
-    pub fn is_complete(&self) -> bool {
+    pub fn has_all_bytes(&self) -> bool {
         self.offset() == self.total
     }
 
     /// Returns the snapshot, or `None` if it is incomplete.
     #[must_use]
     pub fn finish(self) -> Option<Snapshot> {
-        if !self.is_complete() {
+        if !self.has_all_bytes() {
             return None;
         }
         Some(Snapshot { meta: self.meta, data: self.data.into() })
@@ -195,7 +195,7 @@ mod tests {
         for seed in crate::testing::sweep::seeds(0..3_000) {
             let mut rng = Rng::new(seed, 7);
             let data: Vec<u8> = (0..rng.below(400)).map(|_| rng.bits() as u8).collect();
-            let size = 1 + rng.below(64) as usize;
+            let chunk_bytes = 1 + rng.below(64) as usize;
             let mut assembler = assembler(data.len());
             for _ in 0..1 + rng.below(120) {
                 // Usually send the next expected chunk, and sometimes an old or a premature one.
@@ -203,14 +203,15 @@ mod tests {
                     0 => rng.below(data.len() as u64 + 1) as usize,
                     _ => assembler.offset() as usize,
                 };
-                let chunk = &data[start..(start + size).min(data.len())];
-                let before = assembler.offset();
+                let chunk = &data[start..(start + chunk_bytes).min(data.len())];
+                let offset_before = assembler.offset();
                 assembler.add(start as u64, chunk);
-                assert!(assembler.offset() >= before, "seed {seed}: received bytes are kept");
+                assert!(assembler.offset() >= offset_before, "seed {seed}: received bytes are kept");
             }
-            let is_complete = assembler.is_complete();
+
+            let has_all_bytes = assembler.has_all_bytes();
             let snapshot = assembler.finish();
-            assert_eq!(snapshot.is_some(), is_complete, "seed {seed}");
+            assert_eq!(snapshot.is_some(), has_all_bytes, "seed {seed}");
             if let Some(snapshot) = snapshot {
                 assert_eq!(snapshot.data, Blob::from(data), "seed {seed}");
                 complete_runs += 1;
@@ -218,7 +219,7 @@ mod tests {
                 partial_runs += 1;
             }
         }
-        if crate::testing::sweep::is_whole() {
+        if crate::testing::sweep::is_full_tier() {
             assert!(complete_runs > 200 && partial_runs > 200, "{complete_runs} whole, {partial_runs} partial");
         }
     }
@@ -249,15 +250,17 @@ mod tests {
     #[test]
     fn buffer_grows_with_received_bytes_up_to_total() {
         let mut assembler = assembler(100_000);
-        while !assembler.is_complete() {
+        while !assembler.has_all_bytes() {
             assembler.add(assembler.offset(), &[1; 100]);
-            assert!(assembler.data.capacity() < (GROWTH * assembler.data.len()).min(100_001));
+            assert!(assembler.data.capacity() < (MAX_GROWTH_FACTOR * assembler.data.len()).min(100_001));
         }
     }
 
     #[test]
     fn chunk_of_other_snapshot_does_not_match() {
         let assembler = assembler(6);
-        assert!(assembler.is_of(&meta(9), 6) && !assembler.is_of(&meta(10), 6) && !assembler.is_of(&meta(9), 7));
+        assert!(assembler.is_same_snapshot(&meta(9), 6));
+        assert!(!assembler.is_same_snapshot(&meta(10), 6));
+        assert!(!assembler.is_same_snapshot(&meta(9), 7));
     }
 }

@@ -61,7 +61,7 @@ pub struct Write<H> {
 impl<H: Clone> Write<H> {
     /// Returns a copy of the write for a record, without the snapshot data.
     #[must_use]
-    pub fn recorded<A>(&self) -> Write<A>
+    pub fn without_snapshot_data<A>(&self) -> Write<A>
     where
         H: Into<A>,
     {
@@ -170,7 +170,7 @@ impl<H: Hard> DiskImage<H> {
     /// # Errors
     /// Rejects a write that would leave a gap in the log. The image is then unchanged.
     pub fn apply(&mut self, write: &Write<H>) -> Result<(), LogGap> {
-        change_log(&mut self.base, &mut self.log, write)?;
+        apply_to_log(&mut self.base, &mut self.log, write)?;
         if let Some(hard) = &write.hard {
             self.hard.merge(hard.clone());
         }
@@ -205,7 +205,7 @@ impl<H: Hard> DiskImage<H> {
 ///
 /// # Errors
 /// Rejects a write that would leave a gap. The log is then unchanged.
-pub fn change_log<H>(base: &mut LogBase, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), LogGap> {
+pub fn apply_to_log<H>(base: &mut LogBase, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), LogGap> {
     compact_and_truncate(base, log, write)?;
     log.extend(write.append.shared());
     Ok(())
@@ -230,6 +230,7 @@ fn compact_and_truncate<H>(base: &mut LogBase, log: &mut Vec<Arc<Entry>>, write:
         last_kept = from.previous().min(last_kept).max(new_base.index);
     }
 
+    // Check that the new entries continue it.
     for (entry, expected) in write.append.iter().zip(last_kept.0 + 1..) {
         if entry.index.0 != expected {
             return Err(LogGap { expected: LogIndex(expected), found: entry.index });
@@ -275,7 +276,7 @@ mod tests {
 
     impl Hard for u64 {}
 
-    fn write(change: impl FnOnce(&mut Write<u64>)) -> Write<u64> {
+    fn write_with(change: impl FnOnce(&mut Write<u64>)) -> Write<u64> {
         let write_id = WriteId { incarnation: Incarnation(1), sequence: 1 };
         let append = Entries::new();
         let mut write = Write { write_id, hard: None, truncate: None, append, snapshot: None, compact: None };
@@ -283,8 +284,8 @@ mod tests {
         write
     }
 
-    fn image(terms: &[u64]) -> DiskImage<u64> {
-        let mut image = DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)]));
+    fn image_of_terms(terms: &[u64]) -> DiskImage<u64> {
+        let mut image = DiskImage::formatted(1, NodeId(1), Membership::from_voters(vec![NodeId(1)]));
         let entries = terms.iter().zip(1..).map(|(term, index)| Arc::new(crate::testing::entries::entry(index, *term)));
         image.log = entries.collect();
         image
@@ -301,7 +302,7 @@ mod tests {
     /// A node that starts from another node's store could violate that node's promises.
     #[test]
     fn store_of_other_cluster_or_node_is_rejected() {
-        let store = DiskImage::<u64>::formatted(7, NodeId(1), Membership::of(vec![NodeId(1)]));
+        let store = DiskImage::<u64>::formatted(7, NodeId(1), Membership::from_voters(vec![NodeId(1)]));
         assert_eq!(store.belongs_to(7, NodeId(1)), Ok(()));
         assert!(store.belongs_to(8, NodeId(1)).is_err());
         let error = store.belongs_to(7, NodeId(2)).expect_err("the store belongs to another node");
@@ -311,8 +312,8 @@ mod tests {
 
     #[test]
     fn compaction_keeps_suffix_after_matching_entry() {
-        let mut image = image(&[1, 1, 2, 2]);
-        assert_eq!(image.apply(&write(|write| write.compact = Some(base(3, 2)))), Ok(()));
+        let mut image = image_of_terms(&[1, 1, 2, 2]);
+        assert_eq!(image.apply(&write_with(|write| write.compact = Some(base(3, 2)))), Ok(()));
         assert_eq!((image.base, indexes(&image), image.last_index()), (base(3, 2), vec![4], LogIndex(4)));
     }
 
@@ -320,20 +321,23 @@ mod tests {
     #[test]
     fn compaction_through_unknown_entry_discards_log() {
         for compact in [base(3, 9), base(7, 2)] {
-            let mut image = image(&[1, 1, 2, 2]);
-            assert_eq!(image.apply(&write(|write| write.compact = Some(compact))), Ok(()));
+            let mut image = image_of_terms(&[1, 1, 2, 2]);
+            assert_eq!(image.apply(&write_with(|write| write.compact = Some(compact))), Ok(()));
             assert_eq!((image.base, indexes(&image)), (compact, vec![]));
         }
     }
 
     #[test]
     fn append_must_directly_follow_base() {
-        let mut image = image(&[1, 1]);
-        let next = |index| [Arc::new(crate::testing::entries::entry(index, 3))].into_iter().collect::<Entries>();
-        let compact_and_append = |index| Write { compact: Some(base(5, 2)), append: next(index), ..write(|_| ()) };
+        let mut image = image_of_terms(&[1, 1]);
+        let entry_at = |index| [Arc::new(crate::testing::entries::entry(index, 3))].into_iter().collect::<Entries>();
+        let compact_and_append =
+            |index| Write { compact: Some(base(5, 2)), append: entry_at(index), ..write_with(|_| ()) };
+
         let gap = compact_and_append(7);
         assert_eq!(image.apply(&gap), Err(LogGap { expected: LogIndex(6), found: LogIndex(7) }));
         assert_eq!((image.base, indexes(&image)), (LogBase::NONE, vec![1, 2]));
+
         let contiguous = compact_and_append(6);
         assert_eq!(image.apply(&contiguous), Ok(()));
         assert_eq!(image.entries(LogIndex(6), LogIndex(6)).len(), 1);

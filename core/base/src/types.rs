@@ -12,7 +12,7 @@ pub use duration::{ParseDurationError, scaled_decimal};
 use serde::{Deserialize, Serialize};
 
 /// Defines a newtype over an unsigned integer with the traits all of them share.
-macro_rules! number {
+macro_rules! integer_newtype {
     ($(#[$doc:meta])* $name:ident($inner:ty), $prefix:literal) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ macro_rules! number {
     };
 }
 
-number!(
+integer_newtype!(
     /// A node id, written `n1`, `n2`, … In record ids, 0 denotes the simulator.
     NodeId(u32), "n"
 );
@@ -56,7 +56,7 @@ impl fmt::Display for ClientId {
     }
 }
 
-number!(
+integer_newtype!(
     /// A client's request number. It starts at 1 and increases by one per request (thesis §6.3).
     RequestNumber(u64), "#"
 );
@@ -85,32 +85,32 @@ const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 /// The highest instance number whose terms do not exceed `Term::MAX`.
 const MAX_INSTANCE: u64 = MAX_SAFE_INTEGER >> TERM_BITS;
 
-number!(
+integer_newtype!(
     /// A position in the log. The first entry has index 1, and 0 precedes all entries.
     LogIndex(u64), ""
 );
-number!(
+integer_newtype!(
     /// A PBFT sequence number: the position of a batch in the total order, starting at 1 (PBFT §4.2).
     Sequence(u64), "s"
 );
-number!(
+integer_newtype!(
     /// The number of times that a node has started from its store. Write IDs from older incarnations are ignored.
     Incarnation(u32), "i"
 );
-number!(
+integer_newtype!(
     /// A duration in microseconds.
     TimeDelta(u64), ""
 );
-number!(
+integer_newtype!(
     /// Global time, in microseconds since the start of a run. Used by the simulator and in records, never by protocols.
     Time(u64), ""
 );
-number!(
+integer_newtype!(
     /// A reading of a node's monotonic clock, in microseconds. The clock includes suspended time and drives all
     /// deadlines.
     MonoTime(u64), ""
 );
-number!(
+integer_newtype!(
     /// A reading of a node's wall clock, in microseconds. The clock may jump in either direction and is used only for
     /// log time.
     WallTime(u64), ""
@@ -195,7 +195,7 @@ impl TimeDelta {
 }
 
 /// Implements `instant + duration` and `instant - instant` for a clock type. Both saturate.
-macro_rules! clock {
+macro_rules! impl_instant_ops {
     ($name:ident) => {
         impl Add<TimeDelta> for $name {
             type Output = Self;
@@ -214,9 +214,9 @@ macro_rules! clock {
     };
 }
 
-clock!(Time);
-clock!(MonoTime);
-clock!(WallTime);
+impl_instant_ops!(Time);
+impl_instant_ops!(MonoTime);
+impl_instant_ops!(WallTime);
 
 /// Two readings of a node's own clocks, taken for one step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -17,6 +17,9 @@ use super::{Bundle, bundle_claims};
 /// The approximate size of a signature with the numbers and the hash that it covers, in bytes.
 pub const SIGNED_BYTES: u64 = 112;
 
+/// The signatures that a proposer sends for each batch: the proposal and two votes.
+const SIGNATURES_PER_BATCH: u64 = 3;
+
 /// The approximate size of a request without its payload, in bytes.
 const REQUEST_HEADER_BYTES: u64 = 16;
 
@@ -130,7 +133,8 @@ impl Batch {
 
     /// An estimate of the bytes that the batch takes on a link, with its signatures and its proposer's votes.
     pub fn wire_bytes(&self) -> u64 {
-        3 * SIGNED_BYTES + self.bundles.iter().map(|bundle| wire_bytes(bundle)).sum::<u64>()
+        let bundle_bytes: u64 = self.bundles.iter().map(|bundle| wire_bytes(bundle)).sum();
+        SIGNATURES_PER_BATCH * SIGNED_BYTES + bundle_bytes
     }
 
     /// The hash of the timestamp and the ordered bundles.
@@ -167,24 +171,24 @@ impl Batch {
         }
     }
 
-    /// Converts the batch to log entries that follow index `last`. All honest nodes must pass the same `term`.
+    /// Converts the batch to log entries that follow index `last_index`. All honest nodes must pass the same `term`.
     #[must_use]
-    pub fn entries(&self, last: LogIndex, term: Term) -> Entries {
-        self.entries_after(last, term, WallTime(0))
+    pub fn entries(&self, last_index: LogIndex, term: Term) -> Entries {
+        self.entries_after(last_index, term, WallTime(0))
     }
 
-    /// Like `entries`, but raises the log time to at least `previous`. This keeps log time monotonic if batches commit
-    /// in a different order than they were proposed.
+    /// Like `entries`, but raises the log time to at least `min_log_time`. This keeps log time monotonic if batches
+    /// commit in a different order than they were proposed.
     #[must_use]
-    pub fn entries_after(&self, last: LogIndex, term: Term, previous: WallTime) -> Entries {
-        let Some(stamp) = self.log_time else { return Entries::new() };
-        let log_time = stamp.max(previous);
+    pub fn entries_after(&self, last_index: LogIndex, term: Term, min_log_time: WallTime) -> Entries {
+        let Some(timestamp) = self.log_time else { return Entries::new() };
+        let log_time = timestamp.max(min_log_time);
         if self.bundles.is_empty() {
-            return Arc::new(tick(last.next(), term, log_time)).into();
+            return Arc::new(tick_entry(last_index.next(), term, log_time)).into();
         }
 
         let mut entries = Entries::new();
-        let indexes = (last.next().0..).map(LogIndex);
+        let indexes = (last_index.next().0..).map(LogIndex);
         for (index, proposal) in indexes.zip(self.proposals()) {
             let Proposal { client, number, class, tags, payload } = proposal.clone();
             let entry = Entry { index, term, kind: EntryKind::Command, log_time, client, number, class, tags, payload };
@@ -195,7 +199,7 @@ impl Batch {
 }
 
 /// An entry that carries nothing but its log time.
-fn tick(index: LogIndex, term: Term, log_time: WallTime) -> Entry {
+fn tick_entry(index: LogIndex, term: Term, log_time: WallTime) -> Entry {
     Entry {
         index,
         term,

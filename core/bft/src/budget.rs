@@ -13,7 +13,7 @@ use quorumscope_base::types::{MonoTime, NodeId, TimeDelta};
 use crate::{Chunk, FetchChunk};
 
 /// The cost of any request, for the votes and certificates in its response.
-const REQUEST_BYTES: u64 = 256;
+const REQUEST_COST_BYTES: u64 = 256;
 
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
@@ -40,20 +40,22 @@ impl ResponseBudget {
     /// Returns whether to respond to a request of `peer`. The response may overdraw the budget, so none is too large.
     pub fn admit(&mut self, now: MonoTime, peer: NodeId) -> bool {
         let Some(bucket) = self.buckets.iter_mut().find(|bucket| bucket.peer == peer) else {
-            self.buckets.push(Bucket { peer, bytes: REQUEST_BYTES, drained_at: now });
+            self.buckets.push(Bucket { peer, bytes: REQUEST_COST_BYTES, drained_at: now });
             return true;
         };
+
         let elapsed = now - bucket.drained_at;
         let drained_bytes = elapsed.0.saturating_mul(self.bytes_per_second) / TimeDelta::from_secs(1).0;
         if drained_bytes > 0 {
             bucket.bytes = bucket.bytes.saturating_sub(drained_bytes);
             bucket.drained_at = now;
         }
+
         let capacity = self.bytes_per_second + 2 * self.state_bytes;
         if bucket.bytes >= capacity {
             return false;
         }
-        bucket.bytes += REQUEST_BYTES;
+        bucket.bytes += REQUEST_COST_BYTES;
         true
     }
 

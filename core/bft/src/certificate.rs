@@ -16,15 +16,15 @@ pub struct Certificate(Vec<(NodeId, Signature)>);
 impl Certificate {
     /// Keeps the first `needed` signatures in voter order, so that messages carry no more than necessary.
     #[must_use]
-    pub fn of(signatures: impl Iterator<Item = (NodeId, Signature)>, needed: u32) -> Self {
-        let mut list: Vec<(NodeId, Signature)> = Vec::with_capacity(needed as usize);
+    pub fn from_signatures(signatures: impl Iterator<Item = (NodeId, Signature)>, needed: u32) -> Self {
+        let mut sorted: Vec<(NodeId, Signature)> = Vec::with_capacity(needed as usize);
         for (voter, signature) in signatures {
-            if let Err(position) = list.binary_search_by_key(&voter, |(signer, _)| *signer) {
-                list.insert(position, (voter, signature));
+            if let Err(position) = sorted.binary_search_by_key(&voter, |(signer, _)| *signer) {
+                sorted.insert(position, (voter, signature));
             }
         }
-        list.truncate(needed as usize);
-        Self(list)
+        sorted.truncate(needed as usize);
+        Self(sorted)
     }
 
     /// The signers.
@@ -42,7 +42,7 @@ impl Certificate {
     /// canonical.
     #[must_use]
     pub fn is_quorum(&self, quorum: &ByzantineQuorum) -> bool {
-        let is_sorted = self.voters().is_sorted_by(|a, b| a < b);
+        let is_sorted = self.voters().is_sorted_by(|voter, next| voter < next);
         is_sorted && self.voters().all(|voter| quorum.is_voter(voter)) && quorum.is_quorum(self.voters())
     }
 

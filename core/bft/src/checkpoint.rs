@@ -51,7 +51,7 @@ impl Checkpoint {
     /// The checkpoint of this snapshot. Converts the data to a [tree](quorumscope_base::snapshot::Blob::tree) if it is
     /// not one.
     #[must_use]
-    pub fn of(sequence: Sequence, snapshot: &Snapshot) -> Self {
+    pub fn of_snapshot(sequence: Sequence, snapshot: &Snapshot) -> Self {
         let tree = snapshot.data.tree().unwrap_or_default();
         Self::with_hash(sequence, snapshot, tree.bytes(), tree.root())
     }
@@ -110,16 +110,16 @@ impl Checkpoint {
     /// f+1 other states include an honest one. Fewer may all be false, so they count only if a quorum has voted and
     /// requests wait for the checkpoint (`is_blocking`).
     pub fn is_disputed(&self, votes: impl Iterator<Item = Self>, quorum: &ByzantineQuorum, is_blocking: bool) -> bool {
-        let mut total = 0;
-        let mut differing = 0;
+        let mut vote_count = 0;
+        let mut differing_count = 0;
         for vote in votes.filter(|vote| vote.sequence == self.sequence) {
-            total += 1;
+            vote_count += 1;
             if vote != *self {
-                differing += 1;
+                differing_count += 1;
             }
         }
-        let lacks_agreement = total >= quorum.needed() && total - differing < quorum.needed();
-        differing >= quorum.one_honest() || (is_blocking && lacks_agreement)
+        let lacks_agreement = vote_count >= quorum.needed() && vote_count - differing_count < quorum.needed();
+        differing_count >= quorum.one_honest() || (is_blocking && lacks_agreement)
     }
 
     /// The claim to verify for one replica's signature of this checkpoint.
@@ -203,7 +203,7 @@ impl CheckpointVotes {
     pub fn proof(&self, checkpoint: Checkpoint, quorum: &ByzantineQuorum) -> StableCheckpoint {
         let matching_votes = self.votes.iter().filter(|vote| vote.checkpoint == checkpoint);
         let signatures = matching_votes.map(|vote| (vote.voter, vote.signature));
-        StableCheckpoint { checkpoint, certificate: Certificate::of(signatures, quorum.needed()) }
+        StableCheckpoint { checkpoint, certificate: Certificate::from_signatures(signatures, quorum.needed()) }
     }
 
     /// Returns the vote of `voter` for `sequence`, if any.
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     fn checkpoint(sequence: u64, state: &[u8]) -> Checkpoint {
-        let members = Membership::of(vec![NodeId(1)]);
+        let members = Membership::from_voters(vec![NodeId(1)]);
         let meta = SnapshotMeta {
             index: LogIndex(sequence * 2),
             term: Term(1),
@@ -250,15 +250,16 @@ mod tests {
             digest: Digest(7),
             subscription: None,
         };
-        Checkpoint::of(Sequence(sequence), &Snapshot { meta, data: state.to_vec().into() })
+        Checkpoint::of_snapshot(Sequence(sequence), &Snapshot { meta, data: state.to_vec().into() })
     }
 
     #[test]
     fn checkpoint_is_stable_with_matching_quorum() {
-        let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
+        let quorum = ByzantineQuorum::new(&[1, 2, 3, 4].map(NodeId), false);
         let mut votes = CheckpointVotes::default();
         let signature = Signature([0; 64]);
         let mut add_vote = |voter, checkpoint| votes.add(NodeId(voter), checkpoint, signature, &quorum);
+
         assert_eq!(add_vote(1, checkpoint(8, b"a")), None);
         assert_eq!(add_vote(2, checkpoint(8, b"a")), None);
         assert_eq!(add_vote(2, checkpoint(8, b"b")), None, "another state replaces the first vote");
@@ -267,9 +268,11 @@ mod tests {
         assert_eq!(add_vote(1, checkpoint(8, b"a")), None, "a duplicate voter");
         assert_eq!(add_vote(4, checkpoint(16, b"a")), None, "another sequence");
         assert_eq!(add_vote(3, checkpoint(8, b"a")), None);
+
         let proof = add_vote(4, checkpoint(8, b"a")).expect("three of four");
         assert_eq!(proof.certificate.voters().collect::<Vec<_>>(), [1, 3, 4].map(NodeId));
         assert!(proof.is_proven(&quorum));
+
         assert_eq!(votes.len(), 5);
         votes.drop_through(Sequence(8));
         assert_eq!(votes.len(), 1);
@@ -278,18 +281,18 @@ mod tests {
     #[test]
     fn checkpoint_signature_covers_all_fields() {
         let domain = crate::session(1);
-        let base = checkpoint(8, b"a");
-        let other = Hash256::of(b"other");
-        let changed = [
-            Checkpoint { sequence: Sequence(9), ..base },
-            Checkpoint { index: LogIndex(9), ..base },
-            Checkpoint { term: Term(9), ..base },
-            Checkpoint { log_time: WallTime(9), ..base },
-            Checkpoint { membership: other, ..base },
-            Checkpoint { digest: Digest(9), ..base },
-            Checkpoint { bytes: 9, ..base },
-            Checkpoint { snapshot: other, ..base },
+        let original = checkpoint(8, b"a");
+        let other_hash = Hash256::of(b"other");
+        let variations = [
+            Checkpoint { sequence: Sequence(9), ..original },
+            Checkpoint { index: LogIndex(9), ..original },
+            Checkpoint { term: Term(9), ..original },
+            Checkpoint { log_time: WallTime(9), ..original },
+            Checkpoint { membership: other_hash, ..original },
+            Checkpoint { digest: Digest(9), ..original },
+            Checkpoint { bytes: 9, ..original },
+            Checkpoint { snapshot: other_hash, ..original },
         ];
-        assert!(changed.iter().all(|changed| changed.statement(&domain) != base.statement(&domain)));
+        assert!(variations.iter().all(|changed| changed.statement(&domain) != original.statement(&domain)));
     }
 }

@@ -35,10 +35,12 @@ impl Tolerance {
         let is_not_ahead = stamp - clock <= self.clocks;
         let is_recent = clock <= stamp + self.clocks + timeout;
         let Some(previous) = previous else { return is_not_ahead && is_recent };
-        if previous - clock > self.clocks {
+        let is_log_time_ahead = previous - clock > self.clocks;
+        if is_log_time_ahead {
             return stamp == previous;
         }
-        stamp >= previous && is_not_ahead && (is_recent || stamp == previous + self.jump)
+        let is_late_tick = stamp == previous + self.jump;
+        stamp >= previous && is_not_ahead && (is_recent || is_late_tick)
     }
 
     /// Returns the timestamp that an honest proposer uses after `previous`. A slightly late tick advances by exactly

@@ -8,7 +8,7 @@
 //! **Fairness.** The pool admits a bundle only if the client's share, including that bundle, does not exceed the
 //! remaining free space. Some space therefore always remains for a new client.
 //!
-//! Timers (which use [`Pool::oldest`]) and the choice of proposer are left to the protocol. See also `batch`.
+//! Timers (which use [`Pool::oldest_arrival`]) and the choice of proposer are left to the protocol. See also `batch`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -85,8 +85,8 @@ pub enum Admission {
 /// A pending bundle.
 #[derive(Clone, Debug)]
 struct PendingBundle {
-    /// The arrival number, which increases with each admitted bundle.
-    sequence: u64,
+    /// A number that increases with each admitted bundle.
+    arrival_number: u64,
     bundle: Arc<Bundle>,
     arrived_at: MonoTime,
     is_proposed: bool,
@@ -111,10 +111,10 @@ pub struct Pool {
     limits: Limits,
     /// The pending bundles, in arrival order.
     pending: VecDeque<PendingBundle>,
-    by_hash: LiteMap<Hash256, u64>,
+    arrival_number_by_hash: LiteMap<Hash256, u64>,
     clients: LiteMap<ClientId, ClientState>,
     /// The arrival number of the next bundle.
-    next_sequence: u64,
+    next_arrival_number: u64,
     /// All bundles with a lower arrival number are proposed.
     proposed_before: u64,
     requests: u64,
@@ -134,9 +134,9 @@ impl Pool {
         Self {
             limits,
             pending: VecDeque::new(),
-            by_hash: LiteMap::new(),
+            arrival_number_by_hash: LiteMap::new(),
             clients: LiteMap::new(),
-            next_sequence: 0,
+            next_arrival_number: 0,
             proposed_before: 0,
             requests: 0,
             bytes: 0,
@@ -153,11 +153,11 @@ impl Pool {
         {
             return Admission::Executed(replies);
         }
-        self.admit_again(now, bundle)
+        self.admit_bypassing_cache(now, bundle)
     }
 
     /// Like `admit`, but bypasses the reply cache. Used when a peer is still waiting for an already executed bundle.
-    pub fn admit_again(&mut self, now: MonoTime, bundle: Arc<Bundle>) -> Admission {
+    pub fn admit_bypassing_cache(&mut self, now: MonoTime, bundle: Arc<Bundle>) -> Admission {
         if !bundle.is_well_formed() {
             return Admission::Malformed;
         }
@@ -167,7 +167,7 @@ impl Pool {
                 return Admission::TooLarge { number: proposal.number, bytes };
             }
         }
-        if self.by_hash.contains_key(&bundle.hash()) {
+        if self.arrival_number_by_hash.contains_key(&bundle.hash()) {
             return Admission::Known;
         }
         let requests = bundle.proposals().len() as u64;
@@ -178,17 +178,17 @@ impl Pool {
 
         self.requests += requests;
         self.bytes += bytes;
-        let client = self.client(bundle.client());
+        let client = self.client_state_mut(bundle.client());
         client.requests += requests;
         client.bytes += bytes;
-        self.by_hash.insert(bundle.hash(), self.next_sequence);
+        self.arrival_number_by_hash.insert(bundle.hash(), self.next_arrival_number);
         self.pending.push_back(PendingBundle {
-            sequence: self.next_sequence,
+            arrival_number: self.next_arrival_number,
             bundle,
             arrived_at: now,
             is_proposed: false,
         });
-        self.next_sequence += 1;
+        self.next_arrival_number += 1;
         Admission::Pooled
     }
 
@@ -228,30 +228,30 @@ impl Pool {
 
     /// Returns unproposed bundles in order of arrival, and marks them as proposed. It respects the limits on requests
     /// and payload bytes, but the first bundle may exceed them, so that none waits forever.
-    pub fn take(&mut self, max_requests: u32, max_bytes: u32) -> Vec<Arc<Bundle>> {
-        let mut taken = Vec::new();
+    pub fn take_unproposed(&mut self, max_requests: u32, max_bytes: u32) -> Vec<Arc<Bundle>> {
+        let mut bundles = Vec::new();
         let mut requests = 0;
         let mut bytes = 0;
-        let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
+        let start = self.pending.partition_point(|pending| pending.arrival_number < self.proposed_before);
         for pending in self.pending.range_mut(start..) {
             if !pending.is_proposed {
                 requests += pending.bundle.proposals().len() as u64;
                 bytes += pending.bundle.bytes();
-                if !taken.is_empty() && (requests > u64::from(max_requests) || bytes > u64::from(max_bytes)) {
+                if !bundles.is_empty() && (requests > u64::from(max_requests) || bytes > u64::from(max_bytes)) {
                     break;
                 }
                 pending.is_proposed = true;
-                taken.push(Arc::clone(&pending.bundle));
+                bundles.push(Arc::clone(&pending.bundle));
             }
-            self.proposed_before = pending.sequence + 1;
+            self.proposed_before = pending.arrival_number + 1;
         }
-        taken
+        bundles
     }
 
     /// Whether a pending bundle is not proposed yet.
     #[must_use]
     pub fn has_unproposed(&self) -> bool {
-        let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
+        let start = self.pending.partition_point(|pending| pending.arrival_number < self.proposed_before);
         self.pending.range(start..).any(|pending| !pending.is_proposed)
     }
 
@@ -265,17 +265,17 @@ impl Pool {
     }
 
     /// Marks a bundle as not proposed, because its proposal failed.
-    pub fn unmark(&mut self, bundle: &Hash256) {
+    pub fn mark_unproposed(&mut self, bundle: &Hash256) {
         if let Some(position) = self.position(bundle)
             && let Some(pending) = self.pending.get_mut(position)
         {
             pending.is_proposed = false;
-            self.proposed_before = self.proposed_before.min(pending.sequence);
+            self.proposed_before = self.proposed_before.min(pending.arrival_number);
         }
     }
 
     /// Marks all pending bundles as not proposed.
-    pub fn unmark_all(&mut self) {
+    pub fn mark_all_unproposed(&mut self) {
         for pending in &mut self.pending {
             pending.is_proposed = false;
         }
@@ -283,17 +283,18 @@ impl Pool {
     }
 
     /// Removes an executed bundle, if it is pending.
-    pub fn executed(&mut self, bundle: &Hash256) {
+    pub fn remove_executed(&mut self, bundle: &Hash256) {
         let Some(position) = self.position(bundle) else { return };
         let Some(PendingBundle { bundle, .. }) = self.pending.remove(position) else { return };
-        self.by_hash.remove(&bundle.hash());
+        self.arrival_number_by_hash.remove(&bundle.hash());
         let requests = bundle.proposals().len() as u64;
         let bytes = bundle.bytes();
         self.requests -= requests;
         self.bytes -= bytes;
-        let client = self.client(bundle.client());
+        let client = self.client_state_mut(bundle.client());
         client.requests -= requests;
         client.bytes -= bytes;
+
         let is_unused = client.requests == 0 && client.replies.is_empty();
         if is_unused {
             self.clients.remove(&bundle.client());
@@ -303,7 +304,7 @@ impl Pool {
     /// Drops all pending bundles and keeps the replies.
     pub fn clear(&mut self) {
         while let Some(hash) = self.pending.front().map(|pending| pending.bundle.hash()) {
-            self.executed(&hash);
+            self.remove_executed(&hash);
         }
     }
 
@@ -313,17 +314,18 @@ impl Pool {
         if !reply.is_final() {
             return;
         }
-        let id = reply.client;
+        let client_id = reply.client;
         if reply.closes_session() {
-            self.evict_client(id);
+            self.evict_client(client_id);
         }
         let max_bytes = u64::from(self.limits.reply_bytes);
         if self.limits.replies == 0 || self.limits.clients == 0 || result_bytes(&reply) > max_bytes {
             return;
         }
+
         self.reply_count += 1;
         self.reply_bytes += result_bytes(&reply);
-        let client = self.clients.entry(id).or_default();
+        let client = self.clients.entry(client_id).or_default();
         if client.replies.is_empty() {
             self.cached_clients += 1;
         }
@@ -334,21 +336,22 @@ impl Pool {
             self.reply_bytes -= result_bytes(&replaced);
         }
         client.replies.push_back(reply);
+
         if client.replies.len() > self.limits.replies as usize {
-            self.evict_oldest_reply(id);
+            self.evict_oldest_reply(client_id);
         }
-        self.evict_beyond_limits(id);
+        self.evict_beyond_limits(client_id);
     }
 
-    /// Evicts the least recently served clients until the cache is within its limits. The client `id`, which has just
-    /// got a reply, loses only its oldest replies.
-    fn evict_beyond_limits(&mut self, id: ClientId) {
+    /// Evicts the least recently served clients until the cache is within its limits. The client `client_id`, which has
+    /// just got a reply, loses only its oldest replies.
+    fn evict_beyond_limits(&mut self, client_id: ClientId) {
         let max_bytes = u64::from(self.limits.reply_bytes);
         while self.cached_clients > self.limits.clients || self.reply_bytes > max_bytes {
             let cached = self.clients.iter().filter(|(_, client)| !client.replies.is_empty());
             let Some((&least_recent, _)) = cached.min_by_key(|(_, client)| client.last_reply) else { return };
-            if least_recent == id {
-                self.evict_oldest_reply(id);
+            if least_recent == client_id {
+                self.evict_oldest_reply(client_id);
             } else {
                 self.evict_client(least_recent);
             }
@@ -356,27 +359,27 @@ impl Pool {
     }
 
     /// Evicts all cached replies of a client.
-    fn evict_client(&mut self, id: ClientId) {
-        while self.clients.get(&id).is_some_and(|client| !client.replies.is_empty()) {
-            self.evict_oldest_reply(id);
+    fn evict_client(&mut self, client_id: ClientId) {
+        while self.clients.get(&client_id).is_some_and(|client| !client.replies.is_empty()) {
+            self.evict_oldest_reply(client_id);
         }
     }
 
-    fn evict_oldest_reply(&mut self, id: ClientId) {
-        let Some(client) = self.clients.get_mut(&id) else { return };
+    fn evict_oldest_reply(&mut self, client_id: ClientId) {
+        let Some(client) = self.clients.get_mut(&client_id) else { return };
         let Some(evicted) = client.replies.pop_front() else { return };
         self.reply_bytes -= result_bytes(&evicted);
         if client.replies.is_empty() {
             self.cached_clients -= 1;
             if client.requests == 0 {
-                self.clients.remove(&id);
+                self.clients.remove(&client_id);
             }
         }
     }
 
     /// Lists the sizes of the pending requests and of the reply cache.
     pub fn buffers(&self, usage: &mut Vec<BufferUsage>) {
-        let pending = self.waiting().map(|bundle| bundle.bytes()).sum();
+        let pending = self.pending_bundles().map(|bundle| bundle.bytes()).sum();
         usage.push(BufferUsage { name: "request pool", bytes: pending, limit_bytes: self.limits.bytes.into() });
         let cached = self.clients.iter().flat_map(|(_, client)| &client.replies).map(result_bytes).sum();
         usage.push(BufferUsage { name: "reply cache", bytes: cached, limit_bytes: self.limits.reply_bytes.into() });
@@ -399,17 +402,17 @@ impl Pool {
 
     /// The arrival time of the oldest unexecuted bundle, proposed or not. Timers measure from it.
     #[must_use]
-    pub fn oldest(&self) -> Option<MonoTime> {
+    pub fn oldest_arrival(&self) -> Option<MonoTime> {
         self.pending.front().map(|pending| pending.arrived_at)
     }
 
     /// All pending bundles, oldest first.
-    pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
+    pub fn pending_bundles(&self) -> impl Iterator<Item = &Arc<Bundle>> {
         self.pending.iter().map(|pending| &pending.bundle)
     }
 
     /// The bundles that a backup forwards to the leader again, oldest first. The last one may exceed the size limit.
-    pub fn to_forward(&self, includes_proposed: bool) -> Vec<Arc<Bundle>> {
+    pub fn bundles_to_forward(&self, includes_proposed: bool) -> Vec<Arc<Bundle>> {
         let mut bundles = Vec::new();
         let mut bytes = 0;
         let candidates = self.pending.iter().filter(|pending| includes_proposed || !pending.is_proposed);
@@ -448,11 +451,11 @@ impl Pool {
     }
 
     fn position(&self, bundle: &Hash256) -> Option<usize> {
-        let sequence = self.by_hash.get(bundle)?;
-        self.pending.binary_search_by_key(sequence, |pending| pending.sequence).ok()
+        let arrival_number = self.arrival_number_by_hash.get(bundle)?;
+        self.pending.binary_search_by_key(arrival_number, |pending| pending.arrival_number).ok()
     }
 
-    fn client(&mut self, client: ClientId) -> &mut ClientState {
+    fn client_state_mut(&mut self, client: ClientId) -> &mut ClientState {
         self.clients.entry(client).or_default()
     }
 }

@@ -20,7 +20,7 @@ use super::epoch::EpochProof;
 use super::{Certificate, session};
 
 /// The statement tag of a receipt in the session domain.
-const RECEIPT: u8 = 3;
+const RECEIPT_TAG: u8 = 3;
 
 /// Hashes the fact that a request was executed at `index` and returned `result`.
 ///
@@ -44,7 +44,7 @@ pub fn digest(executions: &[Hash256]) -> Hash256 {
 /// The statement that a replica signs once it has performed all executions in `digest` itself.
 #[must_use]
 pub fn statement(cluster: u64, digest: &Hash256) -> Statement {
-    Statement::new(&session(cluster), RECEIPT).hash(digest)
+    Statement::new(&session(cluster), RECEIPT_TAG).hash(digest)
 }
 
 /// Why a receipt or an epoch proof was rejected.
@@ -96,9 +96,9 @@ impl ReceiptCollector {
     #[must_use]
     pub fn receipt(&self, voters: &ByzantineQuorum) -> Option<Certificate> {
         let voter_signatures = self.signatures.iter().copied().filter(|(signer, _)| voters.is_voter(*signer));
-        let receipt = Certificate::of(voter_signatures, voters.one_honest());
-        let is_complete = voters.distinct(receipt.voters()) == voters.one_honest();
-        is_complete.then_some(receipt)
+        let receipt = Certificate::from_signatures(voter_signatures, voters.one_honest());
+        let has_enough_signers = voters.count_distinct_voters(receipt.voters()) == voters.one_honest();
+        if has_enough_signers { Some(receipt) } else { None }
     }
 }
 
@@ -115,7 +115,7 @@ impl TrustedVoters {
     /// Trusts that `voters`, which must be distinct, are those of `epoch`. `family` is the cluster's protocol.
     #[must_use]
     pub fn new(cluster: u64, family: Family, epoch: u64, voters: &[NodeId]) -> Self {
-        Self { cluster, family, epoch, quorum: ByzantineQuorum::of(voters, false) }
+        Self { cluster, family, epoch, quorum: ByzantineQuorum::new(voters, false) }
     }
 
     /// The number of the epoch.
@@ -158,10 +158,10 @@ impl TrustedVoters {
     pub fn verify(&self, digest: &Hash256, receipt: &Certificate, keys: &dyn Verifier) -> Result<(), ReceiptError> {
         let needed = self.quorum.one_honest();
         let voter_signatures = receipt.signatures().iter().copied().filter(|(signer, _)| self.quorum.is_voter(*signer));
-        let certificate = Certificate::of(voter_signatures, needed);
-        let found = self.quorum.distinct(certificate.voters());
-        if found < needed {
-            return Err(ReceiptError::TooFewSigners { found, needed });
+        let certificate = Certificate::from_signatures(voter_signatures, needed);
+        let signer_count = self.quorum.count_distinct_voters(certificate.voters());
+        if signer_count < needed {
+            return Err(ReceiptError::TooFewSigners { found: signer_count, needed });
         }
         let mut claims = Vec::new();
         certificate.claims(|_| statement(self.cluster, digest), &mut claims);

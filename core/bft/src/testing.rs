@@ -26,7 +26,7 @@ pub type Promise = (Vec<u64>, Hash256);
 const END_VOTE_KEY: u64 = 8;
 
 /// The scope of epoch 0. Lower scopes are left to the protocols.
-const EPOCH_SCOPES: u64 = 2_000;
+const FIRST_EPOCH_SCOPE: u64 = 2_000;
 
 /// A protocol that the test cluster can run.
 pub trait TestProtocol: Protocol<Event = ReplicaEvent<Self::OwnEvent>> {
@@ -79,7 +79,7 @@ pub fn settings(nodes: u32) -> TestSettings {
 }
 
 /// Scopes a promise to one phase, era or epoch by appending `scope` to its key.
-pub fn within(scope: u64, (mut key, statement): Promise) -> Promise {
+pub fn scoped_promise(scope: u64, (mut key, statement): Promise) -> Promise {
     key.push(scope);
     (key, statement)
 }
@@ -108,8 +108,10 @@ impl<P: EpochProtocol> TestProtocol for Epochs<P> {
 
     fn promise(message: &P::Message) -> Option<Promise> {
         match P::classify_ref(message) {
-            ClassifiedRef::Own(message) => P::promise(message),
-            ClassifiedRef::Later(epoch, message) => Some(within(EPOCH_SCOPES + epoch, P::promise(message)?)),
+            ClassifiedRef::Unwrapped(message) => P::promise(message),
+            ClassifiedRef::Later(epoch, message) => {
+                Some(scoped_promise(FIRST_EPOCH_SCOPE + epoch, P::promise(message)?))
+            }
             ClassifiedRef::Epoch(Message::EndVote(vote)) => {
                 Some((vec![END_VOTE_KEY, vote.epoch], hash_of(&vote.checkpoint)))
             }

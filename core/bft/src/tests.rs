@@ -25,15 +25,15 @@ fn proposal(client: u64, number: u64, payload: &'static [u8]) -> Proposal {
     }
 }
 
-fn client(id: u64) -> Ed25519Signer {
+fn client_signer(id: u64) -> Ed25519Signer {
     Ed25519Signer::new(Identity::Client(ClientId(id)), [u8::try_from(id).unwrap_or(0); 32])
 }
 
 fn bundle(proposals: impl IntoIterator<Item = Proposal>) -> Bundle {
-    Bundle::signed(CLUSTER, proposals.into_iter().collect(), &client(1))
+    Bundle::signed(CLUSTER, proposals.into_iter().collect(), &client_signer(1))
 }
 
-fn ring(identities: impl IntoIterator<Item = Ed25519Signer>) -> Ed25519Ring {
+fn key_ring(identities: impl IntoIterator<Item = Ed25519Signer>) -> Ed25519Ring {
     let mut ring = Ed25519Ring::default();
     for signer in identities {
         ring.register(signer.identity(), signer.public_key()).expect("a derived key is valid");
@@ -44,11 +44,11 @@ fn ring(identities: impl IntoIterator<Item = Ed25519Signer>) -> Ed25519Ring {
 #[test]
 fn bundle_signature_binds_client_and_cluster() {
     let bundle = bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]);
-    let ring = ring([client(1), client(2)]);
+    let ring = key_ring([client_signer(1), client_signer(2)]);
     assert!(ring.verify(&[bundle.claim(CLUSTER)]).is_ok());
     assert!(ring.verify(&[bundle.claim(CLUSTER + 1)]).is_err(), "another cluster");
-    let framed = Bundle::signed(CLUSTER, [proposal(2, 1, b"a")].into_iter().collect(), &client(1));
-    assert!(ring.verify(&[framed.claim(CLUSTER)]).is_err(), "one client impersonates another");
+    let impersonation = Bundle::signed(CLUSTER, [proposal(2, 1, b"a")].into_iter().collect(), &client_signer(1));
+    assert!(ring.verify(&[impersonation.claim(CLUSTER)]).is_err(), "one client impersonates another");
 }
 
 /// The receiver computes the hash, so a sender cannot attach the hash of other requests.
@@ -58,13 +58,13 @@ fn bundle_round_trips_and_hash_covers_content() {
     let bytes = postcard::to_allocvec(&sent).expect("a bundle encodes");
     let received: Bundle = postcard::from_bytes(&bytes).expect("a bundle decodes");
     assert_eq!(received, sent);
-    let others = [
+    let variations = [
         bundle([proposal(1, 1, b"a"), proposal(1, 2, b"c")]),
         bundle([proposal(1, 1, b"a"), proposal(1, 3, b"b")]),
         bundle([proposal(1, 2, b"b"), proposal(1, 1, b"a")]),
         bundle([proposal(1, 1, b"ab")]),
     ];
-    assert!(others.iter().all(|other| other.hash() != sent.hash()));
+    assert!(variations.iter().all(|variation| variation.hash() != sent.hash()));
 }
 
 #[test]
@@ -88,6 +88,7 @@ fn batch_expands_to_commands_tick_or_nothing() {
     let entries = batch.entries(LogIndex(4), Term(2));
     let fields: Vec<_> = entries.iter().map(|entry| (entry.index.0, entry.number.0, entry.log_time.0)).collect();
     assert_eq!((batch.len(), fields), (3, vec![(5, 1, 9), (6, 2, 9), (7, 3, 9)]));
+
     let tick = Batch::new(Some(WallTime(9)), Vec::new()).entries(LogIndex(4), Term(2));
     assert_eq!(tick.iter().map(|entry| (entry.index.0, entry.kind)).collect::<Vec<_>>(), [(5, EntryKind::Tick)]);
     assert!(Batch::null().is_null() && Batch::null().entries(LogIndex(4), Term(2)).is_empty());
@@ -106,6 +107,7 @@ fn batch_hash_covers_requests_order_and_time() {
         Batch::new(Some(WallTime(2)), vec![first(), second()]),
         Batch::new(Some(WallTime(1)), vec![first()]),
     ];
+
     let mut hashes: Vec<Hash256> = batches.iter().map(Batch::hash).collect();
     hashes.sort();
     hashes.dedup();
@@ -120,8 +122,11 @@ fn timestamp_must_be_near_clock_and_monotonic() {
     let accepts = |clock, previous, stamp| {
         TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
     };
-    assert!(accepts(5_000, 4_950, 5_100) && accepts(5_000, 4_950, 4_950));
-    assert!(!accepts(5_000, 4_950, 5_101) && !accepts(5_000, 4_950, 4_949) && !accepts(5_000, 4_000, 4_899));
+    assert!(accepts(5_000, 4_950, 5_100), "at the upper bound");
+    assert!(accepts(5_000, 4_950, 4_950), "equal to the previous timestamp");
+    assert!(!accepts(5_000, 4_950, 5_101), "too far ahead");
+    assert!(!accepts(5_000, 4_950, 4_949), "before the previous timestamp");
+    assert!(!accepts(5_000, 4_000, 4_899), "too far behind");
 }
 
 #[test]
@@ -129,8 +134,15 @@ fn log_time_waits_if_ahead_and_jumps_if_behind() {
     let accepts = |clock, previous, stamp| {
         TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
     };
-    assert!(accepts(5_000, 5_101, 5_101) && !accepts(5_000, 5_101, 5_102));
-    assert!(accepts(5_000, 3_000, 4_000) && accepts(5_000, 3_000, 4_950) && !accepts(5_000, 3_000, 3_999));
+
+    // Log time is ahead of the clock, so it must stay where it is.
+    assert!(accepts(5_000, 5_101, 5_101));
+    assert!(!accepts(5_000, 5_101, 5_102));
+
+    // Log time is behind, so it may advance by exactly one jump, or to the clock.
+    assert!(accepts(5_000, 3_000, 4_000));
+    assert!(accepts(5_000, 3_000, 4_950));
+    assert!(!accepts(5_000, 3_000, 3_999));
     assert_eq!(TOLERANCE.stamp(WallTime(5_000), WallTime(3_000)), WallTime(5_000));
 }
 
@@ -157,8 +169,8 @@ proptest! {
     fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, skew in 0u64..=100, age in 101u64..3_000) {
         let previous = WallTime(clock - age);
         let stamp = TOLERANCE.stamp(WallTime(clock), previous);
-        for other in [clock - skew, clock + skew] {
-            prop_assert!(TOLERANCE.accepts(WallTime(other), TimeDelta(0), Some(previous), stamp));
+        for other_clock in [clock - skew, clock + skew] {
+            prop_assert!(TOLERANCE.accepts(WallTime(other_clock), TimeDelta(0), Some(previous), stamp));
         }
     }
 
@@ -190,18 +202,22 @@ fn reply(by: u32, index: u64, result: &'static [u8]) -> Reply {
 /// PBFT §4.1: the client waits for f+1 replies with valid signatures from different replicas and the same result.
 #[test]
 fn client_requires_matching_replies_from_distinct_replicas() {
+    const NEEDED: u32 = 2; // f+1 of four replicas
     let mut replies = ReplyQuorum::default();
-    assert_eq!(replies.add(reply(1, 4, b"x"), 2), None);
-    assert_eq!(replies.add(reply(1, 4, b"x"), 2), None, "the same replica again");
-    assert_eq!(replies.add(reply(2, 4, b"y"), 2), None, "another result");
-    assert_eq!(replies.add(reply(3, 5, b"x"), 2), None, "another sequence number");
-    assert_eq!(replies.add(reply(4, 4, b"x"), 2).map(|reply| reply.result.clone()), Some(Bytes::from_static(b"x")));
+    assert_eq!(replies.add(reply(1, 4, b"x"), NEEDED), None);
+    assert_eq!(replies.add(reply(1, 4, b"x"), NEEDED), None, "the same replica again");
+    assert_eq!(replies.add(reply(2, 4, b"y"), NEEDED), None, "another result");
+    assert_eq!(replies.add(reply(3, 5, b"x"), NEEDED), None, "another sequence number");
+    assert_eq!(
+        replies.add(reply(4, 4, b"x"), NEEDED).map(|reply| reply.result.clone()),
+        Some(Bytes::from_static(b"x"))
+    );
 }
 
 #[test]
 fn reply_signature_covers_all_fields() {
     let replica = Ed25519Signer::new(Identity::Node(NodeId(1)), [7; 32]);
-    let ring = ring([Ed25519Signer::new(Identity::Node(NodeId(1)), [7; 32])]);
+    let ring = key_ring([Ed25519Signer::new(Identity::Node(NodeId(1)), [7; 32])]);
     let signed = reply(1, 4, b"x").signed(CLUSTER, &replica);
     assert!(ring.verify(&[signed.claim(CLUSTER)]).is_ok());
     for changed in [
@@ -217,20 +233,21 @@ fn reply_signature_covers_all_fields() {
     assert!(ring.verify(&[signed.claim(CLUSTER + 1)]).is_err(), "another cluster");
 }
 
-fn signatures(voters: &[u32]) -> impl Iterator<Item = (NodeId, Signature)> {
+fn blank_signatures(voters: &[u32]) -> impl Iterator<Item = (NodeId, Signature)> {
     voters.iter().map(|voter| (NodeId(*voter), Signature([0; 64])))
 }
 
 /// A duplicate signer counts only once.
 #[test]
 fn certificate_ignores_duplicates_and_non_members() {
-    let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
-    assert!(Certificate::of(signatures(&[4, 2, 2, 1]), 3).is_quorum(&quorum));
-    assert!(!Certificate::of(signatures(&[2, 2, 1]), 3).is_quorum(&quorum), "two voters");
-    assert!(!Certificate::of(signatures(&[1, 2, 9]), 3).is_quorum(&quorum), "a non-member");
-    let parts: Vec<(NodeId, Signature)> = signatures(&[1, 2, 2]).collect();
-    let doubled: Certificate = postcard::from_bytes(&postcard::to_allocvec(&parts).expect("written")).expect("read");
-    assert!(!doubled.is_quorum(&quorum), "a certificate with a duplicate signer");
+    let quorum = ByzantineQuorum::new(&[1, 2, 3, 4].map(NodeId), false);
+    assert!(Certificate::from_signatures(blank_signatures(&[4, 2, 2, 1]), 3).is_quorum(&quorum));
+    assert!(!Certificate::from_signatures(blank_signatures(&[2, 2, 1]), 3).is_quorum(&quorum), "two voters");
+    assert!(!Certificate::from_signatures(blank_signatures(&[1, 2, 9]), 3).is_quorum(&quorum), "a non-member");
+    let repeated_signatures: Vec<(NodeId, Signature)> = blank_signatures(&[1, 2, 2]).collect();
+    let with_duplicate: Certificate =
+        postcard::from_bytes(&postcard::to_allocvec(&repeated_signatures).expect("written")).expect("read");
+    assert!(!with_duplicate.is_quorum(&quorum), "a certificate with a duplicate signer");
 }
 
 #[test]
@@ -238,7 +255,7 @@ fn certificate_yields_one_signature_check_per_voter() {
     let domain = Domain { cluster: CLUSTER, configuration: 0, instance: 0, family: Family::Pbft };
     let mut claims = Vec::new();
     let statement = |voter: NodeId| Statement::new(&domain, 9).number(u64::from(voter.0));
-    Certificate::of(signatures(&[3, 1, 2]), 3).claims(statement, &mut claims);
+    Certificate::from_signatures(blank_signatures(&[3, 1, 2]), 3).claims(statement, &mut claims);
     let actual: Vec<_> = claims.iter().map(|claim| (claim.by, claim.statement.clone())).collect();
     let expected = [1, 2, 3].map(|id| (Identity::Node(NodeId(id)), statement(NodeId(id))));
     assert_eq!(actual, expected);

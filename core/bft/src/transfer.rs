@@ -100,7 +100,7 @@ impl Job {
     }
 
     /// Whether the job is finished, and none of its requests is in flight.
-    fn is_over(&self) -> bool {
+    fn is_settled(&self) -> bool {
         self.is_finished && self.in_flight().next().is_none()
     }
 
@@ -115,7 +115,7 @@ pub(crate) struct SnapshotTransfer {
     settings: TransferSettings,
     target: Target,
     /// The newest checkpoint after `target`.
-    newer: Option<Target>,
+    newer_target: Option<Target>,
     /// `None` until the local tree has arrived.
     sync: Option<TreeSync>,
     /// Whether the walk to `target` has started.
@@ -123,7 +123,7 @@ pub(crate) struct SnapshotTransfer {
     jobs: Vec<Job>,
     sources: Sources,
     last_request: u64,
-    received: u64,
+    received_bytes: u64,
     deadline: Option<MonoTime>,
 }
 
@@ -134,13 +134,13 @@ impl SnapshotTransfer {
         Self {
             settings,
             target,
-            newer: None,
+            newer_target: None,
             sync: None,
             is_walking: false,
             jobs: Vec::new(),
             sources,
             last_request: 0,
-            received: 0,
+            received_bytes: 0,
             deadline: None,
         }
     }
@@ -151,13 +151,13 @@ impl SnapshotTransfer {
     }
 
     /// The newest checkpoint that the transfer knows.
-    pub(crate) fn newest(&self) -> &Target {
-        self.newer.as_ref().unwrap_or(&self.target)
+    pub(crate) fn newest_target(&self) -> &Target {
+        self.newer_target.as_ref().unwrap_or(&self.target)
     }
 
-    /// Records a checkpoint that is newer than [`Self::newest`].
-    pub(crate) fn set_newer(&mut self, newer: Target) {
-        self.newer = Some(newer);
+    /// Records a checkpoint that is newer than [`Self::newest_target`].
+    pub(crate) fn set_newer(&mut self, newer_target: Target) {
+        self.newer_target = Some(newer_target);
     }
 
     pub(crate) fn lacks_local_tree(&self) -> bool {
@@ -170,8 +170,8 @@ impl SnapshotTransfer {
     }
 
     /// The total size of the responses that were used, in bytes.
-    pub(crate) fn received(&self) -> u64 {
-        self.received
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.received_bytes
     }
 
     /// How much of the target's state the replica is known to have.
@@ -187,13 +187,13 @@ impl SnapshotTransfer {
     }
 
     /// The target's tree, once it is complete.
-    pub(crate) fn finished(&self) -> Option<&StateTree> {
+    pub(crate) fn finished_tree(&self) -> Option<&StateTree> {
         if !self.is_walk_over() {
             return None;
         }
         let tree = &self.sync.as_ref()?.tree;
         let is_accepted = !self.settings.verifies || tree.root() == self.target.proof.checkpoint.snapshot;
-        is_accepted.then_some(tree)
+        if is_accepted { Some(tree) } else { None }
     }
 
     fn is_walk_over(&self) -> bool {
@@ -207,18 +207,18 @@ impl SnapshotTransfer {
     /// Handles timeouts, and returns the requests to send. Call it after every input.
     pub(crate) fn poll(&mut self, now: MonoTime) -> Vec<(NodeId, FetchChunk)> {
         let mut requests = Vec::new();
-        if self.lacks_local_tree() || self.finished().is_some() {
+        if self.lacks_local_tree() || self.finished_tree().is_some() {
             return requests;
         }
-        self.expire(now);
-        let must_switch = self.newer.is_some() && self.sources.are_exhausted();
+        self.expire_attempts(now);
+        let must_switch = self.newer_target.is_some() && self.sources.are_exhausted();
         if !self.is_walking || self.is_walk_over() || must_switch {
             self.start_walk(now, &mut requests);
         }
 
-        while let Some(source) = self.sources.choose(now, &|source| self.in_flight(source)) {
+        while let Some(source) = self.sources.choose(now, &|source| self.requests_in_flight_to(source)) {
             let Some(job) = self.next_job() else { break };
-            requests.push(self.send(now, job, source));
+            requests.push(self.start_attempt(now, job, source));
         }
         self.deadline = self.next_deadline(now);
         requests
@@ -235,16 +235,16 @@ impl SnapshotTransfer {
     /// The next timeout of a request or, if work waits for a source, the next end of a pause.
     fn next_deadline(&self, now: MonoTime) -> Option<MonoTime> {
         let has_work = self.has_parts() || self.jobs.iter().any(Job::needs_source);
-        let resume = if has_work { self.sources.next_resume(now) } else { None };
+        let resume_at = if has_work { self.sources.next_resume(now) } else { None };
         let timeouts = self.jobs.iter().flat_map(|job| &job.attempts).filter_map(|attempt| attempt.deadline);
-        timeouts.chain(resume).min()
+        timeouts.chain(resume_at).min()
     }
 
     /// Starts from the root of the newest checkpoint. All peers get the first request, which makes them keep the
     /// checkpoint and measures their latency.
     fn start_walk(&mut self, now: MonoTime, requests: &mut Vec<(NodeId, FetchChunk)>) {
-        if let Some(newer) = self.newer.take() {
-            self.target = newer;
+        if let Some(newer_target) = self.newer_target.take() {
+            self.target = newer_target;
         }
         for job in &mut self.jobs {
             job.is_finished = true;
@@ -256,13 +256,13 @@ impl SnapshotTransfer {
         }
         if let Some(job) = self.add_job() {
             for source in self.target.sources.clone() {
-                requests.push(self.send(now, job, source));
+                requests.push(self.start_attempt(now, job, source));
             }
         }
     }
 
     /// Times out the overdue requests, and forgets the oldest finished jobs.
-    fn expire(&mut self, now: MonoTime) {
+    fn expire_attempts(&mut self, now: MonoTime) {
         for attempt in self.jobs.iter_mut().flat_map(|job| &mut job.attempts) {
             if attempt.deadline.is_some_and(|deadline| deadline <= now) {
                 attempt.deadline = None;
@@ -270,13 +270,13 @@ impl SnapshotTransfer {
             }
         }
         self.jobs.retain(|job| !job.is_finished || !job.attempts.is_empty());
-        while self.jobs.iter().filter(|job| job.is_over()).count() > MAX_REMEMBERED {
-            let Some(oldest) = self.jobs.iter().position(Job::is_over) else { break };
+        while self.jobs.iter().filter(|job| job.is_settled()).count() > MAX_REMEMBERED {
+            let Some(oldest) = self.jobs.iter().position(Job::is_settled) else { break };
             self.jobs.remove(oldest);
         }
     }
 
-    fn in_flight(&self, source: NodeId) -> usize {
+    fn requests_in_flight_to(&self, source: NodeId) -> usize {
         self.jobs.iter().flat_map(Job::in_flight).filter(|attempt| attempt.source == source).count()
     }
 
@@ -291,12 +291,13 @@ impl SnapshotTransfer {
         Some(self.jobs.len() - 1)
     }
 
-    fn send(&mut self, now: MonoTime, job: usize, source: NodeId) -> (NodeId, FetchChunk) {
+    fn start_attempt(&mut self, now: MonoTime, job: usize, source: NodeId) -> (NodeId, FetchChunk) {
         // The time makes the number differ from those of earlier transfers, whose responses may still arrive.
         self.last_request = self.last_request.saturating_add(1).max(now.0);
         let request = self.last_request;
         let job = &mut self.jobs[job];
-        let timeout = self.sources.timeout(job.parts.iter().map(|part| part.bytes).sum());
+        let response_bytes = job.parts.iter().map(|part| part.bytes).sum();
+        let timeout = self.sources.timeout(response_bytes);
         if job.attempts.len() >= MAX_REMEMBERED && job.needs_source() {
             job.attempts.remove(0);
         }
@@ -306,10 +307,10 @@ impl SnapshotTransfer {
 
     /// Returns the positions of the job and of its attempt that `chunk` responds to.
     fn find_attempt(&self, from: NodeId, chunk: &Chunk) -> Option<(usize, usize)> {
-        let is_answered = |attempt: &Attempt| attempt.request == chunk.request && attempt.source == from;
+        let matches_chunk = |attempt: &Attempt| attempt.request == chunk.request && attempt.source == from;
         for (position, job) in self.jobs.iter().enumerate() {
             if job.root == chunk.snapshot
-                && let Some(attempt) = job.attempts.iter().position(is_answered)
+                && let Some(attempt) = job.attempts.iter().position(matches_chunk)
             {
                 return Some((position, attempt));
             }
@@ -339,7 +340,7 @@ impl SnapshotTransfer {
         self.sources.on_response(from, latency);
         if !job.is_finished {
             job.is_finished = true;
-            self.received += chunk.data.len() as u64;
+            self.received_bytes += chunk.data.len() as u64;
             for description in descriptions {
                 sync.apply(description);
             }

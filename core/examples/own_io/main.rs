@@ -83,7 +83,7 @@ impl Cluster {
             is_stopping: Arc::default(),
         };
         for id in VOTERS {
-            Storage::create(&cluster.file(id), &DiskImage::formatted(CLUSTER_ID, id, Membership::of(VOTERS.to_vec())))?;
+            Storage::create(&cluster.file(id), &DiskImage::formatted(CLUSTER_ID, id, Membership::from_voters(VOTERS.to_vec())))?;
             let socket = UdpSocket::bind("127.0.0.1:0")?;
             cluster.addresses.insert(id, socket.local_addr()?);
             cluster.sockets.insert(id, socket);

@@ -56,7 +56,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Broadcasts the evidence that is due, and submits it for ordering.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
-        let due = self.accuser.due(now.mono, self.kernel.signer.as_deref(), out);
+        let due = self.accuser.take_due_submissions(now.mono, self.kernel.signer.as_deref(), out);
         for (evidence, request) in due {
             self.broadcast(&Message::Evidence(evidence), None, out);
             self.kernel.pool.admit_requests(now.mono, vec![request], out);

@@ -20,7 +20,7 @@ use quorumscope_base::crypto::Hash256;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::{Snapshot, TakenSnapshot};
 use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence};
-use quorumscope_bft::internal::{Checkpointed, Execution};
+use quorumscope_bft::internal::{CheckpointState, Execution};
 use quorumscope_bft::{Checkpoint, StableCheckpoint};
 
 use super::message::{Message, SignedCheckpoint};
@@ -93,7 +93,7 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn recover_stable(&mut self, stored: Option<&Arc<Snapshot>>) {
         let Some(checkpoint) = self.stable.as_ref().map(|stable| stable.checkpoint) else { return };
         match stored.filter(|snapshot| snapshot.meta.index == checkpoint.index).cloned() {
-            Some(snapshot) => self.snapshots.serve(Checkpointed { checkpoint, chain: Hash256::ZERO, snapshot }),
+            Some(snapshot) => self.snapshots.offer_to_peers(CheckpointState { checkpoint, chain: Hash256::ZERO, snapshot }),
             None => {
                 let Checkpoint { sequence, index, .. } = checkpoint;
                 self.due_checkpoints.push_back(Execution { sequence, last: index, hash: Hash256::ZERO });
@@ -105,7 +105,7 @@ impl<R: Rules> HotStuff<R> {
     /// applied. Skips the checkpoint if another snapshot is still in progress.
     pub(super) fn snapshot_at(&mut self, execution: Execution, out: &mut Effects) {
         if self.snapshots.is_idle() && execution.sequence >= self.stable_sequence() {
-            self.snapshots.take(execution, self.is_end(execution.sequence), out);
+            self.snapshots.request_snapshot(execution, self.is_end(execution.sequence), out);
         }
     }
 
@@ -113,13 +113,13 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
         let stable_sequence = self.stable_sequence();
         let end = self.end.as_ref().map(|end| (end.final_block.sequence, &end.members));
-        let Some(taken) = self.snapshots.taken(&self.kernel, stable_sequence, end, taken) else { return };
+        let Some(taken) = self.snapshots.finish_snapshot(&self.kernel, stable_sequence, end, taken) else { return };
         let checkpoint = taken.checkpoint;
 
         // After a restart, the snapshot of the stable checkpoint is taken again.
         if checkpoint.sequence == stable_sequence {
             let stable_checkpoint = self.stable.as_ref().map(|stable| stable.checkpoint);
-            return self.snapshots.store_own(&mut self.kernel, taken, stable_checkpoint, out);
+            return self.snapshots.keep_local_state(&mut self.kernel, taken, stable_checkpoint, out);
         }
 
         // The final state is not a checkpoint of this instance (see `instance`).
@@ -235,7 +235,7 @@ impl<R: Rules> HotStuff<R> {
         let view = self.view_of(term);
         let block = Some(local.chain);
         self.kernel.persist.invalidate_after(self.kernel.log.last_index());
-        self.snapshots.store_own(&mut self.kernel, local, None, out);
+        self.snapshots.keep_local_state(&mut self.kernel, local, None, out);
         self.kernel.persist.stable(&proof);
         self.stable = Some(proof);
 

@@ -50,7 +50,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     ) -> DiskImage<HardState> {
         let (log, base, snapshot) = match state {
             Some(state) => (Vec::new(), state.meta.base(), Some(state)),
-            None => (previous.kernel.log.shared(), previous.kernel.log.base(), previous.snapshots.newest()),
+            None => (previous.kernel.log.shared(), previous.kernel.log.base(), previous.snapshots.newest_stable()),
         };
         DiskImage { log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
     }
@@ -67,7 +67,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     fn issue(&mut self) -> WriteId {
-        self.kernel.persist.issue()
+        self.kernel.persist.allocate_write_id()
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {
@@ -79,7 +79,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     fn waiting(&self) -> Vec<Arc<Bundle>> {
-        self.kernel.pool.waiting().cloned().collect()
+        self.kernel.pool.pending_bundles().cloned().collect()
     }
 
     fn last_index(&self) -> LogIndex {
@@ -87,7 +87,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     }
 
     fn newest_state(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest()
+        self.snapshots.newest_stable()
     }
 
     fn as_fetch(message: &Message) -> Option<&FetchChunk> {

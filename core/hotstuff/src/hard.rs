@@ -90,7 +90,7 @@ pub struct HardState {
 
 impl Hard for HardState {
     fn merge(&mut self, later: Self) {
-        if self.epoch.ends_with(&later.epoch) {
+        if self.epoch.is_superseded_by(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
         }
         let Self { promises, committed, root, high, entered_by, blocks, dropped, stable, epoch } = later;

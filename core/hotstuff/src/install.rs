@@ -11,7 +11,7 @@ use std::sync::Arc;
 use quorumscope_base::log::Log;
 use quorumscope_base::rules::Rules;
 use quorumscope_base::types::{NodeId, Now};
-use quorumscope_bft::internal::{Checkpointed, ChunkOutcome, Snapshots, Target};
+use quorumscope_bft::internal::{CheckpointState, ChunkOutcome, Snapshots, Target};
 use quorumscope_bft::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 
 use super::message::Message;
@@ -27,7 +27,7 @@ impl<R: Rules> HotStuff<R> {
         }
         self.learn_stable(proof.clone(), out);
         let is_ahead = proof.checkpoint.sequence > self.committed.sequence;
-        let is_requested = self.snapshots.fetching().is_some() || self.sync.has_requested(from);
+        let is_requested = self.snapshots.fetch_target_sequence().is_some() || self.sync.has_requested(from);
         if is_ahead && is_requested && self.sync.installing.is_none() {
             self.begin_transfer(from, Arc::new(proof), out);
         }
@@ -56,7 +56,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Responds with the requested parts. If this replica lacks that state, also sends its checkpoint certificate.
     pub(super) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
-        let Some(chunk) = self.snapshots.chunk(now, from, fetch, &mut self.kernel.budget) else { return };
+        let Some(chunk) = self.snapshots.serve_chunk(now, from, fetch, &mut self.kernel.budget) else { return };
         if chunk.data.is_empty()
             && let Some(stable) = &self.stable
         {
@@ -75,16 +75,16 @@ impl<R: Rules> HotStuff<R> {
 
     /// Replaces the log with a verified snapshot. The state machine is restored only after the snapshot is durable, so
     /// that a restart in between finds either the old log and state or the new ones.
-    fn install(&mut self, proof: &Arc<StableCheckpoint>, state: Checkpointed, out: &mut Effects) {
+    fn install(&mut self, proof: &Arc<StableCheckpoint>, state: CheckpointState, out: &mut Effects) {
         let base = state.snapshot.meta.base();
         let index = base.index;
         let sequence = proof.checkpoint.sequence;
         let log_time = Some(state.checkpoint.log_time);
 
         if self.kernel.log.last_index() > index {
-            self.kernel.persist.open().truncate = Some(index.next());
+            self.kernel.persist.current_write().truncate = Some(index.next());
         }
-        self.kernel.log = Log::after(base, &[]);
+        self.kernel.log = Log::with_base(base, &[]);
         self.awaits_initial_state = false;
         if !self.config.is_root(proof) {
             let view = self.view_of(base.term);
@@ -115,7 +115,7 @@ impl<R: Rules> HotStuff<R> {
     /// Keeps a proposed block while this replica catches up. Its peers prune the blocks after a fetched checkpoint as
     /// soon as the next one is stable, and a busy link cannot carry each new block twice.
     pub(super) fn keep_for_catch_up(&mut self, block: &Arc<Block>) {
-        let is_transferring = self.snapshots.fetching().is_some() || self.sync.installing.is_some();
+        let is_transferring = self.snapshots.fetch_target_sequence().is_some() || self.sync.installing.is_some();
         let is_behind = is_transferring || self.sync.is_fetching();
         let kept = &mut self.sync.kept;
         if !is_behind && (kept.is_empty() || self.tree.connects(block)) {
@@ -127,7 +127,7 @@ impl<R: Rules> HotStuff<R> {
     /// Restores the state from a fetched snapshot once it is durable, then fetches the later blocks.
     pub(super) fn restore_if_durable(&mut self, now: Now, out: &mut Effects) {
         if let Some((write_id, index)) = self.sync.installing
-            && self.kernel.persist.is_complete(write_id)
+            && self.kernel.persist.is_durable(write_id)
         {
             self.sync.installing = None;
             self.kernel.apply_requested = index;

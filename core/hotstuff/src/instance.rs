@@ -70,7 +70,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// The membership of the next instance, if `block` contains a valid membership change.
     pub(super) fn membership_after(&self, block: &Block, on_invalid: impl FnMut(InvalidChange)) -> Option<Membership> {
-        self.kernel.successors(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), on_invalid)
+        self.kernel.next_epoch_members(block.batch(), !self.on(Rule::EpochChangeByOperatorOnly), on_invalid)
     }
 
     /// Checks whether an executed block ends the instance, and emits the corresponding events.
@@ -141,7 +141,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Whether the replica lacks the instance's initial state, and can request it.
     pub(super) fn needs_initial_state(&self) -> bool {
-        let is_idle = self.snapshots.fetching().is_none()
+        let is_idle = self.snapshots.fetch_target_sequence().is_none()
             && self.sync.installing.is_none()
             && !self.sync.is_initial_state_too_large;
         self.awaits_initial_state && self.quorum.is_voter(self.kernel.id) && is_idle
@@ -168,7 +168,7 @@ impl<R: Rules> HotStuff<R> {
             let proof = Arc::clone(&root.stable);
             self.begin_transfer(source, proof, out);
         }
-        self.sync.is_initial_state_too_large = self.snapshots.fetching().is_none();
+        self.sync.is_initial_state_too_large = self.snapshots.fetch_target_sequence().is_none();
     }
 
     /// Commits the blocks that were certified while the replica waited for the state.

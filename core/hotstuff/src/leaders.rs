@@ -18,7 +18,7 @@
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{NodeId, Now, Term, TimeDelta};
 use quorumscope_bft::Probe;
-use quorumscope_bft::internal::{NEGLIGIBLE_BYTES, ProbeRound, Prober, negligible};
+use quorumscope_bft::internal::{NEGLIGIBLE_BYTES, ProbeRound, Prober, max_negligible_delay};
 
 use super::{Block, Effects, HotStuff, Message};
 
@@ -139,10 +139,10 @@ impl<R: Rules> HotStuff<R> {
         }
         let timeout = self.config.settings.view_timeout;
         if let Some(duration) = duration {
-            self.leaders.record_view(duration, negligible(timeout));
+            self.leaders.record_view(duration, max_negligible_delay(timeout));
         }
 
-        if let Some(round) = self.leaders.prober.finish(now, self.pacemaker.timeout.after(0), timeout) {
+        if let Some(round) = self.leaders.prober.finish(now, self.pacemaker.timeout.current(), timeout) {
             let counts = self.peers().map(|peer| (peer, self.slow_rounds(now, peer, &round)));
             self.leaders.slow = counts.filter(|(_, rounds)| *rounds > 0).collect();
             self.leaders.busy.clear();

@@ -163,11 +163,11 @@ impl<R: Rules> Protocol for HotStuff<R> {
         let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
         let snapshot_base = snapshot.map_or(LogBase::NONE, |meta| meta.base());
         let members = match (&config.root, snapshot, image.initial_members()) {
-            (Some(_), ..) | (None, None, None) => Membership::of(config.voters.clone()),
+            (Some(_), ..) | (None, None, None) => Membership::from_voters(config.voters.clone()),
             (None, Some(meta), _) => meta.membership.clone(),
             (None, None, Some(members)) => members.clone(),
         };
-        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HotStuffQuorum));
+        let quorum = ByzantineQuorum::new(&members.voters, !config.rules.on(Rule::HotStuffQuorum));
         let signer = if quorum.is_voter(node) { config.signers.signer(node) } else { None };
 
         // On the first start, the genesis block is both committed and locked.
@@ -189,7 +189,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             tree.insert(block);
         }
 
-        let high_qc = high.unwrap_or_else(|| Arc::new(QuorumCertificate::before(genesis_hash)));
+        let high_qc = high.unwrap_or_else(|| Arc::new(QuorumCertificate::for_genesis(genesis_hash)));
         let tc_view = entered_by.as_ref().map_or(Term(0), |proof| proof.view);
         let view = high_qc.view.max(tc_view).next();
 
@@ -247,7 +247,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             // Non-voters do not order requests.
             Input::Requests(_) if !self.quorum.is_voter(self.kernel.id) => {}
             Input::Requests(bundles) => self.kernel.pool.admit_requests(now.mono, bundles, out),
-            Input::Written(write_id) => self.kernel.persist.complete(write_id),
+            Input::Written(write_id) => self.kernel.persist.mark_durable(write_id),
             Input::Applied { through, results } => self.kernel.on_applied(self.view, through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::TakeSnapshot => self.snapshots.request_store(),
@@ -326,7 +326,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
     }
 
     fn disputed_checkpoint(&self) -> Option<LogIndex> {
-        self.snapshots.disputed(&self.quorum, self.awaits_checkpoint())
+        self.snapshots.disputed_index(&self.quorum, self.awaits_checkpoint())
     }
 
     fn check_invariants(&self) -> Result<(), &'static str> {

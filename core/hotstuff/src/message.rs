@@ -186,7 +186,7 @@ pub(super) fn is_well_formed_qc(
     quorum: &ByzantineQuorum,
     distinct: bool,
 ) -> bool {
-    let is_genesis = *qc == QuorumCertificate::before(genesis_hash);
+    let is_genesis = *qc == QuorumCertificate::for_genesis(genesis_hash);
     is_genesis || (is_valid_view(qc.view) && is_quorum(&qc.certificate, quorum, distinct))
 }
 

@@ -107,7 +107,7 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn view_timeout(&self) -> TimeDelta {
         let doublings = self.pacemaker.failures.saturating_add(self.pacemaker.retransmissions).min(MAX_DOUBLINGS);
         if self.on(Rule::HotStuffTimerIsCapped) {
-            self.pacemaker.timeout.after(doublings)
+            self.pacemaker.timeout.after_doublings(doublings)
         } else {
             TimeDelta(self.config.settings.view_timeout.0.saturating_mul(1 << doublings))
         }
@@ -183,7 +183,7 @@ impl<R: Rules> HotStuff<R> {
             self.pacemaker.retransmissions = self.pacemaker.retransmissions.saturating_add(1);
         } else {
             let waited = self.view_timeout();
-            let others = self.quorum.distinct(self.pacemaker.voters(view));
+            let others = self.quorum.count_distinct_voters(self.pacemaker.voters(view));
             out.note(|| match self.leader(view) {
                 Some(leader) if self.skips(view) => Event::LeaderSkipped { view, leader }.into(),
                 Some(_) | None => Event::TimedOut { view, waited, others }.into(),
@@ -297,7 +297,7 @@ impl<R: Rules> HotStuff<R> {
         if view != self.view || !self.on(Rule::HotStuffTimeoutCertificates) {
             return;
         }
-        let have = self.quorum.distinct(self.pacemaker.voters(view));
+        let have = self.quorum.count_distinct_voters(self.pacemaker.voters(view));
         let needed = self.quorum.needed();
         out.note(|| Event::TimeoutCounted { view, voter, have, needed }.into());
         if have >= needed {
@@ -313,7 +313,7 @@ impl<R: Rules> HotStuff<R> {
     fn form_timeout_certificate(&self, view: Term, needed: u32) -> TimeoutCertificate {
         let timeouts = || self.pacemaker.timeouts.iter().filter(|(_, timeout)| timeout.view == view);
         let signatures = timeouts().map(|(voter, timeout)| (*voter, timeout.signature));
-        let certificate = Certificate::of(signatures, needed);
+        let certificate = Certificate::from_signatures(signatures, needed);
         // Both lists are sorted by voter.
         let highs = timeouts().map(|(_, timeout)| timeout.high.view).take(needed as usize).collect();
         TimeoutCertificate { view, highs, certificate }

@@ -30,23 +30,23 @@ pub(super) trait PersistExt {
 
 impl PersistExt for Persist {
     fn changed(&mut self) -> WriteId {
-        self.hard();
-        self.open().write_id
+        self.hard_state_mut();
+        self.current_write().write_id
     }
 
     fn block(&mut self, block: &Arc<Block>) {
-        let hard = self.hard();
+        let hard = self.hard_state_mut();
         // A write applies its drops last, so an earlier drop in this step would remove the block again.
         hard.dropped.retain(|dropped| *dropped != block.hash());
         hard.blocks.push(Arc::clone(block));
     }
 
     fn dropped(&mut self, blocks: Vec<Hash256>) {
-        self.hard().dropped.extend(blocks);
+        self.hard_state_mut().dropped.extend(blocks);
     }
 
     fn stable(&mut self, proof: &Arc<StableCheckpoint>) {
-        self.hard().stable = Some(Arc::clone(proof));
+        self.hard_state_mut().stable = Some(Arc::clone(proof));
     }
 }
 
@@ -65,7 +65,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Issues the step's pending write, if any. Omits the QC and the TC if they have already been written.
     pub(super) fn flush(&mut self, out: &mut Effects) {
-        if !self.kernel.persist.is_open() {
+        if !self.kernel.persist.has_current_write() {
             return;
         }
         let mut state = self.hard_state();
@@ -93,7 +93,7 @@ impl<R: Rules> HotStuff<R> {
     /// Counts this replica's own votes and timeouts once they are durable.
     pub(super) fn count_own_messages(&mut self, now: Now, out: &mut Effects) {
         while let Some((write_id, _)) = self.own_messages.front() {
-            if !self.kernel.persist.is_complete(*write_id) && self.on(Rule::HotStuffPersistBeforeVote) {
+            if !self.kernel.persist.is_durable(*write_id) && self.on(Rule::HotStuffPersistBeforeVote) {
                 return;
             }
             let Some((_, message)) = self.own_messages.pop_front() else { return };

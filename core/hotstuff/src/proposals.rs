@@ -91,7 +91,7 @@ impl<R: Rules> HotStuff<R> {
     /// Builds a batch from the pending requests that are not already in an ancestor of the next block.
     fn next_batch(&mut self, now: Now) -> Batch {
         // Inspect the uncommitted ancestors, newest first.
-        self.kernel.pool.unmark_all();
+        self.kernel.pool.mark_all_unproposed();
         let mut uncommitted_log_time = None;
         let mut uncommitted_blocks = 0;
         let mut has_final_block = false;
@@ -114,7 +114,7 @@ impl<R: Rules> HotStuff<R> {
             return Batch::null();
         }
 
-        let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
+        let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, settings.max_batch_bytes);
         // There is always an uncommitted block. If one of them has a timestamp, it serves as the tick.
         let has_pending_tick = uncommitted_log_time.is_some();
         let needs_tick = self.needs_checkpoint() || (!has_pending_tick && self.is_tick_due(now));

@@ -249,7 +249,7 @@ impl<R: Rules> HotStuff<R> {
                 self.kernel.retransmitter.on_drained(from, Stream::Bodies);
             }
             let bytes = blocks.iter().map(|block| block.batch().wire_bytes()).sum();
-            let response = Retransmission::of(Stream::Bodies, 0, bytes, Message::Blocks(blocks));
+            let response = Retransmission::single(Stream::Bodies, 0, bytes, Message::Blocks(blocks));
             self.kernel.respond(from, response, None, out);
         } else if let Some(stable) = &self.stable
             && self.view_of(stable.checkpoint.term) > fetch.above

@@ -70,7 +70,7 @@ impl<R: Rules> HotStuff<R> {
         self.votes.insert(voter, vote);
 
         let Vote { view, block, .. } = vote;
-        let have = self.quorum.distinct(self.voters_for(view, block));
+        let have = self.quorum.count_distinct_voters(self.voters_for(view, block));
         let needed = self.quorum.needed();
         out.note(|| Event::VoteCounted { view, block, voter, have, needed, in_timeout }.into());
         if have < needed {
@@ -79,7 +79,7 @@ impl<R: Rules> HotStuff<R> {
 
         let matching_votes = self.votes.iter().filter(|(_, vote)| vote.view == view && vote.block == block);
         let signatures = matching_votes.map(|(voter, vote)| (*voter, vote.signature));
-        let qc = Arc::new(QuorumCertificate { view, block, certificate: Certificate::of(signatures, needed) });
+        let qc = Arc::new(QuorumCertificate { view, block, certificate: Certificate::from_signatures(signatures, needed) });
         out.note(|| Event::CertificateFormed { view, block, voters: qc.certificate.voters().collect() }.into());
         self.learn_certificate(now, &qc, Some(voter), out);
 

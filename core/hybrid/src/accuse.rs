@@ -86,7 +86,7 @@ impl<R: Rules> Hybrid<R> {
 
     /// Broadcasts the evidence that is due, and requests a conviction if the current phase can commit one.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
-        let due = self.accuser.due(now.mono, self.signer.as_deref(), out);
+        let due = self.accuser.take_due_submissions(now.mono, self.signer.as_deref(), out);
         if due.is_empty() {
             return;
         }
@@ -117,7 +117,7 @@ impl<R: Rules> Hybrid<R> {
 
     /// Whether the replica holds evidence from any era whose conviction is not yet committed.
     pub(super) fn has_pending_evidence(&self) -> bool {
-        self.accuser.open().next().is_some()
+        self.accuser.pending_convictions().next().is_some()
     }
 
     /// Handles the state machine's list of convictions. An offence in an older era does not raise the threat level.

@@ -207,7 +207,7 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn admit_catch_up(&mut self, now: Now, peer: NodeId) -> bool {
         let Some(index) = self.index_of(peer) else { return false };
         let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
-        self.catch_up_limiter.allow(index, self.quorum.voters().len(), now, pause)
+        self.catch_up_limiter.try_acquire(index, self.quorum.voters().len(), now, pause)
     }
 
     /// Sends the proof of the current era to a peer that is in an older one.

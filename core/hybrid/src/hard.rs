@@ -53,7 +53,7 @@ fn merge<H: Hard>(known: &mut Option<Box<H>>, later: Option<Box<H>>) {
 
 impl Hard for HardState {
     fn merge(&mut self, later: Self) {
-        if later.era > self.era || self.epoch.ends_with(&later.epoch) {
+        if later.era > self.era || self.epoch.is_superseded_by(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
         }
         let Self { era, rounds, alarms, evidence, opening, opened, begun, held, bft, ended, convicted, epoch } = later;

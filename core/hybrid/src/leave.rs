@@ -39,7 +39,7 @@ use super::{Effects, Hybrid};
 /// Decodes the `Calm` statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<(NodeId, Signature)>> {
     let [proposal] = bundle.proposals() else { return None };
-    if !is_from_replica(bundle) || submission::is_marked(&proposal.payload) {
+    if !is_from_replica(bundle) || submission::is_evidence(&proposal.payload) {
         return None;
     }
     postcard::from_bytes(&proposal.payload).ok()
@@ -224,7 +224,7 @@ impl<R: Rules> Hybrid<R> {
             let has_quorum = self.quorum.is_quorum(matching_votes().map(|(voter, _)| *voter));
             if has_quorum || !self.on(Rule::HybridReturnFromProven) {
                 let signatures = matching_votes().map(|(voter, (_, signature))| (*voter, *signature));
-                let certificate = Certificate::of(signatures, self.quorum.needed());
+                let certificate = Certificate::from_signatures(signatures, self.quorum.needed());
                 return self.on_final_state_proven(now, *state, certificate);
             }
         }

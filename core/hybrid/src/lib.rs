@@ -133,8 +133,8 @@ impl<R: Rules> Hybrid<R> {
     #[must_use]
     pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
         let settings = &config.settings.bft;
-        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
-        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
+        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
+        let quorum = ByzantineQuorum::new(&members.voters, !config.rules.on(Rule::HybridQuorum));
         let can_sign = image.format.is_some() && quorum.is_voter(node);
         let HardState { era, rounds, alarms, evidence, opening, opened, begun, held, bft, ended, convicted, epoch: _ } =
             image.hard.clone();

@@ -46,7 +46,7 @@ pub(super) fn statements(
 /// Decodes the stop statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
     let [proposal] = bundle.proposals() else { return None };
-    if !request::is_node(proposal.client) || submission::is_marked(&proposal.payload) {
+    if !request::is_node(proposal.client) || submission::is_evidence(&proposal.payload) {
         return None;
     }
     postcard::from_bytes(&proposal.payload).ok()

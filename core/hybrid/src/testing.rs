@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorumscope_base::crypto::Hash256;
 use quorumscope_base::rules::Switches;
 use quorumscope_base::types::TimeDelta;
-use quorumscope_bft::testing::{EpochProtocol, Promise, TestKeys, TestProtocol, TestSettings, hash_of, within};
+use quorumscope_bft::testing::{EpochProtocol, Promise, TestKeys, TestProtocol, TestSettings, hash_of, scoped_promise};
 use quorumscope_pbft::Pbft;
 use quorumscope_pbft::testing::pbft_settings;
 
@@ -33,14 +33,14 @@ impl TestProtocol for Hybrid<Switches> {
     fn promise(message: &Message) -> Option<Promise> {
         match message {
             Message::Rounds(message) => rounds_promise(message),
-            Message::Opening(message) => Some(within(1, Pbft::promise(message)?)),
-            Message::Bft(message) => Some(within(2, Pbft::promise(message)?)),
+            Message::Opening(message) => Some(scoped_promise(1, Pbft::promise(message)?)),
+            Message::Bft(message) => Some(scoped_promise(2, Pbft::promise(message)?)),
             Message::Root(vote) => {
                 let (state, _) = &**vote;
                 Some((vec![6], state.chain))
             }
             Message::Stop(stop) => Some((vec![7, u64::from(stop.replica.0)], hash_of(&**stop))),
-            Message::Later { era, message } => Some(within(1_000 + era, Self::promise(message)?)),
+            Message::Later { era, message } => Some(scoped_promise(1_000 + era, Self::promise(message)?)),
             _ => None,
         }
     }

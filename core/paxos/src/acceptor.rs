@@ -46,7 +46,7 @@ impl<R: Rules> Paxos<R> {
             if !self.has_space_for(&vote) {
                 return;
             }
-            self.persist.hard().accepted.push(vote.clone());
+            self.persist.hard_state_mut().accepted.push(vote.clone());
             self.hard.accept(vote);
             out.note(|| Event::Accepted(ballot, instance));
         }
@@ -115,7 +115,7 @@ impl<R: Rules> Paxos<R> {
     pub(super) fn promise(&mut self, ballot: Ballot) {
         if ballot > self.hard.promised {
             self.hard.promised = ballot;
-            self.persist.hard().promised = ballot;
+            self.persist.hard_state_mut().promised = ballot;
             self.leader = None;
         }
     }

@@ -222,13 +222,13 @@ impl<R: Rules> Paxos<R> {
             && let Some(IncomingSnapshot { sender, receiver }) = &self.catch_up.incoming
             && *sender == from
             && receiver.meta().index == meta.index
-            && !receiver.is_of(&meta, total)
+            && !receiver.is_same_snapshot(&meta, total)
         {
             self.catch_up.incoming = None;
         }
 
         let continues_transfer = match &self.catch_up.incoming {
-            Some(incoming) => incoming.sender == from && incoming.receiver.is_of(&meta, total),
+            Some(incoming) => incoming.sender == from && incoming.receiver.is_same_snapshot(&meta, total),
             None => false,
         };
         if !continues_transfer {
@@ -247,7 +247,7 @@ impl<R: Rules> Paxos<R> {
 
         let Some(mut incoming) = self.catch_up.incoming.take() else { return };
         incoming.receiver.add(offset, data, self.settings.chunks_in_flight, self.settings.chunk_bytes);
-        if !incoming.receiver.is_complete() {
+        if !incoming.receiver.is_fully_received() {
             self.catch_up.incoming = Some(incoming);
         } else if let Some(snapshot) = incoming.receiver.finish() {
             self.install_snapshot(from, snapshot, out);

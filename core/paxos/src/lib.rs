@@ -120,7 +120,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             Some(snapshot) => (snapshot.meta.index, Some(&snapshot.meta.membership)),
             None => (LogIndex::ZERO, image.initial_members()),
         };
-        let membership = stored_membership.cloned().unwrap_or_else(|| Membership::of(config.voters.clone()));
+        let membership = stored_membership.cloned().unwrap_or_else(|| Membership::from_voters(config.voters.clone()));
         let mut members = Members::new(applied, membership);
         for entry in image.entries(applied.next(), image.last_index()) {
             members.learn(entry.borrowed(), config.settings.window);
@@ -134,7 +134,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             now,
             hard: image.hard.clone(),
             max_vote_bytes: buffers::max_vote_bytes(&config.settings, &image.hard),
-            log: Log::after(image.base, &image.log),
+            log: Log::with_base(image.base, &image.log),
             members,
             proposer: None,
             leader: None,
@@ -362,7 +362,7 @@ impl<R: Rules> Paxos<R> {
     }
 
     fn on_written(&mut self, write_id: WriteId) {
-        self.persist.complete(write_id);
+        self.persist.mark_durable(write_id);
         self.backlog = 0;
     }
 
@@ -388,7 +388,7 @@ impl<R: Rules> Paxos<R> {
     /// Removes the oldest message to this node that does not wait for a write.
     fn take_deliverable_loopback(&mut self) -> Option<Message> {
         let position = self.loopback.iter().position(|pending| match pending.after {
-            Some(write_id) => self.persist.is_complete(write_id),
+            Some(write_id) => self.persist.is_durable(write_id),
             None => true,
         })?;
         Some(self.loopback.remove(position).message)

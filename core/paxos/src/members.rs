@@ -87,7 +87,7 @@ impl Members {
 
 /// Whether the nodes that satisfy `includes` are a majority of the voters.
 pub(super) fn is_quorum(membership: &Membership, includes: &dyn Fn(NodeId) -> bool) -> bool {
-    Majority::of(membership, false).is_quorum(includes)
+    Majority::new(membership, false).is_quorum(includes)
 }
 
 pub(super) fn reject_change(rejection: ChangeRejection, out: &mut Effects) {
@@ -157,7 +157,7 @@ impl<R: Rules> Paxos<R> {
             return Err(ChangeRejection::Pending { index: next });
         }
         let instance = self.open_instance().ok_or(ChangeRejection::Pending { index: next })?;
-        let membership = self.membership().after(change).map_err(ChangeRejection::Invalid)?;
+        let membership = self.membership().with_change(change).map_err(ChangeRejection::Invalid)?;
 
         // A learner must have persisted its own membership, so that it polls the voters if the leader fails. It reports
         // its log only in heartbeat replies, and a busy leader is more than a window further by then. So it is compared

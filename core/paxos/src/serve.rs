@@ -70,7 +70,7 @@ impl<R: Rules> Paxos<R> {
                 chosen,
                 snapshot: None,
                 started_at: self.now.mono,
-                window: SendWindow::at(chosen.0),
+                window: SendWindow::starting_at(chosen.0),
                 retains_log: false,
             },
         };
@@ -124,10 +124,10 @@ impl<R: Rules> Paxos<R> {
     /// Sends as many chosen values as the fetcher's window allows.
     fn send_values(&mut self, fetcher: &mut Fetcher, out: &mut Effects) {
         if fetcher.snapshot.take().is_some() {
-            fetcher.window = SendWindow::at(fetcher.chosen.0);
+            fetcher.window = SendWindow::starting_at(fetcher.chosen.0);
         }
         self.acknowledge(&mut fetcher.window, fetcher.chosen.0);
-        while let Some(position) = fetcher.window.next(self.settings.chunks_in_flight) {
+        while let Some(position) = fetcher.window.next_start(self.settings.chunks_in_flight) {
             let max_bytes = u64::from(self.settings.chunk_bytes);
             let (values, _) = self.log.slice(LogIndex(position).next(), MAX_VALUES, u64::MAX, max_bytes);
             if values.is_empty() {
@@ -157,7 +157,7 @@ impl<R: Rules> Paxos<R> {
                 return current;
             }
         }
-        fetcher.window = SendWindow::at(peer_position.offset_in(&newest));
+        fetcher.window = SendWindow::starting_at(peer_position.offset_in(&newest));
         fetcher.started_at = self.now.mono;
         newest
     }
@@ -175,10 +175,10 @@ impl<R: Rules> Paxos<R> {
         let chunk = |offset, data| Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data };
 
         // A snapshot that a crash loses may be taken again with other bytes, which the peer would append to these.
-        let after = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_complete(*write_id));
+        let after = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_durable(*write_id));
         // If a chunk is not available yet, the next Fetch triggers a retry.
-        while let Some(offset) = fetcher.window.next(self.settings.chunks_in_flight)
-            && let Some(data) = snapshot.data.part(offset, self.settings.chunk_bytes)
+        while let Some(offset) = fetcher.window.next_start(self.settings.chunks_in_flight)
+            && let Some(data) = snapshot.data.try_read_chunk(offset, self.settings.chunk_bytes)
             && !data.is_empty()
         {
             fetcher.window.on_sent(offset + data.len() as u64, self.now.mono.0);

@@ -37,7 +37,7 @@ impl Cluster {
         let config = Config { voters: (1..=voters).map(NodeId).collect(), settings, rules: AllOn };
         let now = Now::default();
         let start = |id: &u32| {
-            let disk = DiskImage::formatted(1, NodeId(*id), Membership::of(config.voters.clone()));
+            let disk = DiskImage::formatted(1, NodeId(*id), Membership::from_voters(config.voters.clone()));
             TestNode::start(&config, NodeId(*id), disk, RecordingMachine::default(), 1, now)
         };
         let nodes = ALL.iter().map(start).collect();

@@ -97,7 +97,7 @@ impl<R: Rules> Pbft<R> {
 
         // The quorum's messages are the checkpoint's proof. At least f+1 honest replicas have this state.
         let voters = || self.quorum.voters().iter().copied().filter(|voter| self.has_signed(*voter, &checkpoint));
-        let count = self.quorum.distinct(voters());
+        let count = self.quorum.count_distinct_voters(voters());
         let outcome = self.has_quorum(count);
         explain!(out, "stable.quorum", outcome, [sequence, digest, count, self.safe_quorum()], voters());
         if outcome != RuleOutcome::Failed {

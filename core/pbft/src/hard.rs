@@ -109,7 +109,7 @@ impl HardState {
 
 impl Hard for HardState {
     fn merge(&mut self, later: Self) {
-        if self.epoch.ends_with(&later.epoch) {
+        if self.epoch.is_superseded_by(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
         }
         let Self { view, changing, complained_in, executed, stable, new_view, slots, epoch } = later;

@@ -188,8 +188,8 @@ impl<R: Rules> Protocol for Pbft<R> {
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
         let settings = &config.settings;
         // The stored membership takes precedence over the settings.
-        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
-        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::PbftQuorum));
+        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
+        let quorum = ByzantineQuorum::new(&members.voters, !config.rules.on(Rule::PbftQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
         let signer = if speaks { config.signers.signer(node) } else { None };
         let polling = (settings.retransmit, settings.idle_status);
@@ -261,7 +261,7 @@ impl<R: Rules> Protocol for Pbft<R> {
                 self.poll_if_due(now, out);
             }
             Input::Requests(bundles) => self.on_requests(now, bundles, out),
-            Input::Written(write_id) => self.kernel.persist.complete(write_id),
+            Input::Written(write_id) => self.kernel.persist.mark_durable(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::ExpiryAt(at) => self.kernel.expiry = at,
@@ -304,7 +304,7 @@ impl<R: Rules> Protocol for Pbft<R> {
     fn next_deadline(&self) -> Option<MonoTime> {
         let others =
             self.accuser.deadline().into_iter().chain(self.snapshots.deadline()).chain(self.write_deferred_until);
-        if self.kernel.signer.is_some() { Some(others.fold(self.timers.next(), MonoTime::min)) } else { None }
+        if self.kernel.signer.is_some() { Some(others.fold(self.timers.next_deadline(), MonoTime::min)) } else { None }
     }
 
     fn status(&self) -> protocol::Status<ReplicaStatus> {
@@ -321,7 +321,7 @@ impl<R: Rules> Protocol for Pbft<R> {
     }
 
     fn disputed_checkpoint(&self) -> Option<LogIndex> {
-        self.snapshots.disputed(&self.quorum, self.awaits_checkpoint())
+        self.snapshots.disputed_index(&self.quorum, self.awaits_checkpoint())
     }
 
     fn applies_unsynced(&self) -> bool {

@@ -94,7 +94,7 @@ impl<R: Rules> Pbft<R> {
             let admission = if self.is_ordered_after(relayed.executed, &bundle) {
                 Admission::Known
             } else if relayed.reorder {
-                self.kernel.pool.admit_again(now.mono, bundle)
+                self.kernel.pool.admit_bypassing_cache(now.mono, bundle)
             } else {
                 self.kernel.pool.admit(now.mono, bundle)
             };
@@ -134,7 +134,7 @@ impl<R: Rules> Pbft<R> {
 
             // 2. The requests that have waited share one sequence number.
             let settings = &self.config.settings;
-            let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
+            let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, settings.max_batch_bytes);
             self.send_pre_prepare(now, bundles, out);
         }
         self.tick_if_due(now, out);
@@ -363,7 +363,7 @@ impl<R: Rules> Pbft<R> {
         // be prepared for v and n.
         let prepares = || self.matching(&slot.prepares, subject).filter(|(voter, _)| *voter != primary);
         let backups = || prepares().map(|(voter, _)| voter);
-        let count = self.quorum.distinct(backups());
+        let count = self.quorum.count_distinct_voters(backups());
         let outcome = self.has_quorum(count + 1);
         explain!(out, "prepared.quorum", outcome, [sequence, count, self.safe_quorum() - 1], backups());
         if outcome == RuleOutcome::Failed {
@@ -373,7 +373,7 @@ impl<R: Rules> Pbft<R> {
         // Keep these messages as a certificate, for the set P of a view change.
         let needed = self.quorum.needed();
         let signatures = [(primary, signature)].into_iter().chain(prepares()).take(needed as usize);
-        let prepared = Arc::new(Prepared { subject, certificate: Certificate::of(signatures, needed) });
+        let prepared = Arc::new(Prepared { subject, certificate: Certificate::from_signatures(signatures, needed) });
         let by = || prepared.certificate.voters().collect();
         out.note(|| Event::Prepared { view, sequence, hash: subject.hash, by: by(), needed }.into());
         if let Some(slot) = self.slots.get_mut(sequence) {
@@ -495,7 +495,7 @@ impl<R: Rules> Pbft<R> {
         // 2. A quorum of commits shows that f+1 honest replicas are prepared. Every view change hears from one of them.
         let commits = || self.matching(&slot.commits, subject);
         let voters = || commits().map(|(voter, _)| voter);
-        let count = self.quorum.distinct(voters());
+        let count = self.quorum.count_distinct_voters(voters());
         let outcome = self.has_quorum(count);
         explain!(out, "committed.quorum", outcome, [sequence, count, self.safe_quorum()], voters());
         if outcome == RuleOutcome::Failed {
@@ -503,7 +503,7 @@ impl<R: Rules> Pbft<R> {
         }
 
         let VoteTarget { view, hash, .. } = subject;
-        let certificate = Certificate::of(commits(), self.quorum.needed());
+        let certificate = Certificate::from_signatures(commits(), self.quorum.needed());
         out.note(|| Event::Committed { view, sequence, hash, by: certificate.voters().collect() }.into());
         if let Some(slot) = self.slots.get_mut(sequence) {
             slot.hard.committed = Some(Arc::new(CommitCertificate { subject, certificate }));
@@ -540,7 +540,7 @@ impl<R: Rules> Pbft<R> {
             let execution = Execution { sequence, last, hash: value.hash() };
             let replies_after = if value.batch().is_empty() { None } else { Some(before) };
             self.snapshots.count_batch(sequence, value.batch().bytes(), self.low_watermark());
-            self.snapshots.executed(&mut self.kernel, execution, replies_after);
+            self.snapshots.on_executed(&mut self.kernel, execution, replies_after);
             self.persist_executed(sequence, last, &value);
             out.note(|| Event::Executed { sequence, entries, last }.into());
         }
@@ -550,7 +550,7 @@ impl<R: Rules> Pbft<R> {
     ///
     /// The client accepts a result once f+1 replicas have sent it.
     pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {
-        self.snapshots.restored(through);
+        self.snapshots.on_restored(through);
 
         // Sign each reply, send it directly to the client, and cache it in case the client repeats its request.
         let effects_before = out.as_slice().len();

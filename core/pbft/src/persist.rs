@@ -29,22 +29,22 @@ pub(super) trait PersistExt {
 
 impl PersistExt for Persist {
     fn view_changed(&mut self) {
-        self.hard();
+        self.hard_state_mut();
     }
 
     fn began(&mut self, new_view: Arc<NewView>) {
-        self.hard().new_view = Some(new_view);
+        self.hard_state_mut().new_view = Some(new_view);
     }
 
     fn stable(&mut self, stable: Arc<StableCheckpoint>) {
-        let hard = self.hard();
+        let hard = self.hard_state_mut();
         let low = stable.checkpoint.sequence;
         hard.slots.retain(|(sequence, _)| *sequence > low);
         hard.stable = Some(stable);
     }
 
     fn slot(&mut self, at: Sequence) -> &mut HardSlot {
-        let slots = &mut self.hard().slots;
+        let slots = &mut self.hard_state_mut().slots;
         let index = match slots.binary_search_by_key(&at, |(sequence, _)| *sequence) {
             Ok(index) => index,
             Err(index) => {

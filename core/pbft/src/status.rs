@@ -87,7 +87,7 @@ pub(super) struct TableBasis {
 
 impl<R: Rules> Pbft<R> {
     pub(super) fn phase(&self) -> Phase {
-        if self.snapshots.fetching().is_some() || self.snapshots.installing.is_some() {
+        if self.snapshots.fetch_target_sequence().is_some() || self.snapshots.installing.is_some() {
             Phase::StateTransfer
         } else if self.changing {
             Phase::ViewChange
@@ -114,7 +114,7 @@ impl<R: Rules> Pbft<R> {
             commit: self.kernel.log.last_index(),
             applied: self.kernel.applied,
             durable: self.kernel.persist.durable(),
-            timer: self.timers.running(),
+            timer: self.timers.running_request_timer(),
             detail: Some(Box::new(detail)),
             ..Status::default()
         }

@@ -45,7 +45,7 @@ impl<R: Rules> Pbft<R> {
             if outcome == RuleOutcome::Failed {
                 return;
             }
-            self.timers.attempts = 0;
+            self.timers.failed_views = 0;
         }
 
         // 2. Start the timer if a request is waiting, and stop it otherwise.
@@ -62,16 +62,16 @@ impl<R: Rules> Pbft<R> {
 
         // The first view change gets the time T, the next in a row 2T, and so on, until a view lasts long enough.
         // `Timers::request_timeout` computes that from `attempts`, which each view change increments.
-        let attempts = self.timers.attempts;
+        let attempts = self.timers.failed_views;
         let doubles = self.on(Rule::PbftTimerGrows);
-        let timeout = self.timers.arm(now, doubles);
+        let timeout = self.timers.start_request_timer(now, doubles);
         explain!(out, "timer.start", RuleOutcome::of(doubles || attempts <= 1, false), [millis(timeout), attempts]);
         out.note(|| Event::RequestTimerSet { timeout, attempts }.into());
     }
 
     /// Moves on to view v+1 if a request (§4.4) or the NEW-VIEW (§4.5.2) has not come in time.
     pub(super) fn check_timeout(&mut self, now: Now, out: &mut Effects) {
-        let Some(timer) = self.timers.running() else { return };
+        let Some(timer) = self.timers.running_request_timer() else { return };
         let timeout = timer.deadline - timer.armed;
 
         // 1. The primary has until the deadline.
@@ -112,9 +112,9 @@ impl<R: Rules> Pbft<R> {
         explain!(out, "leave.view", true, [from, to]);
         out.note(|| Event::ViewChangeBegan { from, to, reason }.into());
 
-        self.timers.left_view();
+        self.timers.on_view_left();
         self.forget_primary();
-        self.kernel.pool.unmark_all();
+        self.kernel.pool.mark_all_unproposed();
 
         // 2. Send the stable checkpoint with its proof C, and in P a certificate for each request prepared after it.
         // The message waits for the disk, or the replica could vote in the old view again after a restart.
@@ -193,7 +193,7 @@ impl<R: Rules> Pbft<R> {
         if !self.view_changes.add(index, self.quorum.voters().len(), Arc::clone(change)) {
             return false;
         }
-        let count = self.quorum.distinct(self.view_changes.senders(self.view..=self.view));
+        let count = self.quorum.count_distinct_voters(self.view_changes.senders(self.view..=self.view));
         out.note(|| Event::ViewChangeCounted { view: change.view, from, count, needed: self.quorum.needed() }.into());
         true
     }
@@ -208,7 +208,7 @@ impl<R: Rules> Pbft<R> {
         // for later views count too, or replicas that are one view apart would wait for each other forever.
         if self.timers.request.is_none() {
             let senders = || self.view_changes.senders(self.view..=Term::MAX);
-            let count = self.quorum.distinct(senders());
+            let count = self.quorum.count_distinct_voters(senders());
             let outcome = self.has_quorum(count);
             explain!(out, "wait.quorum", outcome, [self.view, count, self.safe_quorum()], senders());
             if outcome != RuleOutcome::Failed {
@@ -219,7 +219,7 @@ impl<R: Rules> Pbft<R> {
         // 2. The new primary needs 2f view changes for its view besides its own.
         if view == self.view && self.is_primary() {
             let senders = || self.view_changes.senders(view..=view);
-            let count = self.quorum.distinct(senders());
+            let count = self.quorum.count_distinct_voters(senders());
             let outcome = self.has_quorum(count);
             explain!(out, "announce.quorum", outcome, [view, count, self.safe_quorum()], senders());
             if outcome != RuleOutcome::Failed {
@@ -235,7 +235,7 @@ impl<R: Rules> Pbft<R> {
 
         // One of f+1 replicas is honest, so the faulty ones cannot force a view change. Join the lowest of the views.
         let senders = || self.view_changes.senders(lowest..=Term::MAX);
-        let others = self.quorum.distinct(senders());
+        let others = self.quorum.count_distinct_voters(senders());
         let includes_honest = others >= self.quorum.one_honest();
         let joins = includes_honest && self.on(Rule::PbftJoinViewChange);
         let outcome = if includes_honest && !joins { RuleOutcome::Waived } else { joins.into() };
@@ -325,7 +325,7 @@ impl<R: Rules> Pbft<R> {
         }
 
         // 3. Only a quorum is certain to report every committed request.
-        let count = self.quorum.distinct(senders(new_view));
+        let count = self.quorum.count_distinct_voters(senders(new_view));
         let outcome = self.has_quorum(count);
         explain!(out, "new-view.quorum", outcome, [count, self.safe_quorum()], senders(new_view));
         if outcome == RuleOutcome::Failed {
@@ -367,7 +367,7 @@ impl<R: Rules> Pbft<R> {
         self.changing = false;
         self.new_view = Some(Arc::clone(new_view));
         self.kernel.persist.began(Arc::clone(new_view));
-        self.kernel.pool.unmark_all();
+        self.kernel.pool.mark_all_unproposed();
         explain!(out, "enter.view", true, [view, primary]);
 
         // 2. If min-s is after the replica's own stable checkpoint, V has the proof for it.
@@ -379,7 +379,7 @@ impl<R: Rules> Pbft<R> {
 
         // In §4.5.2, the view change's timer runs on until a new request executes. Unlike the paper, stop it here.
         // `update_request_timer` starts it again if a request is waiting, and keeps the doubled timeout.
-        self.timers.entered_view(now);
+        self.timers.on_view_entered(now);
         self.forget_primary();
         self.reset_buffers();
 

@@ -63,7 +63,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
         // The snapshot takes the place of the entries that the leader no longer has (§7).
         explain!(out, "catch-up.snapshot", true, [follower, next, index]);
-        progress.flow.mode = Mode::Snapshot(Box::new(OutgoingSnapshot { snapshot, window: SendWindow::at(0) }));
+        progress.flow.mode = Mode::Snapshot(Box::new(OutgoingSnapshot { snapshot, window: SendWindow::starting_at(0) }));
         out.note(|| match &progress.flow.edge {
             None => Event::SnapshotTransferStarted { follower, next, base, index, bytes },
             Some(edge) => Event::ProjectionSent { edge: edge.node, index, bytes },
@@ -78,8 +78,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let settings = self.config.snapshots;
         let Some(progress) = self.progress_at(position) else { return };
         let Mode::Snapshot(sending) = &mut progress.flow.mode else { return };
-        while let Some(offset) = sending.window.next(settings.chunks_in_flight)
-            && let Some(data) = sending.snapshot.data.part(offset, settings.chunk_bytes)
+        while let Some(offset) = sending.window.next_start(settings.chunks_in_flight)
+            && let Some(data) = sending.snapshot.data.try_read_chunk(offset, settings.chunk_bytes)
             && !data.is_empty()
         {
             sending.window.on_sent(offset + data.len() as u64, round);

@@ -168,7 +168,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
 
         // Compute C_new.
-        let next = current.after(change);
+        let next = current.with_change(change);
         explain!(out, "change.valid", next.is_ok(), []);
         let next = next.map_err(ChangeRejection::Invalid)?;
 
@@ -202,7 +202,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(crate) fn on_members_changed(&mut self, out: &mut Effects) {
         // Use the latest configuration in the log, whether it is committed or not (§6).
         let index = self.members.current().0;
-        self.quorum = Q::of(self.membership(), !self.on(Rule::MajorityQuorum));
+        self.quorum = Q::new(self.membership(), !self.on(Rule::MajorityQuorum));
         explain!(out, "configuration.adopt", true, [index], self.all_voters());
 
         self.is_promotable = self.may_campaign();

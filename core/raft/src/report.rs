@@ -92,7 +92,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// The outcome of counting voters. It is waived if a weakened quorum is not a true majority.
     #[cold]
     pub(crate) fn counted(&self, is_quorum: bool, has: &dyn Fn(NodeId) -> bool) -> RuleOutcome {
-        let is_majority = self.on(Rule::MajorityQuorum) || Q::of(self.membership(), false).is_quorum(has);
+        let is_majority = self.on(Rule::MajorityQuorum) || Q::new(self.membership(), false).is_quorum(has);
         waived_unless(is_quorum, is_majority)
     }
 

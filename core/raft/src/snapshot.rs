@@ -308,7 +308,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Some(offset) = self.accept_chunk(leader, install, out) else { return };
 
         // 4. Until the snapshot is complete, reply and wait for more chunks.
-        let complete = self.snapshots.incoming.take_if(|incoming| incoming.assembly.is_complete());
+        let complete = self.snapshots.incoming.take_if(|incoming| incoming.assembly.has_all_bytes());
         let snapshot = complete.and_then(|incoming| incoming.assembly.finish());
         explain!(out, "snapshot.done", snapshot.is_some(), [offset, install.total]);
         let Some(snapshot) = snapshot else {
@@ -346,7 +346,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let known = self.snapshots.incoming.as_ref();
         let settings = self.config.snapshots;
         let same = known.is_some_and(|incoming| {
-            incoming.term == install.term && incoming.assembly.is_of(&install.meta, install.total)
+            incoming.term == install.term && incoming.assembly.is_same_snapshot(&install.meta, install.total)
         });
         let older = known.is_some_and(|incoming| {
             install.term <= incoming.term && install.meta.index <= incoming.assembly.meta().index

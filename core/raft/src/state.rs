@@ -139,7 +139,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Starts a node as a follower (§5.2). Only the persistent state survives a restart: `commitIndex` and
     /// `lastApplied` begin at 0, or at the snapshot's index (§7).
     pub(crate) fn start(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, seed: u64, now: Now) -> Self {
-        let mut log = Log::after(image.base, &image.log);
+        let mut log = Log::with_base(image.base, &image.log);
         let latest = image.snapshot.clone();
         let held = latest.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base());
         // Entries after a snapshot are only valid if the log contains the snapshot's last entry (§7).
@@ -151,7 +151,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let first = match (&latest, image.initial_members()) {
             (Some(snapshot), _) => snapshot.meta.membership.clone(),
             (None, Some(members)) => members.clone(),
-            (None, None) => Membership::of(config.voters.clone()),
+            (None, None) => Membership::from_voters(config.voters.clone()),
         };
         let members = ConfigHistory::starting_with(held.index, first, &log);
 
@@ -162,7 +162,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             apply_requested: held.index,
             role: Role::Follower { leader: None },
             timer: Timer { kind: TimerKind::Election, armed: now.mono, deadline: now.mono },
-            quorum: Q::of(&members.current().1, !config.rules.on(Rule::MajorityQuorum)),
+            quorum: Q::new(&members.current().1, !config.rules.on(Rule::MajorityQuorum)),
             members,
             is_promotable: false,
             unsettled: true,

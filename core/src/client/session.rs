@@ -339,7 +339,7 @@ impl<T> Client<T> {
         }
 
         let number = reply.number;
-        let quorum = ByzantineQuorum::of(&self.nodes, false);
+        let quorum = ByzantineQuorum::new(&self.nodes, false);
         let needed = quorum.one_honest();
         let Some(replies) = self.replies_mut(number) else { return Ok(Vec::new()) };
         let is_accepted = replies.add(reply.clone(), needed).is_some();

@@ -102,7 +102,7 @@ fn cluster(family: ProtocolFamily, stored: &[u64]) -> (Leader, Driver) {
     let leader = Leader {
         now: MonoTime(0),
         status: NodeStatus { role: Role::Leader, leader: Some(N1), commit, durable: commit, ..NodeStatus::default() },
-        log: Log::after(LogBase::NONE, &[]),
+        log: Log::with_base(LogBase::NONE, &[]),
         voters: (1..).take(stored.len() + 1).map(NodeId).collect(),
         connected: (2..=5).map(NodeId).collect(),
         pressure: DiskPressure::new(N1),

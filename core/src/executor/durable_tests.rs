@@ -20,7 +20,7 @@ const N1: NodeId = NodeId(1);
 type Node = DurableExecutor<Raft, Sessions<KeyValue>>;
 
 fn start() -> Node {
-    let image = DiskImage::formatted(1, N1, Membership::of(vec![N1]));
+    let image = DiskImage::formatted(1, N1, Membership::from_voters(vec![N1]));
     Node::recover(&Config::new(vec![N1], AllOn), N1, &image, Sessions::default(), (), 7, Now::default())
 }
 
@@ -293,7 +293,7 @@ fn restore_discards_queued_entries() {
 #[test]
 fn slow_follower_confirms_leader_without_appending() {
     let voters = vec![N1, NodeId(2)];
-    let image = DiskImage::formatted(1, N1, Membership::of(voters.clone()));
+    let image = DiskImage::formatted(1, N1, Membership::from_voters(voters.clone()));
     let now = Now::default();
     let mut node = Node::recover(&Config::new(voters, AllOn), N1, &image, Sessions::default(), (), 7, now);
     node.defer_tasks();

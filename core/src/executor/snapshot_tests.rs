@@ -62,7 +62,7 @@ impl Fixture {
     fn start() -> Self {
         let mut config = Config::new(vec![N1], AllOn);
         config.snapshots.threshold = 16;
-        let image = DiskImage::formatted(1, N1, Membership::of(vec![N1]));
+        let image = DiskImage::formatted(1, N1, Membership::from_voters(vec![N1]));
         let bank = SharedBank::default();
         let node = DurableExecutor::recover(&config, N1, &image, bank.clone(), (), 7, Now::default());
         let now = Now { mono: node.next_deadline().unwrap(), ..Now::default() };
@@ -126,5 +126,5 @@ fn applied_meta_describes_last_applied_entry() {
     fixture.deposit(2);
     assert_eq!(fixture.node.log().last_index(), LogIndex(3));
     let meta = fixture.node.applied_meta().unwrap();
-    assert_eq!((meta.index, meta.term.0, meta.membership), (LogIndex(2), 1, Membership::of(vec![N1])));
+    assert_eq!((meta.index, meta.term.0, meta.membership), (LogIndex(2), 1, Membership::from_voters(vec![N1])));
 }

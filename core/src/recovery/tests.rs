@@ -1,9 +1,9 @@
 //! Tests that a salvage contains what its node has voted for.
 
 use quorumscope_testing::adapters::EpochProtocol;
-use quorumscope_testing::cluster::{Cluster, n};
+use quorumscope_testing::cluster::{Cluster, node_id};
 use quorumscope_testing::entries::entry;
-use quorumscope_testing::epochs::{change_by, swap};
+use quorumscope_testing::epochs::{signed_change, voter_change};
 use quorumscope_testing::sweep;
 
 use super::*;
@@ -23,7 +23,7 @@ fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: Salvager<P::Har
     for number in 1..=12 {
         cluster.submit_to_all(1, number);
         for _ in 0..150 {
-            cluster.tick(1);
+            cluster.process_events(1);
             let Some((index, applied)) = cluster.applied.last_key_value() else { continue };
             let mut holders = 0;
             for node in cluster.nodes.values() {
@@ -43,8 +43,8 @@ fn quorum_can_salvage_applied_entries<P: EpochProtocol>(salvage: Salvager<P::Har
     }
     assert!(beyond_log > 0);
     let salvaged = salvage(cluster.node(1).disk(), &[]);
-    assert_eq!(salvaged.check_lost(n(1), &[n(2)]), Err(RetireError::QuorumSurvives));
-    assert_eq!(salvaged.check_lost(n(1), &[n(2), n(3)]), Ok(vec![n(4)]));
+    assert_eq!(salvaged.check_lost(node_id(1), &[node_id(2)]), Err(RetireError::QuorumSurvives));
+    assert_eq!(salvaged.check_lost(node_id(1), &[node_id(2), node_id(3)]), Ok(vec![node_id(4)]));
 }
 
 #[test]
@@ -74,12 +74,12 @@ fn survivors_combine_their_batches<P: EpochProtocol>(salvage: Salvager<P::Hard>)
         for number in 1..=60 {
             if number % 10 == 0 {
                 cluster.cut.clear();
-                let isolated = cluster.any_node();
-                cluster.cut_off(&[isolated.0]);
+                let isolated = cluster.random_node();
+                cluster.isolate(&[isolated.0]);
             }
             cluster.submit_to_all(number % 3 + 1, number);
             for _ in 0..40 {
-                cluster.tick(1);
+                cluster.process_events(1);
                 let applied_through = |salvaged: &Salvage| {
                     let is_wrong = |entry: &&Arc<Entry>| {
                         let applied = cluster.applied.get(&entry.index);
@@ -109,7 +109,7 @@ fn survivors_combine_their_batches<P: EpochProtocol>(salvage: Salvager<P::Hard>)
 #[test]
 fn pbft_survivors_combine_their_batches() {
     let rescued = survivors_combine_their_batches::<pbft::Pbft<Switches>>(Salvage::of_pbft);
-    assert!(rescued > 0 || !sweep::is_whole());
+    assert!(rescued > 0 || !sweep::is_full_tier());
 }
 
 #[test]
@@ -120,24 +120,24 @@ fn hotstuff_survivors_combine_their_blocks() {
 #[test]
 fn hybrid_survivors_combine_their_links() {
     let rescued = survivors_combine_their_batches::<hybrid::Hybrid<Switches>>(Salvage::of_hybrid);
-    assert!(rescued > 0 || !sweep::is_whole());
+    assert!(rescued > 0 || !sweep::is_full_tier());
 }
 
 /// The old leader has missed the switch to PBFT. Its abandoned links give it the higher rank.
 #[test]
 fn hybrid_salvage_follows_survivor_that_has_switched() {
     let mut cluster = Cluster::<Epochs<hybrid::Hybrid<Switches>>>::new(4, 1);
-    cluster.cut_off(&[1]);
-    cluster.request(n(1), &cluster.bundle(1, &[1, 2, 3]));
+    cluster.isolate(&[1]);
+    cluster.request(node_id(1), &cluster.bundle(1, &[1, 2, 3]));
     for node in [2, 3].repeat(6) {
-        cluster.step(n(node), Input::Forged { from: n(1) });
+        cluster.step(node_id(node), Input::Forged { from: node_id(1) });
     }
     cluster.wait_for(20_000, |cluster| cluster.node(2).disk().hard.begun);
     cluster.network.sync = (20_000, 20_000);
     cluster.submit_to_all(2, 1);
     while cluster.applied.is_empty() {
         assert!(cluster.now < 60_000_000, "the request is applied");
-        cluster.tick(1);
+        cluster.process_events(1);
     }
     let old_leader = cluster.node(1).disk();
     let switched = cluster.node(2).disk();
@@ -158,7 +158,7 @@ fn assert_salvage_stops<P: EpochProtocol>(
     let mut running = vec![1, 2, 3, 4];
     for number in 1..=2_000 {
         cluster.submit_to_all(1, number);
-        cluster.run(3);
+        cluster.run_millis(3);
         running.retain(|node| {
             let disk = cluster.node(*node).disk();
             let salvaged = salvage(disk, &[]);
@@ -179,12 +179,12 @@ fn assert_salvage_stops<P: EpochProtocol>(
 }
 
 fn salvage_stops_at_membership_change<P: EpochProtocol>(salvage: Salvager<P::Hard>) {
-    let mut cluster = Cluster::<Epochs<P>>::without(4, 1, Rule::EpochEndsAtChange);
+    let mut cluster = Cluster::<Epochs<P>>::without_rule(4, 1, Rule::EpochEndsAtChange);
     cluster.network.delay = (8_000, 8_000);
     // This change is for another epoch, so the salvage continues after it.
-    cluster.submit(change_by(OPERATOR, 7, 1, swap(&[], &[4])));
-    cluster.run(200);
-    cluster.submit(change_by(OPERATOR, 0, 2, swap(&[], &[4])));
+    cluster.submit(signed_change(OPERATOR, 7, 1, voter_change(&[], &[4])));
+    cluster.run_millis(200);
+    cluster.submit(signed_change(OPERATOR, 0, 2, voter_change(&[], &[4])));
     assert_salvage_stops(&mut cluster, salvage, |entry| entry.client == OPERATOR && entry.number.0 == 2);
 }
 
@@ -205,10 +205,10 @@ fn hybrid_salvage_stops_at_end_of_epoch() {
 
 #[test]
 fn hybrid_salvage_stops_at_end_of_pbft() {
-    let mut cluster = Cluster::<Epochs<hybrid::Hybrid<Switches>>>::without(4, 1, Rule::HybridLeaveEndsInstance);
+    let mut cluster = Cluster::<Epochs<hybrid::Hybrid<Switches>>>::without_rule(4, 1, Rule::HybridLeaveEndsInstance);
     cluster.network.delay = (8_000, 8_000);
     for node in [2, 3].repeat(6) {
-        cluster.step(n(node), Input::Forged { from: n(4) });
+        cluster.step(node_id(node), Input::Forged { from: node_id(4) });
     }
     cluster.wait_for(20_000, |cluster| cluster.messages().any(|message| matches!(message, hybrid::Message::Calm(_))));
     assert_salvage_stops(&mut cluster, Salvage::of_hybrid, |entry| request::is_node(entry.client));
@@ -221,7 +221,7 @@ fn pbft_salvage_continues_below_unreached_checkpoint() {
     let mut disks = Vec::new();
     for number in 1..=u64::from(cluster.config.settings.checkpoint_interval) {
         cluster.submit_to_all(1, number);
-        cluster.run(200);
+        cluster.run_millis(200);
         disks.push(cluster.node(2).disk().clone());
     }
     let mut lagging = disks[0].clone();
@@ -232,8 +232,8 @@ fn pbft_salvage_continues_below_unreached_checkpoint() {
 
 #[test]
 fn paxos_salvage_includes_votes_up_to_gap() {
-    let mut image = DiskImage::<paxos::HardState>::formatted(1, n(1), Membership::of(vec![n(1), n(2), n(3)]));
-    assert_eq!(Salvage::of_paxos(&image, &[]).check_lost(n(1), &[n(2), n(3)]), Err(RetireError::Empty));
+    let mut image = DiskImage::<paxos::HardState>::formatted(1, node_id(1), Membership::from_voters(vec![node_id(1), node_id(2), node_id(3)]));
+    assert_eq!(Salvage::of_paxos(&image, &[]).check_lost(node_id(1), &[node_id(2), node_id(3)]), Err(RetireError::Empty));
     image.log.push(Arc::new(entry(1, 1)));
     for index in [3, 2, 5] {
         image.hard.accepted.push(paxos::Vote { ballot: paxos::Ballot::default(), value: Arc::new(entry(index, 1)) });
@@ -241,16 +241,16 @@ fn paxos_salvage_includes_votes_up_to_gap() {
     let salvage = Salvage::of_paxos(&image, &[]);
     assert_eq!(Vec::from_iter(salvage.entries.iter().map(|entry| entry.index.0)), [1, 2, 3]);
     assert_eq!(salvage.rank, (1, 3));
-    assert_eq!(salvage.check_lost(n(1), &[n(1), n(2)]), Err(RetireError::NotAMember(n(1))));
+    assert_eq!(salvage.check_lost(node_id(1), &[node_id(1), node_id(2)]), Err(RetireError::NotAMember(node_id(1))));
 }
 
 /// A deposed leader has the most votes, and so the highest rank. Another survivor has voted for the chosen value.
 #[test]
 fn paxos_salvage_prefers_highest_ballot_of_all_survivors() {
     let survivor = |node, votes: &[(u64, u64)]| {
-        let mut image = DiskImage::<paxos::HardState>::formatted(1, n(node), Membership::of((1..=5).map(n).collect()));
+        let mut image = DiskImage::<paxos::HardState>::formatted(1, node_id(node), Membership::from_voters((1..=5).map(node_id).collect()));
         for (index, round) in votes {
-            let ballot = paxos::Ballot { round: Term(*round), node: n(1) };
+            let ballot = paxos::Ballot { round: Term(*round), node: node_id(1) };
             let value = Arc::new(Entry { term: ballot.round, ..entry(*index, 1) });
             image.hard.accepted.push(paxos::Vote { ballot, value });
         }

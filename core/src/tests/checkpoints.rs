@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorumscope_testing::adapters::EpochProtocol;
 use quorumscope_testing::adapters::{TestProtocol, TestSettings};
-use quorumscope_testing::cluster::{Cluster, MachineFaults, n, settings};
-use quorumscope_testing::epochs::{change_by, swap};
+use quorumscope_testing::cluster::{Cluster, MachineFaults, node_id, settings};
+use quorumscope_testing::epochs::{signed_change, voter_change};
 use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds};
 
 use crate::crypto::Identity;
@@ -131,8 +131,8 @@ impl Windowed for Hybrid<Switches> {
 
 /// Four replicas with these state machines. Client 1 has opened its session with request 1.
 fn with_machines<P: Windowed>(settings: TestSettings, machines: [MachineFaults; 4]) -> Cluster<Epochs<P>> {
-    let mut cluster = Cluster::of(4, 1, P::small_window(settings));
-    cluster.machines = (1..).map(n).zip(machines).collect();
+    let mut cluster = Cluster::with_config(4, 1, P::small_window(settings));
+    cluster.machines = (1..).map(node_id).zip(machines).collect();
     cluster.submit_to_all(1, 1);
     cluster.complete_all();
     cluster
@@ -142,13 +142,13 @@ fn with_machines<P: Windowed>(settings: TestSettings, machines: [MachineFaults; 
 fn offer<S: TestProtocol>(cluster: &mut Cluster<S>, numbers: Range<u64>, pause_ms: u64) {
     for number in numbers {
         cluster.submit_at(&cluster.voters(), 1, &[number]);
-        cluster.run(pause_ms);
+        cluster.run_millis(pause_ms);
     }
 }
 
 /// Asks the voters to end the first epoch by adding n5.
 fn end_epoch<S: TestProtocol>(cluster: &mut Cluster<S>) {
-    let change = change_by(OPERATOR, 0, 1, swap(&[5], &[]));
+    let change = signed_change(OPERATOR, 0, 1, voter_change(&[5], &[]));
     for voter in cluster.voters() {
         cluster.request(voter, &change);
     }
@@ -157,12 +157,12 @@ fn end_epoch<S: TestProtocol>(cluster: &mut Cluster<S>) {
 /// Makes the hybrid switch to PBFT, from which it returns after about two seconds.
 fn end_era(cluster: &mut Cluster<Epochs<Hybrid<Switches>>>) {
     for node in [2, 3].repeat(6) {
-        cluster.step(n(node), Input::Forged { from: n(4) });
+        cluster.step(node_id(node), Input::Forged { from: node_id(4) });
     }
 }
 
 fn is_in_second_era(cluster: &Cluster<Epochs<Hybrid<Switches>>>) -> bool {
-    cluster.honest().all(|node| node.protocol().instance().instance() == 3)
+    cluster.honest_replicas().all(|node| node.protocol().instance().instance() == 3)
 }
 
 #[track_caller]
@@ -214,7 +214,7 @@ fn filled<S: TestProtocol>(mut cluster: Cluster<S>) -> Cluster<S> {
 
 /// The bytes of state that `node` has sent.
 fn served_by<S: Transfers>(cluster: &mut Cluster<S>, node: u32) -> usize {
-    let sent = cluster.sent.iter_mut().filter(|(from, ..)| *from == n(node));
+    let sent = cluster.sent.iter_mut().filter(|(from, ..)| *from == node_id(node));
     sent.filter_map(|(.., message)| S::chunk(message)).map(|chunk| chunk.data.len()).sum()
 }
 
@@ -255,7 +255,7 @@ fn transfer_completes_despite_forging_peer<S: Transfers>() {
     cluster.crash(4);
     let mut cluster = filled(cluster);
     cluster.tamper = Some(Box::new(|from, _, mut message| {
-        if from == n(1)
+        if from == node_id(1)
             && let Some(chunk) = S::chunk(&mut message)
         {
             chunk.data = chunk.data.iter().map(|byte| byte ^ 1).collect();
@@ -270,7 +270,7 @@ fn transfer_completes_despite_forging_peer<S: Transfers>() {
 
 /// A cluster that stores a stable checkpoint only if the log takes `snapshot_log_bytes` and has outgrown the state.
 fn with_deferred_snapshots<S: TestProtocol>(seed: u64, snapshot_log_bytes: u32) -> Cluster<S> {
-    Cluster::of(4, seed, S::config(TestSettings { snapshot_log_bytes, ..settings(4) }, Switches::all_on()))
+    Cluster::with_config(4, seed, S::config(TestSettings { snapshot_log_bytes, ..settings(4) }, Switches::all_on()))
 }
 
 fn stored_index<S: TestProtocol>(cluster: &Cluster<S>) -> LogIndex {
@@ -295,7 +295,7 @@ fn restarted_replicas_serve_checkpoint_that_was_not_stored<S: Transfers>() {
     let mut cluster = with_deferred_snapshots::<S>(1, u32::MAX);
     cluster.crash(4);
     let mut cluster = filled(cluster);
-    cluster.run(100);
+    cluster.run_millis(100);
     assert_eq!(stored_index(&cluster), LogIndex::ZERO);
     for node in 1..=4 {
         cluster.restart(node);
@@ -311,13 +311,13 @@ fn snapshot_that_does_not_fit_blocks_no_checkpoint<S: Transfers>() {
     let applied_when_full = cluster.node(1).applied();
     cluster.are_disks_full = true;
     for node in 1..=4 {
-        cluster.step(n(node), Input::TakeSnapshot);
+        cluster.step(node_id(node), Input::TakeSnapshot);
     }
     // This is more than the window.
     write(&mut cluster, 1_000..1_020);
     assert_eq!(stored_index(&cluster), LogIndex::ZERO);
     cluster.are_disks_full = false;
-    cluster.run(10);
+    cluster.run_millis(10);
     assert!(stored_index(&cluster) > applied_when_full, "a later checkpoint is stored");
 }
 
@@ -337,9 +337,9 @@ fn snapshot_that_does_not_fit_blocks_no_switch() {
     write(&mut cluster, 2..11);
     cluster.are_disks_full = true;
     for node in [2, 3].repeat(6) {
-        cluster.step(n(node), Input::Forged { from: n(4) });
+        cluster.step(node_id(node), Input::Forged { from: node_id(4) });
     }
-    cluster.wait_for(1_000, |cluster| cluster.honest().all(|node| node.protocol().phase() == hybrid::Phase::Bft));
+    cluster.wait_for(1_000, |cluster| cluster.honest_replicas().all(|node| node.protocol().phase() == hybrid::Phase::Bft));
     write(&mut cluster, 11..12);
     assert_eq!(stored_index(&cluster), LogIndex::ZERO);
     for node in 1..=2 {

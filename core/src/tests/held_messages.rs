@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_testing::adapters::EpochProtocol;
 use quorumscope_testing::bundle;
-use quorumscope_testing::cluster::{Cluster, n};
+use quorumscope_testing::cluster::{Cluster, node_id};
 use quorumscope_testing::entries::entry;
 
 use crate::entry::Entry;
@@ -24,13 +24,13 @@ const PAYLOAD_BYTES: usize = 64 << 10;
 
 /// Only the oldest `large` messages for the flooded peer are dropped.
 fn assert_limited<P: Protocol>(config: &P::Config, small: &P::Message, large: &P::Message) {
-    let image = DiskImage::formatted(1, n(1), Membership::of((1..=4).map(n).collect()));
+    let image = DiskImage::formatted(1, node_id(1), Membership::from_voters((1..=4).map(node_id).collect()));
     let machine = Sessions::<KeyValue>::default();
-    let mut node = DurableExecutor::<P, _>::recover(config, n(1), &image, machine, (), 7, Now::default());
+    let mut node = DurableExecutor::<P, _>::recover(config, node_id(1), &image, machine, (), 7, Now::default());
     let sends = [(3, large), (2, small)].into_iter().chain([(2, large); 1_030]);
     for (sequence, (to, message)) in (1..).zip(sends) {
         let after = WriteId { incarnation: Incarnation(0), sequence };
-        node.act(|_, out| out.send(n(to), message.clone(), Some(after)));
+        node.act(|_, out| out.send(node_id(to), message.clone(), Some(after)));
     }
     let held: Vec<_> = node.held_messages().map(|held| held.after.unwrap().sequence).collect();
     assert_eq!(held, Vec::from_iter([1, 2].into_iter().chain(9..=1_032)));
@@ -63,7 +63,7 @@ fn held_promises_have_byte_limit() {
     let value = Arc::new(Entry { payload: vec![0; PAYLOAD_BYTES].into(), ..entry(1, 1) });
     let promise = |votes| paxos::Message { ballot, chosen: LogIndex::ZERO, body: paxos::Body::Promise(votes) };
     let config = paxos::Config {
-        voters: (1..=4).map(n).collect(),
+        voters: (1..=4).map(node_id).collect(),
         settings: paxos::Settings::default(),
         rules: Switches::all_on(),
     };

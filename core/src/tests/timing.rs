@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorumscope_testing::adapters::TestProtocol;
-use quorumscope_testing::cluster::{Cluster, FAULT_FREE, n, switched};
+use quorumscope_testing::cluster::{Cluster, FAULT_FREE, node_id, rules_with};
 use quorumscope_testing::{bundle, sign};
 
 use crate::crypto::Family;
@@ -27,7 +27,7 @@ impl<S: TestProtocol> Cluster<S> {
     /// Sends `count` requests to the replicas `to`, each after the previous one has completed. Returns the mean
     /// latency in milliseconds.
     fn serve(&mut self, to: &[u32], count: u64) -> u64 {
-        let to: Vec<NodeId> = to.iter().copied().map(n).collect();
+        let to: Vec<NodeId> = to.iter().copied().map(node_id).collect();
         let mut waited_us = 0;
         self.retry_ms = Some(1_000);
         for _ in 0..count {
@@ -35,14 +35,14 @@ impl<S: TestProtocol> Cluster<S> {
             self.submit_at(&to, 1, &[self.accepted_replies().len() as u64 + 1]);
             self.wait_for(30_000, Self::all_done);
             waited_us += self.now - started;
-            self.run(THINK_MS);
+            self.run_millis(THINK_MS);
         }
         waited_us / count / 1_000
     }
 
     /// The highest term of an honest replica.
     fn term(&self) -> u64 {
-        self.honest().map(|node| node.protocol().status().term.0).max().unwrap_or_default()
+        self.honest_replicas().map(|node| node.protocol().status().term.0).max().unwrap_or_default()
     }
 }
 
@@ -50,7 +50,7 @@ const ALL: &[u32] = &[1, 2, 3, 4];
 
 fn views_stop_changing_on_slow_links<S: TestProtocol>(rule: Rule) {
     for is_rule_on in [true, false] {
-        let mut cluster = Cluster::<S>::with(4, 1, switched(rule, is_rule_on));
+        let mut cluster = Cluster::<S>::with_rules(4, 1, rules_with(rule, is_rule_on));
         cluster.network.delay = SLOW_LINKS;
         cluster.serve(ALL, 4);
         let settled = cluster.term();
@@ -73,7 +73,7 @@ fn hybrid_keeps_timeout_on_slow_links() {
 #[test]
 fn hotstuff_keeps_timeout_on_slow_links() {
     for is_rule_on in [true, false] {
-        let mut cluster = Cluster::<HotStuff<_>>::with(4, 1, switched(Rule::HotStuffKeepTimeout, is_rule_on));
+        let mut cluster = Cluster::<HotStuff<_>>::with_rules(4, 1, rules_with(Rule::HotStuffKeepTimeout, is_rule_on));
         cluster.network.delay = SLOW_LINKS;
         cluster.serve(ALL, 4);
         cluster.sent.clear();
@@ -87,7 +87,7 @@ fn hotstuff_keeps_timeout_on_slow_links() {
 fn pbft_timeout_shrinks_once_links_recover() {
     let mut cluster = Cluster::<Pbft<_>>::new(4, 1);
     let timeouts = |cluster: &Cluster<Pbft<_>>| {
-        [1, 2, 3, 4].map(|node| quorumscope_pbft::internal::timeout(cluster.replica(node)).after(0))
+        [1, 2, 3, 4].map(|node| quorumscope_pbft::internal::timeout(cluster.replica(node)).current())
     };
     let initial = timeouts(&cluster);
     cluster.network.delay = SLOW_LINKS;
@@ -102,8 +102,8 @@ fn pbft_timeout_shrinks_once_links_recover() {
 /// Only the leader gets the requests, and its delay is far below the timeout.
 fn slow_leader_is_replaced<S: TestProtocol>(rule: Rule) {
     for is_rule_on in [true, false] {
-        let mut cluster = Cluster::<S>::with(4, 1, switched(rule, is_rule_on));
-        cluster.delay_from(n(1), 60);
+        let mut cluster = Cluster::<S>::with_rules(4, 1, rules_with(rule, is_rule_on));
+        cluster.delay_from(node_id(1), 60);
         cluster.serve(&[1], 25);
         assert_eq!(cluster.term(), u64::from(is_rule_on));
         assert_eq!(cluster.serve(&[2], 25) < 30, is_rule_on);
@@ -128,7 +128,7 @@ fn pbft_replaces_primary_that_holds_requests() {
     let mut dropped = Vec::new();
     cluster.tamper = Some(Box::new(move |from, to, message| {
         if let pbft::Message::Requests(relayed) = &message
-            && to == n(1)
+            && to == node_id(1)
             && !dropped.contains(&(from, relayed.clone()))
         {
             dropped.push((from, relayed.clone()));
@@ -159,14 +159,14 @@ fn views_stop_changing_if_every_primary_is_slow() {
 fn false_complaints_keep_healthy_leader<S: TestProtocol>(complaint: impl Fn(&Cluster<S>, NodeId) -> S::Message) {
     for (nodes, faulty) in [(4, 1), (7, 2)] {
         let mut cluster = Cluster::<S>::new(nodes, 1);
-        cluster.byzantine.extend((nodes - faulty + 1..=nodes).map(n));
-        cluster.delay_from(n(2), 40);
-        cluster.delays.extend((1..=nodes).map(|from| ((n(from), n(2)), 40_000)));
+        cluster.byzantine.extend((nodes - faulty + 1..=nodes).map(node_id));
+        cluster.delay_from(node_id(2), 40);
+        cluster.delays.extend((1..=nodes).map(|from| ((node_id(from), node_id(2)), 40_000)));
         for _ in 0..30 {
             for from in cluster.byzantine.clone() {
                 let message = complaint(&cluster, from);
                 for to in 1..=nodes - faulty {
-                    cluster.post(from, n(to), message.clone());
+                    cluster.inject_message(from, node_id(to), message.clone());
                 }
             }
             cluster.serve(&[2], 1);
@@ -193,9 +193,9 @@ fn false_wishes_cannot_depose_hybrid_leader() {
 fn replica_leaves_view_only_at_quorum_of_complaints() {
     let mut cluster = Cluster::<Pbft<_>>::new(7, 1);
     for from in 5..=7 {
-        cluster.deliver(n(from), n(2), pbft::Message::Complaint(Term(0)));
+        cluster.deliver(node_id(from), node_id(2), pbft::Message::Complaint(Term(0)));
     }
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     assert!(cluster.messages().any(|message| matches!(message, pbft::Message::Complaint(_))));
     assert_eq!(cluster.term(), 0);
 }
@@ -206,10 +206,10 @@ fn probe_replies_are_rate_limited() {
     let mut cluster = Cluster::<Pbft<_>>::new(4, 1);
     let probe = pbft::Message::Probe(Probe::Request { sent: cluster.clock(0).mono, padding: u64::MAX });
     for _ in 0..50 {
-        cluster.deliver(n(4), n(1), probe.clone());
+        cluster.deliver(node_id(4), node_id(1), probe.clone());
     }
     assert_eq!((cluster.node(1).outbox.writes.len(), cluster.sent.len()), (1, 0), "the reply waits for the write");
-    cluster.run(10);
+    cluster.run_millis(10);
     assert_eq!(cluster.sent.len(), 2);
 }
 
@@ -217,7 +217,7 @@ fn probe_replies_are_rate_limited() {
 #[test]
 fn hybrid_stays_in_two_rounds_under_overload() {
     for is_rule_on in [true, false] {
-        let mut cluster = Cluster::<Hybrid<_>>::with(4, 1, switched(Rule::HybridKeepTimeout, is_rule_on));
+        let mut cluster = Cluster::<Hybrid<_>>::with_rules(4, 1, rules_with(Rule::HybridKeepTimeout, is_rule_on));
         cluster.serve(ALL, 2);
         cluster.network.delay = (100_000, 250_000);
         cluster.serve(ALL, 8);
@@ -226,7 +226,7 @@ fn hybrid_stays_in_two_rounds_under_overload() {
 }
 
 fn hotstuff_latency(is_rule_on: bool, fault: impl Fn(&mut Cluster<HotStuff<Switches>>)) -> u64 {
-    let mut cluster = Cluster::with(4, 1, switched(Rule::HotStuffSkipFaultyLeader, is_rule_on));
+    let mut cluster = Cluster::with_rules(4, 1, rules_with(Rule::HotStuffSkipFaultyLeader, is_rule_on));
     fault(&mut cluster);
     cluster.serve(ALL, 15);
     cluster.serve(ALL, 5)
@@ -241,7 +241,7 @@ fn hotstuff_skips_dead_leader() {
 #[test]
 fn hotstuff_skips_slow_leader() {
     let [with, without] =
-        [true, false].map(|is_rule_on| hotstuff_latency(is_rule_on, |cluster| cluster.delay_from(n(2), 100)));
+        [true, false].map(|is_rule_on| hotstuff_latency(is_rule_on, |cluster| cluster.delay_from(node_id(2), 100)));
     assert!(with < 50 && without > 100, "{with} ms and {without} ms");
 }
 
@@ -261,9 +261,9 @@ fn hotstuff_leader_regains_turn_after_restart() {
 #[test]
 fn hotstuff_needs_slow_leader_if_another_fails() {
     let mut cluster = Cluster::<HotStuff<_>>::new(4, 1);
-    cluster.delay_from(n(2), 100);
+    cluster.delay_from(node_id(2), 100);
     cluster.serve(ALL, 15);
-    cluster.lose(|from, _, message| from == n(4) && matches!(message, hotstuff::Message::Proposal(_)));
+    cluster.drop_messages(|from, _, message| from == node_id(4) && matches!(message, hotstuff::Message::Proposal(_)));
     cluster.serve(ALL, 3);
 }
 
@@ -271,15 +271,15 @@ fn hotstuff_needs_slow_leader_if_another_fails() {
 fn replayed_bundle_keeps_healthy_leader<S: TestProtocol>(relay: impl Fn(Vec<Arc<Bundle>>) -> S::Message) {
     for delay_us in [30_000, 55_000] {
         let mut cluster = Cluster::<S>::new(4, 1);
-        cluster.byzantine.insert(n(4));
+        cluster.byzantine.insert(node_id(4));
         let bundle = cluster.bundle(1, &[1]);
         cluster.submit(Arc::clone(&bundle));
-        cluster.run(500);
+        cluster.run_millis(500);
         cluster.network.delay = (delay_us, delay_us + 1_000);
         for to in [2, 3] {
-            cluster.post(n(4), n(to), relay(vec![Arc::clone(&bundle)]));
+            cluster.inject_message(node_id(4), node_id(to), relay(vec![Arc::clone(&bundle)]));
         }
-        cluster.run(2_000);
+        cluster.run_millis(2_000);
         assert_eq!(cluster.term(), 0, "links of {delay_us} µs");
     }
 }
@@ -305,15 +305,15 @@ where
 {
     for (bytes, term) in [(10, 1), (20_000, 0)] {
         let mut cluster = Cluster::<S>::new(4, 1);
-        cluster.lose(move |_, to, message| to == n(1) && is_relay(message));
+        cluster.drop_messages(move |_, to, message| to == node_id(1) && is_relay(message));
         for number in 1..=16 {
             let bundle = bundle(1, &[number], bytes);
             for to in 2..=4 {
-                cluster.step(n(to), Input::Requests(vec![Arc::clone(&bundle)]));
+                cluster.step(node_id(to), Input::Requests(vec![Arc::clone(&bundle)]));
             }
-            cluster.run(60);
-            cluster.step(n(1), Input::Requests(vec![bundle]));
-            cluster.run(250);
+            cluster.run_millis(60);
+            cluster.step(node_id(1), Input::Requests(vec![bundle]));
+            cluster.run_millis(250);
         }
         assert_eq!(cluster.term(), term, "{bytes} bytes");
     }
@@ -336,15 +336,15 @@ fn large_requests_cannot_depose_hybrid_leader() {
 fn pbft_complaints_expire() {
     for (pause_ms, term) in [(0, 1), (15_000, 0)] {
         let mut cluster = Cluster::<Pbft<_>>::new(4, 1);
-        cluster.delays.insert((n(1), n(2)), 60_000);
+        cluster.delays.insert((node_id(1), node_id(2)), 60_000);
         cluster.serve(&[1], 30);
         assert!(cluster.has_event(2, |event| matches!(event, pbft::Event::Complained { .. })));
         cluster.delays.clear();
-        cluster.run(pause_ms);
+        cluster.run_millis(pause_ms);
         for to in 1..=3 {
-            cluster.post(n(4), n(to), pbft::Message::Complaint(Term(0)));
+            cluster.inject_message(node_id(4), node_id(to), pbft::Message::Complaint(Term(0)));
         }
-        cluster.run(500);
+        cluster.run_millis(500);
         assert_eq!(cluster.term(), term, "after {pause_ms} ms");
     }
 }

@@ -33,7 +33,7 @@ fn entry(index: u64) -> Arc<Entry> {
 }
 
 fn meta() -> SnapshotMeta {
-    let membership = Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]);
+    let membership = Membership::from_voters(vec![NodeId(1), NodeId(2), NodeId(3)]);
     let subscription = Some(Digest(78));
     SnapshotMeta {
         index: LogIndex(7),

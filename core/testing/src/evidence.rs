@@ -12,6 +12,9 @@ use super::TestRing;
 /// The number of attestations per peer that the tested `Watch` keeps.
 const WATCH_CAPACITY: usize = 64;
 
+/// The attestations per peer that a `Watch` keeps beyond its capacity: a view change, a timeout and a stop statement.
+const LATEST_ATTESTATIONS: usize = 3;
+
 /// The distinct attestations of each node in a run, without the forged ones.
 #[derive(Default)]
 pub struct AttestationLog {
@@ -24,7 +27,7 @@ pub struct AttestationLog {
 
 impl AttestationLog {
     /// Records an attestation, unless it is forged or a duplicate.
-    pub fn take(&mut self, domain: &Domain, by: NodeId, signed: SignedAttestation) {
+    pub fn record(&mut self, domain: &Domain, by: NodeId, signed: SignedAttestation) {
         let attestations = self.by_signer.entry(by).or_default();
         let encoding = postcard::to_allocvec(&signed.attestation).expect("an attestation always encodes");
         if attestations.contains_key(&encoding) {
@@ -39,14 +42,14 @@ impl AttestationLog {
     }
 
     /// Records the header of a proposed block.
-    pub fn show(&mut self, header: Header) {
+    pub fn record_header(&mut self, header: Header) {
         self.headers.insert(header.hash(), header);
     }
 
     /// Asserts that the attestations convict only `byzantine_nodes`, and adds the verdicts to `tally`.
     #[track_caller]
-    pub fn judge(&self, domain: &Domain, byzantine_nodes: &[NodeId], seed: u64, tally: &mut Tally) {
-        let verdicts = self.convicted(domain);
+    pub fn assert_convicts_only(&self, domain: &Domain, byzantine_nodes: &[NodeId], seed: u64, tally: &mut Tally) {
+        let verdicts = self.offences_by_culprit(domain);
         let detected = self.detected_by_watch(domain, WATCH_CAPACITY);
         assert!(!self.in_order.is_empty(), "seed {seed}");
         assert!(
@@ -54,6 +57,7 @@ impl AttestationLog {
             "seed {seed}: {verdicts:?} of {byzantine_nodes:?}"
         );
         assert!(detected.iter().all(|node| verdicts.contains_key(node)), "seed {seed}: {detected:?}");
+
         tally.attestations += self.in_order.len();
         tally.convicted += verdicts.len();
         tally.detected_by_watch += detected.len();
@@ -61,19 +65,21 @@ impl AttestationLog {
     }
 
     /// The offences that one or two attestations prove, by culprit. Checks the signatures of each verdict.
-    pub fn convicted(&self, domain: &Domain) -> BTreeMap<NodeId, BTreeSet<Offence>> {
+    pub fn offences_by_culprit(&self, domain: &Domain) -> BTreeMap<NodeId, BTreeSet<Offence>> {
         let mut convicted: BTreeMap<NodeId, BTreeSet<Offence>> = BTreeMap::new();
-        for (by, distinct) in &self.by_signer {
-            let long_votes = distinct.values().filter_map(|signed| self.with_header(signed));
-            let attestations: Vec<SignedAttestation> = distinct.values().cloned().chain(long_votes).collect();
+        for (by, by_encoding) in &self.by_signer {
+            let long_votes = by_encoding.values().filter_map(|signed| self.to_long_vote(signed));
+            let attestations: Vec<SignedAttestation> = by_encoding.values().cloned().chain(long_votes).collect();
             let mut convict = |first: &SignedAttestation, second: Option<&SignedAttestation>, offence: Offence| {
                 if convicted.entry(*by).or_default().insert(offence) {
-                    let evidence = Evidence::of(*by, domain, first.clone(), second.cloned()).expect("a contradiction");
+                    let evidence = Evidence::from_attestations(*by, domain, first.clone(), second.cloned())
+                        .expect("a contradiction");
                     let decoded = Evidence::decode(&evidence.encode()).expect("its own encoding");
                     let verdict = decoded.judge(domain.cluster, &TestRing).expect("valid signatures");
                     assert_eq!((verdict.culprit, verdict.offence), (*by, offence));
                 }
             };
+
             for (position, first) in attestations.iter().enumerate() {
                 if let Some(offence) = offence::proven_by_one(&first.attestation) {
                     convict(first, None, offence);
@@ -88,7 +94,7 @@ impl AttestationLog {
         convicted
     }
 
-    fn with_header(&self, signed: &SignedAttestation) -> Option<SignedAttestation> {
+    fn to_long_vote(&self, signed: &SignedAttestation) -> Option<SignedAttestation> {
         let Attestation::Vote(block) = &signed.attestation else { return None };
         let header = self.headers.get(&block.block)?.clone();
         Some(SignedAttestation { attestation: Attestation::VoteFor(Box::new(header)), signature: signed.signature })
@@ -106,7 +112,7 @@ impl AttestationLog {
                 assert!(evidence.judge(domain.cluster, &TestRing).is_ok());
                 assert!(detected.insert(evidence.culprit()), "once");
             }
-            assert!(watch.len() <= self.by_signer.len() * (capacity + 3));
+            assert!(watch.len() <= self.by_signer.len() * (capacity + LATEST_ATTESTATIONS));
         }
         detected
     }

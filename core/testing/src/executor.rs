@@ -13,10 +13,10 @@ use quorumscope_machine::executor::{ApplyHook, DurableExecutor, Hook, LogApplier
 use quorumscope_machine::machine::InvalidSnapshot;
 
 /// A node for test clusters. Its writes stay in the outbox until the test syncs them.
-pub struct TestNode<P: Protocol, M: LogApplier>(DurableExecutor<P, M, Probe<P>>);
+pub struct TestNode<P: Protocol, M: LogApplier>(DurableExecutor<P, M, RecordingHook<P>>);
 
 impl<P: Protocol, M: LogApplier> Deref for TestNode<P, M> {
-    type Target = DurableExecutor<P, M, Probe<P>>;
+    type Target = DurableExecutor<P, M, RecordingHook<P>>;
 
     fn deref(&self) -> &Self::Target {
         &self.0
@@ -30,7 +30,7 @@ impl<P: Protocol, M: LogApplier> DerefMut for TestNode<P, M> {
 }
 
 /// Holds a node's disk and records its effects. Panics if the protocol breaks an invariant or the executor's contract.
-pub struct Probe<P: Protocol> {
+pub struct RecordingHook<P: Protocol> {
     /// The synced part of the store.
     pub disk: DiskImage<P::Hard>,
     pub events: Vec<P::Event>,
@@ -49,9 +49,9 @@ pub struct Probe<P: Protocol> {
     pub(super) has_applied_unsynced: bool,
 }
 
-impl<P: Protocol, M: LogApplier> ApplyHook<M> for Probe<P> {}
+impl<P: Protocol, M: LogApplier> ApplyHook<M> for RecordingHook<P> {}
 
-impl<P: Protocol, M: LogApplier> Hook<P, M> for Probe<P> {
+impl<P: Protocol, M: LogApplier> Hook<P, M> for RecordingHook<P> {
     fn on_effect(&mut self, effect: &EffectOf<P>) -> RecordId {
         match effect {
             Effect::Send { message, after, .. } => self.sent.push((message.clone(), after.is_some())),
@@ -100,7 +100,7 @@ impl<P: Protocol, M: LogApplier + Clone> TestNode<P, M> {
         now: Now,
     ) -> Self {
         disk.incarnation.0 += 1;
-        let probe = Probe {
+        let hook = RecordingHook {
             disk: disk.clone(),
             events: Vec::new(),
             sent: Vec::new(),
@@ -111,7 +111,7 @@ impl<P: Protocol, M: LogApplier + Clone> TestNode<P, M> {
             written: None,
             has_applied_unsynced: false,
         };
-        let mut node = DurableExecutor::recover(config, id, &disk, machine, probe, seed, now);
+        let mut node = DurableExecutor::recover(config, id, &disk, machine, hook, seed, now);
         node.set_listening(true);
         Self(node)
     }
@@ -132,12 +132,14 @@ impl<P: Protocol, M: LogApplier + Clone> TestNode<P, M> {
     }
 }
 
+const DEFAULT_SNAPSHOT_BYTES: usize = 10;
+
 /// A state machine that records its calls. Its state is the last index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RecordingMachine {
-    last: LogIndex,
+    last_index: LogIndex,
     pub applied: Vec<(LogIndex, Term)>,
-    /// The length of a snapshot; 10 by default.
+    /// The length of a snapshot, if it is not `DEFAULT_SNAPSHOT_BYTES`.
     snapshot_bytes: Option<usize>,
 }
 
@@ -149,7 +151,7 @@ impl RecordingMachine {
 
 impl LogApplier for RecordingMachine {
     fn apply(&mut self, EntryRef { index, term, client, number, .. }: EntryRef<'_>) -> Option<ApplyResult> {
-        self.last = index;
+        self.last_index = index;
         self.applied.push((index, term));
         if client == ClientId(0) {
             return None;
@@ -162,7 +164,9 @@ impl LogApplier for RecordingMachine {
     }
 
     fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
-        (Digest(self.last.0), vec![self.last.0 as u8; self.snapshot_bytes.unwrap_or(10)].into())
+        let length = self.snapshot_bytes.unwrap_or(DEFAULT_SNAPSHOT_BYTES);
+        let data = vec![self.last_index.0 as u8; length];
+        (Digest(self.last_index.0), data.into())
     }
 
     fn allows_replay(&self) -> bool {
@@ -170,7 +174,7 @@ impl LogApplier for RecordingMachine {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
-        self.last = snapshot.meta.index;
+        self.last_index = snapshot.meta.index;
         Ok(())
     }
 }

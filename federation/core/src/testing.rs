@@ -20,5 +20,5 @@ impl Source for File {
 
 /// Returns snapshot data that is not in memory, as a native node has it for a large state.
 pub(crate) fn stored(data: Bytes) -> Blob {
-    Blob::of(data.len(), Arc::new(File(data)))
+    Blob::from_source(data.len(), Arc::new(File(data)))
 }

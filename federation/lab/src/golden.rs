@@ -7,11 +7,11 @@ use std::fs;
 use std::ops::Range;
 
 use crate::sim::Report;
-use crate::sweep::is_whole;
+use crate::sweep::is_full_tier;
 
 /// Returns the seeds to run: `0..count`, or only the first eight in the quick test tier.
 pub fn seeds(count: u64) -> Range<u64> {
-    0..if is_whole() { count } else { count.min(8) }
+    0..if is_full_tier() { count } else { count.min(8) }
 }
 
 /// Formats the golden line of one run.
@@ -24,7 +24,7 @@ pub fn line<I, C, L>(name: &str, report: &Report<I, C, L>) -> String {
 pub fn check(kind: &str, lines: &str) {
     let path = format!("{}/../../tests/golden/digests-{kind}.txt", env!("CARGO_MANIFEST_DIR"));
     let text = format!("# run, digest, events, end in microseconds\n{lines}");
-    if is_whole() && std::env::var_os("BLESS").is_some() {
+    if is_full_tier() && std::env::var_os("BLESS").is_some() {
         fs::write(&path, &text).unwrap();
     }
 
@@ -32,7 +32,7 @@ pub fn check(kind: &str, lines: &str) {
     let changed_line = text.lines().find(|line| !golden_text.lines().any(|golden_line| golden_line == *line));
     assert_eq!(changed_line, None, "a run differs from {path}; if this is intended, rerun the test with BLESS=1");
     assert!(
-        !is_whole() || golden_text == text,
+        !is_full_tier() || golden_text == text,
         "{path} lists different runs; if this is intended, rerun the test with BLESS=1"
     );
 }

@@ -36,7 +36,7 @@ pub(crate) fn initial_snapshot(
     let index = LogIndex(saved.meta.index.0.saturating_add(RESTORE_INDEX_GAP));
     let (digest, data) = machine.snapshot(None);
     let log_time = WallTime(saved.meta.log_time.0.saturating_sub(rewind.0));
-    let membership = Membership::of(voters);
+    let membership = Membership::from_voters(voters);
     let meta = SnapshotMeta { index, term: Term(0), log_time, membership, digest, ..saved.meta.clone() };
     Snapshot { meta, data: data.into() }
 }

@@ -41,7 +41,7 @@ pub(crate) fn format_all(stores: impl IntoIterator<Item = NewStore>) -> Result<(
         let image = DiskImage::<HardState> {
             base: snapshot.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
             snapshot: snapshot.map(Arc::new),
-            ..DiskImage::formatted(settings.identity.cluster, settings.identity.node, Membership::of(voters))
+            ..DiskImage::formatted(settings.identity.cluster, settings.identity.node, Membership::from_voters(voters))
         };
         DiskStore::init(&settings, &image)?;
     }
@@ -65,7 +65,7 @@ fn format_resumes_unless_node_has_run() {
         [Ok(()), Ok(()), Err(StoreError::Formatted)]
     );
 
-    let mut used = DiskImage::<HardState>::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)]));
+    let mut used = DiskImage::<HardState>::formatted(1, NodeId(1), Membership::from_voters(vec![NodeId(1)]));
     used.hard.current_term = Term(1);
     DiskStore::init(&settings("used"), &used).unwrap();
     assert_eq!(format(&["lost", "used"]), Err(StoreError::Formatted));

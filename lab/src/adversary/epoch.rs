@@ -19,7 +19,7 @@ use super::{Attack, Attackable, Attacker};
 impl<P: Instance + Attackable> Attackable for Epochs<P> {
     fn attack(attack: Attack, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
         match P::classify_ref(message) {
-            ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::attack(attack, message, attacker)),
+            ClassifiedRef::Unwrapped(message) => in_epoch(0, attacker, |attacker| P::attack(attack, message, attacker)),
             ClassifiedRef::Later(epoch, message) => {
                 let forgeries = in_epoch(epoch, attacker, |attacker| P::attack(attack, message, attacker))?;
                 Some(forgeries.into_iter().map(|forgery| P::in_later_epoch(epoch, forgery)).collect())
@@ -33,7 +33,7 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
 
     fn react(attack: Attack, received: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
         match P::classify_ref(received) {
-            ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::react(attack, message, attacker)),
+            ClassifiedRef::Unwrapped(message) => in_epoch(0, attacker, |attacker| P::react(attack, message, attacker)),
             ClassifiedRef::Later(epoch, message) => {
                 let reactions = in_epoch(epoch, attacker, |attacker| P::react(attack, message, attacker)).into_iter();
                 reactions.map(|(to, message)| (to, P::in_later_epoch(epoch, message))).collect()
@@ -44,7 +44,7 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
 
     fn censor(message: P::Message, censored: &dyn Fn(ClientId) -> bool) -> Option<P::Message> {
         match P::classify(message) {
-            Classified::Own(message) => P::censor(message, censored),
+            Classified::Unwrapped(message) => P::censor(message, censored),
             Classified::Later(epoch, message) => {
                 P::censor(message, censored).map(|remainder| P::in_later_epoch(epoch, remainder))
             }
@@ -54,7 +54,7 @@ impl<P: Instance + Attackable> Attackable for Epochs<P> {
 
     fn should_store(received: &P::Message) -> bool {
         match P::classify_ref(received) {
-            ClassifiedRef::Own(message) | ClassifiedRef::Later(_, message) => P::should_store(message),
+            ClassifiedRef::Unwrapped(message) | ClassifiedRef::Later(_, message) => P::should_store(message),
             ClassifiedRef::Epoch(_) => false,
         }
     }
@@ -103,7 +103,7 @@ fn epoch_control<P: Instance>(
 
 /// Forges a proof that a quorum made the Byzantine nodes the only voters.
 fn false_proof<P: Instance>(vote: &EndVote, domain: &Domain, attacker: &mut Attacker<'_, Epochs<P>>) -> Message {
-    let members = Membership::of(attacker.plan.byzantine.clone());
+    let members = Membership::from_voters(attacker.plan.byzantine.clone());
     let checkpoint = Checkpoint { membership: Checkpoint::membership_hash(&members), ..vote.checkpoint };
     let certificate = attacker.certificate(|_| proof::statement(&checkpoint, domain));
     Message::Proofs(vec![Arc::new(EpochProof { epoch: vote.epoch, checkpoint, members, certificate })])

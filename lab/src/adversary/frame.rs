@@ -25,5 +25,5 @@ pub(crate) fn frame<P: Protocol>(
         let signature = attacker.sign(&attestation.statement(domain));
         SignedAttestation { attestation, signature }
     });
-    Evidence::of(victim, domain, first, Some(second)).map(Arc::new)
+    Evidence::from_attestations(victim, domain, first, Some(second)).map(Arc::new)
 }

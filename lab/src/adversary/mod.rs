@@ -239,7 +239,7 @@ impl<P: Attackable> ByzantineNode<P> {
 
     /// Updates the voters used in forged certificates.
     pub(crate) fn set_voters(&mut self, voters: &[NodeId]) {
-        Arc::make_mut(&mut self.plan).quorum = ByzantineQuorum::of(voters, false);
+        Arc::make_mut(&mut self.plan).quorum = ByzantineQuorum::new(voters, false);
     }
 
     /// Adopts `plan` if it has the same twins and attacks, so that only the partition changes. Returns whether it did.

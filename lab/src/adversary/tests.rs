@@ -39,7 +39,7 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
             coverage.iter().any(|(counter, count)| counter == attack.counter() && count > 0)
         };
         // Run each attack that the mixed runs missed on its own.
-        for attack in Attack::of(protocol).filter(|attack| sweep::is_whole() && !was_used(*attack, &coverage)) {
+        for attack in Attack::of(protocol).filter(|attack| sweep::is_full_tier() && !was_used(*attack, &coverage)) {
             let plan = FaultPlan { attacks: vec![attack], ..Profile::Byzantine.plan() };
             let is_used = (0..60).any(|seed| {
                 let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("valid scenario");
@@ -95,7 +95,7 @@ fn byzantine_run_is_deterministic_and_matches_records() {
 fn forged_signature_fails_verification() {
     let domain = Domain { cluster: 1, configuration: 0, instance: 0, family: Family::Pbft };
     let statement = Statement::new(&domain, 1).number(7);
-    let quorum = ByzantineQuorum::of(&[NodeId(1), NodeId(2)], false);
+    let quorum = ByzantineQuorum::new(&[NodeId(1), NodeId(2)], false);
     let mut forger = Forger { quorum: &quorum, signers: &[], rng: &mut Rng::new(1, 1) };
     for scheme in Scheme::ALL {
         let verifier = Keys::new(7, scheme).verifier([NodeId(1), NodeId(2)], [ClientId(1)]);
@@ -127,7 +127,7 @@ fn attack_names_round_trip_and_exclude_raft() {
         assert!(PROTOCOLS.into_iter().any(|protocol| attack.applies_to(protocol)));
         assert!(!attack.applies_to(ProtocolName::Raft));
     }
-    assert_eq!(ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false).max_faulty(), 1);
+    assert_eq!(ByzantineQuorum::new(&[1, 2, 3, 4].map(NodeId), false).max_faulty(), 1);
 }
 
 fn read(protocol: &str, step: &str) -> Result<Scenario, String> {

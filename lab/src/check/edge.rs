@@ -97,7 +97,7 @@ mod tests {
         let command =
             |key| Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command: set(key) }.encode();
         let edges = vec![Edge::new(EDGE, [range_of("x")])];
-        let members = Membership { edges, ..Membership::of(vec![NodeId(1)]) };
+        let members = Membership { edges, ..Membership::from_voters(vec![NodeId(1)]) };
         let payloads = [Payload::Open.encode(), command("x"), command("y"), members.encode()];
         let entries = log_of(&[1, 1, 1, 1]);
         let entries = entries.iter().zip(payloads).map(|(entry, payload)| {

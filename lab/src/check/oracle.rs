@@ -73,7 +73,7 @@ impl Oracle {
     pub(super) fn new(voters: &[NodeId]) -> Self {
         Self {
             quorums: LiteMap::new(),
-            initial_quorum: Majority::of(&Membership::of(voters.to_vec()), false),
+            initial_quorum: Majority::new(&Membership::from_voters(voters.to_vec()), false),
             members: LiteMap::new(),
             attested: LiteMap::new(),
             decided: Arc::default(),
@@ -142,7 +142,7 @@ impl Oracle {
     /// Records the active configuration of the leader of `term`, whose log is `log`. Decides the entries that a quorum
     /// of the new configuration already holds.
     pub(super) fn configured(&mut self, term: Term, members: &Membership, log: &Log) -> Vec<Finding> {
-        let quorum = Majority::of(members, false);
+        let quorum = Majority::new(members, false);
         if self.quorums.get(&term).unwrap_or(&self.initial_quorum) == &quorum {
             return Vec::new();
         }

@@ -169,7 +169,7 @@ fn smaller_configuration_commits_already_replicated_entries() {
     let mut oracle = Oracle::new(&VOTERS);
     append_and_sync(&mut oracle, 1, 1, 1, &[1, 1]);
     assert_eq!(oracle.take_unreported(), []);
-    assert_eq!(oracle.configured(Term(1), &Membership::of(vec![NodeId(1)]), &Log::new(&log_of(&[1, 1]))), []);
+    assert_eq!(oracle.configured(Term(1), &Membership::from_voters(vec![NodeId(1)]), &Log::new(&log_of(&[1, 1]))), []);
     assert_eq!(oracle.take_unreported(), positions(&[1, 1]));
 }
 

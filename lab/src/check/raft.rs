@@ -12,7 +12,7 @@
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use quorumscope_core::edge::without_body;
+use quorumscope_core::edge::without_payload;
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::log::Log;
 use quorumscope_core::machine::any::AnyMachine;
@@ -231,7 +231,7 @@ impl RaftChecks {
             return Some((LOG_MATCHING, detail));
         }
         let is_elided_copy =
-            || entry.kind == EntryKind::Elided && without_body(&first.entry).as_ref() == Some(&**entry);
+            || entry.kind == EntryKind::Elided && without_payload(&first.entry).as_ref() == Some(&**entry);
         if Arc::ptr_eq(&first.entry, entry) || first.entry == *entry || is_elided_copy() {
             return None;
         }

@@ -45,7 +45,7 @@ pub(in crate::check) fn positions(terms: &[u64]) -> Vec<(LogIndex, Term)> {
 }
 
 fn members() -> Membership {
-    Membership::of(VOTERS.to_vec())
+    Membership::from_voters(VOTERS.to_vec())
 }
 
 fn after_step<'a>(node: u32, leads: bool, term: u64, log: &'a Log, members: &'a Membership) -> AfterStep<'a> {

@@ -284,7 +284,7 @@ impl RecoveryChecks {
         }
         // It takes f+1 replicas to replace a leader that ignores the request.
         let needed = if self.guarantees.is_byzantine {
-            ByzantineQuorum::of(&sample.members.voters, false).one_honest() as usize
+            ByzantineQuorum::new(&sample.members.voters, false).one_honest() as usize
         } else {
             LEADER_REQUESTS
         };
@@ -394,7 +394,7 @@ mod tests {
                 wall: WallTime(second * SECOND),
                 time: TimeSample::default(),
                 committed: LogIndex(second),
-                members: Membership::of((1..=4).map(NodeId).collect()),
+                members: Membership::from_voters((1..=4).map(NodeId).collect()),
                 voters: vec![voter],
                 oldest_request: None,
                 backlog: 0,

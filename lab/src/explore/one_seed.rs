@@ -225,7 +225,7 @@ mod tests {
                 }
                 for name in profile.must_cover(protocol) {
                     let count = coverage.iter().find(|(counter, _)| *counter == name).map(|(_, count)| count);
-                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_whole()), "{run}: {name}");
+                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_full_tier()), "{run}: {name}");
                 }
             }
         }

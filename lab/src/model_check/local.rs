@@ -121,7 +121,7 @@ pub(super) struct Outcome {
 impl LocalState {
     /// A node with a freshly bootstrapped disk.
     pub(super) fn fresh(config: &Config<Switches>, node: NodeId) -> Self {
-        Self::start(config, node, DiskImage::formatted(1, node, Membership::of(config.voters.clone())), MonoTime(0))
+        Self::start(config, node, DiskImage::formatted(1, node, Membership::from_voters(config.voters.clone())), MonoTime(0))
     }
 
     fn start(config: &Config<Switches>, node: NodeId, mut image: DiskImage<HardState>, mono: MonoTime) -> Self {

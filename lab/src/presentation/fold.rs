@@ -5,14 +5,14 @@
 
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::replica::epoch;
-use quorumscope_core::sim::lowest_changed;
+use quorumscope_core::sim::lowest_changed_index;
 use std::sync::Arc;
 
 use quorumscope_core::event::Event;
 use quorumscope_core::record::{AnyHard, Body, EarlyAckOutcome, Endpoint, NodeState, NodeStatus, Record, Verdict};
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::Hard as _;
-use quorumscope_core::storage::{Write, change_log};
+use quorumscope_core::storage::{Write, apply_to_log};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Time, WriteId};
 
 use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, record_reply, record_request};
@@ -325,7 +325,7 @@ impl NodeView {
         if self.writing.len() >= MAX_ITEMS {
             return;
         }
-        if change_log(&mut self.base, &mut self.log, write).is_err() {
+        if apply_to_log(&mut self.base, &mut self.log, write).is_err() {
             return;
         }
         if let Some(snapshot) = &write.snapshot {
@@ -339,7 +339,7 @@ impl NodeView {
     fn complete_writes(&mut self, through: WriteId) {
         while let Some(write) = self.writing.pop_front_if(|write| write.write_id <= through) {
             // A write that leaves a gap was already rejected when it began.
-            let _ = change_log(&mut self.stored_base, &mut self.stored, &write);
+            let _ = apply_to_log(&mut self.stored_base, &mut self.stored, &write);
             if let Some(snapshot) = &write.snapshot {
                 self.stored_snapshot = Some(snapshot.meta.clone());
             }
@@ -350,7 +350,7 @@ impl NodeView {
 
     /// Computes the durable prefix: the part of the stored log that no pending write touches.
     fn count_durable(&mut self) {
-        let last_untouched = self.writing.iter().filter_map(lowest_changed).min().map(LogIndex::previous);
+        let last_untouched = self.writing.iter().filter_map(lowest_changed_index).min().map(LogIndex::previous);
         let stored = LogIndex(self.stored_base.index.0 + self.stored.len() as u64).min(self.last_index());
         self.durable = last_untouched.map_or(stored, |last_untouched| last_untouched.min(stored));
     }

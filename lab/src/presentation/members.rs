@@ -164,7 +164,7 @@ impl View {
         if !self.is_bft() {
             return false;
         }
-        let quorum = ByzantineQuorum::of(&self.voters, false);
+        let quorum = ByzantineQuorum::new(&self.voters, false);
         let has_left = |voter: &&NodeId| self.nodes.get(*voter).is_some_and(|node| node.status.term > term);
         let remaining = quorum.voters().len() - quorum.voters().iter().filter(has_left).count();
         remaining < quorum.needed() as usize

@@ -45,8 +45,8 @@ impl View {
     pub fn explain_stall(&self) -> Option<String> {
         let members = self.members();
         let voters = small_sort::distinct(members.voters.iter().chain(&members.outgoing).copied());
-        let byzantine = self.is_bft().then(|| ByzantineQuorum::of(&members.voters, false));
-        let majority = Majority::of(&members, false);
+        let byzantine = self.is_bft().then(|| ByzantineQuorum::new(&members.voters, false));
+        let majority = Majority::new(&members, false);
 
         let available_voters =
             |peer: NodeId| voters.iter().copied().filter(move |voter| self.obstacle(peer, *voter).is_none());

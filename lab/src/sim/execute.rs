@@ -329,7 +329,7 @@ impl<P: SimProtocol> World<P> {
     fn start_write(&mut self, index: usize, cause: RecordId, write: Write<P::Hard>) {
         (tag::WRITE, number(index)).hash(&mut self.chain);
         write.hash(&mut self.chain);
-        let began = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::WriteBegan(write.recorded()));
+        let began = self.recorder.emit_routine(self.stamp(index, Some(cause)), || Body::WriteBegan(write.without_snapshot_data()));
         self.watch_log(index, &write);
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.disk.write(write, began);

@@ -129,7 +129,7 @@ fn check_elections(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<(), Invalid
     let highest_term = highest_term(nodes);
     let setup_of = |voter: NodeId| nodes.iter().find(|node| node.node == voter);
     let term_of = |voter: NodeId| setup_of(voter).and_then(|node| node.term).unwrap_or(highest_term);
-    let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
+    let quorum = Majority::new(&Membership::from_voters(voters.to_vec()), false);
     for TermStart { term, .. } in nodes.iter().flat_map(|node| term_starts(&node.log)) {
         let Some(candidate) = voters.iter().find(|voter| term_of(**voter) < term) else { continue };
         let has_vote = |voter: NodeId| {
@@ -152,7 +152,7 @@ fn check_elections(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<(), Invalid
 /// Checks that the leader of each term had a log for which a quorum could vote (Raft paper, §5.4.1).
 fn check_leaders_up_to_date(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<(), InvalidStart> {
     let highest_term = highest_term(nodes);
-    let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
+    let quorum = Majority::new(&Membership::from_voters(voters.to_vec()), false);
     for node in nodes {
         for TermStart { term, index, previous_term } in term_starts(&node.log) {
             let may_have_voted = |voter| {
@@ -177,7 +177,7 @@ fn check_leaders_up_to_date(nodes: &[NodeSetup], voters: &[NodeId]) -> Result<()
 
 /// Returns the first node whose entry at `index` is stored on a quorum.
 fn holder<'a>(nodes: &'a [NodeSetup], voters: &[NodeId], index: LogIndex) -> Option<&'a NodeSetup> {
-    let quorum = Majority::of(&Membership::of(voters.to_vec()), false);
+    let quorum = Majority::new(&Membership::from_voters(voters.to_vec()), false);
     let has_same_entry = |node: &NodeSetup, voter: NodeId| {
         let other = nodes.iter().find(|other| other.node == voter);
         other.and_then(|other| term_at(other, index)) == term_at(node, index)

@@ -185,6 +185,6 @@ impl<P: Replica> SimProtocol for Epochs<P> {
     }
 
     fn serves_state(message: &Self::Message) -> bool {
-        matches!(P::classify_ref(message), ClassifiedRef::Own(inner) | ClassifiedRef::Later(_, inner) if P::is_chunk(inner))
+        matches!(P::classify_ref(message), ClassifiedRef::Unwrapped(inner) | ClassifiedRef::Later(_, inner) if P::is_chunk(inner))
     }
 }

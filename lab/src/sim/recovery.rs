@@ -105,13 +105,13 @@ impl<P: SimProtocol> World<P> {
             before.learners = change.promote.iter().copied().filter(|node| !self.members.is_voter(*node)).collect();
         }
         let promotes_healthy = change.promote.iter().all(|id| healthy.iter().any(|node| node.id == *id));
-        promotes_healthy && before.after(change).is_ok_and(|after| self.can_commit(&after.voters, healthy))
+        promotes_healthy && before.with_change(change).is_ok_and(|after| self.can_commit(&after.voters, healthy))
     }
 
     /// Whether all healthy voters must send votes. A stable Byzantine leader can exclude f of them indefinitely.
     fn expects_votes(&self, healthy: &[&SimNode<P>]) -> bool {
         let settings = self.setup.settings.of(self.setup.protocol);
-        let quorum = ByzantineQuorum::of(self.voters(), false);
+        let quorum = ByzantineQuorum::new(self.voters(), false);
         let mut leaders = healthy.iter().filter_map(|node| quorum.primary_of(node.term.within_instance()));
         let attacker_leads = !settings.rotates_leaders() && leaders.any(|leader| self.is_attacker(leader));
         self.members.voters.len() > 1 && settings.keeps_voting() && !attacker_leads

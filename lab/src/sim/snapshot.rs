@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::AnyMessage;
-use quorumscope_core::sim::lowest_changed;
+use quorumscope_core::sim::lowest_changed_index;
 use quorumscope_core::types::{LogIndex, NodeId, RequestNumber};
 
 use super::NodeRef;
@@ -93,7 +93,7 @@ fn view_of<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView {
 
 fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
     let disk = &node.disk;
-    let writing = disk.pending.iter().map(|pending| pending.write.recorded());
+    let writing = disk.pending.iter().map(|pending| pending.write.without_snapshot_data());
     let (base, log) = match node.protocol() {
         Some(protocol) => (protocol.log().base(), protocol.log().shared()),
         None => (disk.image.base, disk.image.log.clone()),
@@ -102,7 +102,7 @@ fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
     let stored_snapshot = disk.image.snapshot.as_ref().map(|snapshot| snapshot.meta.clone());
     let pending_snapshot = disk.pending.iter().rev().find_map(|pending| pending.write.snapshot.as_ref());
     let snapshot = pending_snapshot.map(|snapshot| snapshot.meta.clone()).or(stored_snapshot.clone());
-    let first_unsynced = disk.pending.iter().filter_map(|pending| lowest_changed(&pending.write)).min();
+    let first_unsynced = disk.pending.iter().filter_map(|pending| lowest_changed_index(&pending.write)).min();
     let waiting = node.held_messages().map(|waiting| {
         let message = waiting.message.clone().into();
         (waiting.id, WaitingMessage { to: waiting.to, message, after: waiting.after })

@@ -139,7 +139,7 @@ fn folded_records_match_world_view_after_every_event() {
     }
     let Coverage { crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint, .. } = coverage;
     let counters = [crashes, restarts, pauses, lost_writes, lost_disks, duplicated, reordered, joint];
-    assert!(!sweep::is_whole() || counters.iter().all(|count| *count > 0), "{coverage:?}");
+    assert!(!sweep::is_full_tier() || counters.iter().all(|count| *count > 0), "{coverage:?}");
 }
 
 fn difference(fold: &View, world: &View) -> String {
@@ -340,7 +340,7 @@ fn random_faults_preserve_safety_and_linearizability() {
         assert_eq!(verdict, linearizable::Verdict::Linearizable, "seed {seed}");
         coverage.add(simulation.coverage());
     }
-    assert!(!sweep::is_whole() || coverage.commits > 1_000 && coverage.operations_ok > 1_000, "{coverage:?}");
+    assert!(!sweep::is_full_tier() || coverage.commits > 1_000 && coverage.operations_ok > 1_000, "{coverage:?}");
 }
 
 #[test]

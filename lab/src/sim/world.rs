@@ -218,7 +218,7 @@ where
     ) -> Self {
         let mut ids = setup.nodes.clone();
         small_sort::sort(&mut ids, |a, b| a < b);
-        let initial_members = Membership::of(P::voters(&config).to_vec());
+        let initial_members = Membership::from_voters(P::voters(&config).to_vec());
         let overrides = |id: NodeId| setup.own.iter().find(|node| node.node == id);
         let disk = |id| {
             let latency = overrides(id).and_then(|node| node.disk).unwrap_or(setup.disk);
@@ -228,7 +228,7 @@ where
             id: *id,
             liveness: Liveness::Down,
             incarnation: Incarnation(0),
-            clock: overrides(*id).map_or_else(Clock::default, |node| Clock::of(node.skew, node.rate_ppm)),
+            clock: overrides(*id).map_or_else(Clock::default, |node| Clock::new(node.skew, node.rate_ppm)),
             jumped_us: 0,
             clocks: Clocks::new(*id, None, &setup.rules, Default::default()),
             executor: None,
@@ -270,7 +270,7 @@ where
             chain: DigestChain::new(),
             coverage: Coverage::default(),
             counted: LogIndex::ZERO,
-            members: Membership::of(P::voters(&config).to_vec()),
+            members: Membership::from_voters(P::voters(&config).to_vec()),
             epoch: 0,
             changes: 0,
             violations: Vec::new(),

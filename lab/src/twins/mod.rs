@@ -129,7 +129,7 @@ fn run_all<P: SimProtocol>(config: &P::Config, first_view: Term, bounds: Bounds)
 where
     P::Config: Clone,
 {
-    let quorum = ByzantineQuorum::of(P::voters(config), false);
+    let quorum = ByzantineQuorum::new(P::voters(config), false);
     let twins = quorum.voters().to_vec();
     let partitions_by_twin: Vec<Vec<u32>> = twins.iter().map(|twin| partitions(*twin, &quorum)).collect();
     let count_scenarios = |choices: &Vec<u32>| (choices.len() as u64).saturating_pow(bounds.views);

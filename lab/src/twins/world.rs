@@ -61,7 +61,7 @@ impl<P: SimProtocol> World<P> {
     /// Creates the cluster and submits the client requests. `first_view` is the protocol's initial view number.
     pub(super) fn new(config: &P::Config, schedule: &Schedule, first_view: Term) -> Self {
         let voters = P::voters(config).to_vec();
-        let members = Membership::of(voters.clone());
+        let members = Membership::from_voters(voters.clone());
         let ids: Vec<NodeId> = voters.iter().copied().chain([schedule.twin]).collect();
         let machine = P::machine(config, MachineSetup::default());
         let now = MonoTime(0);

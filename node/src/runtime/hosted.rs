@@ -82,7 +82,7 @@ impl HostedStore {
             ProtocolKind::HotStuff => formatted::<hotstuff::HardState>,
             ProtocolKind::Hybrid => formatted::<hybrid::HardState>,
         };
-        let memory = formatted(cluster, node, Membership::of(voters.to_vec()));
+        let memory = formatted(cluster, node, Membership::from_voters(voters.to_vec()));
         Self { memory, dir, voters: voters.to_vec(), disk: Disk::default(), delay: Duration::ZERO }
     }
 

@@ -88,7 +88,7 @@ impl NativeProtocol for Raft<AllOn> {
     }
 
     fn voters_after(&self, change: &MembershipChange) -> Option<Vec<NodeId>> {
-        Some(self.membership().after(change).ok()?.voters)
+        Some(self.membership().with_change(change).ok()?.voters)
     }
 
     fn progress_hint(message: &raft::Message) -> Option<ProgressHint> {
@@ -120,7 +120,7 @@ impl NativeProtocol for paxos::Paxos<AllOn> {
     }
 
     fn voters_after(&self, change: &MembershipChange) -> Option<Vec<NodeId>> {
-        Some(self.membership().after(change).ok()?.voters)
+        Some(self.membership().with_change(change).ok()?.voters)
     }
 
     fn progress_hint(message: &paxos::Message) -> Option<ProgressHint> {

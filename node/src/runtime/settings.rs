@@ -218,7 +218,7 @@ pub fn hotstuff(config: &ReplicaConfig) -> Result<(hotstuff::Config<AllOn>, Keys
 /// The cluster's initial membership.
 pub fn initial_members(config: &ReplicaConfig) -> Membership {
     let observers = config.cluster.with_role(Role::Observer);
-    Membership { observers, ..Membership::of(config.cluster.with_role(Role::Voter)) }
+    Membership { observers, ..Membership::from_voters(config.cluster.with_role(Role::Voter)) }
 }
 
 pub fn disk(config: &ReplicaConfig) -> DiskSettings {

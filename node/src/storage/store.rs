@@ -176,7 +176,7 @@ impl<H: Hard> MemoryStore<H> {
     /// Creates a freshly bootstrapped store for `node`, with these initial voters.
     #[must_use]
     pub fn formatted(cluster: u64, node: NodeId, voters: &[NodeId]) -> Self {
-        Self::new(DiskImage::formatted(cluster, node, Membership::of(voters.to_vec())))
+        Self::new(DiskImage::formatted(cluster, node, Membership::from_voters(voters.to_vec())))
     }
 
     /// Returns a copy of the current contents.

@@ -260,7 +260,7 @@ struct Node {
 impl Node {
     fn start(bytes: &mut Source<'_>) -> Self {
         let voters = [1, 2, 3].map(NodeId).to_vec();
-        let formatted = DiskImage::formatted(1, NodeId(1), Membership::of(voters.clone()));
+        let formatted = DiskImage::formatted(1, NodeId(1), Membership::from_voters(voters.clone()));
         let image = DiskImage { incarnation: Incarnation(1), ..formatted };
         let snapshots = SnapshotConfig {
             threshold: u32::from(bytes.below(6)),

@@ -108,7 +108,7 @@ impl Class {
                 }
             }
             Some(PolicyAction::Change(change)) => {
-                let voters = members.after(&change).unwrap().voters;
+                let voters = members.with_change(&change).unwrap().voters;
                 let is_host_alone = voters == [NodeId(1)];
                 let are_all_seats_phones = voters.len() == SEATS && !voters.contains(&NodeId(1));
                 assert!(is_host_alone || are_all_seats_phones, "{voters:?}");

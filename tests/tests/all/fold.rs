@@ -27,7 +27,7 @@ fn folded_records_match_simulator_state() {
         coverage.add(&odd.coverage);
         println!("{}: {} views compared", sweep.protocol.name(), even.compared + odd.compared);
         // A few seeds cannot cover every fault.
-        let has_few_seeds = sweep.folded < 100 || !crate::sweep::is_whole();
+        let has_few_seeds = sweep.folded < 100 || !crate::sweep::is_full_tier();
         let required_faults = if has_few_seeds { Vec::new() } else { Profile::Heavy.must_cover(sweep.protocol) };
         let missing_faults: Vec<_> =
             coverage.iter().filter(|(name, count)| required_faults.contains(name) && *count == 0).collect();

@@ -27,7 +27,7 @@ fn random_bytes_round_trip_or_fail_to_decode() {
         entry_points::decode(&bytes);
     }
     entry_points::decode(&Frame::Joined(NodeId(1)).encode());
-    entry_points::decode(&Membership::of(vec![NodeId(1)]).encode());
+    entry_points::decode(&Membership::from_voters(vec![NodeId(1)]).encode());
 }
 
 /// Covers peer messages, reads, transfers, snapshots, membership changes and slow disks. A node may halt, because
@@ -44,5 +44,5 @@ fn random_inputs_cause_no_panic_or_unbounded_growth() {
         }
     }
     let has_coverage = inputs > 500_000 && halted < 19_000;
-    assert!(has_coverage || !sweep::is_whole(), "{inputs} inputs, {halted} of 20000 nodes halted");
+    assert!(has_coverage || !sweep::is_full_tier(), "{inputs} inputs, {halted} of 20000 nodes halted");
 }

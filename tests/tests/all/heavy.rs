@@ -37,7 +37,7 @@ impl Sweep {
 
     /// The seed and signature scheme of each golden run. The quick tier uses the first 8 seeds, with cheap signatures.
     pub fn named(&self) -> impl Iterator<Item = (u64, Scheme)> {
-        let (seeds, real) = if crate::sweep::is_whole() { (self.seeds, self.real) } else { (8, 0) };
+        let (seeds, real) = if crate::sweep::is_full_tier() { (self.seeds, self.real) } else { (8, 0) };
         let cheap = (0..seeds).map(|seed| (seed, Scheme::Cheap));
         cheap.chain((0..real).map(|seed| (seed, Scheme::Real)))
     }

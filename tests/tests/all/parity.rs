@@ -38,15 +38,15 @@ fn digests(sweep: &Sweep, recording: bool) -> String {
 fn heavy_runs_match_digests_with_and_without_recording() {
     for sweep in SWEEPS.iter().step_by(sweep::stride()) {
         let unrecorded = digests(sweep, false);
-        assert!(!sweep::is_whole() || unrecorded == digests(sweep, true), "recording must not change a run");
-        if sweep::is_whole() && std::env::var_os("BLESS").is_some() {
+        assert!(!sweep::is_full_tier() || unrecorded == digests(sweep, true), "recording must not change a run");
+        if sweep::is_full_tier() && std::env::var_os("BLESS").is_some() {
             std::fs::write(golden_file(sweep), &unrecorded).expect("the golden directory is writable");
         }
         let expected = std::fs::read_to_string(golden_file(sweep)).expect("the golden file exists");
         let changed: Vec<_> =
             unrecorded.lines().filter(|line| expected.lines().all(|golden_line| golden_line != *line)).collect();
         assert!(
-            changed.is_empty() && (!sweep::is_whole() || expected == unrecorded),
+            changed.is_empty() && (!sweep::is_full_tier() || expected == unrecorded),
             "{} digests changed, first {:?}; if that is meant: BLESS=1 ./test all -p tests parity",
             changed.len(),
             changed.first(),

@@ -183,7 +183,7 @@ fn every_witness_plays_with_its_violation_pinned() {
 
 #[test]
 fn search_finds_counterexample_or_reports_no_witness() {
-    let stride = if sweep::is_whole() { 1 } else { 59 };
+    let stride = if sweep::is_full_tier() { 1 } else { 59 };
     for rule in Rule::ALL.into_iter().step_by(stride) {
         let mut page = open_without(rule);
         let messages = run_search(&mut page, SearchAction::Search, FAST_TIMERS);

@@ -163,7 +163,7 @@ fn stalled_election(record: &Record, view: &View, weakened: bool) -> Option<Fail
     };
     let voters = view.members().voters;
     // A view change can also have its quorum, and wait for a primary that is down.
-    let lacks_quorum = !view.is_bft() || votes < ByzantineQuorum::of(&voters, weakened).needed() as usize;
+    let lacks_quorum = !view.is_bft() || votes < ByzantineQuorum::new(&voters, weakened).needed() as usize;
     if votes == 0 || !lacks_quorum {
         return None;
     }

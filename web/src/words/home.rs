@@ -55,7 +55,7 @@ fn leader(view: &View) -> &'static str {
 /// The size of a quorum: `3 of 5`.
 fn quorum(view: &View) -> String {
     let nodes = view.nodes.len();
-    let needed = if view.is_bft() { ByzantineQuorum::of(&view.voters, false).needed() } else { majority(nodes as u32) };
+    let needed = if view.is_bft() { ByzantineQuorum::new(&view.voters, false).needed() } else { majority(nodes as u32) };
     format!("{needed} of {nodes}")
 }
 

@@ -11,7 +11,7 @@ use crate::crypto::{Hash256, Identity, Signature, SignatureCheck, Signer, Statem
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
 /// The statement tag of a reply in the session domain.
-const REPLY: u8 = 2;
+const REPLY_TAG: u8 = 2;
 
 /// The encoding of `SessionResponse::Closed`.
 const SESSION_CLOSED: &[u8] = &[1];
@@ -43,7 +43,7 @@ pub struct Reply {
 
 impl Reply {
     fn statement(&self, cluster: u64) -> Statement {
-        Statement::new(&session(cluster), REPLY)
+        Statement::new(&session(cluster), REPLY_TAG)
             .number(u64::from(self.by.0))
             .number(self.view.0)
             .number(self.client.0)

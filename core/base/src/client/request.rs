@@ -16,10 +16,10 @@ use crate::types::{ClientId, NodeId};
 pub const MAX_REQUESTS: usize = 4_096;
 
 /// The statement tag of a bundle in the session domain.
-const REQUESTS: u8 = 1;
+const BUNDLE_TAG: u8 = 1;
 
 /// Client ids from this value up denote nodes, which submit requests about the cluster itself.
-const NODES: u64 = ClientId::NODES;
+const FIRST_NODE_CLIENT_ID: u64 = ClientId::NODES;
 
 /// The client that requests membership changes (`epoch`). Its id is just below those of the nodes.
 pub const OPERATOR: ClientId = ClientId::OPERATOR;
@@ -27,13 +27,13 @@ pub const OPERATOR: ClientId = ClientId::OPERATOR;
 /// Returns the client id under which `node` submits requests.
 #[must_use]
 pub fn client_of(node: NodeId) -> ClientId {
-    ClientId(NODES | u64::from(node.0))
+    ClientId(FIRST_NODE_CLIENT_ID | u64::from(node.0))
 }
 
 /// Returns the identity whose key signs this client's requests.
 #[must_use]
 pub fn identity(client: ClientId) -> Identity {
-    if let Some(offset) = client.0.checked_sub(NODES)
+    if let Some(offset) = client.0.checked_sub(FIRST_NODE_CLIENT_ID)
         && let Ok(node) = u32::try_from(offset)
     {
         return Identity::Node(NodeId(node));
@@ -49,9 +49,9 @@ pub fn is_node(client: ClientId) -> bool {
 
 /// The bytes that a request counts against size limits: its payload, and its tags after the first, which is stored
 /// inline. A Byzantine client could otherwise send any amount of data as tags.
-fn request_bytes(Proposal { payload, tags, .. }: &Proposal) -> u64 {
-    let further_tags = tags.len().saturating_sub(1);
-    (payload.len() + further_tags * size_of::<u64>()) as u64
+fn request_bytes(proposal: &Proposal) -> u64 {
+    let further_tags = proposal.tags.len().saturating_sub(1);
+    (proposal.payload.len() + further_tags * size_of::<u64>()) as u64
 }
 
 /// A batch of requests from one client, with a single signature.
@@ -72,7 +72,7 @@ struct BundleWire {
 
 impl From<BundleWire> for Bundle {
     fn from(BundleWire { proposals, signature }: BundleWire) -> Self {
-        let hash = hash(&proposals);
+        let hash = hash_proposals(&proposals);
         Self { proposals, signature, hash }
     }
 }
@@ -84,7 +84,7 @@ impl From<Bundle> for BundleWire {
 }
 
 /// Hashes the canonical encoding: fixed-width numbers, and a length before each variable-length field.
-fn hash(proposals: &[Proposal]) -> Hash256 {
+fn hash_proposals(proposals: &[Proposal]) -> Hash256 {
     let mut hasher = Hasher256::new();
     hasher.number(proposals.len() as u64);
     for proposal in proposals {
@@ -92,7 +92,8 @@ fn hash(proposals: &[Proposal]) -> Hash256 {
             DurabilityClass::Critical => 0,
             DurabilityClass::Relaxed => 1,
         };
-        hasher.number(proposal.client.0).number(proposal.number.0).number(class).number(proposal.tags.len() as u64);
+        hasher.number(proposal.client.0).number(proposal.number.0).number(class);
+        hasher.number(proposal.tags.len() as u64);
         for tag in &proposal.tags {
             hasher.number(*tag);
         }
@@ -101,16 +102,16 @@ fn hash(proposals: &[Proposal]) -> Hash256 {
     hasher.finish()
 }
 
-fn statement(cluster: u64, hash: &Hash256) -> Statement {
-    Statement::new(&session(cluster), REQUESTS).hash(hash)
+fn bundle_statement(cluster: u64, hash: &Hash256) -> Statement {
+    Statement::new(&session(cluster), BUNDLE_TAG).hash(hash)
 }
 
 impl Bundle {
     /// Creates a bundle and signs it with the client's key.
     #[must_use]
     pub fn signed(cluster: u64, proposals: SmallVec<[Proposal; 1]>, client: &dyn Signer) -> Self {
-        let hash = hash(&proposals);
-        let signature = client.sign(&statement(cluster, &hash));
+        let hash = hash_proposals(&proposals);
+        let signature = client.sign(&bundle_statement(cluster, &hash));
         Self { proposals, signature, hash }
     }
 
@@ -152,7 +153,7 @@ impl Bundle {
     #[must_use]
     pub fn claim(&self, cluster: u64) -> SignatureCheck {
         let by = identity(self.client());
-        let statement = statement(cluster, &self.hash);
+        let statement = bundle_statement(cluster, &self.hash);
         SignatureCheck { by, statement, signature: self.signature }
     }
 }

@@ -29,7 +29,7 @@ mod tests;
 use serde::{Deserialize, Serialize};
 pub use survey::ClockSurvey;
 
-use crate::quorum::{half, majority};
+use crate::quorum::{half_rounded_up, majority};
 use crate::rules::{Rule, Rules};
 use crate::small_sort;
 use crate::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
@@ -39,7 +39,7 @@ pub const TOLERANCE: TimeDelta = TimeDelta::from_secs(1);
 
 /// A node uses its own clock if it is this close to the agreed time. This is half the tolerance, because one clock may
 /// be at one extreme when it timestamps a value and at the other when it expires the value.
-const SLACK: TimeDelta = TimeDelta(TOLERANCE.0 / 2);
+const MAX_OWN_CLOCK_ERROR: TimeDelta = TimeDelta(TOLERANCE.0 / 2);
 
 /// The time between two pings on a link. Each ping carries a [`ClockReading`].
 pub const PING_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
@@ -55,7 +55,7 @@ const CONTRADICTION_TIMEOUT: TimeDelta = TimeDelta(MAX_READING_AGE.0 + PING_INTE
 const REVIEW_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 
 /// One time for each voter.
-type Times = smallvec::SmallVec<[WallTime; 8]>;
+type VoterTimes = smallvec::SmallVec<[WallTime; 8]>;
 
 /// The clock readings that a node sends to its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,10 +121,11 @@ impl Anchor {
 
 impl ClockReading {
     /// Extrapolates the reading by `age`.
-    fn after(self, age: TimeDelta) -> Self {
-        Self { wall: self.wall + age, floor: self.floor + slowed(age) }
+    fn extrapolate(self, age: TimeDelta) -> Self {
+        Self { wall: self.wall + age, floor: self.floor + at_floor_rate(age) }
     }
 
+    /// The time that the sender votes for: the later of its clock and its floor.
     fn vote(self) -> WallTime {
         self.wall.max(self.floor)
     }
@@ -138,7 +139,7 @@ impl AgreedTime {
     pub fn read(self, now: Now) -> Now {
         let Some(anchor) = self.0 else { return now };
         let wall = anchor.extrapolate(now.mono);
-        if abs_diff(wall, now.wall) > SLACK { Now { wall, ..now } } else { now }
+        if abs_diff(wall, now.wall) > MAX_OWN_CLOCK_ERROR { Now { wall, ..now } } else { now }
     }
 }
 
@@ -152,7 +153,7 @@ impl Clocks {
         Self {
             node,
             validates_timestamps: stamp_tolerance.is_some(),
-            margin: stamp_tolerance.unwrap_or(SLACK),
+            margin: stamp_tolerance.unwrap_or(MAX_OWN_CLOCK_ERROR),
             is_enabled: rules.on(Rule::MajorityConfirmsTime),
             peers: Vec::new(),
             confirmed: None,
@@ -187,7 +188,7 @@ impl Clocks {
     #[must_use]
     pub fn log_time(&self, now: Now) -> WallTime {
         let Anchor { mono: learned_at, wall: committed } = self.committed;
-        let continued = self.without_margin(committed) + slowed(now.mono - learned_at);
+        let continued = self.without_margin(committed) + at_floor_rate(now.mono - learned_at);
         self.agreed().read(now).wall.max(committed).max(continued)
     }
 
@@ -202,8 +203,9 @@ impl Clocks {
     /// readings.
     #[inline]
     pub fn on_reading(&mut self, now: MonoTime, from: NodeId, reading: ClockReading) {
-        let is_expected =
-            self.confirmed.is_some_and(|anchor| abs_diff(anchor.extrapolate(now), reading.vote()) <= SLACK);
+        let is_expected = self
+            .confirmed
+            .is_some_and(|anchor| abs_diff(anchor.extrapolate(now), reading.vote()) <= MAX_OWN_CLOCK_ERROR);
         if !is_expected {
             self.has_new_readings = true;
         }
@@ -221,7 +223,7 @@ impl Clocks {
     pub fn is_due(&self, now: Now) -> bool {
         self.has_new_readings
             || now.mono - self.last_review.mono >= REVIEW_INTERVAL
-            || self.jump_us(now).unsigned_abs() > SLACK.0
+            || self.jump_us(now).unsigned_abs() > MAX_OWN_CLOCK_ERROR.0
     }
 
     /// How far the node's wall clock has jumped since the last review, in microseconds. Negative for a backward jump.
@@ -242,8 +244,8 @@ impl Clocks {
         // After a stall, all queued readings are old and look like a backward jump. Distrust them if the node's own
         // clock has not jumped.
         if let Some(expected) = expected
-            && expected - time > SLACK
-            && expected - now.wall <= SLACK
+            && expected - time > MAX_OWN_CLOCK_ERROR
+            && expected - now.wall <= MAX_OWN_CLOCK_ERROR
         {
             let since = *self.contradicted_since.get_or_insert(now.mono);
             if now.mono - since < CONTRADICTION_TIMEOUT {
@@ -288,8 +290,8 @@ impl Clocks {
             return Some(self.reading(now).vote());
         }
         let max_age = if expected.is_some() { MAX_READING_AGE } else { TimeDelta(u64::MAX) };
-        let mut votes = Times::new();
-        let mut floors = Times::new();
+        let mut votes = VoterTimes::new();
+        let mut floors = VoterTimes::new();
         for voter in voters {
             if let Some(reading) = self.reading_of(*voter, now, max_age) {
                 votes.push(reading.vote());
@@ -298,9 +300,10 @@ impl Clocks {
                 votes.push(expected);
             }
         }
-        let count = voters.len() as u32;
-        let majority_vote = nth_latest(majority(count), &mut votes)?;
-        match nth_latest(half(count), &mut floors) {
+
+        let voter_count = voters.len() as u32;
+        let majority_vote = nth_latest(majority(voter_count), &mut votes)?;
+        match nth_latest(half_rounded_up(voter_count), &mut floors) {
             Some(floor) => Some(floor.max(majority_vote)),
             None => Some(majority_vote),
         }
@@ -313,7 +316,7 @@ impl Clocks {
         }
         let peer = self.peers.iter().find(|peer| peer.node == node)?;
         let age = now.mono - peer.received_at;
-        if age <= max_age { Some(peer.reading.after(age)) } else { None }
+        if age <= max_age { Some(peer.reading.extrapolate(age)) } else { None }
     }
 
     fn without_margin(&self, log_time: WallTime) -> WallTime {
@@ -327,18 +330,18 @@ impl Clocks {
     }
 
     fn floor_at(&self, now: MonoTime) -> WallTime {
-        self.floor.wall + slowed(now - self.floor.mono)
+        self.floor.wall + at_floor_rate(now - self.floor.mono)
     }
 }
 
 /// Returns the `count`-th latest of `times`, or `None` if there are fewer than `count`.
 fn nth_latest(count: u32, times: &mut [WallTime]) -> Option<WallTime> {
-    small_sort::sort(times, |a, b| a > b);
+    small_sort::sort(times, |time, other| time > other);
     times.get((count as usize).checked_sub(1)?).copied()
 }
 
 /// Scales `elapsed` to the floor's rate of 90%. This is slower than any clock, so the clocks catch up.
-fn slowed(elapsed: TimeDelta) -> TimeDelta {
+fn at_floor_rate(elapsed: TimeDelta) -> TimeDelta {
     TimeDelta(elapsed.0 - elapsed.0 / 10)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A survey reports each clock's skew and whether the skew prevents progress. No protocol decision depends on it.
 
-use super::{Clocks, MAX_READING_AGE, TOLERANCE, Times, ahead_us, nth_latest};
+use super::{Clocks, MAX_READING_AGE, TOLERANCE, VoterTimes, ahead_us, nth_latest};
 use crate::quorum::{majority, max_faulty};
 use crate::types::{NodeId, Now, TimeDelta, WallTime};
 
@@ -46,12 +46,12 @@ impl Clocks {
     /// The time according to the majority's wall clocks, or `None` without recent readings from a majority.
     fn majority_wall(&self, now: Now, voters: &[NodeId], agreed_time: WallTime) -> Option<WallTime> {
         let readings = voters.iter().filter_map(|voter| self.reading_of(*voter, now, MAX_READING_AGE));
-        let mut walls: Times = readings.map(|reading| reading.wall).collect();
-        let needed = majority(voters.len() as u32);
+        let mut wall_times: VoterTimes = readings.map(|reading| reading.wall).collect();
+        let majority_size = majority(voters.len() as u32);
 
         // If the clocks are split evenly, trust the half that is closer to the agreed time.
-        let earliest = nth_latest(needed, &mut walls)?;
-        let latest = nth_latest(walls.len() as u32 + 1 - needed, &mut walls)?;
+        let earliest = nth_latest(majority_size, &mut wall_times)?;
+        let latest = nth_latest(wall_times.len() as u32 + 1 - majority_size, &mut wall_times)?;
         Some(agreed_time.min(latest).max(earliest))
     }
 

@@ -5,13 +5,14 @@ use proptest::prelude::*;
 use super::*;
 use crate::rules::{AllOn, Switches};
 
-const SECOND: i64 = 1_000_000;
-const HOUR: i64 = 3_600 * SECOND;
-const START: u64 = 1_000 * HOUR as u64;
+const SECOND_US: i64 = 1_000_000;
+const HOUR_US: i64 = 3_600 * SECOND_US;
+const START_US: u64 = 1_000 * HOUR_US as u64;
 
 /// A fully connected cluster whose nodes exchange clock readings ten times per second.
 struct TestCluster {
     mono: MonoTime,
+    /// How far each wall clock is ahead of the true time, in microseconds.
     offsets: Vec<i64>,
     /// `None` for a node that is down.
     nodes: Vec<Option<Clocks>>,
@@ -20,7 +21,7 @@ struct TestCluster {
 }
 
 impl TestCluster {
-    fn of(offsets: &[i64]) -> Self {
+    fn with_offsets(offsets: &[i64]) -> Self {
         Self::with_tolerance(offsets, Some(TOLERANCE))
     }
 
@@ -36,7 +37,7 @@ impl TestCluster {
         for node in 0..offsets.len() {
             cluster.start(node, WallTime(0));
         }
-        cluster.advance(1);
+        cluster.advance_secs(1);
         cluster
     }
 
@@ -47,10 +48,10 @@ impl TestCluster {
     }
 
     fn now(&self, node: usize) -> Now {
-        Now { mono: self.mono, wall: WallTime((START + self.mono.0).saturating_add_signed(self.offsets[node])) }
+        Now { mono: self.mono, wall: WallTime((START_US + self.mono.0).saturating_add_signed(self.offsets[node])) }
     }
 
-    fn advance(&mut self, seconds: u64) {
+    fn advance_secs(&mut self, seconds: u64) {
         for _ in 0..seconds * 10 {
             self.mono = self.mono + REVIEW_INTERVAL;
             let mut readings = Vec::new();
@@ -74,13 +75,13 @@ impl TestCluster {
     }
 
     /// How far each running node's time is ahead of the true time, in microseconds.
-    fn errors(&self) -> Vec<i64> {
-        let true_time = WallTime(START + self.mono.0);
+    fn errors_us(&self) -> Vec<i64> {
+        let true_time = WallTime(START_US + self.mono.0);
         let running = (0..self.nodes.len()).filter(|node| self.nodes[*node].is_some());
-        running.map(|node| ahead_us(self.time(node), true_time)).collect()
+        running.map(|node| ahead_us(self.agreed_time(node), true_time)).collect()
     }
 
-    fn time(&self, node: usize) -> WallTime {
+    fn agreed_time(&self, node: usize) -> WallTime {
         self.nodes[node].as_ref().unwrap().agreed().read(self.now(node)).wall
     }
 
@@ -101,104 +102,114 @@ proptest! {
     #[test]
     fn one_faulty_clock_shifts_time_at_most_half_tolerance(
         voters in 3usize..=5,
-        offsets in prop::collection::vec(prop_oneof![-99 * HOUR..99 * HOUR, -2 * SECOND..2 * SECOND], 1..5),
+        offsets in prop::collection::vec(prop_oneof![-99 * HOUR_US..99 * HOUR_US, -2 * SECOND_US..2 * SECOND_US], 1..5),
     ) {
         let mut initial_offsets = vec![0; voters];
         initial_offsets[0] = offsets[0];
-        let mut cluster = TestCluster::of(&initial_offsets);
+        let mut cluster = TestCluster::with_offsets(&initial_offsets);
         for offset in offsets {
             cluster.offsets[0] = offset;
-            cluster.advance(2);
-            prop_assert!(cluster.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", cluster.errors());
+            cluster.advance_secs(2);
+            let errors_us = cluster.errors_us();
+            let is_close = errors_us.iter().all(|error| error.unsigned_abs() <= MAX_OWN_CLOCK_ERROR.0);
+            prop_assert!(is_close, "{:?}", errors_us);
         }
     }
 }
 
 #[test]
 fn faulty_clock_is_outvoted_with_one_voter_down() {
-    for (voters, offset) in [(3, HOUR), (3, -HOUR), (4, HOUR), (4, -HOUR)] {
-        let mut cluster = TestCluster::of(&vec![0; voters]);
+    for (voters, offset) in [(3, HOUR_US), (3, -HOUR_US), (4, HOUR_US), (4, -HOUR_US)] {
+        let mut cluster = TestCluster::with_offsets(&vec![0; voters]);
         cluster.nodes[1] = None;
-        cluster.advance(5);
+        cluster.advance_secs(5);
         cluster.offsets[0] = offset;
-        cluster.advance(20);
-        assert_eq!(cluster.errors(), vec![0; voters - 1]);
+        cluster.advance_secs(20);
+        assert_eq!(cluster.errors_us(), vec![0; voters - 1]);
         assert_eq!(cluster.survey(2).skews_us[..2], [(NodeId(2), 0), (NodeId(0), offset)]);
     }
 }
 
 #[test]
 fn lagging_clock_learns_time_from_half_the_voters() {
-    let mut cluster = TestCluster::of(&[-HOUR, 0, 0, 0]);
+    let mut cluster = TestCluster::with_offsets(&[-HOUR_US, 0, 0, 0]);
     cluster.nodes[1] = None;
     cluster.start(0, WallTime(0));
-    cluster.advance(5);
-    assert!(cluster.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", cluster.errors());
+    cluster.advance_secs(5);
+    assert!(
+        cluster.errors_us().iter().all(|error| error.unsigned_abs() <= MAX_OWN_CLOCK_ERROR.0),
+        "{:?}",
+        cluster.errors_us()
+    );
 }
 
 #[test]
 fn evenly_split_clocks_agree_on_earlier_time() {
-    let cluster = TestCluster::of(&[0, 0, 3 * SECOND, 3 * SECOND]);
-    assert_eq!(cluster.errors(), [0; 4]);
-    assert_eq!(cluster.survey(3).skews_us[0], (NodeId(3), 3 * SECOND));
+    let cluster = TestCluster::with_offsets(&[0, 0, 3 * SECOND_US, 3 * SECOND_US]);
+    assert_eq!(cluster.errors_us(), [0; 4]);
+    assert_eq!(cluster.survey(3).skews_us[0], (NodeId(3), 3 * SECOND_US));
     assert!(cluster.survey(3).opposed_by.is_empty());
 }
 
 #[test]
 fn majority_forward_jump_is_followed_immediately() {
-    let mut cluster = TestCluster::of(&[0; 3]);
-    cluster.offsets = vec![72 * HOUR, 72 * HOUR, 0];
-    cluster.advance(1);
-    assert_eq!(cluster.errors(), [72 * HOUR; 3]);
+    let mut cluster = TestCluster::with_offsets(&[0; 3]);
+    cluster.offsets = vec![72 * HOUR_US, 72 * HOUR_US, 0];
+    cluster.advance_secs(1);
+    assert_eq!(cluster.errors_us(), [72 * HOUR_US; 3]);
 }
 
 #[test]
 fn majority_backward_jump_slews_at_nine_tenths() {
-    let mut cluster = TestCluster::of(&[10 * SECOND; 4]);
+    let mut cluster = TestCluster::with_offsets(&[10 * SECOND_US; 4]);
+
+    // All clocks jump back by 10 s. After 50 s, the agreed time has given up half of its lead.
     cluster.offsets = vec![0; 4];
-    cluster.advance(20);
-    cluster.start(0, WallTime(START));
-    cluster.advance(30);
-    assert_eq!(cluster.errors(), [5 * SECOND; 4]);
+    cluster.advance_secs(20);
+    cluster.start(0, WallTime(START_US));
+    cluster.advance_secs(30);
+    assert_eq!(cluster.errors_us(), [5 * SECOND_US; 4]);
     assert_eq!(cluster.survey(0).lead, TimeDelta::from_secs(5));
-    cluster.advance(50);
-    assert_eq!(cluster.errors(), [0; 4]);
+
+    // After another 50 s, the clocks have caught up.
+    cluster.advance_secs(50);
+    assert_eq!(cluster.errors_us(), [0; 4]);
 }
 
 #[test]
 fn time_resumes_from_log_ahead_of_clocks() {
     let mut cluster = TestCluster::with_tolerance(&[0; 3], None);
-    let log_time = WallTime(START + cluster.mono.0 + HOUR as u64);
+    let log_time = WallTime(START_US + cluster.mono.0 + HOUR_US as u64);
     for node in 0..3 {
         cluster.start(node, log_time);
     }
-    cluster.advance(10);
-    assert_eq!(cluster.errors(), [HOUR - SECOND; 3]);
+    cluster.advance_secs(10);
+    assert_eq!(cluster.errors_us(), [HOUR_US - SECOND_US; 3]);
 }
 
 #[test]
 fn time_continues_from_commit_ahead_of_clocks() {
-    for (tolerance, margin) in [(None, SECOND / 2), (Some(TOLERANCE), SECOND)] {
+    for (tolerance, margin) in [(None, SECOND_US / 2), (Some(TOLERANCE), SECOND_US)] {
         let mut cluster = TestCluster::with_tolerance(&[0; 4], tolerance);
         cluster.nodes[1] = None;
-        cluster.commit(cluster.time(0) + TimeDelta(HOUR as u64));
-        cluster.advance(10);
-        assert_eq!(cluster.errors(), [HOUR - margin - SECOND; 3]);
+        cluster.commit(cluster.agreed_time(0) + TimeDelta(HOUR_US as u64));
+        cluster.advance_secs(10);
+        assert_eq!(cluster.errors_us(), [HOUR_US - margin - SECOND_US; 3]);
     }
 }
 
 /// Each timestamp is the latest that the replicas accept. Half of them restart after it.
 #[test]
 fn byzantine_timestamps_do_not_move_time() {
-    let mut cluster = TestCluster::of(&[0; 4]);
+    let mut cluster = TestCluster::with_offsets(&[0; 4]);
     for _ in 0..20 {
-        let stamp = cluster.time(0) + TOLERANCE;
+        let stamp = cluster.agreed_time(0) + TOLERANCE;
         cluster.commit(stamp);
         cluster.start(0, stamp);
         cluster.start(1, stamp);
-        cluster.advance(1);
+        cluster.advance_secs(1);
     }
-    assert_eq!(cluster.errors(), [0; 4]);
+    assert_eq!(cluster.errors_us(), [0; 4]);
 }
 
 /// The leader's clock gains so slowly that it would stay close to an agreed time that followed its timestamps.
@@ -206,33 +217,33 @@ fn byzantine_timestamps_do_not_move_time() {
 fn fast_leader_clock_does_not_move_time() {
     let mut cluster = TestCluster::with_tolerance(&[0; 3], None);
     for _ in 0..20 {
-        cluster.offsets[0] += SECOND / 4;
-        cluster.commit(cluster.time(0));
-        cluster.advance(1);
+        cluster.offsets[0] += SECOND_US / 4;
+        cluster.commit(cluster.agreed_time(0));
+        cluster.advance_secs(1);
     }
-    assert_eq!(cluster.errors(), [0; 3]);
+    assert_eq!(cluster.errors_us(), [0; 3]);
 }
 
 #[test]
 fn one_log_moves_only_estimate_and_local_time() {
     let mut cluster = TestCluster::with_tolerance(&[0; 3], None);
     let now = cluster.now(0);
-    let stamp = now.wall + TimeDelta(HOUR as u64);
+    let stamp = now.wall + TimeDelta(HOUR_US as u64);
     let clocks = cluster.nodes[0].as_mut().unwrap();
     clocks.on_commit(now.mono, stamp);
     assert_eq!(clocks.log_time(now), stamp);
 
-    cluster.advance(10);
+    cluster.advance_secs(10);
     let clocks = cluster.nodes[0].as_ref().unwrap();
     let continued = stamp + TimeDelta::from_millis(8_500);
     assert_eq!(clocks.log_time(cluster.now(0)), continued);
     assert_eq!(clocks.local().read(cluster.now(0)).wall, continued);
-    assert_eq!(cluster.errors(), [0; 3]);
+    assert_eq!(cluster.errors_us(), [0; 3]);
 }
 
 #[test]
 fn delayed_readings_do_not_turn_time_back() {
-    let mut cluster = TestCluster::of(&[0; 3]);
+    let mut cluster = TestCluster::with_offsets(&[0; 3]);
     let late_reading = cluster.nodes[1].as_ref().unwrap().reading(cluster.now(1));
     cluster.mono = cluster.mono + TimeDelta::from_secs(20);
     let now = cluster.now(0);
@@ -246,24 +257,24 @@ fn delayed_readings_do_not_turn_time_back() {
 
 #[test]
 fn leader_without_majority_keeps_log_time() {
-    let now = Now { mono: MonoTime(7), wall: WallTime(START) };
+    let now = Now { mono: MonoTime(7), wall: WallTime(START_US) };
     let voters = [1, 2, 3].map(NodeId);
-    let time = |rules: Switches| {
+    let agreed_time_under = |rules: Switches| {
         let mut clocks = Clocks::new(NodeId(1), None, &rules, now);
         clocks.resume(now.mono, WallTime(5));
         clocks.review(now, &voters);
         assert_eq!(clocks.survey(now, &voters), None);
         clocks.agreed().read(now).wall
     };
-    assert_eq!(time(Switches::all_on()), WallTime(5));
-    assert_eq!(time(Switches::all_on().without(Rule::MajorityConfirmsTime)), now.wall);
+    assert_eq!(agreed_time_under(Switches::all_on()), WallTime(5));
+    assert_eq!(agreed_time_under(Switches::all_on().without(Rule::MajorityConfirmsTime)), now.wall);
 }
 
 #[test]
 fn survey_lists_opposing_voters() {
-    let mut cluster = TestCluster::of(&[0; 4]);
+    let mut cluster = TestCluster::with_offsets(&[0; 4]);
     let now = cluster.now(0);
-    let later_reading = ClockReading { wall: now.wall, floor: WallTime(START + HOUR as u64) };
+    let later_reading = ClockReading { wall: now.wall, floor: WallTime(START_US + HOUR_US as u64) };
     for (peer, opponents) in [(1, vec![]), (2, vec![NodeId(1), NodeId(2)])] {
         cluster.nodes[0].as_mut().unwrap().on_reading(now.mono, NodeId(peer), later_reading);
         assert_eq!(cluster.survey(0).opposed_by, opponents);

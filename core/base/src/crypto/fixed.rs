@@ -9,7 +9,7 @@ use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::ser::SerializeTuple as _;
 use serde::{Deserializer, Serializer};
 
-const DIGITS: &[u8; 16] = b"0123456789abcdef";
+const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
 
 /// The first four bytes, in hexadecimal.
 pub(super) fn write_prefix(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -21,8 +21,8 @@ pub(super) fn write_prefix(bytes: &[u8], f: &mut fmt::Formatter<'_>) -> fmt::Res
 
 pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     if serializer.is_human_readable() {
-        let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-        let text: String = digits.map(|digit| char::from(DIGITS[usize::from(digit)])).collect();
+        let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0x0f]);
+        let text: String = digits.map(|digit| char::from(HEX_DIGITS[usize::from(digit)])).collect();
         return serializer.serialize_str(&text);
     }
     let mut tuple = serializer.serialize_tuple(bytes.len())?;
@@ -34,20 +34,20 @@ pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S:
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>, const N: usize>(deserializer: D) -> Result<[u8; N], D::Error> {
     if deserializer.is_human_readable() {
-        deserializer.deserialize_str(FixedVisitor::<N>)
+        deserializer.deserialize_str(ByteArrayVisitor::<N>)
     } else {
-        deserializer.deserialize_tuple(N, FixedVisitor::<N>)
+        deserializer.deserialize_tuple(N, ByteArrayVisitor::<N>)
     }
 }
 
 /// The value of a lower case hexadecimal digit.
 fn digit_value(character: u8) -> Option<u8> {
-    DIGITS.iter().position(|digit| *digit == character).map(|value| value as u8)
+    HEX_DIGITS.iter().position(|digit| *digit == character).map(|value| value as u8)
 }
 
-struct FixedVisitor<const N: usize>;
+struct ByteArrayVisitor<const N: usize>;
 
-impl<'de, const N: usize> Visitor<'de> for FixedVisitor<N> {
+impl<'de, const N: usize> Visitor<'de> for ByteArrayVisitor<N> {
     type Value = [u8; N];
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -56,8 +56,8 @@ impl<'de, const N: usize> Visitor<'de> for FixedVisitor<N> {
 
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Self::Value, E> {
         let mut bytes = [0; N];
-        let (pairs, rest) = text.as_bytes().as_chunks::<2>();
-        if pairs.len() != N || !rest.is_empty() {
+        let (pairs, odd_digit) = text.as_bytes().as_chunks::<2>();
+        if pairs.len() != N || !odd_digit.is_empty() {
             return Err(E::invalid_length(text.len(), &self));
         }
         for (byte, [high, low]) in bytes.iter_mut().zip(pairs) {

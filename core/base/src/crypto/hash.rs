@@ -60,12 +60,12 @@ mod tests {
     use super::*;
 
     /// FIPS 180-4, "abc".
-    const ABC: &str = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+    const SHA256_OF_ABC: &str = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
 
     #[test]
     fn hash_matches_sha256_whole_and_incremental() {
         let hash = Hash256::of(b"abc");
-        assert_eq!(serde_json::to_string(&hash).unwrap(), format!("\"{ABC}\""));
+        assert_eq!(serde_json::to_string(&hash).unwrap(), format!("\"{SHA256_OF_ABC}\""));
         assert_eq!(Hasher256::new().update(b"a").update(b"bc").finish(), hash);
         assert_eq!(Hasher256::new().number(0x0807_0605_0403_0201).finish(), Hash256::of(&[1, 2, 3, 4, 5, 6, 7, 8]));
         assert_eq!(Hasher256::new().finish(), Hash256::of(b""));
@@ -75,11 +75,17 @@ mod tests {
     #[test]
     fn hash_serializes_as_hex_or_raw_bytes() {
         let hash = Hash256::of(b"abc");
-        assert_eq!(serde_json::from_str::<Hash256>(&format!("\"{ABC}\"")).unwrap(), hash);
+        assert_eq!(serde_json::from_str::<Hash256>(&format!("\"{SHA256_OF_ABC}\"")).unwrap(), hash);
         assert_eq!(postcard::to_allocvec(&hash).unwrap(), hash.0);
         assert_eq!(postcard::from_bytes::<Hash256>(&hash.0).unwrap(), hash);
         assert!(postcard::from_bytes::<Hash256>(&hash.0[1..]).is_err());
-        for malformed in ["\"\"", "\"ba\"", "7", &format!("\"{ABC}0\""), &format!("\"{}\"", ABC.replace('b', "B"))] {
+        for malformed in [
+            "\"\"",
+            "\"ba\"",
+            "7",
+            &format!("\"{SHA256_OF_ABC}0\""),
+            &format!("\"{}\"", SHA256_OF_ABC.replace('b', "B")),
+        ] {
             assert!(serde_json::from_str::<Hash256>(malformed).is_err(), "{malformed}");
         }
     }

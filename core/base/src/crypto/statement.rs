@@ -17,10 +17,10 @@ use super::hash::Hash256;
 const PREFIX: &[u8; 12] = b"quorumscope\x01";
 
 /// The type tag of a number.
-const NUMBER: u8 = 1;
+const NUMBER_TAG: u8 = 1;
 
 /// The type tag of a hash.
-const HASH: u8 = 2;
+const HASH_TAG: u8 = 2;
 
 /// The protocol that a statement belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -69,7 +69,7 @@ impl Statement {
     /// Appends a number.
     #[must_use]
     pub fn number(mut self, number: u64) -> Self {
-        self.0.push(NUMBER);
+        self.0.push(NUMBER_TAG);
         self.0.extend_from_slice(&number.to_le_bytes());
         self
     }
@@ -77,7 +77,7 @@ impl Statement {
     /// Appends a hash.
     #[must_use]
     pub fn hash(mut self, hash: &Hash256) -> Self {
-        self.0.push(HASH);
+        self.0.push(HASH_TAG);
         self.0.extend_from_slice(&hash.0);
         self
     }
@@ -107,7 +107,7 @@ mod tests {
         Hash(Hash256),
     }
 
-    fn domain() -> impl Strategy<Value = Domain> {
+    fn any_domain() -> impl Strategy<Value = Domain> {
         let family =
             prop_oneof![Just(Family::Pbft), Just(Family::HotStuff), Just(Family::Hybrid), Just(Family::Session)];
         (0..3u64, 0..3u64, 0..3u64, family).prop_map(|(cluster, configuration, instance, family)| Domain {
@@ -118,16 +118,16 @@ mod tests {
         })
     }
 
-    fn fields() -> impl Strategy<Value = Vec<Field>> {
+    fn any_fields() -> impl Strategy<Value = Vec<Field>> {
         // Uses few values with small bytes, so that field bytes collide with type tags.
-        let byte = prop_oneof![Just(0u8), Just(NUMBER), Just(HASH)];
+        let byte = prop_oneof![Just(0u8), Just(NUMBER_TAG), Just(HASH_TAG)];
         let number = proptest::collection::vec(byte.clone(), 8)
             .prop_map(|bytes| Field::Number(bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))));
         let hash = byte.prop_map(|byte| Field::Hash(Hash256([byte; 32])));
         proptest::collection::vec(prop_oneof![number, hash], 0..6)
     }
 
-    fn statement(domain: &Domain, kind: u8, fields: &[Field]) -> Statement {
+    fn build_statement(domain: &Domain, kind: u8, fields: &[Field]) -> Statement {
         fields.iter().fold(Statement::new(domain, kind), |statement, field| match field {
             Field::Number(number) => statement.number(*number),
             Field::Hash(hash) => statement.hash(hash),
@@ -137,10 +137,10 @@ mod tests {
     /// Parses a statement into its header and fields.
     fn parse(bytes: &[u8]) -> Option<(Vec<u8>, Vec<Field>)> {
         // The prefix, the domain's three numbers, the family and the kind.
-        let (header, mut rest) = bytes.split_at_checked(PREFIX.len() + 3 * size_of::<u64>() + 2)?;
+        let (header, mut remaining) = bytes.split_at_checked(PREFIX.len() + 3 * size_of::<u64>() + 2)?;
         let mut fields = Vec::new();
-        while let Some((tag, tail)) = rest.split_first() {
-            rest = if *tag == NUMBER {
+        while let Some((tag, tail)) = remaining.split_first() {
+            remaining = if *tag == NUMBER_TAG {
                 let (number, tail) = tail.split_first_chunk()?;
                 fields.push(Field::Number(u64::from_le_bytes(*number)));
                 tail
@@ -158,24 +158,25 @@ mod tests {
 
         #[test]
         fn statement_encoding_is_injective(
-            first in (domain(), 0..3u8, fields()), second in (domain(), 0..3u8, fields()),
+            first in (any_domain(), 0..3u8, any_fields()), second in (any_domain(), 0..3u8, any_fields()),
         ) {
             // Independent statements nearly always differ in their first bytes, so also vary one part at a time.
             let (domain, kind, fields) = first.clone();
             let (other_domain, other_kind, other_fields) = second.clone();
-            let encoded = statement(&domain, kind, &fields);
-            let others =
+            let encoded = build_statement(&domain, kind, &fields);
+            let variations =
                 [(other_domain, kind, fields.clone()), (domain, other_kind, fields), (domain, kind, other_fields), second];
-            for other in others {
-                let (domain, kind, fields) = &other;
-                prop_assert_eq!(first == other, encoded.bytes() == statement(domain, *kind, fields).bytes());
+            for variation in variations {
+                let (domain, kind, fields) = &variation;
+                prop_assert_eq!(first == variation, encoded.bytes() == build_statement(domain, *kind, fields).bytes());
             }
         }
 
         #[test]
-        fn statement_parses_unambiguously(domain in domain(), kind in any::<u8>(), fields in fields()) {
-            let (header, parsed_fields) = parse(statement(&domain, kind, &fields).bytes()).expect("the statement decodes");
-            prop_assert_eq!(header, statement(&domain, kind, &[]).bytes().to_vec());
+        fn statement_parses_unambiguously(domain in any_domain(), kind in any::<u8>(), fields in any_fields()) {
+            let statement = build_statement(&domain, kind, &fields);
+            let (header, parsed_fields) = parse(statement.bytes()).expect("the statement decodes");
+            prop_assert_eq!(header, build_statement(&domain, kind, &[]).bytes().to_vec());
             prop_assert_eq!(parsed_fields, fields);
         }
     }

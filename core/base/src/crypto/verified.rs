@@ -54,14 +54,14 @@ impl SignatureCache {
             return verifier.verify(claims);
         }
         let keys: Vec<_> = claims.iter().map(cache_key).collect();
-        let misses = keys.iter().filter(|key| !self.contains(key)).count();
-        self.stats.verified += misses as u64;
-        self.stats.hits += (claims.len() - misses) as u64;
-        if misses == 0 {
+        let miss_count = keys.iter().filter(|key| !self.contains(key)).count();
+        self.stats.verified += miss_count as u64;
+        self.stats.hits += (claims.len() - miss_count) as u64;
+        if miss_count == 0 {
             return Ok(());
         }
 
-        if misses == claims.len() {
+        if miss_count == claims.len() {
             verifier.verify(claims)?;
         } else {
             let uncached = claims.iter().zip(&keys).filter(|(_, key)| !self.contains(key));
@@ -69,7 +69,7 @@ impl SignatureCache {
             verifier.verify(&uncached)?;
         }
 
-        if misses < MIN_MERGE_BATCH {
+        if miss_count < MIN_MERGE_BATCH {
             for key in keys {
                 self.insert(key);
             }
@@ -168,10 +168,6 @@ mod tests {
         SignatureCheck::new(&signer(by), Statement::new(&DOMAIN, 1).number(content))
     }
 
-    fn stats(verified: u64, hits: u64) -> CacheStats {
-        CacheStats { verified, hits }
-    }
-
     #[test]
     fn cached_signature_is_not_verified_again() {
         let ring = ring();
@@ -181,7 +177,7 @@ mod tests {
         assert_eq!(cache.check(&ring, std::slice::from_ref(&first)), Ok(()));
         assert_eq!(cache.check(&ring, &[first.clone(), second.clone()]), Ok(()));
         assert_eq!(cache.check(&ring, &[second, first]), Ok(()));
-        assert_eq!(cache.stats(), stats(2, 3));
+        assert_eq!(cache.stats(), CacheStats { verified: 2, hits: 3 });
     }
 
     #[test]
@@ -192,9 +188,9 @@ mod tests {
         assert_eq!(cache.check(&ring, std::slice::from_ref(&valid)), Ok(()));
         let mut flipped = valid.clone();
         flipped.signature.0[40] ^= 1;
-        let stolen = SignatureCheck { by: node(2), ..valid.clone() };
+        let misattributed = SignatureCheck { by: node(2), ..valid.clone() };
         let replayed = SignatureCheck { statement: claim(1, 2).statement, ..valid.clone() };
-        for forged in [flipped, stolen, replayed] {
+        for forged in [flipped, misattributed, replayed] {
             let by = forged.by;
             for _ in 0..2 {
                 assert_eq!(cache.check(&ring, &[valid.clone(), forged.clone()]), Err(InvalidSignature { by }));
@@ -209,7 +205,7 @@ mod tests {
         let unknown = SignatureCheck { by: node(9), ..claim(1, 1) };
         assert_eq!(cache.check(&ring, &[claim(1, 1), unknown]), Err(InvalidSignature { by: node(9) }));
         assert_eq!(cache.check(&ring, &[claim(1, 1)]), Ok(()));
-        assert_eq!(cache.stats(), stats(3, 0));
+        assert_eq!(cache.stats(), CacheStats { verified: 3, hits: 0 });
     }
 
     #[test]
@@ -217,7 +213,7 @@ mod tests {
         let ring = ring();
         for mut cache in [SignatureCache::new(8), SignatureCache::new(8)] {
             assert_eq!(cache.check(&ring, &[claim(1, 1)]), Ok(()));
-            assert_eq!(cache.stats(), stats(1, 0));
+            assert_eq!(cache.stats(), CacheStats { verified: 1, hits: 0 });
         }
     }
 
@@ -229,28 +225,33 @@ mod tests {
             assert_eq!(cache.check(&ring, &[claim(1, content)]), Ok(()));
         }
         assert_eq!(cache.check(&ring, &[claim(1, 2), claim(1, 3)]), Ok(()));
-        assert_eq!(cache.stats(), stats(3, 2));
+        assert_eq!(cache.stats(), CacheStats { verified: 3, hits: 2 });
         assert_eq!(cache.check(&ring, &[claim(1, 1)]), Ok(()));
-        assert_eq!(cache.stats(), stats(4, 2));
+        assert_eq!(cache.stats(), CacheStats { verified: 4, hits: 2 });
     }
 
     #[test]
     fn large_batches_evict_oldest_within_capacity() {
         let ring = ring();
         let mut cache = SignatureCache::new(24);
-        let list = |from: u64| -> Vec<SignatureCheck> { (from..from + 12).map(|content| claim(1, content)).collect() };
-        let doubled = [list(0), list(0)].concat();
+        let dozen_from =
+            |first: u64| -> Vec<SignatureCheck> { (first..first + 12).map(|content| claim(1, content)).collect() };
+
+        // Two lists fill the cache. Duplicates take no space.
+        let doubled = [dozen_from(0), dozen_from(0)].concat();
         assert_eq!(cache.check(&ring, &doubled), Ok(()));
-        assert_eq!(cache.check(&ring, &list(12)), Ok(()));
+        assert_eq!(cache.check(&ring, &dozen_from(12)), Ok(()));
         assert_eq!((cache.sorted_keys.len(), cache.keys_by_age.len()), (24, 24));
-        assert_eq!(cache.check(&ring, &list(6)), Ok(()), "half of each");
-        assert_eq!(cache.stats(), stats(36, 12));
-        assert_eq!(cache.check(&ring, &list(24)), Ok(()));
+        assert_eq!(cache.check(&ring, &dozen_from(6)), Ok(()), "half of each");
+        assert_eq!(cache.stats(), CacheStats { verified: 36, hits: 12 });
+
+        // A third list evicts the first.
+        assert_eq!(cache.check(&ring, &dozen_from(24)), Ok(()));
         assert_eq!((cache.sorted_keys.len(), cache.keys_by_age.len()), (24, 24));
-        assert_eq!(cache.check(&ring, &list(12)), Ok(()), "the second list is still cached");
-        assert_eq!(cache.stats(), stats(48, 24));
-        assert_eq!(cache.check(&ring, &list(0)), Ok(()), "the first list was evicted");
-        assert_eq!(cache.stats(), stats(60, 24));
+        assert_eq!(cache.check(&ring, &dozen_from(12)), Ok(()), "the second list is still cached");
+        assert_eq!(cache.stats(), CacheStats { verified: 48, hits: 24 });
+        assert_eq!(cache.check(&ring, &dozen_from(0)), Ok(()), "the first list was evicted");
+        assert_eq!(cache.stats(), CacheStats { verified: 60, hits: 24 });
     }
 
     /// Accepts only `Signature([7; 64])`. It uses no curve, so long sequences are cheap.

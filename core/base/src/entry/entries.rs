@@ -59,7 +59,7 @@ impl Entries {
     /// The last entry.
     #[must_use]
     pub fn last(&self) -> Option<EntryRef<'_>> {
-        self.0.last().map(|run| run.entry(run.count() - 1))
+        self.0.last().map(|run| run.entry_at(run.count() - 1))
     }
 
     /// The runs, in order.
@@ -71,7 +71,7 @@ impl Entries {
 
     /// The entries, in order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = EntryRef<'_>> + Clone {
-        self.0.iter().flat_map(|run| (0..run.count()).map(|position| run.entry(position)))
+        self.0.iter().flat_map(|run| (0..run.count()).map(|position| run.entry_at(position)))
     }
 
     /// Iterates over the entries as owned values. Packed entries are copied.
@@ -111,15 +111,15 @@ impl Entries {
 
     /// Packs two or more entries into as few runs as possible.
     #[inline(never)]
-    fn packed(mut first: Entry, second: Entry, mut rest: impl Iterator<Item = Entry>) -> Self {
+    fn pack_into_runs(mut first: Entry, second: Entry, mut remaining: impl Iterator<Item = Entry>) -> Self {
         let mut list = Self::new();
         let mut second = Some(second);
         loop {
-            let (run, leftover) = EntryRun::pack(first, second, &mut rest);
+            let (run, leftover) = EntryRun::pack(first, second, &mut remaining);
             list.push(run);
             let Some(leftover) = leftover else { return list };
             first = leftover;
-            second = rest.next();
+            second = remaining.next();
         }
     }
 }
@@ -155,7 +155,7 @@ impl FromIterator<Entry> for Entries {
         let Some(first) = entries.next() else { return Self::new() };
         match entries.next() {
             None => Arc::new(first).into(),
-            Some(second) => Self::packed(first, second, entries),
+            Some(second) => Self::pack_into_runs(first, second, entries),
         }
     }
 }

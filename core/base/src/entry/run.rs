@@ -26,7 +26,7 @@ pub struct EntryRun(Repr);
 enum Repr {
     Single(Arc<Entry>),
     /// The commands `start..end` of `pack`. The range is never empty.
-    Part {
+    PackSlice {
         start: u16,
         end: u16,
         pack: Arc<Pack>,
@@ -36,7 +36,7 @@ enum Repr {
 /// Consecutive untagged commands whose payloads share one buffer.
 #[derive(Debug)]
 struct Pack {
-    first: LogIndex,
+    first_index: LogIndex,
     term: Term,
     log_time: WallTime,
     class: DurabilityClass,
@@ -64,7 +64,7 @@ impl EntryRun {
     #[inline]
     #[must_use]
     pub fn first(&self) -> EntryRef<'_> {
-        self.entry(0)
+        self.entry_at(0)
     }
 
     /// The number of entries.
@@ -73,7 +73,7 @@ impl EntryRun {
     pub fn count(&self) -> usize {
         match &self.0 {
             Repr::Single(_) => 1,
-            Repr::Part { start, end, .. } => usize::from(end - start),
+            Repr::PackSlice { start, end, .. } => usize::from(end - start),
         }
     }
 
@@ -83,7 +83,7 @@ impl EntryRun {
     pub fn index(&self) -> LogIndex {
         match &self.0 {
             Repr::Single(entry) => entry.index,
-            Repr::Part { start, pack, .. } => LogIndex(pack.first.0 + u64::from(*start)),
+            Repr::PackSlice { start, pack, .. } => LogIndex(pack.first_index.0 + u64::from(*start)),
         }
     }
 
@@ -93,16 +93,16 @@ impl EntryRun {
     pub fn term(&self) -> Term {
         match &self.0 {
             Repr::Single(entry) => entry.term,
-            Repr::Part { pack, .. } => pack.term,
+            Repr::PackSlice { pack, .. } => pack.term,
         }
     }
 
     /// Returns the entry at `position`, which must be less than [`Self::count`].
     #[inline]
-    pub(crate) fn entry(&self, position: usize) -> EntryRef<'_> {
+    pub(crate) fn entry_at(&self, position: usize) -> EntryRef<'_> {
         match &self.0 {
             Repr::Single(entry) => entry.borrowed(),
-            Repr::Part { start, pack, .. } => pack.entry(usize::from(*start) + position),
+            Repr::PackSlice { start, pack, .. } => pack.entry_at(usize::from(*start) + position),
         }
     }
 
@@ -111,7 +111,7 @@ impl EntryRun {
     pub(crate) fn shared(&self, position: usize) -> Arc<Entry> {
         match &self.0 {
             Repr::Single(entry) => Arc::clone(entry),
-            Repr::Part { .. } => Arc::new(self.entry(position).into()),
+            Repr::PackSlice { .. } => Arc::new(self.entry_at(position).into()),
         }
     }
 
@@ -120,7 +120,7 @@ impl EntryRun {
     pub(crate) fn total_bytes(&self) -> u64 {
         match &self.0 {
             Repr::Single(entry) => entry.payload.len() as u64,
-            Repr::Part { .. } => self.bytes(0..self.count()),
+            Repr::PackSlice { .. } => self.bytes_in(0..self.count()),
         }
     }
 
@@ -134,9 +134,9 @@ impl EntryRun {
                     visit(entry.borrowed());
                 }
             }
-            Repr::Part { start, pack, .. } => {
+            Repr::PackSlice { start, pack, .. } => {
                 for position in positions {
-                    visit(pack.entry(usize::from(*start) + position));
+                    visit(pack.entry_at(usize::from(*start) + position));
                 }
             }
         }
@@ -144,15 +144,17 @@ impl EntryRun {
 
     /// The total payload size of the entries in `positions`, in bytes.
     #[inline]
-    pub(crate) fn bytes(&self, positions: Range<usize>) -> u64 {
+    pub(crate) fn bytes_in(&self, positions: Range<usize>) -> u64 {
         if positions.is_empty() {
             return 0;
         }
         match &self.0 {
             Repr::Single(entry) => entry.payload.len() as u64,
-            Repr::Part { start, pack, .. } => {
+            Repr::PackSlice { start, pack, .. } => {
                 let payload = |position: usize| &pack.commands[usize::from(*start) + position].payload;
-                u64::from(payload(positions.end - 1).end - payload(positions.start).start)
+                let first_byte = payload(positions.start).start;
+                let end_byte = payload(positions.end - 1).end;
+                u64::from(end_byte - first_byte)
             }
         }
     }
@@ -160,7 +162,7 @@ impl EntryRun {
     /// Shrinks the run to `positions`, which must not be empty.
     #[inline]
     pub(crate) fn shrink_to(&mut self, positions: Range<usize>) {
-        if let Repr::Part { start, end, .. } = &mut self.0 {
+        if let Repr::PackSlice { start, end, .. } = &mut self.0 {
             *end = *start + narrow::<u16>(positions.end);
             *start += narrow::<u16>(positions.start);
         }
@@ -168,9 +170,9 @@ impl EntryRun {
 
     /// Extends the run with `next` if that is the adjacent slice of the same pack. Returns whether it did.
     #[inline]
-    pub(crate) fn join(&mut self, next: &Self) -> bool {
-        let Repr::Part { end, pack, .. } = &mut self.0 else { return false };
-        let Repr::Part { start: next_start, end: next_end, pack: next_pack } = &next.0 else { return false };
+    pub(crate) fn try_join(&mut self, next: &Self) -> bool {
+        let Repr::PackSlice { end, pack, .. } = &mut self.0 else { return false };
+        let Repr::PackSlice { start: next_start, end: next_end, pack: next_pack } = &next.0 else { return false };
         let is_adjacent = *end == *next_start && Arc::ptr_eq(pack, next_pack);
         if is_adjacent {
             *end = *next_end;
@@ -180,33 +182,33 @@ impl EntryRun {
 
     /// Copies the entries out of their pack if they use less than half of it, so that the pack can be freed.
     #[inline]
-    pub(crate) fn trim(&mut self) {
-        if let Repr::Part { start, end, pack } = &self.0
-            && (2 * self.count() < pack.commands.len() || 2 * self.total_bytes() < pack.payloads.len() as u64)
-        {
-            *self = pack.copy(usize::from(*start)..usize::from(*end));
+    pub(crate) fn release_sparse_pack(&mut self) {
+        let Repr::PackSlice { start, end, pack } = &self.0 else { return };
+        let is_sparse = 2 * self.count() < pack.commands.len() || 2 * self.total_bytes() < pack.payloads.len() as u64;
+        if is_sparse {
+            *self = pack.copy_range(usize::from(*start)..usize::from(*end));
         }
     }
 
-    /// Packs `first`, `second` and as much of `rest` as possible into a run. Also returns the first entry that did not
-    /// fit.
+    /// Packs `first`, `second` and as much of `remaining` as possible into a run. Also returns the first entry that did
+    /// not fit.
     #[inline]
     pub(crate) fn pack(
         first: Entry,
         second: Option<Entry>,
-        rest: &mut impl Iterator<Item = Entry>,
+        remaining: &mut impl Iterator<Item = Entry>,
     ) -> (Self, Option<Entry>) {
         let second = match second {
             Some(second) if is_packable(first.borrowed()) && can_follow(first.borrowed(), second.borrowed()) => second,
             next => return (Arc::new(first).into(), next),
         };
-        let entry_capacity = rest.size_hint().0.saturating_add(2).min(MAX_ENTRIES);
+        let entry_capacity = remaining.size_hint().0.saturating_add(2).min(MAX_ENTRIES);
         let byte_capacity = (entry_capacity * first.payload.len()).min(MAX_BYTES);
         let mut pack = Pack::with_capacity(first.borrowed(), entry_capacity, byte_capacity);
         pack.push(first.borrowed());
         pack.push(second.borrowed());
 
-        for entry in rest {
+        for entry in remaining {
             if !pack.try_push(entry.borrowed()) {
                 return (pack.into_run(), Some(entry));
             }
@@ -219,7 +221,7 @@ impl EntryRun {
     pub(crate) fn retained_bytes(&self) -> usize {
         match &self.0 {
             Repr::Single(entry) => entry.payload.len(),
-            Repr::Part { pack, .. } => pack.payloads.capacity(),
+            Repr::PackSlice { pack, .. } => pack.payloads.capacity(),
         }
     }
 }
@@ -233,14 +235,14 @@ impl Pack {
     ) -> Self {
         let commands = Vec::with_capacity(entries);
         let payloads = Vec::with_capacity(bytes);
-        Self { first: index, term, log_time, class, commands, payloads }
+        Self { first_index: index, term, log_time, class, commands, payloads }
     }
 
     /// Appends the entry if it fits and can follow the last one. Returns whether it was appended.
     #[inline]
     fn try_push(&mut self, entry: EntryRef<'_>) -> bool {
         let has_space = self.commands.len() < MAX_ENTRIES && self.payloads.len() + entry.payload.len() <= MAX_BYTES;
-        let is_next = entry.index.0.checked_sub(self.first.0) == Some(self.commands.len() as u64);
+        let is_next = entry.index.0.checked_sub(self.first_index.0) == Some(self.commands.len() as u64);
         let shares_fields = self.term == entry.term && self.log_time == entry.log_time && self.class == entry.class;
         let fits = has_space && is_packable(entry) && is_next && shares_fields;
         if fits {
@@ -259,24 +261,24 @@ impl Pack {
     fn into_run(mut self) -> EntryRun {
         self.commands.shrink_to_fit();
         self.payloads.shrink_to_fit();
-        EntryRun(Repr::Part { start: 0, end: narrow(self.commands.len()), pack: Arc::new(self) })
+        EntryRun(Repr::PackSlice { start: 0, end: narrow(self.commands.len()), pack: Arc::new(self) })
     }
 
     #[cold]
-    fn copy(&self, positions: Range<usize>) -> EntryRun {
-        let mut copy = Self::with_capacity(self.entry(positions.start), positions.len(), 0);
+    fn copy_range(&self, positions: Range<usize>) -> EntryRun {
+        let mut copy = Self::with_capacity(self.entry_at(positions.start), positions.len(), 0);
         for position in positions {
-            copy.push(self.entry(position));
+            copy.push(self.entry_at(position));
         }
         copy.into_run()
     }
 
     #[inline]
-    fn entry(&self, position: usize) -> EntryRef<'_> {
-        let Self { first, term, log_time, class, .. } = *self;
+    fn entry_at(&self, position: usize) -> EntryRef<'_> {
+        let Self { first_index, term, log_time, class, .. } = *self;
         let PackedCommand { client, number, ref payload } = self.commands[position];
         let payload = &self.payloads[payload.start as usize..payload.end as usize];
-        let index = LogIndex(first.0 + position as u64);
+        let index = LogIndex(first_index.0 + position as u64);
         EntryRef { index, term, kind: EntryKind::Command, log_time, client, number, class, tags: &[], payload }
     }
 }

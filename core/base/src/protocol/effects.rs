@@ -15,13 +15,13 @@ use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, WriteId};
 #[derive(Clone, Debug)]
 pub struct Effects<M, H, E> {
     effects: Vec<Effect<M, H, E>>,
-    listening: bool,
-    explaining: bool,
+    keeps_events: bool,
+    keeps_evaluations: bool,
 }
 
 impl<M, H, E> Default for Effects<M, H, E> {
     fn default() -> Self {
-        Self { effects: Vec::new(), listening: false, explaining: false }
+        Self { effects: Vec::new(), keeps_events: false, keeps_evaluations: false }
     }
 }
 
@@ -35,38 +35,38 @@ impl<M, H, E> Effects<M, H, E> {
     /// Creates an empty buffer that keeps events (`Effect::Note`).
     #[must_use]
     pub fn listening() -> Self {
-        Self { listening: true, ..Self::default() }
+        Self { keeps_events: true, ..Self::default() }
     }
 
     /// Creates an empty buffer with the same settings, for a protocol that is nested in another.
     #[must_use]
     pub fn empty_like<N, I, F>(&self) -> Effects<N, I, F> {
-        Effects { effects: Vec::new(), listening: self.listening, explaining: self.explaining }
+        Effects { effects: Vec::new(), keeps_events: self.keeps_events, keeps_evaluations: self.keeps_evaluations }
     }
 
     /// Reserves capacity first, so that the effect is constructed in place. `Vec::push` would copy it, and the copy
     /// would stall on the stores that built it. Used only on the commit path, because a plain push generates less code.
     #[inline(always)]
-    fn push(&mut self, effect: impl FnOnce() -> Effect<M, H, E>) {
+    fn push_in_place(&mut self, effect: impl FnOnce() -> Effect<M, H, E>) {
         self.effects.extend(core::iter::once_with(effect));
     }
 
     /// Queues a message. If the message depends on state that is not yet durable, `after` must identify that write.
     #[inline]
     pub fn send(&mut self, to: NodeId, message: M, after: Option<WriteId>) {
-        self.push(|| Effect::Send { to, message, after });
+        self.push_in_place(|| Effect::Send { to, message, after });
     }
 
     /// Queues a write. The closure lets it be constructed in place.
     #[inline]
     pub fn write(&mut self, write: impl FnOnce() -> Write<H>) {
-        self.push(|| Effect::Write(write()));
+        self.push_in_place(|| Effect::Write(write()));
     }
 
     /// Queues the application of committed entries.
     #[inline]
     pub fn apply(&mut self, from: LogIndex, through: LogIndex) {
-        self.push(|| Effect::Apply { from, through });
+        self.push_in_place(|| Effect::Apply { from, through });
     }
 
     /// Requests a snapshot of the current state.
@@ -101,7 +101,7 @@ impl<M, H, E> Effects<M, H, E> {
     pub fn respond(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
         // A replica that submits a request sees the outcome in its own log, so it needs no response.
         if !request::is_node(client) {
-            self.push(|| Effect::Respond { client, number, outcome });
+            self.push_in_place(|| Effect::Respond { client, number, outcome });
         }
     }
 
@@ -114,22 +114,22 @@ impl<M, H, E> Effects<M, H, E> {
     /// Queues an event. The closure runs only if the buffer keeps events.
     #[inline]
     pub fn note(&mut self, event: impl FnOnce() -> E) {
-        if self.listening {
+        if self.keeps_events {
             self.effects.push(Effect::Note(event()));
         }
     }
 
     /// Sets whether the buffer keeps the reports of [`explain!`](crate::explain). Off by default.
     #[inline]
-    pub fn set_explaining(&mut self, explaining: bool) {
-        self.explaining = explaining;
+    pub fn set_explaining(&mut self, keeps_evaluations: bool) {
+        self.keeps_evaluations = keeps_evaluations;
     }
 
     /// Whether the buffer keeps the reports of [`explain!`](crate::explain).
     #[inline]
     #[must_use]
     pub fn is_explaining(&self) -> bool {
-        self.explaining
+        self.keeps_evaluations
     }
 
     /// Queues the result of a rule. Handlers call this through [`explain!`](crate::explain).

@@ -155,9 +155,9 @@ impl Evaluation {
     fn parse(text: &str) -> Option<Self> {
         let mut words = text.split(' ');
         let rule = words.next()?.to_owned().into();
-        let name = words.next()?;
+        let outcome_name = words.next()?;
         let outcomes = [RuleOutcome::Passed, RuleOutcome::Failed, RuleOutcome::Waived];
-        let outcome = outcomes.into_iter().find(|outcome| outcome.name() == name)?;
+        let outcome = outcomes.into_iter().find(|outcome| outcome.name() == outcome_name)?;
         let operands = words.map(Operand::parse).collect::<Option<_>>()?;
         Some(Self { rule, outcome, operands })
     }
@@ -176,7 +176,8 @@ impl<'de> Deserialize<'de> for Evaluation {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
             let expected = "expected a rule, its outcome and its operands, such as \"append.term passed 3 3\"";
-            return Self::parse(&String::deserialize(deserializer)?).ok_or_else(|| de::Error::custom(expected));
+            let text = String::deserialize(deserializer)?;
+            return Self::parse(&text).ok_or_else(|| de::Error::custom(expected));
         }
         let (rule, outcome, operands) = Deserialize::deserialize(deserializer)?;
         Ok(Self { rule, outcome, operands })

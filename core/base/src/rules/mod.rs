@@ -92,6 +92,7 @@ impl Rules for AllOn {
 /// Rules that can be switched off, for the laboratory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Switches {
+    /// One bit for each rule, by number, which is set if the rule is off.
     off: u128,
 }
 

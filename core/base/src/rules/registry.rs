@@ -9,7 +9,7 @@ use super::{
     Definition, Rule, RuleKind, Rules as _, Switches, clocks, epoch, hotstuff, hybrid, paxos, pbft, raft, session,
 };
 
-const GROUPS: &[&[Definition]] = &[
+const RULE_GROUPS: &[&[Definition]] = &[
     raft::RULES,
     paxos::RULES,
     pbft::RULES,
@@ -20,11 +20,11 @@ const GROUPS: &[&[Definition]] = &[
     clocks::RULES,
 ];
 
-const COUNT: usize = {
+const RULE_COUNT: usize = {
     let mut count = 0;
     let mut group = 0;
-    while group < GROUPS.len() {
-        count += GROUPS[group].len();
+    while group < RULE_GROUPS.len() {
+        count += RULE_GROUPS[group].len();
         group += 1;
     }
     assert!(count <= 128, "`Switches` has one bit for each rule");
@@ -39,14 +39,14 @@ struct TableRow {
 }
 
 /// All rules, indexed by number.
-static TABLE: [TableRow; COUNT] = {
-    let mut table = [TableRow { name: "", kind: RuleKind::Safety }; COUNT];
-    let mut groups = GROUPS;
+static RULE_TABLE: [TableRow; RULE_COUNT] = {
+    let mut table = [TableRow { name: "", kind: RuleKind::Safety }; RULE_COUNT];
+    let mut groups = RULE_GROUPS;
     while let [group, other_groups @ ..] = groups {
         let mut rules = *group;
         while let [definition, other_rules @ ..] = rules {
             let number = definition.rule.0 as usize;
-            assert!(number < COUNT, "rule numbers must be contiguous");
+            assert!(number < RULE_COUNT, "rule numbers must be contiguous");
             assert!(table[number].name.is_empty(), "two rules have the same number");
             table[number] = TableRow { name: definition.name, kind: definition.kind };
             rules = other_rules;
@@ -58,10 +58,10 @@ static TABLE: [TableRow; COUNT] = {
 
 impl Rule {
     /// All rules, in the order of their numbers.
-    pub const ALL: [Self; COUNT] = {
-        let mut all = [Self(0); COUNT];
+    pub const ALL: [Self; RULE_COUNT] = {
+        let mut all = [Self(0); RULE_COUNT];
         let mut number = 0;
-        while number < COUNT {
+        while number < RULE_COUNT {
             all[number] = Self(number as u8);
             number += 1;
         }
@@ -77,19 +77,19 @@ impl Rule {
     /// The name in scenario files and on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
-        TABLE[usize::from(self.0)].name
+        RULE_TABLE[usize::from(self.0)].name
     }
 
     /// Returns the kind of property that is violated if this rule is disabled.
     #[must_use]
     pub fn kind(self) -> RuleKind {
-        TABLE[usize::from(self.0)].kind
+        RULE_TABLE[usize::from(self.0)].kind
     }
 }
 
 impl fmt::Debug for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let definition = GROUPS.iter().copied().flatten().find(|definition| definition.rule == *self);
+        let definition = RULE_GROUPS.iter().copied().flatten().find(|definition| definition.rule == *self);
         f.write_str(definition.map_or("", |definition| definition.identifier))
     }
 }

@@ -3,10 +3,10 @@
 super::rules! {
     /// A retried command is applied once (§8; thesis §6.3).
     13 ExactlyOnce = "session.exactly-once", Safety;
-    /// A session knows a retry by its number alone, not by higher numbers that came before it (thesis §6.3): pipelined
-    /// commands arrive in any order.
+    /// A session detects a retry by its own request number, not by comparing it with the highest number so far, because
+    /// pipelined commands arrive in any order (thesis §6.3).
     44 EachNumberByItself = "session.each-number-by-itself", Safety;
-    /// A command is of the session whose opening it names (thesis §6.3): a copy of that opening, come late, opens
-    /// another.
+    /// A command names its session by the index of the entry that opened it, because a delayed duplicate of the opening
+    /// request opens another session (thesis §6.3).
     45 NamedByItsOpening = "session.named-by-its-opening", Safety;
 }

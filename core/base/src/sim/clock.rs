@@ -29,7 +29,7 @@ impl Default for Clock {
 
 impl Clock {
     /// Creates a clock that starts `skew` ahead of global time and runs at `rate_ppm`.
-    pub fn of(skew: TimeDelta, rate_ppm: u32) -> Self {
+    pub fn new(skew: TimeDelta, rate_ppm: u32) -> Self {
         Self { mono: MonoTime(skew.0), wall: WallTime(skew.0), rate_ppm, ..Self::default() }
     }
 
@@ -42,9 +42,9 @@ impl Clock {
         // Computes `micros * rate / true_rate` without 128-bit multiplication, which WebAssembly lacks.
         let rate = u64::from(self.rate_ppm);
         let true_rate = u64::from(TRUE_RATE_PPM);
-        let whole = (micros / true_rate).saturating_mul(rate);
-        let fraction = micros % true_rate * rate / true_rate;
-        TimeDelta(whole.saturating_add(fraction))
+        let whole_micros = (micros / true_rate).saturating_mul(rate);
+        let fraction_micros = micros % true_rate * rate / true_rate;
+        TimeDelta(whole_micros.saturating_add(fraction_micros))
     }
 
     /// Both readings at global time `now`.
@@ -63,9 +63,9 @@ impl Clock {
         }
         let rate = u64::from(self.rate_ppm.max(1));
         let true_rate = u64::from(TRUE_RATE_PPM);
-        let whole = (micros / rate).saturating_mul(true_rate);
-        let fraction = (micros % rate * true_rate).div_ceil(rate);
-        self.at + TimeDelta(whole.saturating_add(fraction))
+        let whole_micros = (micros / rate).saturating_mul(true_rate);
+        let fraction_micros = (micros % rate * true_rate).div_ceil(rate);
+        self.at + TimeDelta(whole_micros.saturating_add(fraction_micros))
     }
 
     /// Rebases the clock on `now`, so that a later adjustment does not affect time that has already elapsed.
@@ -103,9 +103,9 @@ mod tests {
         for rate in [1, 333_333, 999_999, 1_000_000, 1_000_001, 7_654_321] {
             let mut clock = Clock::default();
             clock.drift(Time(17), rate);
-            let due = clock.time_of(MonoTime(1_234));
-            assert!(clock.read(due).mono >= MonoTime(1_234));
-            assert!(clock.read(Time(due.0 - 1)).mono < MonoTime(1_234));
+            let deadline_time = clock.time_of(MonoTime(1_234));
+            assert!(clock.read(deadline_time).mono >= MonoTime(1_234));
+            assert!(clock.read(Time(deadline_time.0 - 1)).mono < MonoTime(1_234));
         }
     }
 

@@ -30,7 +30,7 @@ pub struct Disk<H> {
     /// The writes that are not yet durable, in ID order.
     pub pending: VecDeque<PendingWrite<H>>,
     /// The number of pending writes that the current sync covers; 0 while the disk is idle.
-    syncing: usize,
+    syncing_count: usize,
     /// The start time of the current sync, or of its deferral.
     sync_started_at: Time,
     is_deferred: bool,
@@ -63,7 +63,7 @@ impl<H: Hard> Disk<H> {
         Self {
             image: Arc::new(image),
             pending: VecDeque::new(),
-            syncing: 0,
+            syncing_count: 0,
             sync_started_at: Time(0),
             is_deferred: false,
             sync_ends_at: Time(0),
@@ -81,10 +81,10 @@ impl<H: Hard> Disk<H> {
 
     /// Starts a sync if the disk is idle and writes are pending. Returns its completion time.
     pub fn begin_sync(&mut self, now: Time, rng: &mut Rng) -> Option<Time> {
-        if self.syncing > 0 || self.pending.is_empty() {
+        if self.syncing_count > 0 || self.pending.is_empty() {
             return None;
         }
-        self.syncing = self.pending.len();
+        self.syncing_count = self.pending.len();
         if !self.is_deferred {
             self.sync_started_at = now;
         }
@@ -95,7 +95,7 @@ impl<H: Hard> Disk<H> {
 
     /// Leaves the pending writes to a later [`Self::begin_sync`].
     pub fn defer_sync(&mut self, now: Time) {
-        if self.syncing == 0 && !self.is_deferred {
+        if self.syncing_count == 0 && !self.is_deferred {
             self.is_deferred = true;
             self.sync_started_at = now;
         }
@@ -111,12 +111,12 @@ impl<H: Hard> Disk<H> {
     pub fn set_latency(&mut self, now: Time, latency: (TimeDelta, TimeDelta)) -> Option<Time> {
         self.latency = latency;
         let (_, max_latency) = latency;
-        let latest = now + max_latency;
-        if self.syncing == 0 || self.sync_ends_at <= latest {
+        let latest_end = now + max_latency;
+        if self.syncing_count == 0 || self.sync_ends_at <= latest_end {
             return None;
         }
-        self.sync_ends_at = latest;
-        Some(latest)
+        self.sync_ends_at = latest_end;
+        Some(latest_end)
     }
 
     /// Completes the current sync and makes its writes durable. Returns `None` if no sync is due at `now`.
@@ -124,12 +124,12 @@ impl<H: Hard> Disk<H> {
         if now < self.sync_ends_at {
             return None;
         }
-        let count = std::mem::take(&mut self.syncing);
+        let count = std::mem::take(&mut self.syncing_count);
         self.make_durable(count)
     }
 
     fn make_durable(&mut self, count: usize) -> Option<Result<CompletedSync, LogGap>> {
-        let mut last: Option<CompletedSync> = None;
+        let mut last_completed: Option<CompletedSync> = None;
         let image = Arc::make_mut(&mut self.image);
         for PendingWrite { write, began } in self.pending.drain(..count) {
             if let Some(hard) = &write.hard {
@@ -142,35 +142,35 @@ impl<H: Hard> Disk<H> {
             self.durable = Some(write.write_id);
 
             let after_compaction = write.compact.map(|compact| compact.index.next());
-            let changed_by_write = lower_index(lowest_changed(&write), after_compaction);
-            let changed_earlier = last.as_ref().and_then(|completed| completed.from);
+            let changed_by_write = lower_index(lowest_changed_index(&write), after_compaction);
+            let changed_earlier = last_completed.as_ref().and_then(|completed| completed.from);
             let from = lower_index(changed_by_write, changed_earlier);
-            last = Some(CompletedSync { write_id: write.write_id, began, from });
+            last_completed = Some(CompletedSync { write_id: write.write_id, began, from });
         }
-        last.map(Ok)
+        last_completed.map(Ok)
     }
 
     /// Simulates a power failure: a random prefix of the pending writes becomes durable and the rest is lost. Returns
     /// the last surviving write (`None` if no write was pending) and the number of lost writes.
     pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<WriteId>, u64), LogGap> {
-        self.syncing = 0;
+        self.syncing_count = 0;
         self.is_deferred = false;
         if self.pending.is_empty() {
             return Ok((None, 0));
         }
-        let pending = self.pending.len() as u64;
-        let survivors = rng.below(pending + 1);
-        let outcome = self.make_durable(usize::try_from(survivors).unwrap_or(0));
+        let pending_count = self.pending.len() as u64;
+        let survivor_count = rng.below(pending_count + 1);
+        let outcome = self.make_durable(usize::try_from(survivor_count).unwrap_or(0));
         self.pending.clear();
         match outcome {
             Some(Err(gap)) => Err(gap),
-            Some(Ok(_)) | None => Ok((self.durable, pending - survivors)),
+            Some(Ok(_)) | None => Ok((self.durable, pending_count - survivor_count)),
         }
     }
 }
 
 /// The lowest index that a write changes.
-pub fn lowest_changed<H>(write: &Write<H>) -> Option<LogIndex> {
+pub fn lowest_changed_index<H>(write: &Write<H>) -> Option<LogIndex> {
     lower_index(write.truncate, write.append.first().map(|entry| entry.index))
 }
 
@@ -195,24 +195,27 @@ mod tests {
 
     impl Hard for LastSequence {}
 
-    fn write(sequence: u64) -> Write<LastSequence> {
+    fn write_numbered(sequence: u64) -> Write<LastSequence> {
         let write_id = WriteId { incarnation: Incarnation(1), sequence };
         let append = Entries::new();
         Write { write_id, hard: Some(LastSequence(sequence)), truncate: None, append, snapshot: None, compact: None }
     }
 
-    fn disk() -> Disk<LastSequence> {
-        Disk::new(DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)])), (TimeDelta(5), TimeDelta(5)))
+    fn empty_disk() -> Disk<LastSequence> {
+        Disk::new(
+            DiskImage::formatted(1, NodeId(1), Membership::from_voters(vec![NodeId(1)])),
+            (TimeDelta(5), TimeDelta(5)),
+        )
     }
 
     #[test]
     fn sync_covers_only_writes_queued_before_it() {
-        let mut disk = disk();
+        let mut disk = empty_disk();
         let mut rng = Rng::new(1, 1);
-        disk.write(write(1), RecordId::default());
-        disk.write(write(2), RecordId::default());
+        disk.write(write_numbered(1), RecordId::default());
+        disk.write(write_numbered(2), RecordId::default());
         assert_eq!(disk.begin_sync(Time(1), &mut rng), Some(Time(6)));
-        disk.write(write(3), RecordId::default());
+        disk.write(write_numbered(3), RecordId::default());
         assert_eq!(disk.begin_sync(Time(2), &mut rng), None);
         assert!(disk.complete(Time(5)).is_none());
         assert!(matches!(
@@ -225,10 +228,10 @@ mod tests {
 
     #[test]
     fn stalled_sync_completes_after_disk_recovers() {
-        let mut disk = disk();
+        let mut disk = empty_disk();
         let mut rng = Rng::new(1, 1);
         assert_eq!(disk.set_latency(Time(0), (HUNG_LATENCY, HUNG_LATENCY)), None, "no write is in flight");
-        disk.write(write(1), RecordId::default());
+        disk.write(write_numbered(1), RecordId::default());
         assert_eq!(disk.begin_sync(Time(0), &mut rng), Some(Time(HUNG_LATENCY.0)));
         assert_eq!(disk.set_latency(Time(70), (TimeDelta(5), TimeDelta(9))), Some(Time(79)));
         assert!(disk.complete(Time(79)).is_some());
@@ -239,13 +242,13 @@ mod tests {
     fn crash_keeps_prefix_of_unsynced_writes() {
         let mut is_prefix_covered = [false; 4];
         for seed in 0..64 {
-            let mut disk = disk();
+            let mut disk = empty_disk();
             for sequence in 1..4 {
-                disk.write(write(sequence), RecordId::default());
+                disk.write(write_numbered(sequence), RecordId::default());
             }
-            let (last_survivor, lost) = disk.crash(&mut Rng::new(seed, 1)).expect("no gap");
+            let (last_survivor, lost_count) = disk.crash(&mut Rng::new(seed, 1)).expect("no gap");
             assert_eq!(last_survivor.map_or(0, |write_id| write_id.sequence), disk.image.hard.0);
-            assert_eq!(disk.image.hard.0 + lost, 3);
+            assert_eq!(disk.image.hard.0 + lost_count, 3);
             is_prefix_covered[usize::try_from(disk.image.hard.0).expect("at most 3")] = true;
         }
         assert_eq!(is_prefix_covered, [true; 4]);

@@ -8,5 +8,5 @@ mod disk;
 mod queue;
 
 pub use clock::{Clock, TRUE_RATE_PPM};
-pub use disk::{CompletedSync, Disk, HUNG_LATENCY, PendingWrite, lowest_changed};
+pub use disk::{CompletedSync, Disk, HUNG_LATENCY, PendingWrite, lowest_changed_index};
 pub use queue::Queue;

@@ -1,7 +1,7 @@
 //! Snapshot data, held in memory or in external storage.
 //!
 //! The simulators and the browser keep the data in memory. A native node keeps a large snapshot only in its file and
-//! gives the protocol a [`Source`] that reads it. Protocol steps use [`Blob::part`], which never blocks.
+//! gives the protocol a [`Source`] that reads it. Protocol steps use [`Blob::try_read_chunk`], which never blocks.
 //!
 //! A Byzantine replica's checkpoint is a [`StateTree`], which is serialized only when it is written.
 
@@ -53,7 +53,7 @@ enum Backing {
 impl Blob {
     /// Creates a blob of `length` bytes that is backed by `source`.
     #[must_use]
-    pub fn of(length: usize, source: Arc<dyn Source>) -> Self {
+    pub fn from_source(length: usize, source: Arc<dyn Source>) -> Self {
         Self { length, backing: Arc::new(Backing::Stored(source).into()) }
     }
 
@@ -73,18 +73,18 @@ impl Blob {
     ///
     /// Returns `None` if the data is not available yet. The protocol then sends nothing, as if the message were lost.
     #[must_use]
-    pub fn part(&self, offset: u64, limit: u32) -> Option<Bytes> {
+    pub fn try_read_chunk(&self, offset: u64, limit: u32) -> Option<Bytes> {
         let start = usize::try_from(offset).unwrap_or(usize::MAX);
         if start >= self.length {
             return Some(Bytes::new());
         }
-        let mut part = match self.backing() {
+        let mut chunk = match self.backing() {
             Backing::Memory { bytes, .. } => bytes.slice(start..),
             Backing::Stored(source) => source.try_read(start)?,
             Backing::Tree(_) => self.load().ok()?.slice(start..),
         };
-        part.truncate(limit as usize);
-        Some(part)
+        chunk.truncate(limit as usize);
+        Some(chunk)
     }
 
     /// All bytes, if they are in memory.
@@ -169,8 +169,8 @@ impl Blob {
             Some(mut reader) => (reader.take()?, reader.remaining()),
             None => {
                 let bytes = self.load()?;
-                let (value, rest) = postcard::take_from_bytes(&bytes).map_err(|_| InvalidSnapshot)?;
-                (value, rest.len())
+                let (value, trailing_bytes) = postcard::take_from_bytes(&bytes).map_err(|_| InvalidSnapshot)?;
+                (value, trailing_bytes.len())
             }
         };
         if remaining == 0 { Ok(value) } else { Err(InvalidSnapshot) }
@@ -304,27 +304,31 @@ mod tests {
         for [first, second] in [[0, 1], [1, 0]] {
             let blob = Blob::from(b"a state".to_vec());
             steps[first](&blob.clone());
-            assert_eq!(blob.part(2, 3), Some(Bytes::from_static(b"sta")));
+            assert_eq!(blob.try_read_chunk(2, 3), Some(Bytes::from_static(b"sta")));
+
             steps[second](&blob.clone());
-            assert_eq!((blob.in_memory(), blob.part(2, 3), blob.part(7, 3)), (None, None, Some(Bytes::new())));
-            assert_eq!((blob.sha256(), blob), (Hash256::of(b"a state"), b"a state".to_vec().into()));
+            assert_eq!(blob.in_memory(), None);
+            assert_eq!(blob.try_read_chunk(2, 3), None);
+            assert_eq!(blob.try_read_chunk(7, 3), Some(Bytes::new()), "the end needs no read");
+            assert_eq!(blob.sha256(), Hash256::of(b"a state"));
+            assert_eq!(blob, Blob::from(b"a state".to_vec()));
         }
     }
 
     #[test]
     fn decode_reads_exactly_one_value() {
-        let stored = |bytes: &'static [u8]| Blob::of(bytes.len(), Arc::new(SlowSource(bytes)));
-        let blobs: [fn(&'static [u8]) -> Blob; 2] = [stored, |bytes| bytes.to_vec().into()];
-        for blob in blobs {
-            assert_eq!(blob(b"\x07a state\x09").decode(), Ok((String::from("a state"), 9u8)));
-            assert_eq!(blob(b"\x07a state\x09").decode::<String>(), Err(InvalidSnapshot));
-            assert_eq!(blob(b"\xff\xff\xff\x7fa state").decode::<String>(), Err(InvalidSnapshot));
+        let stored = |bytes: &'static [u8]| Blob::from_source(bytes.len(), Arc::new(SlowSource(bytes)));
+        let constructors: [fn(&'static [u8]) -> Blob; 2] = [stored, |bytes| bytes.to_vec().into()];
+        for make_blob in constructors {
+            assert_eq!(make_blob(b"\x07a state\x09").decode(), Ok((String::from("a state"), 9u8)));
+            assert_eq!(make_blob(b"\x07a state\x09").decode::<String>(), Err(InvalidSnapshot));
+            assert_eq!(make_blob(b"\xff\xff\xff\x7fa state").decode::<String>(), Err(InvalidSnapshot));
         }
     }
 
     #[test]
     fn failing_source_errors_instead_of_truncating() {
-        let blob = Blob::of(9, Arc::new(SlowSource(b"a state")));
+        let blob = Blob::from_source(9, Arc::new(SlowSource(b"a state")));
         assert_eq!(blob.load(), Err(InvalidSnapshot));
         assert!(postcard::to_allocvec(&blob).is_err());
     }

@@ -9,24 +9,24 @@ use serde::de::DeserializeOwned;
 
 use super::{InvalidSnapshot, Source};
 
-/// Reads postcard values from a stored snapshot in order, with blocking reads. Holds one part of the file at a time.
+/// Reads postcard values from a stored snapshot in order, with blocking reads. Holds one chunk of the file at a time.
 ///
 /// Every method fails if a read fails, or if the bytes do not encode the value. A value must own its strings and bytes,
 /// as `String`, `Vec<u8>` and `Bytes` do.
 pub struct SnapshotReader {
     source: Arc<dyn Source>,
     length: usize,
-    /// The offset at which `part` ends.
-    end: usize,
-    /// The unread bytes of the current part.
-    part: Bytes,
+    /// The offset at which `chunk` ends.
+    chunk_end: usize,
+    /// The unread bytes of the current chunk.
+    chunk: Bytes,
     /// The string or bytes that the deserializer is visiting.
-    visited: Bytes,
+    borrowed_bytes: Bytes,
 }
 
 impl SnapshotReader {
     pub(super) fn new(source: Arc<dyn Source>, length: usize) -> Self {
-        Self { source, length, end: 0, part: Bytes::new(), visited: Bytes::new() }
+        Self { source, length, chunk_end: 0, chunk: Bytes::new(), borrowed_bytes: Bytes::new() }
     }
 
     /// Decodes the next value.
@@ -53,17 +53,17 @@ impl SnapshotReader {
     /// # Errors
     /// Fails if fewer bytes remain or a read fails.
     pub fn take_bytes(&mut self, count: usize) -> Result<Bytes, InvalidSnapshot> {
-        if count <= self.part.len() {
-            return Ok(self.part.split_to(count));
+        if count <= self.chunk.len() {
+            return Ok(self.chunk.split_to(count));
         }
         if count > self.remaining() {
             return Err(InvalidSnapshot);
         }
         let mut bytes = Vec::with_capacity(count);
         while bytes.len() < count {
-            self.fill()?;
-            let length = self.part.len().min(count - bytes.len());
-            bytes.extend_from_slice(&self.part.split_to(length));
+            self.refill_chunk()?;
+            let length = self.chunk.len().min(count - bytes.len());
+            bytes.extend_from_slice(&self.chunk.split_to(length));
         }
         Ok(bytes.into())
     }
@@ -71,17 +71,17 @@ impl SnapshotReader {
     /// The number of unread bytes.
     #[must_use]
     pub fn remaining(&self) -> usize {
-        self.length - self.end + self.part.len()
+        self.length - self.chunk_end + self.chunk.len()
     }
 
-    /// Ensures that `part` is not empty.
-    fn fill(&mut self) -> Result<(), InvalidSnapshot> {
-        if self.part.is_empty() && self.end < self.length {
-            self.part = self.source.read(self.end).ok_or(InvalidSnapshot)?;
-            self.part.truncate(self.length - self.end);
-            self.end += self.part.len();
+    /// Ensures that `chunk` is not empty.
+    fn refill_chunk(&mut self) -> Result<(), InvalidSnapshot> {
+        if self.chunk.is_empty() && self.chunk_end < self.length {
+            self.chunk = self.source.read(self.chunk_end).ok_or(InvalidSnapshot)?;
+            self.chunk.truncate(self.length - self.chunk_end);
+            self.chunk_end += self.chunk.len();
         }
-        if self.part.is_empty() { Err(InvalidSnapshot) } else { Ok(()) }
+        if self.chunk.is_empty() { Err(InvalidSnapshot) } else { Ok(()) }
     }
 }
 
@@ -96,13 +96,13 @@ impl io::Read for SnapshotReader {
 impl BufRead for SnapshotReader {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         if self.remaining() > 0 {
-            self.fill().map_err(|_| io::Error::other("the snapshot cannot be read"))?;
+            self.refill_chunk().map_err(|_| io::Error::other("the snapshot cannot be read"))?;
         }
-        Ok(&self.part)
+        Ok(&self.chunk)
     }
 
     fn consume(&mut self, count: usize) {
-        self.part.advance(count.min(self.part.len()));
+        self.chunk.advance(count.min(self.chunk.len()));
     }
 }
 
@@ -111,8 +111,8 @@ impl<'de> Flavor<'de> for &'de mut SnapshotReader {
     type Source = ();
 
     fn pop(&mut self) -> postcard::Result<u8> {
-        self.fill().map_err(|_| postcard::Error::DeserializeUnexpectedEnd)?;
-        Ok(self.part.get_u8())
+        self.refill_chunk().map_err(|_| postcard::Error::DeserializeUnexpectedEnd)?;
+        Ok(self.chunk.get_u8())
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -127,8 +127,8 @@ impl<'de> Flavor<'de> for &'de mut SnapshotReader {
     where
         'de: 'a,
     {
-        self.visited = self.take_bytes(count).map_err(|_| postcard::Error::DeserializeUnexpectedEnd)?;
-        Ok(&self.visited)
+        self.borrowed_bytes = self.take_bytes(count).map_err(|_| postcard::Error::DeserializeUnexpectedEnd)?;
+        Ok(&self.borrowed_bytes)
     }
 
     fn finalize(self) -> postcard::Result<()> {

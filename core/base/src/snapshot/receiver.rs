@@ -72,11 +72,11 @@ pub enum SpoolStatus {
 #[derive(Clone, Debug)]
 pub struct SnapshotReceiver {
     /// Stays empty while there is a `file`.
-    memory: SnapshotAssembler,
+    assembler: SnapshotAssembler,
     /// Used once, when the first bytes arrive. A heartbeat alone creates no file.
     spool: Option<Arc<dyn Spool>>,
     file: Option<Arc<dyn SpoolFile>>,
-    /// The number of bytes passed to `memory` or `file`.
+    /// The number of bytes passed to `assembler` or `file`.
     offset: u64,
     /// Chunks that wait for an earlier chunk or for the file.
     waiting: Vec<WaitingChunk>,
@@ -93,21 +93,21 @@ impl SnapshotReceiver {
     /// Starts to receive a snapshot of `total` bytes. Returns `None` if `total` exceeds `limit`, which does not
     /// apply to an export.
     pub fn new(meta: SnapshotMeta, total: u64, limit: u32, spool: Option<Arc<dyn Spool>>) -> Option<Self> {
-        let memory = match exporter_of(spool.as_ref()) {
+        let assembler = match exporter_of(spool.as_ref()) {
             Some(_) => SnapshotAssembler { meta, total, data: Vec::new() },
             None => SnapshotAssembler::new(meta, total, limit)?,
         };
-        Some(Self { memory, spool, file: None, offset: 0, waiting: Vec::new() })
+        Some(Self { assembler, spool, file: None, offset: 0, waiting: Vec::new() })
     }
 
     /// The metadata of the snapshot being received.
     pub fn meta(&self) -> &SnapshotMeta {
-        self.memory.meta()
+        self.assembler.meta()
     }
 
     /// Whether a chunk with this metadata and total size belongs to this snapshot.
-    pub fn is_of(&self, meta: &SnapshotMeta, total: u64) -> bool {
-        self.memory.is_of(meta, total)
+    pub fn is_same_snapshot(&self, meta: &SnapshotMeta, total: u64) -> bool {
+        self.assembler.is_same_snapshot(meta, total)
     }
 
     /// The number of contiguous bytes received, which is the offset at which the sender should continue. Zero while
@@ -128,12 +128,12 @@ impl SnapshotReceiver {
         }
 
         let gap = start.saturating_sub(self.offset);
-        let is_valid = start.checked_add(chunk.len() as u64).is_some_and(|end| end <= self.memory.total);
+        let is_valid = start.checked_add(chunk.len() as u64).is_some_and(|end| end <= self.assembler.total);
         let is_new = !chunk.is_empty() && self.waiting.iter().all(|waiting| waiting.start != start);
         let is_in_window = gap < u64::from(window) * u64::from(chunk_bytes);
         // The next chunk has a slot of its own, so that later ones cannot lock it out.
-        let slots = if gap == 0 { window as usize + 1 } else { window as usize };
-        if is_valid && is_new && is_in_window && self.waiting.len() < slots {
+        let max_waiting = if gap == 0 { window as usize + 1 } else { window as usize };
+        if is_valid && is_new && is_in_window && self.waiting.len() < max_waiting {
             self.waiting.push(WaitingChunk { start, bytes: chunk.clone() });
         }
 
@@ -155,7 +155,7 @@ impl SnapshotReceiver {
     /// Passes the next bytes to the file or to memory. Returns `false` if the file cannot take them now.
     fn try_append(&mut self, bytes: Bytes) -> bool {
         if let Some(spool) = self.spool.take() {
-            self.file = spool.create(self.memory.meta(), self.memory.total);
+            self.file = spool.create(self.assembler.meta(), self.assembler.total);
         }
         let length = bytes.len() as u64;
         if let Some(file) = &self.file {
@@ -163,26 +163,26 @@ impl SnapshotReceiver {
                 return false;
             }
         } else {
-            self.memory.add(self.offset, &bytes);
+            self.assembler.add(self.offset, &bytes);
         }
         self.offset += length;
         true
     }
 
     /// Whether all bytes have been received, and written if there is a file.
-    pub fn is_complete(&self) -> bool {
+    pub fn is_fully_received(&self) -> bool {
         match &self.file {
             Some(file) => matches!(file.status(), SpoolStatus::Complete(_)),
-            None => self.memory.is_complete(),
+            None => self.assembler.has_all_bytes(),
         }
     }
 
     /// Returns the snapshot, or `None` if it is incomplete.
     pub fn finish(self) -> Option<Snapshot> {
         match self.file.map(|file| file.status()) {
-            Some(SpoolStatus::Complete(data)) => Some(Snapshot { meta: self.memory.meta, data }),
+            Some(SpoolStatus::Complete(data)) => Some(Snapshot { meta: self.assembler.meta, data }),
             Some(SpoolStatus::Writing | SpoolStatus::DiskFull | SpoolStatus::Failed) => None,
-            None => self.memory.finish(),
+            None => self.assembler.finish(),
         }
     }
 }
@@ -195,6 +195,10 @@ mod tests {
     use crate::types::{Digest, Term, WallTime};
 
     const DATA: &[u8] = b"abcdefghijkl";
+
+    /// The sender's window, in chunks.
+    const WINDOW: u32 = 3;
+    const CHUNK_BYTES: u32 = 2;
 
     fn receiver(spool: Option<&TestSpool>) -> SnapshotReceiver {
         let meta = SnapshotMeta {
@@ -210,9 +214,9 @@ mod tests {
     }
 
     /// Adds the two-byte chunks at these offsets, with a window of three chunks. Returns the receiver's offset.
-    fn add(receiver: &mut SnapshotReceiver, starts: &[usize]) -> u64 {
+    fn add_chunks(receiver: &mut SnapshotReceiver, starts: &[usize]) -> u64 {
         for start in starts {
-            receiver.add(*start as u64, &Bytes::from_static(&DATA[*start..*start + 2]), 3, 2);
+            receiver.add(*start as u64, &Bytes::from_static(&DATA[*start..*start + 2]), WINDOW, CHUNK_BYTES);
         }
         receiver.offset()
     }
@@ -220,17 +224,17 @@ mod tests {
     #[test]
     fn early_chunks_wait_within_window() {
         let mut receiver = receiver(None);
-        assert_eq!(add(&mut receiver, &[4, 2, 4, 6, 8]), 0);
-        assert_eq!(add(&mut receiver, &[0]), 6, "the chunks beyond the window were dropped");
-        assert_eq!(add(&mut receiver, &[10, 7, 8, 9, 0, 6]), 12);
+        assert_eq!(add_chunks(&mut receiver, &[4, 2, 4, 6, 8]), 0);
+        assert_eq!(add_chunks(&mut receiver, &[0]), 6, "the chunks beyond the window were dropped");
+        assert_eq!(add_chunks(&mut receiver, &[10, 7, 8, 9, 0, 6]), 12);
         assert_eq!(receiver.finish().unwrap().data, DATA.to_vec().into());
     }
 
     #[test]
     fn chunk_beyond_total_is_ignored() {
         let mut receiver = receiver(None);
-        receiver.add(0, &vec![0; 13].into(), 3, 20);
-        receiver.add(u64::MAX, &vec![0; 2].into(), 3, 20);
+        receiver.add(0, &vec![0; 13].into(), WINDOW, 20);
+        receiver.add(u64::MAX, &vec![0; 2].into(), WINDOW, 20);
         assert_eq!((receiver.offset(), receiver.waiting.len()), (0, 0));
     }
 
@@ -238,15 +242,18 @@ mod tests {
     fn busy_file_delays_acks_within_bounded_memory() {
         let spool = TestSpool::default();
         let mut receiver = receiver(Some(&spool));
-        add(&mut receiver, &[0]);
+        add_chunks(&mut receiver, &[0]);
+
         spool.file().is_busy = true;
-        assert_eq!(add(&mut receiver, &[2, 4, 6, 3, 5, 7, 1]), 2);
+        assert_eq!(add_chunks(&mut receiver, &[2, 4, 6, 3, 5, 7, 1]), 2);
         assert_eq!(receiver.waiting.len(), 4);
+
         spool.file().is_busy = false;
-        receiver.add(2, &Bytes::new(), 3, 2);
-        assert_eq!(add(&mut receiver, &[8, 10]), 12);
-        assert!(!receiver.is_complete());
-        assert_eq!(receiver.memory.offset(), 0);
+        receiver.add(2, &Bytes::new(), WINDOW, CHUNK_BYTES);
+        assert_eq!(add_chunks(&mut receiver, &[8, 10]), 12);
+        assert!(!receiver.is_fully_received());
+        assert_eq!(receiver.assembler.offset(), 0);
+
         spool.file().is_synced = true;
         assert_eq!(receiver.finish().unwrap().data, DATA.to_vec().into());
     }
@@ -255,10 +262,10 @@ mod tests {
     fn failed_file_restarts_in_memory() {
         let spool = TestSpool::default();
         let mut receiver = receiver(Some(&spool));
-        add(&mut receiver, &[0, 2, 4, 6]);
+        add_chunks(&mut receiver, &[0, 2, 4, 6]);
         spool.file().has_failed = true;
-        assert_eq!(add(&mut receiver, &[8]), 0);
-        add(&mut receiver, &[0, 2, 4, 6, 8, 10]);
+        assert_eq!(add_chunks(&mut receiver, &[8]), 0);
+        add_chunks(&mut receiver, &[0, 2, 4, 6, 8, 10]);
         assert_eq!(receiver.finish().unwrap().data, DATA.to_vec().into());
     }
 }

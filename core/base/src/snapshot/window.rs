@@ -40,7 +40,7 @@ struct SentMessage {
 
 impl SendWindow {
     /// Creates a window for a receiver that has everything up to `position`.
-    pub fn at(position: u64) -> Self {
+    pub fn starting_at(position: u64) -> Self {
         Self { acknowledged: position, ..Self::default() }
     }
 
@@ -55,7 +55,7 @@ impl SendWindow {
     }
 
     /// Returns the position at which the next message starts, or `None` if the window of `limit` messages is full.
-    pub fn next(&self, limit: u32) -> Option<u64> {
+    pub fn next_start(&self, limit: u32) -> Option<u64> {
         let limit = if self.is_open { limit as usize } else { 1 };
         if self.in_flight.len() >= limit {
             return None;
@@ -86,7 +86,7 @@ impl SendWindow {
             self.in_flight.front().is_some_and(|message| message.stamp < horizon)
         };
         if is_lost {
-            *self = Self { acknowledged_at: stamp, ..Self::at(position) };
+            *self = Self { acknowledged_at: stamp, ..Self::starting_at(position) };
         }
         is_lost
     }
@@ -97,9 +97,9 @@ mod tests {
     use super::*;
 
     /// Fills a window of three messages of length 10, and returns their start positions.
-    fn fill(window: &mut SendWindow, stamp: u64) -> Vec<u64> {
+    fn fill_window(window: &mut SendWindow, stamp: u64) -> Vec<u64> {
         let mut starts = Vec::new();
-        while let Some(start) = window.next(3) {
+        while let Some(start) = window.next_start(3) {
             window.on_sent(start + 10, stamp);
             starts.push(start);
         }
@@ -108,27 +108,27 @@ mod tests {
 
     #[test]
     fn window_opens_after_first_ack() {
-        let mut window = SendWindow::at(0);
-        assert_eq!(fill(&mut window, 1), [0]);
+        let mut window = SendWindow::starting_at(0);
+        assert_eq!(fill_window(&mut window, 1), [0]);
         assert!(!window.on_ack(10, 1, 1));
-        assert_eq!(fill(&mut window, 1), [10, 20, 30]);
+        assert_eq!(fill_window(&mut window, 1), [10, 20, 30]);
         assert!(!window.on_ack(30, 2, 1));
-        assert_eq!(fill(&mut window, 2), [40, 50]);
+        assert_eq!(fill_window(&mut window, 2), [40, 50]);
     }
 
     #[test]
     fn loss_rewinds_to_one_message() {
-        let mut window = SendWindow::at(0);
+        let mut window = SendWindow::starting_at(0);
         window.on_ack(10, 1, 1);
-        fill(&mut window, 1);
+        fill_window(&mut window, 1);
         assert!(!window.on_ack(10, 5, 1), "the messages may still be in flight");
         assert!(window.on_ack(10, 5, 2));
-        assert_eq!(fill(&mut window, 5), [10]);
+        assert_eq!(fill_window(&mut window, 5), [10]);
     }
 
     #[test]
     fn lower_position_counts_only_if_recent() {
-        let mut window = SendWindow::at(0);
+        let mut window = SendWindow::starting_at(0);
         window.on_ack(20, 4, 3);
         assert!(!window.on_ack(10, 5, 4));
         assert_eq!(window.acknowledged(), 20);

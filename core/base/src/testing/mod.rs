@@ -18,12 +18,18 @@ use crate::crypto::{Hasher256, Identity, InvalidSignature, Signature, SignatureC
 use crate::entry::Proposal;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
+/// The quick tier runs one of this many cases. The number is prime, so that it follows no period of the cases.
+const QUICK_SAMPLE_STRIDE: usize = 19;
+
+/// The quick tier runs one of this many of its usual seeds if each run is expensive.
+const QUICK_COSTLY_SEED_STRIDE: usize = 3;
+
 /// An insecure signer whose signatures are plain hashes.
 #[derive(Debug)]
 pub struct TestSigner(pub Identity);
 
 /// Computes the test signature: a hash of the signer's identity and the statement.
-fn signature(by: Identity, statement: &Statement) -> Signature {
+fn test_signature(by: Identity, statement: &Statement) -> Signature {
     let hash = Hasher256::new().update(&by.bytes()).update(statement.bytes()).finish();
     let mut bytes = [0; 64];
     bytes[..32].copy_from_slice(&hash.0);
@@ -32,7 +38,7 @@ fn signature(by: Identity, statement: &Statement) -> Signature {
 
 /// Signs `statement` as the node `by`.
 pub fn sign(by: NodeId, statement: &Statement) -> Signature {
-    signature(Identity::Node(by), statement)
+    test_signature(Identity::Node(by), statement)
 }
 
 impl Signer for TestSigner {
@@ -41,7 +47,7 @@ impl Signer for TestSigner {
     }
 
     fn sign(&self, statement: &Statement) -> Signature {
-        signature(self.0, statement)
+        test_signature(self.0, statement)
     }
 }
 
@@ -51,7 +57,7 @@ pub struct TestRing;
 
 impl Verifier for TestRing {
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
-        let forged = claims.iter().find(|claim| claim.signature != signature(claim.by, &claim.statement));
+        let forged = claims.iter().find(|claim| claim.signature != test_signature(claim.by, &claim.statement));
         match forged {
             Some(claim) => Err(InvalidSignature { by: claim.by }),
             None => Ok(()),
@@ -74,13 +80,13 @@ pub fn bundle(client: u64, numbers: &[u64], bytes: usize) -> Arc<Bundle> {
 pub const CLUSTER: u64 = 1;
 
 /// Yields all cases, or every 19th in the quick test tier. Unlike a prefix, a stride also covers late crash points.
-pub fn sample<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
-    cases.step_by(if sweep::is_whole() { 1 } else { 19 })
+pub fn sample_cases<T>(cases: impl Iterator<Item = T>) -> impl Iterator<Item = T> {
+    cases.step_by(if sweep::is_full_tier() { 1 } else { QUICK_SAMPLE_STRIDE })
 }
 
 /// Yields the seeds for an expensive randomized test. The quick test tier uses a third as many as usual.
-pub fn costly_seeds(all: Range<u64>) -> impl Iterator<Item = u64> {
-    sweep::seeds(all).step_by(if sweep::is_whole() { 1 } else { 3 })
+pub fn costly_seeds(all_seeds: Range<u64>) -> impl Iterator<Item = u64> {
+    sweep::seeds(all_seeds).step_by(if sweep::is_full_tier() { 1 } else { QUICK_COSTLY_SEED_STRIDE })
 }
 
 /// Reports that this machine cannot run the calling test.

@@ -9,33 +9,36 @@ use std::ops::Range;
 /// The quick tier runs one of this many seeds.
 const QUICK_DIVISOR: u32 = 20;
 
-/// Whether sweeps run all their seeds. A check of coverage counters needs that.
-pub fn is_whole() -> bool {
+/// Whether sweeps run all their seeds. Only then may a test check its coverage counters.
+pub fn is_full_tier() -> bool {
     std::env::var_os("QUORUMSCOPE_QUICK").is_none()
 }
 
 /// All seeds, or in the quick tier the first twentieth, rounded up.
-pub fn seeds(all: Range<u64>) -> Range<u64> {
-    if is_whole() {
-        return all;
+pub fn seeds(all_seeds: Range<u64>) -> Range<u64> {
+    if is_full_tier() {
+        return all_seeds;
     }
-    let count = (all.end - all.start).div_ceil(QUICK_DIVISOR.into());
-    all.start..all.start + count
+    let count = (all_seeds.end - all_seeds.start).div_ceil(QUICK_DIVISOR.into());
+    all_seeds.start..all_seeds.start + count
 }
 
 /// The number of cases for a property test.
-pub fn cases(all: u32) -> u32 {
-    if is_whole() { all } else { all.div_ceil(QUICK_DIVISOR) }
+pub fn cases(all_cases: u32) -> u32 {
+    if is_full_tier() { all_cases } else { all_cases.div_ceil(QUICK_DIVISOR) }
 }
 
 /// The step between the cases of a sweep that has no seeds, such as all cuts of a file.
 pub fn stride() -> usize {
-    if is_whole() { 1 } else { QUICK_DIVISOR as usize }
+    if is_full_tier() { 1 } else { QUICK_DIVISOR as usize }
 }
 
 /// The number of cases that a property test may reject: as many as it must pass, which `PROPTEST_CASES` overrides.
 pub fn max_rejects(cases: u32) -> u32 {
-    std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok()).unwrap_or(cases)
+    match std::env::var("PROPTEST_CASES") {
+        Ok(text) => text.parse().unwrap_or(cases),
+        Err(_) => cases,
+    }
 }
 
 /// The settings of every property test, given its number of cases. The test fails if `prop_assume!` rejects more than

@@ -29,7 +29,8 @@ impl TreeItem {
 
     pub(super) fn write_to(&self, out: &mut dyn FnMut(&[u8])) {
         let parts = [self.key(), self.header(), self.value()];
-        out(parts.map(|part| (part.len() as u32).to_le_bytes()).as_flattened());
+        let lengths = parts.map(|part| (part.len() as u32).to_le_bytes());
+        out(lengths.as_flattened());
         for part in parts {
             out(part);
         }
@@ -38,9 +39,9 @@ impl TreeItem {
     /// Decodes an item from the start of `bytes`, and advances `bytes` past it. The value is copied, so that it does
     /// not keep the whole buffer alive.
     pub(super) fn read(bytes: &mut &[u8]) -> Option<Self> {
-        let key_length = u32::from_le_bytes(take(bytes)?) as usize;
-        let header_length = u32::from_le_bytes(take(bytes)?) as usize;
-        let value_length = u32::from_le_bytes(take(bytes)?) as usize;
+        let key_length = u32::from_le_bytes(take_array(bytes)?) as usize;
+        let header_length = u32::from_le_bytes(take_array(bytes)?) as usize;
+        let value_length = u32::from_le_bytes(take_array(bytes)?) as usize;
 
         let key = bytes.split_off(..key_length)?;
         let header = bytes.split_off(..header_length)?;
@@ -50,15 +51,20 @@ impl TreeItem {
 }
 
 /// Removes the first `N` bytes.
-pub(super) fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+pub(super) fn take_array<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     bytes.split_off(..N)?.try_into().ok()
 }
 
 impl StateTree {
-    /// The inverse of [`Self::write_to`]. Bytes that are not an encoded tree are a [flat](Self::of_flat) state.
+    /// The inverse of [`Self::write_to`]. Bytes that are not an encoded tree are a [flat](Self::from_flat) state.
     #[must_use]
     pub fn from_bytes(bytes: &Bytes) -> Self {
-        bytes.strip_prefix(MAGIC).and_then(Self::read_items).unwrap_or_else(|| Self::of_flat(bytes))
+        if let Some(encoded_items) = bytes.strip_prefix(MAGIC)
+            && let Some(tree) = Self::read_items(encoded_items)
+        {
+            return tree;
+        }
+        Self::from_flat(bytes)
     }
 
     fn read_items(mut bytes: &[u8]) -> Option<Self> {
@@ -70,7 +76,7 @@ impl StateTree {
             }
             items.push(Arc::new(item));
         }
-        Some(Self { root: Arc::new(Node::of(&items, 0)) })
+        Some(Self { root: Arc::new(Node::build(&items, 0)) })
     }
 
     /// Writes the state in pieces. Equal trees produce equal bytes.

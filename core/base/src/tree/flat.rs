@@ -25,21 +25,21 @@ const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
 impl StateTree {
     /// Builds the tree of a flat state, in time proportional to its size. The tree shares `bytes`.
     #[must_use]
-    pub fn of_flat(bytes: &Bytes) -> Self {
+    pub fn from_flat(bytes: &Bytes) -> Self {
         let mut tree = Self::default();
-        let mut list = Vec::new();
-        let mut rest = bytes.clone();
-        while !rest.is_empty() {
-            let chunk = rest.split_to(chunk_length(&rest));
+        let mut chunk_keys = Vec::new();
+        let mut remaining = bytes.clone();
+        while !remaining.is_empty() {
+            let chunk = remaining.split_to(chunk_length(&remaining));
             let key = Hash256::of(&chunk).0;
-            list.extend_from_slice(&key);
+            chunk_keys.extend_from_slice(&key);
             tree.insert(TreeItem::new(&key, &[], chunk));
         }
-        tree.insert(TreeItem::new(LIST_KEY, &[], list.into()));
+        tree.insert(TreeItem::new(LIST_KEY, &[], chunk_keys.into()));
         tree
     }
 
-    /// Whether this is the tree of a [flat](Self::of_flat) state.
+    /// Whether this is the tree of a [flat](Self::from_flat) state.
     #[must_use]
     pub fn is_flat(&self) -> bool {
         self.get(LIST_KEY).is_some()
@@ -57,10 +57,11 @@ impl StateTree {
 fn chunk_length(bytes: &[u8]) -> usize {
     let limit = bytes.len().min(MAX_CHUNK_BYTES);
     let candidates = bytes.get(MIN_CHUNK_BYTES..limit).unwrap_or_default();
-    let mut hash = 0u64;
+    let mut rolling_hash = 0u64;
     for (position, byte) in candidates.iter().enumerate() {
-        hash = (hash << 1).wrapping_add((u64::from(*byte) + 1).wrapping_mul(GOLDEN_RATIO));
-        if hash.leading_zeros() >= BOUNDARY_BITS {
+        let byte_hash = (u64::from(*byte) + 1).wrapping_mul(GOLDEN_RATIO);
+        rolling_hash = (rolling_hash << 1).wrapping_add(byte_hash);
+        if rolling_hash.leading_zeros() >= BOUNDARY_BITS {
             return MIN_CHUNK_BYTES + position + 1;
         }
     }

@@ -43,7 +43,8 @@ impl StateTree {
     /// The first 64 bits of the [root](Self::root), which serve as the digest in the state's snapshot.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        Digest(self.root().0.first_chunk().copied().map_or(0, u64::from_le_bytes))
+        let prefix: [u8; 8] = self.root().0.first_chunk().copied().unwrap_or_default();
+        Digest(u64::from_le_bytes(prefix))
     }
 
     /// The total size of the encoded items, in bytes.
@@ -67,7 +68,7 @@ impl StateTree {
     /// Removes the item with this key. Returns whether there was one.
     pub fn remove(&mut self, key: &[u8]) -> bool {
         let path = Hash256::of(key);
-        // Look first, because `Node::set` copies the shared nodes on the path.
+        // Check that the item exists first, because `Node::set` copies the shared nodes on the path.
         if self.root.get(&path).is_none() {
             return false;
         }

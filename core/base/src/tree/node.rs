@@ -38,7 +38,7 @@ pub struct TreeItem {
 }
 
 impl TreeItem {
-    /// Creates an item. The empty key is reserved for [flat](super::StateTree::of_flat) states.
+    /// Creates an item. The empty key is reserved for [flat](super::StateTree::from_flat) states.
     #[must_use]
     pub fn new(key: &[u8], header: &[u8], value: Bytes) -> Self {
         let key_and_header = [key, header].concat().into();
@@ -83,7 +83,7 @@ pub(super) fn fork_hash(left: &Hash256, right: &Hash256) -> Hash256 {
 }
 
 /// The child, 0 or 1, that `path` leads to from a fork at `depth`.
-pub(super) fn branch(path: &Hash256, depth: u16) -> usize {
+pub(super) fn child_side(path: &Hash256, depth: u16) -> usize {
     let Some(byte) = path.0.get(usize::from(depth / 8)) else { return 0 };
     usize::from((byte >> (7 - depth % 8)) & 1)
 }
@@ -92,7 +92,7 @@ pub(super) fn branch(path: &Hash256, depth: u16) -> usize {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Node {
     pub(super) content: Content,
-    count: usize,
+    item_count: usize,
     /// The total size of the encoded items.
     pub(super) bytes: u64,
     hash: OnceLock<Hash256>,
@@ -114,23 +114,24 @@ impl Default for Content {
 
 impl Node {
     /// Builds the subtree at `depth`. The items are sorted by path, and share its first `depth` bits.
-    pub(super) fn of(items: &[Arc<TreeItem>], depth: u16) -> Self {
+    pub(super) fn build(items: &[Arc<TreeItem>], depth: u16) -> Self {
         let (content, bytes) = if items.len() <= PAGE_ITEMS {
             (Content::Page(items.to_vec()), items.iter().map(|item| item.bytes()).sum())
         } else {
-            let (left, right) = items.split_at(items.partition_point(|item| branch(&item.path, depth) == 0));
-            let left = Self::of(left, depth + 1);
-            let right = Self::of(right, depth + 1);
+            let left_count = items.partition_point(|item| child_side(&item.path, depth) == 0);
+            let (left, right) = items.split_at(left_count);
+            let left = Self::build(left, depth + 1);
+            let right = Self::build(right, depth + 1);
             let bytes = left.bytes + right.bytes;
             (Content::Fork([Arc::new(left), Arc::new(right)]), bytes)
         };
-        Self { content, count: items.len(), bytes, hash: OnceLock::new() }
+        Self { content, item_count: items.len(), bytes, hash: OnceLock::new() }
     }
 
     pub(super) fn hash(&self) -> Hash256 {
         *self.hash.get_or_init(|| match &self.content {
             Content::Page(items) => {
-                let mut listing = Vec::with_capacity(items.len() * LISTED_BYTES);
+                let mut listing = Vec::with_capacity(items.len() * LISTING_ENTRY_BYTES);
                 Self::write_listing(items, &mut listing);
                 page_hash(&listing)
             }
@@ -154,7 +155,7 @@ impl Node {
         while node_depth < depth
             && let Content::Fork(children) = &node.content
         {
-            node = &children[branch(path, node_depth)];
+            node = &children[child_side(path, node_depth)];
             node_depth += 1;
         }
         (node, node_depth)
@@ -173,50 +174,51 @@ impl Node {
         node: &mut Arc<Self>,
         depth: u16,
         path: &Hash256,
-        new: Option<Arc<TreeItem>>,
+        new_item: Option<Arc<TreeItem>>,
     ) -> Option<Arc<TreeItem>> {
         let node = Arc::make_mut(node);
         node.hash.take();
-        if let Some(item) = &new {
-            node.count += 1;
+        if let Some(item) = &new_item {
+            node.item_count += 1;
             node.bytes += item.bytes();
         }
 
-        let old = match &mut node.content {
-            Content::Fork(children) => Self::set(&mut children[branch(path, depth)], depth + 1, path, new),
+        let old_item = match &mut node.content {
+            Content::Fork(children) => Self::set(&mut children[child_side(path, depth)], depth + 1, path, new_item),
             Content::Page(items) => {
-                let (position, old) = match items.binary_search_by(|item| item.path.cmp(path)) {
+                let (position, old_item) = match items.binary_search_by(|item| item.path.cmp(path)) {
                     Ok(position) => (position, Some(items.remove(position))),
                     Err(position) => (position, None),
                 };
-                if let Some(item) = new {
+                if let Some(item) = new_item {
                     items.insert(position, item);
                 }
-                old
+                old_item
             }
         };
-        if let Some(item) = &old {
-            node.count -= 1;
+        if let Some(item) = &old_item {
+            node.item_count -= 1;
             node.bytes -= item.bytes();
         }
 
         // Split a page that has overflowed, or merge a fork that now fits in a page.
         let is_page = matches!(node.content, Content::Page(_));
-        let fits_in_page = node.count <= PAGE_ITEMS;
+        let fits_in_page = node.item_count <= PAGE_ITEMS;
         if is_page != fits_in_page {
-            *node = Self::of(&node.items().cloned().collect::<Vec<_>>(), depth);
+            let items: Vec<_> = node.items().cloned().collect();
+            *node = Self::build(&items, depth);
         }
-        old
+        old_item
     }
 
     /// Iterates over the items, sorted by path.
     pub(super) fn items(&self) -> impl Iterator<Item = &Arc<TreeItem>> {
-        let mut pending = vec![self];
+        let mut unvisited = vec![self];
         let pages = core::iter::from_fn(move || {
             loop {
-                match &pending.pop()?.content {
+                match &unvisited.pop()?.content {
                     Content::Page(items) => return Some(items),
-                    Content::Fork([left, right]) => pending.extend([&**right, &**left]),
+                    Content::Fork([left, right]) => unvisited.extend([&**right, &**left]),
                 }
             }
         });
@@ -225,4 +227,4 @@ impl Node {
 }
 
 /// The size of one item in a page's listing.
-pub(super) const LISTED_BYTES: usize = 32 + 32 + 4;
+pub(super) const LISTING_ENTRY_BYTES: usize = 32 + 32 + 4;

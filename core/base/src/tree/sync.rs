@@ -1,9 +1,9 @@
 //! Makes a local tree equal to a peer's, of which only the root hash is known (PBFT §5.3.2).
 //!
 //! [`TreeSync`] walks down from the root and lists the parts whose hashes differ from the local ones. The peer
-//! [describes](StateTree::describe) each part: a fork by the hashes `LEVELS` levels below it, a page by the hashes of
-//! its items, and an item by its content. Each description is checked against the hash that its parent gave, so nothing
-//! unverified enters the tree.
+//! [describes](StateTree::describe) each part: a fork by the hashes `FORK_LEVELS` levels below it, a page by the hashes
+//! of its items, and an item by its content. Each description is checked against the hash that its parent gave, so
+//! nothing unverified enters the tree.
 //!
 //! Items go straight into the local tree, whose shape follows from them. A walk to a later root therefore finds all
 //! that earlier walks have fetched, even if they did not finish.
@@ -16,20 +16,20 @@
 
 use std::sync::Arc;
 
-use super::encoding::take;
-use super::node::{Content, LISTED_BYTES, Node, PAGE_ITEMS, branch, fork_hash, page_hash};
+use super::encoding::take_array;
+use super::node::{Content, LISTING_ENTRY_BYTES, Node, PAGE_ITEMS, child_side, fork_hash, page_hash};
 use super::{StateTree, TreeItem};
 use crate::crypto::Hash256;
 
 /// The levels that one description of a fork covers. More levels save round trips, but send more hashes that the
 /// receiver already has.
-const LEVELS: u16 = 4;
+const FORK_LEVELS: u16 = 4;
 
 /// The depth that denotes an item: all bits of its path.
 const ITEM_DEPTH: u16 = 256;
 
 /// The largest description of a fork or a page, in bytes.
-const NODE_BYTES: u64 = (2 + PAGE_ITEMS * LISTED_BYTES) as u64;
+const MAX_NODE_BYTES: u64 = (2 + PAGE_ITEMS * LISTING_ENTRY_BYTES) as u64;
 
 /// The largest number of parts in one request, which bounds the peer's work.
 const MAX_PARTS: usize = 4_096;
@@ -37,9 +37,9 @@ const MAX_PARTS: usize = 4_096;
 /// The size of one part in a request: its depth and its path.
 const POSITION_BYTES: usize = 2 + 32;
 
-const FORK: u8 = 0;
-const PAGE: u8 = 1;
-const HASH: u8 = 2;
+const FORK_TAG: u8 = 0;
+const PAGE_TAG: u8 = 1;
+const HASH_TAG: u8 = 2;
 
 /// A subtree or an item of the peer's tree.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ pub struct Part {
 
 impl Part {
     fn root(hash: Hash256) -> Self {
-        Self { path: Hash256::ZERO, depth: 0, hash, bytes: NODE_BYTES }
+        Self { path: Hash256::ZERO, depth: 0, hash, bytes: MAX_NODE_BYTES }
     }
 
     /// A child of this fork, without its hash.
@@ -66,7 +66,7 @@ impl Part {
     }
 
     fn contains(&self, path: &Hash256) -> bool {
-        (0..self.depth).all(|depth| branch(path, depth) == branch(&self.path, depth))
+        (0..self.depth).all(|depth| child_side(path, depth) == child_side(&self.path, depth))
     }
 }
 
@@ -98,8 +98,8 @@ impl StateTree {
             if out.len() > limit as usize {
                 return None;
             }
-            let depth = u16::from_le_bytes(take(&mut request)?);
-            let path = Hash256(take(&mut request)?);
+            let depth = u16::from_le_bytes(take_array(&mut request)?);
+            let path = Hash256(take_array(&mut request)?);
             if depth == ITEM_DEPTH {
                 self.root.get(&path)?.write_to(&mut |piece| out.extend_from_slice(piece));
                 continue;
@@ -109,9 +109,9 @@ impl StateTree {
                 return None;
             }
             match &node.content {
-                Content::Fork(_) => write_child(node, LEVELS, &mut out),
+                Content::Fork(_) => write_child(node, FORK_LEVELS, &mut out),
                 Content::Page(items) => {
-                    out.extend_from_slice(&[PAGE, items.len() as u8]);
+                    out.extend_from_slice(&[PAGE_TAG, items.len() as u8]);
                     Node::write_listing(items, &mut out);
                 }
             }
@@ -123,12 +123,12 @@ impl StateTree {
 fn write_child(node: &Node, levels: u16, out: &mut Vec<u8>) {
     match &node.content {
         Content::Fork([left, right]) if levels > 0 => {
-            out.push(FORK);
+            out.push(FORK_TAG);
             write_child(left, levels - 1, out);
             write_child(right, levels - 1, out);
         }
         Content::Fork(_) | Content::Page(_) => {
-            out.push(HASH);
+            out.push(HASH_TAG);
             out.extend_from_slice(&node.hash().0);
         }
     }
@@ -144,18 +144,18 @@ pub enum Description {
     Item(TreeItem),
 }
 
-/// Decodes the response to the [`request`] for `parts`. Returns `None` if it is malformed or, if `verifies` is set, if
-/// any description does not have its part's hash.
-pub fn read_response(parts: &[Part], mut response: &[u8], verifies: bool) -> Option<Vec<Description>> {
+/// Decodes the response to the [`request`] for `parts`. Returns `None` if it is malformed or, if `checks_hashes` is
+/// set, if any description does not have its part's hash.
+pub fn read_response(parts: &[Part], mut response: &[u8], checks_hashes: bool) -> Option<Vec<Description>> {
     let mut descriptions = Vec::with_capacity(parts.len());
     for part in parts {
         let (description, hash) = read_description(*part, &mut response)?;
-        if verifies && hash != part.hash {
+        if checks_hashes && hash != part.hash {
             return None;
         }
         descriptions.push(description);
     }
-    response.is_empty().then_some(descriptions)
+    if response.is_empty() { Some(descriptions) } else { None }
 }
 
 fn read_description(part: Part, bytes: &mut &[u8]) -> Option<(Description, Hash256)> {
@@ -164,18 +164,20 @@ fn read_description(part: Part, bytes: &mut &[u8]) -> Option<(Description, Hash2
         let hash = item.hash();
         return Some((Description::Item(item), hash));
     }
+
     let mut children = Vec::new();
-    if bytes.first() == Some(&FORK) {
-        let hash = read_child(part, LEVELS, bytes, &mut children)?;
+    if bytes.first() == Some(&FORK_TAG) {
+        let hash = read_child(part, FORK_LEVELS, bytes, &mut children)?;
         return Some((Description::Fork(children), hash));
     }
-    let [PAGE, count] = take(bytes)? else { return None };
-    let mut listing = bytes.split_off(..usize::from(count) * LISTED_BYTES)?;
+
+    let [PAGE_TAG, count] = take_array(bytes)? else { return None };
+    let mut listing = bytes.split_off(..usize::from(count) * LISTING_ENTRY_BYTES)?;
     let hash = page_hash(listing);
     while !listing.is_empty() {
-        let path = Hash256(take(&mut listing)?);
-        let hash = Hash256(take(&mut listing)?);
-        let item_bytes = u32::from_le_bytes(take(&mut listing)?);
+        let path = Hash256(take_array(&mut listing)?);
+        let hash = Hash256(take_array(&mut listing)?);
+        let item_bytes = u32::from_le_bytes(take_array(&mut listing)?);
         children.push(Part { path, depth: ITEM_DEPTH, hash, bytes: item_bytes.into() });
     }
     Some((Description::Page(part, children), hash))
@@ -183,14 +185,14 @@ fn read_description(part: Part, bytes: &mut &[u8]) -> Option<(Description, Hash2
 
 /// Returns the hash of the child, and appends the subtrees at which its description ends.
 fn read_child(part: Part, levels: u16, bytes: &mut &[u8], children: &mut Vec<Part>) -> Option<Hash256> {
-    match take(bytes)? {
-        [FORK] if levels > 0 => {
+    match take_array(bytes)? {
+        [FORK_TAG] if levels > 0 => {
             let left = read_child(part.child(0)?, levels - 1, bytes, children)?;
             let right = read_child(part.child(1)?, levels - 1, bytes, children)?;
             Some(fork_hash(&left, &right))
         }
-        [HASH] => {
-            let hash = Hash256(take(bytes)?);
+        [HASH_TAG] => {
+            let hash = Hash256(take_array(bytes)?);
             children.push(Part { hash, ..part });
             Some(hash)
         }
@@ -270,7 +272,7 @@ impl TreeSync {
             Some((node.hash(), node.bytes))
         } else {
             // The local tree has a page above the part.
-            let node = Node::of(&self.items_in(&part), part.depth);
+            let node = Node::build(&self.items_in(&part), part.depth);
             Some((node.hash(), node.bytes))
         };
         match local {

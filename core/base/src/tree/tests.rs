@@ -9,6 +9,9 @@ use super::sync::{TreeSync, read_response, request};
 use super::{StateTree, TreeItem};
 use crate::rng::Rng;
 
+/// The size limit of a response: small, so that a sync takes many requests.
+const RESPONSE_BYTES: u32 = 2_000;
+
 fn item(key: u64, version: u64) -> TreeItem {
     TreeItem::new(&key.to_le_bytes(), &version.to_le_bytes(), vec![key as u8; 100].into())
 }
@@ -21,20 +24,20 @@ fn tree_of(items: impl IntoIterator<Item = (u64, u64)>) -> StateTree {
     tree
 }
 
-fn encoded(tree: &StateTree) -> Bytes {
+fn encode_tree(tree: &StateTree) -> Bytes {
     let mut bytes = Vec::new();
     tree.write_to(&mut |piece| bytes.extend_from_slice(piece));
     assert_eq!(bytes.len(), tree.encoded_len());
     bytes.into()
 }
 
-/// Fetches at most `requests` responses from `source`. Returns their total size.
-fn fetch(sync: &mut TreeSync, source: &StateTree, requests: usize) -> usize {
+/// Fetches at most `max_requests` responses from `source`. Returns their total size.
+fn fetch_from(sync: &mut TreeSync, source: &StateTree, max_requests: usize) -> usize {
     sync.start(source.root());
     let mut bytes = 0;
-    for _ in 0..requests {
-        let parts = sync.take_parts(2_000);
-        let response = source.describe(&request(&parts), 2_000).expect("the source has the parts");
+    for _ in 0..max_requests {
+        let parts = sync.take_parts(RESPONSE_BYTES);
+        let response = source.describe(&request(&parts), RESPONSE_BYTES).expect("the source has the parts");
         bytes += response.len();
         for description in read_response(&parts, &response, true).expect("the response is valid") {
             sync.apply(description);
@@ -68,8 +71,9 @@ fn root_depends_on_content_alone() {
             clones.push((tree.clone(), tree.root(), map.clone()));
         }
     }
+
     for (tree, root, map) in clones {
-        let decoded = StateTree::from_bytes(&encoded(&tree));
+        let decoded = StateTree::from_bytes(&encode_tree(&tree));
         assert_eq!(decoded.items().count(), map.len());
         assert_eq!([decoded.root(), tree_of(map).root()], [root; 2]);
     }
@@ -106,11 +110,15 @@ fn write_after_clone_copies_one_path() {
 
 #[test]
 fn sync_reaches_any_tree_from_any_other() {
-    let trees = [0..0, 0..5, 3..40, 0..600, 590..620].map(|keys| tree_of(keys.clone().map(|key| (key, keys.end % 3))));
+    let key_ranges = [0..0_u64, 0..5, 3..40, 0..600, 590..620];
+    let trees = key_ranges.map(|keys| {
+        let version = keys.end % 3;
+        tree_of(keys.map(|key| (key, version)))
+    });
     for local in &trees {
         for source in &trees {
             let mut sync = TreeSync::new(local.clone());
-            fetch(&mut sync, source, usize::MAX);
+            fetch_from(&mut sync, source, usize::MAX);
         }
     }
 }
@@ -121,18 +129,18 @@ fn sync_fetches_only_differences() {
     let mut source = local.clone();
     source.insert(item(7, 1));
     source.remove(&8u64.to_le_bytes());
-    let bytes = fetch(&mut TreeSync::new(local), &source, usize::MAX);
+    let bytes = fetch_from(&mut TreeSync::new(local), &source, usize::MAX);
     assert!(bytes < 4_000, "{bytes} bytes of {}", source.bytes());
 }
 
 /// No walk gets far enough to fetch a quarter of the items, and each has a new root.
 #[test]
-fn unfinished_walks_add_up() {
+fn unfinished_syncs_accumulate_items() {
     let mut source = tree_of((0..1_000).map(|key| (key, 0)));
     let mut sync = TreeSync::new(StateTree::default());
     for version in 1..=30 {
         source.insert(item(version, version));
-        fetch(&mut sync, &source, 15);
+        fetch_from(&mut sync, &source, 15);
     }
     assert_eq!(sync.tree.root(), source.root());
 }
@@ -175,14 +183,14 @@ fn insertion_into_flat_state_changes_few_chunks() {
     let new = Bytes::from([&old[..1_000], b"inserted", &old[1_000..]].concat());
     let source = StateTree::from_bytes(&new);
     let mut sync = TreeSync::new(StateTree::from_bytes(&old.into()));
-    let bytes = fetch(&mut sync, &source, usize::MAX);
+    let bytes = fetch_from(&mut sync, &source, usize::MAX);
     assert!(bytes < new.len() / 5, "{bytes} bytes");
-    assert!(sync.tree.is_flat() && encoded(&sync.tree) == new);
+    assert!(sync.tree.is_flat() && encode_tree(&sync.tree) == new);
 }
 
 #[test]
 fn flat_state_round_trips_if_empty_or_repetitive() {
     for bytes in [Bytes::new(), vec![0; 600_000].into()] {
-        assert!(encoded(&StateTree::from_bytes(&bytes)) == bytes);
+        assert!(encode_tree(&StateTree::from_bytes(&bytes)) == bytes);
     }
 }

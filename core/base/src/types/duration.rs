@@ -34,18 +34,19 @@ pub struct ParseDurationError(pub String);
 /// fits in a `u64`.
 #[must_use]
 pub fn scaled_decimal(text: &str, scale: u64) -> Option<u64> {
-    let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
-    if whole.is_empty() {
+    let (integer_digits, fraction_digits) = text.split_once('.').unwrap_or((text, ""));
+    if integer_digits.is_empty() {
         return None;
     }
 
-    let decimals = decimals.trim_end_matches('0');
-    let divisor = 10_u64.checked_pow(decimals.len().try_into().ok()?)?;
-    let fraction = parse_digits(decimals)?.checked_mul(scale)?;
+    let fraction_digits = fraction_digits.trim_end_matches('0');
+    let divisor = 10_u64.checked_pow(fraction_digits.len().try_into().ok()?)?;
+    let fraction = parse_digits(fraction_digits)?.checked_mul(scale)?;
     if !fraction.is_multiple_of(divisor) {
         return None;
     }
-    parse_digits(whole)?.checked_mul(scale)?.checked_add(fraction / divisor)
+    let integer = parse_digits(integer_digits)?.checked_mul(scale)?;
+    integer.checked_add(fraction / divisor)
 }
 
 /// Parses decimal digits. Unlike `str::parse`, this rejects a sign and reads an empty string as 0.

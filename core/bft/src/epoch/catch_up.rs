@@ -25,6 +25,9 @@ use crate::FetchChunk;
 /// Maximum exponent of the backoff between announcements. `EpochSettings::idle` also caps the delay.
 const MAX_BACKOFF_EXPONENT: u32 = 16;
 
+/// A rate limiter tracks at most this many peers: the voters of two epochs.
+const MAX_LIMITED_PEERS: usize = 2 * MAX_MEMBERS;
+
 /// A per-peer rate limiter that stores the time of the last response. The list is short, because peers must have a
 /// registered key.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +37,7 @@ pub(super) struct RateLimiter {
 
 impl RateLimiter {
     /// Returns whether a response to `node` is allowed now, and if so records it.
-    fn allow(&mut self, node: NodeId, now: Now, pause: TimeDelta) -> bool {
+    fn try_acquire(&mut self, node: NodeId, now: Now, pause: TimeDelta) -> bool {
         if let Some((_, responded_at)) = self.last_responses.iter_mut().find(|(peer, _)| *peer == node) {
             let is_allowed = now.mono - *responded_at >= pause;
             if is_allowed {
@@ -43,7 +46,7 @@ impl RateLimiter {
             return is_allowed;
         }
 
-        if self.last_responses.len() >= 2 * MAX_MEMBERS {
+        if self.last_responses.len() >= MAX_LIMITED_PEERS {
             self.last_responses.remove(0);
         }
         self.last_responses.push((node, now.mono));
@@ -57,7 +60,7 @@ pub(super) struct Announcer {
     /// Voters that are not known to have reached the epoch.
     unconfirmed: Vec<NodeId>,
     /// Whether this replica has voted for the epoch's end and waits for a quorum.
-    has_vote: bool,
+    has_sent_vote: bool,
     /// The time of the next announcement.
     deadline: Option<MonoTime>,
     /// The number of announcements so far, which determines the backoff.
@@ -65,16 +68,16 @@ pub(super) struct Announcer {
 }
 
 impl Announcer {
-    /// Creates an announcer that has not heard from any voter. If `announces` is true, announcements begin at
+    /// Creates an announcer that has not heard from any voter. If `should_announce` is true, announcements begin at
     /// `start`.
-    pub(super) fn new(members: &Membership, this_node: NodeId, announces: bool, start: MonoTime) -> Self {
-        let unconfirmed: Vec<NodeId> = if announces {
+    pub(super) fn new(members: &Membership, this_node: NodeId, should_announce: bool, start: MonoTime) -> Self {
+        let unconfirmed: Vec<NodeId> = if should_announce {
             members.voters.iter().copied().filter(|voter| *voter != this_node).collect()
         } else {
             Vec::new()
         };
         let deadline = if unconfirmed.is_empty() { None } else { Some(start) };
-        Self { unconfirmed, has_vote: false, deadline, attempts: 0 }
+        Self { unconfirmed, has_sent_vote: false, deadline, attempts: 0 }
     }
 
     pub(super) fn deadline(&self) -> Option<MonoTime> {
@@ -87,14 +90,14 @@ impl Announcer {
             return;
         }
         self.unconfirmed.retain(|voter| *voter != node);
-        if self.unconfirmed.is_empty() && !self.has_vote {
+        if self.unconfirmed.is_empty() && !self.has_sent_vote {
             self.deadline = None;
         }
     }
 
     /// Records that this replica has sent its vote.
     pub(super) fn on_vote_sent(&mut self, now: Now, settings: &EpochSettings) {
-        self.has_vote = true;
+        self.has_sent_vote = true;
         self.attempts = 0;
         self.deadline = Some(now.mono + settings.pause);
     }
@@ -111,7 +114,7 @@ impl Announcer {
 impl<P: Instance> Epochs<P> {
     /// Appends the signatures to verify in an epoch control message. Proofs of known epochs are skipped, which is safe
     /// because they are never used again. Nothing else depends on the replica's state.
-    pub(super) fn claims_of(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
+    pub(super) fn control_message_claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
         match message {
             Message::EndVote(vote) => claims.push(vote.claim(&self.settings.domain_of(vote.epoch), from)),
             Message::Proofs(proofs) => {
@@ -123,7 +126,7 @@ impl<P: Instance> Epochs<P> {
         }
     }
 
-    pub(super) fn on_epoch(&mut self, now: Now, from: NodeId, message: Message, out: &mut EffectsOf<P>) {
+    pub(super) fn on_control_message(&mut self, now: Now, from: NodeId, message: Message, out: &mut EffectsOf<P>) {
         match message {
             Message::EndVote(vote) => self.on_vote(now, from, *vote, out),
             Message::Proofs(proofs) => self.on_proofs(now, from, proofs, out),
@@ -135,9 +138,10 @@ impl<P: Instance> Epochs<P> {
 
     /// Sends a peer in the older `epoch` the proofs that it lacks.
     pub(super) fn send_missing_proofs(&mut self, now: Now, to: NodeId, epoch: u64, out: &mut EffectsOf<P>) {
-        if self.proof_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2)) {
-            let first = usize::try_from(epoch).unwrap_or(usize::MAX);
-            let proofs: Vec<Arc<EpochProof>> = self.proofs.iter().skip(first).take(MAX_PROOFS).cloned().collect();
+        if self.proof_limiter.try_acquire(to, now, TimeDelta(self.settings.pause.0 / 2)) {
+            let first_missing = usize::try_from(epoch).unwrap_or(usize::MAX);
+            let proofs: Vec<Arc<EpochProof>> =
+                self.proofs.iter().skip(first_missing).take(MAX_PROOFS).cloned().collect();
             out.send(to, P::epoch_control(Message::Proofs(proofs)), None);
         }
     }
@@ -151,7 +155,7 @@ impl<P: Instance> Epochs<P> {
 
     /// Sends this replica's epoch number to `to`, subject to the rate limit. Returns whether it was sent.
     fn send_epoch(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
-        let is_allowed = self.request_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2));
+        let is_allowed = self.request_limiter.try_acquire(to, now, TimeDelta(self.settings.pause.0 / 2));
         if is_allowed {
             out.send(to, P::epoch_control(Message::Here { epoch: self.epoch() }), self.epoch_write);
         }
@@ -172,7 +176,7 @@ impl<P: Instance> Epochs<P> {
             if !proof.follows(epoch, &quorum, requires_quorum) {
                 break;
             }
-            quorum = ByzantineQuorum::of(&proof.members.voters, false);
+            quorum = ByzantineQuorum::new(&proof.members.voters, false);
             epoch = proof.epoch;
             chain.push(proof);
         }
@@ -189,7 +193,7 @@ impl<P: Instance> Epochs<P> {
             let proof = chain.remove(0);
             self.next.get_or_insert(NextEpoch { proof, deadline: now.mono + self.settings.pause });
         } else {
-            self.begin(now, chain, None, out);
+            self.begin_epoch(now, chain, None, out);
             out.send(from, P::epoch_control(Message::Here { epoch: self.epoch() }), self.epoch_write);
         }
     }
@@ -209,7 +213,7 @@ impl<P: Instance> Epochs<P> {
         if self.announcer.deadline.is_none_or(|deadline| deadline > now.mono) {
             return;
         }
-        if self.announcer.has_vote {
+        if self.announcer.has_sent_vote {
             self.resend_vote(out);
         }
         self.announce(self.announcer.unconfirmed.iter(), out);
@@ -217,7 +221,7 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Serves a snapshot chunk from a retired replica.
-    pub(super) fn serve(&mut self, now: Now, to: NodeId, fetch: &FetchChunk, out: &mut EffectsOf<P>) {
+    pub(super) fn serve_chunk_as_retired(&mut self, now: Now, to: NodeId, fetch: &FetchChunk, out: &mut EffectsOf<P>) {
         if !self.budget.admit(now.mono, to) {
             return;
         }

@@ -27,12 +27,12 @@ pub struct ChangeRequest {
     /// The epoch to which the request applies.
     pub epoch: u64,
     /// The nodes to add to or remove from the voters.
-    #[serde(with = "ordered")]
+    #[serde(with = "signed_encoding")]
     pub change: MembershipChange,
 }
 
 /// The signed encoding of a change. It must never change: replicas of all versions must decode it alike.
-mod ordered {
+mod signed_encoding {
     use serde::{Deserialize, Deserializer, Serialize as _, Serializer};
 
     use super::MembershipChange;
@@ -69,8 +69,8 @@ impl ChangeRequest {
     /// The reason for rejecting this request after another change has ended `epoch`.
     #[must_use]
     pub fn late_rejection(&self, epoch: u64) -> InvalidChange {
-        let now = if self.epoch > epoch { epoch } else { epoch.saturating_add(1) };
-        InvalidChange::OtherEpoch { meant: self.epoch, now }
+        let current_epoch = if self.epoch > epoch { epoch } else { epoch.saturating_add(1) };
+        InvalidChange::OtherEpoch { meant: self.epoch, now: current_epoch }
     }
 
     /// Decodes the request from a bundle. Returns `None` unless the bundle consists of exactly one membership change.
@@ -83,14 +83,14 @@ impl ChangeRequest {
     /// Decodes the request from a log entry's payload.
     #[must_use]
     pub fn in_payload(payload: &[u8]) -> Option<Self> {
-        let (request, rest) = postcard::take_from_bytes(payload.strip_prefix(&PREFIX)?).ok()?;
-        rest.is_empty().then_some(request)
+        let (request, trailing_bytes) = postcard::take_from_bytes(payload.strip_prefix(&PREFIX)?).ok()?;
+        if trailing_bytes.is_empty() { Some(request) } else { None }
     }
 }
 
 /// Whether a payload is marked as a membership change. The state machine ignores such payloads.
 #[must_use]
-pub fn is_marked(payload: &[u8]) -> bool {
+pub fn is_change(payload: &[u8]) -> bool {
     payload.starts_with(&PREFIX)
 }
 
@@ -103,7 +103,7 @@ pub fn is_unauthorized(bundle: &Bundle) -> bool {
 /// Whether a bundle contains a payload that is marked as a membership change.
 #[must_use]
 pub fn has_change(bundle: &Bundle) -> bool {
-    bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
+    bundle.proposals().iter().any(|proposal| is_change(&proposal.payload))
 }
 
 /// The reason why a membership change is invalid.
@@ -144,7 +144,7 @@ pub enum InvalidChange {
 ///
 /// # Errors
 /// Returns the first reason why the change is invalid.
-pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membership, InvalidChange> {
+pub fn apply_change(members: &Membership, change: &MembershipChange) -> Result<Membership, InvalidChange> {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     if !add.is_empty() || !observe.is_empty() || !edge.is_empty() || !demote.is_empty() {
         return Err(InvalidChange::VotersOnly);
@@ -155,6 +155,7 @@ pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membersh
     if let Some(node) = remove.iter().find(|node| !members.is_voter(**node)) {
         return Err(InvalidChange::IsNoVoter(*node));
     }
+
     let remaining = members.voters.iter().filter(|node| !remove.contains(node));
     let voters = small_sort::distinct(remaining.chain(promote).copied());
     if voters.is_empty() {
@@ -166,7 +167,7 @@ pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membersh
     if voters == members.voters {
         return Err(InvalidChange::Nothing);
     }
-    Ok(Membership::of(voters))
+    Ok(Membership::from_voters(voters))
 }
 
 /// Validates `request` against the current `epoch` and `members`, and returns the resulting membership.
@@ -180,10 +181,11 @@ pub fn validate(request: &ChangeRequest, epoch: u64, members: &Membership) -> Re
     if epoch >= super::MAX_EPOCH {
         return Err(InvalidChange::LastEpoch);
     }
-    after(members, &request.change)
+    apply_change(members, &request.change)
 }
 
-/// Whether `entry` is a valid change by the operator. If it was ordered in `epoch`, no later batch of that epoch executes.
+/// Whether `entry` is a valid change by the operator. If it was ordered in `epoch`, no later batch of that epoch
+/// executes.
 #[must_use]
 pub fn ends_epoch(entry: &Entry, epoch: u64, members: &Membership) -> bool {
     entry.client == OPERATOR
@@ -192,31 +194,31 @@ pub fn ends_epoch(entry: &Entry, epoch: u64, members: &Membership) -> bool {
 
 /// Returns the membership after the first valid change in `bundles`. All replicas compute the same result.
 ///
-/// `on_void` is called for each invalid change before that one and for every change after it. If `accepts_any_client`
-/// is true, changes from any client count; the simulator uses this to disable the operator check.
-pub fn first<'a>(
+/// `on_invalid` is called for each invalid change before that one and for every change after it. If
+/// `accepts_any_client` is true, changes from any client count; the simulator uses this to disable the operator check.
+pub fn first_valid_change<'a>(
     bundles: impl IntoIterator<Item = &'a Bundle>,
     epoch: u64,
     members: &Membership,
     accepts_any_client: bool,
-    mut on_void: impl FnMut(InvalidChange),
+    mut on_invalid: impl FnMut(InvalidChange),
 ) -> Option<Membership> {
-    let mut next = None;
+    let mut next_members = None;
     for bundle in bundles {
         if !accepts_any_client && bundle.client() != OPERATOR {
             continue;
         }
         let Some(request) = ChangeRequest::in_bundle(bundle) else { continue };
-        if next.is_some() {
-            on_void(request.late_rejection(epoch));
+        if next_members.is_some() {
+            on_invalid(request.late_rejection(epoch));
             continue;
         }
         match validate(&request, epoch, members) {
-            Ok(members) => next = Some(members),
-            Err(reason) => on_void(reason),
+            Ok(members) => next_members = Some(members),
+            Err(reason) => on_invalid(reason),
         }
     }
-    next
+    next_members
 }
 
 #[cfg(test)]
@@ -227,10 +229,10 @@ mod tests {
     use super::*;
 
     fn voters(ids: &[u32]) -> Membership {
-        Membership::of(ids.iter().map(|id| NodeId(*id)).collect())
+        Membership::from_voters(ids.iter().map(|id| NodeId(*id)).collect())
     }
 
-    fn swap(promote: &[u32], remove: &[u32]) -> MembershipChange {
+    fn voter_change(promote: &[u32], remove: &[u32]) -> MembershipChange {
         let ids = |ids: &[u32]| ids.iter().map(|id| NodeId(*id)).collect();
         MembershipChange { promote: ids(promote), remove: ids(remove), ..MembershipChange::default() }
     }
@@ -243,17 +245,17 @@ mod tests {
     #[test]
     fn change_promotes_and_removes_voters() {
         let members = voters(&[1, 2, 3, 4]);
-        let after = |promote: &[u32], remove: &[u32]| after(&members, &swap(promote, remove));
-        assert_eq!(after(&[5, 5], &[1]), Ok(voters(&[2, 3, 4, 5])));
-        assert_eq!(after(&[5, 6, 7, 8], &[1, 2, 3, 4]), Ok(voters(&[5, 6, 7, 8])));
-        assert_eq!(after(&[4], &[]), Err(InvalidChange::IsVoter(NodeId(4))));
-        assert_eq!(after(&[4], &[4]), Err(InvalidChange::IsVoter(NodeId(4))), "the change is ambiguous");
-        assert_eq!(after(&[], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
-        assert_eq!(after(&[5], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
-        assert_eq!(after(&[], &[1, 2, 3, 4]), Err(InvalidChange::NobodyVotes));
-        assert_eq!(after(&[], &[]), Err(InvalidChange::Nothing));
+        let changed = |promote: &[u32], remove: &[u32]| apply_change(&members, &voter_change(promote, remove));
+        assert_eq!(changed(&[5, 5], &[1]), Ok(voters(&[2, 3, 4, 5])));
+        assert_eq!(changed(&[5, 6, 7, 8], &[1, 2, 3, 4]), Ok(voters(&[5, 6, 7, 8])));
+        assert_eq!(changed(&[4], &[]), Err(InvalidChange::IsVoter(NodeId(4))));
+        assert_eq!(changed(&[4], &[4]), Err(InvalidChange::IsVoter(NodeId(4))), "the change is ambiguous");
+        assert_eq!(changed(&[], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
+        assert_eq!(changed(&[5], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
+        assert_eq!(changed(&[], &[1, 2, 3, 4]), Err(InvalidChange::NobodyVotes));
+        assert_eq!(changed(&[], &[]), Err(InvalidChange::Nothing));
         let too_many: Vec<u32> = (5..5 + MAX_MEMBERS as u32).collect();
-        assert_eq!(after(&too_many, &[]), Err(InvalidChange::TooMany));
+        assert_eq!(changed(&too_many, &[]), Err(InvalidChange::TooMany));
     }
 
     #[test]
@@ -261,12 +263,12 @@ mod tests {
         let members = voters(&[1, 2, 3, 4]);
         let node = NodeId(5);
         for change in [
-            MembershipChange { add: vec![node], ..swap(&[6], &[1]) },
-            MembershipChange { observe: vec![node], ..swap(&[6], &[1]) },
-            MembershipChange { demote: vec![node], ..swap(&[6], &[1]) },
-            MembershipChange { edge: vec![Edge::new(node, [1])], ..swap(&[6], &[1]) },
+            MembershipChange { add: vec![node], ..voter_change(&[6], &[1]) },
+            MembershipChange { observe: vec![node], ..voter_change(&[6], &[1]) },
+            MembershipChange { demote: vec![node], ..voter_change(&[6], &[1]) },
+            MembershipChange { edge: vec![Edge::new(node, [1])], ..voter_change(&[6], &[1]) },
         ] {
-            assert_eq!(after(&members, &change), Err(InvalidChange::VotersOnly));
+            assert_eq!(apply_change(&members, &change), Err(InvalidChange::VotersOnly));
         }
     }
 
@@ -274,21 +276,22 @@ mod tests {
     fn only_first_valid_change_takes_effect() {
         let members = voters(&[1, 2, 3, 4]);
         let requests = [
-            bundle(ClientId(7), 3, swap(&[9], &[1])),
-            bundle(OPERATOR, 2, swap(&[8], &[1])),
-            bundle(OPERATOR, 3, swap(&[], &[9])),
-            bundle(OPERATOR, 3, swap(&[5], &[1])),
-            bundle(OPERATOR, 3, swap(&[6], &[2])),
+            bundle(ClientId(7), 3, voter_change(&[9], &[1])),
+            bundle(OPERATOR, 2, voter_change(&[8], &[1])),
+            bundle(OPERATOR, 3, voter_change(&[], &[9])),
+            bundle(OPERATOR, 3, voter_change(&[5], &[1])),
+            bundle(OPERATOR, 3, voter_change(&[6], &[2])),
         ];
+
         let mut reasons = Vec::new();
-        let next = first(&requests, 3, &members, false, |invalid| reasons.push(invalid));
-        assert_eq!(next, Some(voters(&[2, 3, 4, 5])));
+        let next_members = first_valid_change(&requests, 3, &members, false, |invalid| reasons.push(invalid));
+        assert_eq!(next_members, Some(voters(&[2, 3, 4, 5])));
         let late = InvalidChange::OtherEpoch { meant: 3, now: 4 };
         assert_eq!(
             reasons,
             [InvalidChange::OtherEpoch { meant: 2, now: 3 }, InvalidChange::IsNoVoter(NodeId(9)), late]
         );
-        assert_eq!(first(&requests, 3, &members, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "any signer");
+        assert_eq!(first_valid_change(&requests, 3, &members, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "any signer");
         assert!(is_unauthorized(&requests[0]) && !is_unauthorized(&requests[1]) && has_change(&requests[1]));
     }
 
@@ -296,21 +299,21 @@ mod tests {
     fn change_encoding_is_stable() {
         let request =
             |change| postcard::to_allocvec(&ChangeRequest { epoch: 3, change }).expect("numbers always encode");
-        assert_eq!(request(swap(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
-        let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..swap(&[5], &[]) });
+        assert_eq!(request(voter_change(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
+        let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..voter_change(&[5], &[]) });
         let decoded = ChangeRequest::in_bundle(&demoted).expect("the bundle holds a change");
         assert_eq!(validate(&decoded, 3, &voters(&[1, 2, 3, 4])), Err(InvalidChange::VotersOnly));
     }
 
     #[test]
     fn change_is_rejected_in_last_epoch() {
-        let request = ChangeRequest { epoch: super::super::MAX_EPOCH, change: swap(&[5], &[1]) };
+        let request = ChangeRequest { epoch: super::super::MAX_EPOCH, change: voter_change(&[5], &[1]) };
         assert_eq!(validate(&request, request.epoch, &voters(&[1, 2, 3, 4])), Err(InvalidChange::LastEpoch));
     }
 
     #[test]
     fn decode_rejects_malformed_change() {
-        let valid = bundle(OPERATOR, 3, swap(&[5], &[1]));
+        let valid = bundle(OPERATOR, 3, voter_change(&[5], &[1]));
         assert!(ChangeRequest::in_bundle(&valid).is_some());
         let decode_changed = |change: fn(&mut Vec<u8>)| {
             let mut proposal = valid.proposals()[0].clone();

@@ -21,12 +21,15 @@ use quorumscope_base::types::{LogIndex, NodeId, Now};
 
 use super::catch_up::Announcer;
 use super::message::Message;
-use super::{EndVote, EpochProof, EpochStorage as _, Epochs, Event, HardState, Instance, NextEpoch, change, format_of};
+use super::{
+    EndVote, EpochProof, EpochStorage as _, Epochs, Event, HardState, Instance, NextEpoch, change,
+    identity_with_members,
+};
 use crate::{Certificate, Checkpoint};
 
 impl<P: Instance> Epochs<P> {
     /// Advances the transition if the epoch has ended locally or a proof of its end has arrived.
-    pub(super) fn check_end(&mut self, now: Now, out: &mut EffectsOf<P>) {
+    pub(super) fn advance_transition(&mut self, now: Now, out: &mut EffectsOf<P>) {
         if self.instance.ended().is_some() && self.next.is_none() {
             self.send_vote(now, out);
             self.count_votes(now);
@@ -39,7 +42,7 @@ impl<P: Instance> Epochs<P> {
     /// Signs and broadcasts the final state, once.
     fn send_vote(&mut self, now: Now, out: &mut EffectsOf<P>) {
         let Some(signer) = self.signer.clone() else { return };
-        let Some(index) = self.index_of(self.id) else { return };
+        let Some(index) = self.voter_position(self.id) else { return };
         let may_vote = matches!(self.votes.get(index), Some(None));
         if !may_vote {
             return;
@@ -55,7 +58,7 @@ impl<P: Instance> Epochs<P> {
 
     /// Sends this replica's vote to the other voters.
     pub(super) fn resend_vote(&self, out: &mut EffectsOf<P>) {
-        let Some(index) = self.index_of(self.id) else { return };
+        let Some(index) = self.voter_position(self.id) else { return };
         let Some(&Some(vote)) = self.votes.get(index) else { return };
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
             out.send(*to, P::epoch_control(Message::EndVote(Box::new(vote))), None);
@@ -71,7 +74,7 @@ impl<P: Instance> Epochs<P> {
         if vote.epoch > self.epoch() + 1 {
             return self.request_proofs(now, from, vote.epoch - 1, out);
         }
-        if let Some(index) = self.index_of(from)
+        if let Some(index) = self.voter_position(from)
             && let Some(slot) = self.votes.get_mut(index)
         {
             *slot = Some(vote);
@@ -84,13 +87,10 @@ impl<P: Instance> Epochs<P> {
         let members = members.clone();
         let membership_hash = Checkpoint::membership_hash(&members);
         let mut candidates = self.votes.iter().flatten().map(|vote| vote.checkpoint);
-        let Some(checkpoint) =
-            candidates.find(|state| state.membership == membership_hash && self.has_enough_votes(*state))
-        else {
-            return;
-        };
+        let is_proven = |state: &Checkpoint| state.membership == membership_hash && self.has_enough_votes(*state);
+        let Some(checkpoint) = candidates.find(is_proven) else { return };
 
-        let certificate = Certificate::of(self.signatures_of(checkpoint), self.quorum.needed());
+        let certificate = Certificate::from_signatures(self.signatures_of(checkpoint), self.quorum.needed());
         let proof = EpochProof { epoch: self.epoch() + 1, checkpoint, members, certificate };
         self.next = Some(NextEpoch { proof: Arc::new(proof), deadline: now.mono + self.settings.pause });
     }
@@ -129,17 +129,17 @@ impl<P: Instance> Epochs<P> {
             if checkpoint != proof.checkpoint {
                 return out.diverged(checkpoint.index);
             }
-            self.begin(now, vec![proof], Some(snapshot), out);
+            self.begin_epoch(now, vec![proof], Some(snapshot), out);
         } else if deadline <= now.mono && self.is_computing_final_state() {
             self.next = Some(NextEpoch { proof, deadline: now.mono + self.settings.pause });
         } else if deadline <= now.mono || self.signer.is_none() {
-            self.begin(now, vec![proof], None, out);
+            self.begin_epoch(now, vec![proof], None, out);
         }
     }
 
     /// Starts the last epoch of this chain of proofs, which continues from the current epoch. `state` is its initial
     /// state, if this replica has it.
-    pub(super) fn begin(
+    pub(super) fn begin_epoch(
         &mut self,
         now: Now,
         proofs: Vec<Arc<EpochProof>>,
@@ -148,21 +148,21 @@ impl<P: Instance> Epochs<P> {
     ) {
         let Some(proof) = proofs.last().cloned() else { return };
         let root = proof.root();
-        let waiting = self.instance.waiting();
+        let pending_bundles = self.instance.waiting();
         let old_last_index = self.instance.last_index();
         let old_members = std::mem::replace(&mut self.members, proof.members.clone());
 
         // Replace the instance.
         let config = P::in_epoch(&self.config, proof.epoch, &self.members.voters, Some(Arc::clone(&root)));
         let mut image = P::begin(&config, &root, state.as_ref(), &self.instance);
-        image.format = format_of(self.format.as_ref(), &self.members);
+        image.format = identity_with_members(self.format.as_ref(), &self.members);
         image.incarnation = self.incarnation;
         let mut instance = P::recover(&config, self.id, &image, self.seed.wrapping_add(proof.epoch), now);
         instance.take_over_from(&self.instance);
         self.instance = instance;
 
         // Count votes among the new voters.
-        self.quorum = ByzantineQuorum::of(&self.members.voters, false);
+        self.quorum = ByzantineQuorum::new(&self.members.voters, false);
         let is_voter = self.quorum.is_voter(self.id);
         self.signer = if is_voter { self.settings.signers.signer(self.id) } else { None };
         self.votes = vec![None; self.members.voters.len()];
@@ -198,7 +198,9 @@ impl<P: Instance> Epochs<P> {
         self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.settings.pause);
         self.announce(proof.members.voters.iter().filter(|voter| !old_members.is_voter(**voter)), out);
 
-        let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::has_change(bundle));
+        // Hand the pending client requests to the new instance. Pending membership changes are obsolete.
+        let (changes, pending_bundles): (Vec<_>, Vec<_>) =
+            pending_bundles.into_iter().partition(|bundle| change::has_change(bundle));
         // Report pending changes as void only if this replica has the final state. Otherwise one of them may be the
         // change that ended the epoch.
         if with_state {
@@ -207,8 +209,8 @@ impl<P: Instance> Epochs<P> {
                 out.note(|| Event::ChangeVoid { reason }.into());
             }
         }
-        if is_voter && !waiting.is_empty() {
-            self.step_instance(now, Input::Requests(waiting), out);
+        if is_voter && !pending_bundles.is_empty() {
+            self.step_instance(now, Input::Requests(pending_bundles), out);
         }
     }
 }

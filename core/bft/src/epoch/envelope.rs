@@ -10,7 +10,7 @@ use super::{hard, message};
 #[derive(Clone, Debug, PartialEq)]
 pub enum Classified<M> {
     /// A protocol message without an envelope: either from epoch 0, or already unwrapped.
-    Own(M),
+    Unwrapped(M),
     /// A protocol message from the given epoch, which is greater than 0.
     Later(u64, M),
     /// An epoch control message.
@@ -21,7 +21,7 @@ pub enum Classified<M> {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ClassifiedRef<'a, M> {
     /// A protocol message without an envelope.
-    Own(&'a M),
+    Unwrapped(&'a M),
     /// A protocol message from the given epoch, which is greater than 0.
     Later(u64, &'a M),
     /// An epoch control message.
@@ -39,7 +39,7 @@ pub trait Envelope: Sized {
     /// Classifies the message.
     fn classify(self) -> Classified<Self>;
 
-    /// Like `sort`, but borrows the message.
+    /// Like `classify`, but borrows the message.
     fn classify_ref(&self) -> ClassifiedRef<'_, Self>;
 }
 
@@ -70,7 +70,7 @@ macro_rules! in_epochs {
                 match self {
                     Self::$later { epoch, message } => $crate::epoch::Classified::Later(epoch, *message),
                     Self::Epoch(message) => $crate::epoch::Classified::Epoch(message),
-                    message => $crate::epoch::Classified::Own(message),
+                    message => $crate::epoch::Classified::Unwrapped(message),
                 }
             }
 
@@ -78,7 +78,7 @@ macro_rules! in_epochs {
                 match self {
                     Self::$later { epoch, message } => $crate::epoch::ClassifiedRef::Later(*epoch, message),
                     Self::Epoch(message) => $crate::epoch::ClassifiedRef::Epoch(message),
-                    message => $crate::epoch::ClassifiedRef::Own(message),
+                    message => $crate::epoch::ClassifiedRef::Unwrapped(message),
                 }
             }
         }

@@ -37,7 +37,7 @@ impl Hash for HardState {
 impl HardState {
     /// Whether a later write starts another epoch. That discards the rest of the protocol's hard state.
     #[must_use]
-    pub fn ends_with(&self, later: &Self) -> bool {
+    pub fn is_superseded_by(&self, later: &Self) -> bool {
         later.number > self.number
     }
 
@@ -60,19 +60,20 @@ mod tests {
 
     use super::*;
 
-    fn ended(sequence: u64) -> HardState {
-        let next = Membership::of(vec![NodeId(1)]);
+    fn ended_at(sequence: u64) -> HardState {
+        let next = Membership::from_voters(vec![NodeId(1)]);
         HardState { ended: Some(Box::new((Sequence(sequence), next))), ..HardState::default() }
     }
 
     #[test]
     fn merge_keeps_epoch_state_until_new_epoch() {
         let mut hard = HardState::default();
-        hard.merge(ended(4));
+        hard.merge(ended_at(4));
         hard.merge(HardState::default());
-        assert_eq!(hard, ended(4));
+        assert_eq!(hard, ended_at(4));
+
         let next_epoch = HardState { number: 1, ..HardState::default() };
-        assert!(hard.ends_with(&next_epoch) && !hard.ends_with(&HardState::default()));
+        assert!(hard.is_superseded_by(&next_epoch) && !hard.is_superseded_by(&HardState::default()));
         hard.merge(next_epoch.clone());
         assert_eq!(hard, next_epoch);
         hard.merge(HardState::default());

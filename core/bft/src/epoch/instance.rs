@@ -48,12 +48,12 @@ impl EpochSettings {
 ///
 /// [`Protocol::recover`] starts an instance with the configuration from [`Instance::in_epoch`] and a disk image whose
 /// format lists the epoch's members. The protocol's hard state embeds the epoch state, which marks the start of a new
-/// epoch ([`HardState::ends_with`](super::HardState::ends_with)). The write that executes the last batch records the
-/// end of the epoch there, unless other persisted data already implies it.
+/// epoch ([`HardState::is_superseded_by`](super::HardState::is_superseded_by)). The write that executes the last batch
+/// records the end of the epoch there, unless other persisted data already implies it.
 ///
-/// The instance ends at the first valid membership change ([`super::change::first`]). It executes nothing after that,
-/// and does not sign a checkpoint at that sequence number. It always takes a snapshot of the final state, which
-/// includes the new members.
+/// The instance ends at the first valid membership change ([`super::change::first_valid_change`]). It executes nothing
+/// after that, and does not sign a checkpoint at that sequence number. It always takes a snapshot of the final state,
+/// which includes the new members.
 pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<super::Event>> {
     /// Extracts the settings used by the epoch layer.
     fn epoch_settings(config: &Self::Config) -> EpochSettings;
@@ -73,8 +73,8 @@ pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<
     /// checkpoint.
     ///
     /// If `state` is given, the log starts after the root, and everything up to the root counts as executed. Otherwise
-    /// the image keeps the log of `previous`, and execution is suspended until the state is fetched. The caller sets the
-    /// format and the incarnation.
+    /// the image keeps the log of `previous`, and execution is suspended until the state is fetched. The caller sets
+    /// the format and the incarnation.
     fn begin(
         config: &Self::Config,
         root: &Root,
@@ -119,7 +119,7 @@ pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<
         message.classify()
     }
 
-    /// Like `sort`, but borrows the message.
+    /// Like `classify`, but borrows the message.
     fn classify_ref(message: &Self::Message) -> ClassifiedRef<'_, Self::Message> {
         message.classify_ref()
     }

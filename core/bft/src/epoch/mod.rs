@@ -118,14 +118,16 @@ impl<P: Instance> Protocol for Epochs<P> {
         } else if let Some(members) = image.initial_members() {
             members.clone()
         } else {
-            Membership::of(P::initial_voters(config).to_vec())
+            Membership::from_voters(P::initial_voters(config).to_vec())
         };
+
         let settings = P::epoch_settings(config);
         let format = image.format.clone();
         let root = proofs.last().map(|proof| proof.root());
         let epoch_config = P::in_epoch(config, proofs.len() as u64, &members.voters, root);
-        let epoch_image = DiskImage { format: format_of(format.as_ref(), &members), ..image.clone() };
-        let quorum = ByzantineQuorum::of(&members.voters, false);
+        let epoch_image = DiskImage { format: identity_with_members(format.as_ref(), &members), ..image.clone() };
+
+        let quorum = ByzantineQuorum::new(&members.voters, false);
         let may_sign = format.is_some() && quorum.is_voter(node);
         Self {
             id: node,
@@ -155,8 +157,8 @@ impl<P: Instance> Protocol for Epochs<P> {
             Input::Requests(bundles) => {
                 let bundles = self.without_unauthorized(bundles, out);
                 if self.signer.is_none() && bundles.iter().any(|bundle| change::has_change(bundle)) {
-                    let votes = self.quorum.is_voter(self.id);
-                    out.note(|| Event::ChangeIgnored { votes }.into());
+                    let is_voter = self.quorum.is_voter(self.id);
+                    out.note(|| Event::ChangeIgnored { votes: is_voter }.into());
                 }
                 self.step_instance(now, Input::Requests(bundles), out);
             }
@@ -172,7 +174,7 @@ impl<P: Instance> Protocol for Epochs<P> {
             }
             input => self.step_instance(now, input, out),
         }
-        self.check_end(now, out);
+        self.advance_transition(now, out);
     }
 
     fn payload_bytes(message: &P::Message) -> u64 {
@@ -219,13 +221,13 @@ impl<P: Instance> Protocol for Epochs<P> {
 
     fn claims(&self, from: NodeId, message: &P::Message, claims: &mut Vec<SignatureCheck>) {
         match P::classify_ref(message) {
-            ClassifiedRef::Epoch(message) => self.claims_of(from, message, claims),
-            ClassifiedRef::Own(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
+            ClassifiedRef::Epoch(message) => self.control_message_claims(from, message, claims),
+            ClassifiedRef::Unwrapped(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
             ClassifiedRef::Later(epoch, message) if self.epoch() == epoch => {
                 self.instance.claims(from, message, claims)
             }
             // A message from another epoch only triggers catch-up. Its content never reaches the instance.
-            ClassifiedRef::Own(_) | ClassifiedRef::Later(..) => {}
+            ClassifiedRef::Unwrapped(_) | ClassifiedRef::Later(..) => {}
         }
     }
 
@@ -235,7 +237,7 @@ impl<P: Instance> Protocol for Epochs<P> {
 }
 
 /// Returns a copy of `format` with the membership replaced by `members`.
-fn format_of(format: Option<&Arc<StoreIdentity>>, members: &Membership) -> Option<Arc<StoreIdentity>> {
+fn identity_with_members(format: Option<&Arc<StoreIdentity>>, members: &Membership) -> Option<Arc<StoreIdentity>> {
     let format = format?;
     if format.members == *members {
         return Some(Arc::clone(format));
@@ -272,7 +274,7 @@ impl<P: Instance> Epochs<P> {
         P::on(&self.config, rule)
     }
 
-    fn index_of(&self, voter: NodeId) -> Option<usize> {
+    fn voter_position(&self, voter: NodeId) -> Option<usize> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
@@ -281,14 +283,14 @@ impl<P: Instance> Epochs<P> {
             return;
         }
         match P::classify(message) {
-            Classified::Own(message) => self.receive_in(now, from, 0, message, out),
-            Classified::Later(epoch, message) => self.receive_in(now, from, epoch, message, out),
-            Classified::Epoch(message) => self.on_epoch(now, from, *message, out),
+            Classified::Unwrapped(message) => self.receive_from_epoch(now, from, 0, message, out),
+            Classified::Later(epoch, message) => self.receive_from_epoch(now, from, epoch, message, out),
+            Classified::Epoch(message) => self.on_control_message(now, from, *message, out),
         }
     }
 
     /// Handles a protocol message of `epoch`.
-    fn receive_in(&mut self, now: Now, from: NodeId, epoch: u64, message: P::Message, out: &mut EffectsOf<P>) {
+    fn receive_from_epoch(&mut self, now: Now, from: NodeId, epoch: u64, message: P::Message, out: &mut EffectsOf<P>) {
         match epoch.cmp(&self.epoch()) {
             Ordering::Less => self.send_missing_proofs(now, from, epoch, out),
             Ordering::Equal => {
@@ -296,7 +298,7 @@ impl<P: Instance> Epochs<P> {
                 if let Some(fetch) = P::as_fetch(&message)
                     && !self.quorum.is_voter(self.id)
                 {
-                    self.serve(now, from, fetch, out);
+                    self.serve_chunk_as_retired(now, from, fetch, out);
                 } else {
                     self.step_instance(now, Input::Receive { from, message }, out);
                 }
@@ -307,13 +309,13 @@ impl<P: Instance> Epochs<P> {
 
     /// Passes an input to the current instance, and tags the outgoing messages with the epoch.
     fn step_instance(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
-        let earlier_effects = out.as_slice().len();
+        let earlier_effect_count = out.as_slice().len();
         self.instance.step(now, input, out);
         let epoch = self.epoch();
         if epoch == 0 {
             return;
         }
-        for effect in out.iter_mut().skip(earlier_effects) {
+        for effect in out.iter_mut().skip(earlier_effect_count) {
             if let Effect::Send { message, after, .. } = effect {
                 *message = P::in_later_epoch(epoch, message.clone());
                 *after = self.epoch_write.max(*after);
@@ -328,8 +330,8 @@ impl<P: Instance> Epochs<P> {
         }
         let count_before = bundles.len();
         bundles.retain(|bundle| !change::is_unauthorized(bundle));
-        let rejected = count_before - bundles.len();
-        for _ in 0..rejected {
+        let rejected_count = count_before - bundles.len();
+        for _ in 0..rejected_count {
             out.note(|| Event::ChangeRejected.into());
         }
         bundles

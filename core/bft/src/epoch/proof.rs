@@ -17,12 +17,12 @@ use serde::{Deserialize, Serialize};
 use crate::{Certificate, Checkpoint, StableCheckpoint};
 
 /// The statement kind of an epoch proof within a protocol's domain.
-pub const LINK: u8 = 48;
+pub const EPOCH_PROOF: u8 = 48;
 
 /// The statement that voters of the previous epoch sign: all fields of the checkpoint, including the new members' hash.
 #[must_use]
 pub fn statement(checkpoint: &Checkpoint, domain: &Domain) -> Statement {
-    checkpoint.statement_of(LINK, domain)
+    checkpoint.statement_of(EPOCH_PROOF, domain)
 }
 
 /// One voter's vote for the end of its epoch.
@@ -78,7 +78,7 @@ impl EpochProof {
         } else {
             certificate.voters().any(|voter| quorum.is_voter(voter))
         };
-        let has_only_voters = members.is_well_formed() && *members == Membership::of(members.voters.clone());
+        let has_only_voters = members.is_well_formed() && *members == Membership::from_voters(members.voters.clone());
         let is_next_epoch = is_in_range && self.epoch == epoch + 1;
         is_next_epoch && is_signed && has_only_voters && *membership == Checkpoint::membership_hash(members)
     }

@@ -5,8 +5,8 @@
 //! conviction is committed. After that, it ignores further evidence against the culprit.
 //!
 //! **Bounds.** There is one watch per domain, with [`WATCH_CAPACITY`] attestations per peer. There is at most one piece
-//! of evidence per voter, which must fit in a request. Each piece is sent to each peer once per `pause`. Duplicate
-//! evidence is not verified again.
+//! of evidence per voter, which must fit in a request. Each piece is sent to each peer once per `broadcast_interval`.
+//! Duplicate evidence is not verified again.
 //!
 //! **Obsolete messages are not scanned for evidence**, because a flood of them would waste time on signature
 //! verification. Such a message could conflict with an earlier one. However, a node that equivocates leaves both
@@ -48,12 +48,12 @@ struct PendingEvidence {
 /// A replica's evidence and the known convictions.
 #[derive(Clone, Debug)]
 pub struct Accuser {
-    is_on: bool,
+    is_enabled: bool,
     cluster: u64,
-    me: NodeId,
+    this_node: NodeId,
     /// The size limit of a request, in bytes. Longer evidence cannot be submitted.
     max_request_bytes: u32,
-    pause: TimeDelta,
+    broadcast_interval: TimeDelta,
     watches: Vec<Watch>,
     pending: Vec<PendingEvidence>,
     convictions: Vec<Conviction>,
@@ -61,15 +61,21 @@ pub struct Accuser {
 }
 
 impl Accuser {
-    /// An accuser that watches these domains if `is_on`. It repeats its broadcasts every `pause`.
-    pub fn new(is_on: bool, me: NodeId, domains: &[Domain], max_request_bytes: u32, pause: TimeDelta) -> Self {
+    /// An accuser that watches these domains if `is_enabled`. It repeats its broadcasts every `broadcast_interval`.
+    pub fn new(
+        is_enabled: bool,
+        this_node: NodeId,
+        domains: &[Domain],
+        max_request_bytes: u32,
+        broadcast_interval: TimeDelta,
+    ) -> Self {
         let cluster = domains.first().map_or(0, |domain| domain.cluster);
         let mut accuser = Self {
-            is_on,
+            is_enabled,
             cluster,
-            me,
+            this_node,
             max_request_bytes,
-            pause,
+            broadcast_interval,
             watches: Vec::new(),
             pending: Vec::new(),
             convictions: Vec::new(),
@@ -82,7 +88,7 @@ impl Accuser {
     /// Watches these domains from now on, and forgets all earlier attestations.
     pub fn watch_domains(&mut self, domains: &[Domain]) {
         let watch = |domain: &Domain| Watch::new(*domain, WATCH_CAPACITY);
-        self.watches = if self.is_on { domains.iter().map(watch).collect() } else { Vec::new() };
+        self.watches = if self.is_enabled { domains.iter().map(watch).collect() } else { Vec::new() };
     }
 
     /// Takes over the evidence and convictions of the previous instance.
@@ -94,13 +100,13 @@ impl Accuser {
 
     /// Whether evidence is collected.
     pub fn is_on(&self) -> bool {
-        self.is_on
+        self.is_enabled
     }
 
-    /// Scans the verified attestations that `attestations` yields. `index` is the position of their domain in
+    /// Scans the verified attestations that `attestations` yields. `domain_index` is the position of their domain in
     /// `watches`.
-    pub fn scan(&mut self, index: usize, attestations: impl FnOnce(&mut dyn FnMut(NodeId, SignedAttestation))) {
-        let Some(watch) = self.watches.get_mut(index) else { return };
+    pub fn scan(&mut self, domain_index: usize, attestations: impl FnOnce(&mut dyn FnMut(NodeId, SignedAttestation))) {
+        let Some(watch) = self.watches.get_mut(domain_index) else { return };
         let mut new_evidence = Vec::new();
         attestations(&mut |by, signed| {
             if let Some(evidence) = watch.record(by, signed) {
@@ -113,8 +119,8 @@ impl Accuser {
     }
 
     /// Records a proposed block's header. Call it before the block's votes.
-    pub fn record_header(&mut self, index: usize, hash: Hash256, header: Header) {
-        if let Some(watch) = self.watches.get_mut(index) {
+    pub fn record_header(&mut self, domain_index: usize, hash: Hash256, header: Header) {
+        if let Some(watch) = self.watches.get_mut(domain_index) {
             watch.record_hashed_header(hash, header);
         }
     }
@@ -122,7 +128,10 @@ impl Accuser {
     /// Whether this evidence would be ignored, so that its signatures need not be verified. Once true, this stays true.
     pub fn is_obsolete(&self, evidence: &Evidence) -> bool {
         let culprit = evidence.culprit();
-        !self.is_on || culprit == self.me || self.has_evidence_against(culprit) || self.has_convicted(culprit)
+        !self.is_enabled
+            || culprit == self.this_node
+            || self.has_evidence_against(culprit)
+            || self.has_convicted(culprit)
     }
 
     /// Handles evidence from a peer. The caller must have verified its signatures, unless `is_obsolete` is true.
@@ -136,7 +145,7 @@ impl Accuser {
         if self.is_obsolete(&evidence) {
             return true;
         }
-        let is_valid = evidence.verified().is_ok();
+        let is_valid = evidence.to_conviction().is_ok();
         if is_valid {
             self.add_pending(evidence, Some(from));
         } else {
@@ -147,7 +156,7 @@ impl Accuser {
 
     fn add_pending(&mut self, evidence: Arc<Evidence>, from: Option<NodeId>) {
         let fits_in_request = evidence.encode().len() + REQUEST_OVERHEAD_BYTES <= self.max_request_bytes as usize;
-        if let Ok(conviction) = evidence.verified()
+        if let Ok(conviction) = evidence.to_conviction()
             && fits_in_request
             && !self.is_obsolete(&evidence)
         {
@@ -157,16 +166,16 @@ impl Accuser {
     }
 
     /// The evidence that is due for broadcast, each piece with the request that submits it.
-    pub fn due<M, H, E: From<Event>>(
+    pub fn take_due_submissions<M, H, E: From<Event>>(
         &mut self,
         now: MonoTime,
         signer: Option<&dyn Signer>,
         out: &mut Effects<M, H, E>,
     ) -> Vec<(Arc<Evidence>, Arc<Bundle>)> {
-        if self.broadcast_at.is_none_or(|at| at > now) {
+        if self.broadcast_at.is_none_or(|broadcast_at| broadcast_at > now) {
             return Vec::new();
         }
-        self.broadcast_at = if self.pending.is_empty() { None } else { Some(now + self.pause) };
+        self.broadcast_at = if self.pending.is_empty() { None } else { Some(now + self.broadcast_interval) };
         let Some(signer) = signer else { return Vec::new() };
 
         let mut submissions = Vec::new();
@@ -179,8 +188,8 @@ impl Accuser {
                     Some(from) => Event::Received { from, conviction }.into(),
                 });
             }
-            let request =
-                request.get_or_insert_with(|| Arc::new(submission::request(self.cluster, self.me, evidence, signer)));
+            let request = request
+                .get_or_insert_with(|| Arc::new(submission::request(self.cluster, self.this_node, evidence, signer)));
             submissions.push((Arc::clone(evidence), Arc::clone(request)));
         }
         submissions
@@ -205,7 +214,7 @@ impl Accuser {
     }
 
     /// The convictions that the pending evidence would produce.
-    pub fn open(&self) -> impl Iterator<Item = &Conviction> {
+    pub fn pending_convictions(&self) -> impl Iterator<Item = &Conviction> {
         self.pending.iter().map(|pending| &pending.conviction)
     }
 
@@ -220,12 +229,12 @@ impl Accuser {
         convictions: &[Conviction],
         out: &mut Effects<M, H, E>,
     ) -> Vec<Conviction> {
-        let new: Vec<Conviction> =
+        let new_convictions: Vec<Conviction> =
             convictions.iter().copied().filter(|conviction| !self.has_convicted(conviction.culprit)).collect();
-        for conviction in &new {
+        for conviction in &new_convictions {
             out.note(|| Event::Convicted(*conviction).into());
         }
-        self.convictions.extend(&new);
+        self.convictions.extend(&new_convictions);
         self.pending.retain(|pending| {
             let culprit = pending.conviction.culprit;
             self.convictions.iter().all(|conviction| conviction.culprit != culprit)
@@ -233,7 +242,7 @@ impl Accuser {
         if self.pending.is_empty() {
             self.broadcast_at = None;
         }
-        new
+        new_convictions
     }
 
     fn has_evidence_against(&self, node: NodeId) -> bool {

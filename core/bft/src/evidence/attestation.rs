@@ -127,7 +127,7 @@ const UNSIGNED: Signature = Signature([0; 64]);
 
 impl PreparedState {
     /// Extracts the signed content of a view-change message.
-    pub fn of(change: &ViewChange) -> Self {
+    pub fn from_view_change(change: &ViewChange) -> Self {
         Self {
             low: change.low(),
             snapshot: change.stable.as_ref().map_or(Hash256::ZERO, |stable| stable.checkpoint.snapshot),
@@ -151,7 +151,8 @@ impl PreparedState {
         // Omit the checkpoint only if both its sequence number and its hash are zero. This keeps the encoding
         // canonical.
         let has_stable = self.low > Sequence(0) || self.snapshot != Hash256::ZERO;
-        let stable = has_stable.then(|| Arc::new(StableCheckpoint { checkpoint, certificate }));
+        let stable = if has_stable { Some(Arc::new(StableCheckpoint { checkpoint, certificate })) } else { None };
+
         let without_certificate =
             |subject: &VoteTarget| Arc::new(Prepared { subject: *subject, certificate: Certificate::default() });
         let prepared = self.prepared.iter().map(without_certificate).collect();
@@ -161,10 +162,14 @@ impl PreparedState {
 
 impl NewViewSummary {
     /// Extracts the signed content of a new-view message.
-    pub fn of(new_view: &NewView) -> Self {
+    pub fn from_new_view(new_view: &NewView) -> Self {
         Self {
             view: new_view.view,
-            changes: new_view.view_changes.iter().map(|change| (change.replica, PreparedState::of(change))).collect(),
+            changes: new_view
+                .view_changes
+                .iter()
+                .map(|change| (change.replica, PreparedState::from_view_change(change)))
+                .collect(),
             assigned: new_view.pre_prepares.iter().map(|assigned| (assigned.sequence, assigned.hash)).collect(),
         }
     }
@@ -174,7 +179,7 @@ impl NewViewSummary {
         self.changes.iter().map(|(replica, state)| Arc::new(state.to_view_change(self.view, *replica))).collect()
     }
 
-    fn content(&self) -> Hash256 {
+    fn content_hash(&self) -> Hash256 {
         let assigned =
             |(sequence, hash): &(Sequence, Hash256)| Assigned { sequence: *sequence, hash: *hash, signature: UNSIGNED };
         let pre_prepares = self.assigned.iter().map(assigned).collect();
@@ -202,11 +207,11 @@ impl Attestation {
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
         match self {
-            Self::PrePrepare(subject) => subject.pre_prepare(domain),
-            Self::Prepare(subject) => subject.prepare(domain),
-            Self::Commit(subject) => subject.commit(domain),
+            Self::PrePrepare(target) => target.pre_prepare(domain),
+            Self::Prepare(target) => target.prepare(domain),
+            Self::Commit(target) => target.commit(domain),
             Self::ViewChange(change) => change.known.to_view_change(change.view, change.replica).statement(domain),
-            Self::NewView(new_view) => pbft::new_view_statement(domain, new_view.view, &new_view.content()),
+            Self::NewView(new_view) => pbft::new_view_statement(domain, new_view.view, &new_view.content_hash()),
             Self::Began { view, content } => pbft::new_view_statement(domain, *view, content),
             Self::Proposal(BlockId { view, block }) => hotstuff::proposal_statement(domain, *view, block),
             Self::Vote(BlockId { view, block }) => hotstuff::vote_statement(domain, *view, block, true),

@@ -64,19 +64,21 @@ impl Evidence {
     /// Builds evidence from attestations that `culprit` signed in this domain. `None` if an honest node could have
     /// signed them. Does not verify signatures.
     #[must_use]
-    pub fn of(
+    pub fn from_attestations(
         culprit: NodeId,
         domain: &Domain,
         attestation: SignedAttestation,
-        other: Option<SignedAttestation>,
+        second_attestation: Option<SignedAttestation>,
     ) -> Option<Self> {
         let Domain { configuration, instance, .. } = *domain;
-        let (first, second) = match other {
-            Some(other) if encoded(&attestation) > encoded(&other) => (other, Some(attestation)),
-            other => (attestation, other),
+        let (first, second) = match second_attestation {
+            Some(second_attestation) if canonical_bytes(&attestation) > canonical_bytes(&second_attestation) => {
+                (second_attestation, Some(attestation))
+            }
+            second_attestation => (attestation, second_attestation),
         };
         let evidence = Self { culprit, configuration, instance, first, second };
-        evidence.offence().is_ok().then_some(evidence)
+        if evidence.offence().is_ok() { Some(evidence) } else { None }
     }
 
     /// The accused node.
@@ -94,7 +96,8 @@ impl Evidence {
             .attestations()
             .filter_map(|signed| claimed_signer(&signed.attestation))
             .any(|signer| signer != self.culprit);
-        let is_sorted = self.second.as_ref().is_none_or(|second| encoded(&self.first) < encoded(second));
+        let is_sorted =
+            self.second.as_ref().is_none_or(|second| canonical_bytes(&self.first) < canonical_bytes(second));
         if names_other_signer || !is_sorted {
             return Err(InvalidEvidence::Malformed);
         }
@@ -129,14 +132,14 @@ impl Evidence {
     pub fn judge(&self, cluster: u64, keys: &dyn Verifier) -> Result<Conviction, InvalidEvidence> {
         self.offence()?;
         keys.verify(&self.claims(cluster))?;
-        self.verified()
+        self.to_conviction()
     }
 
     /// Like `judge`, for evidence whose signatures have already been verified.
     ///
     /// # Errors
     /// Fails if the evidence is malformed or proves no offence.
-    pub fn verified(&self) -> Result<Conviction, InvalidEvidence> {
+    pub fn to_conviction(&self) -> Result<Conviction, InvalidEvidence> {
         let offence = self.offence()?;
         Ok(Conviction { culprit: self.culprit, offence, evidence: self.hash(), instance: self.instance })
     }
@@ -150,7 +153,7 @@ impl Evidence {
     /// Returns the canonical encoding.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        encoded(self).into()
+        canonical_bytes(self).into()
     }
 
     /// Decodes evidence.
@@ -162,13 +165,13 @@ impl Evidence {
             return Err(InvalidEvidence::Malformed);
         }
         let evidence: Self = postcard::from_bytes(bytes).map_err(|_| InvalidEvidence::Malformed)?;
-        if encoded(&evidence) == bytes { Ok(evidence) } else { Err(InvalidEvidence::Malformed) }
+        if canonical_bytes(&evidence) == bytes { Ok(evidence) } else { Err(InvalidEvidence::Malformed) }
     }
 
     /// The hash of the canonical encoding.
     #[must_use]
     pub fn hash(&self) -> Hash256 {
-        Hash256::of(&encoded(self))
+        Hash256::of(&canonical_bytes(self))
     }
 }
 
@@ -183,6 +186,6 @@ fn claimed_signer(attestation: &Attestation) -> Option<NodeId> {
     }
 }
 
-fn encoded<T: Serialize>(value: &T) -> Vec<u8> {
+fn canonical_bytes<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_allocvec(value).expect("numbers, hashes and lists always encode")
 }

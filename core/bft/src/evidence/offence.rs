@@ -52,7 +52,7 @@ pub fn proven_by_one(attestation: &Attestation) -> Option<Offence> {
     match attestation {
         Attestation::NewView(new_view) => {
             let is_unfounded = is_in_range(new_view) && !is_justified(new_view);
-            is_unfounded.then_some(Offence::UnfoundedNewView)
+            if is_unfounded { Some(Offence::UnfoundedNewView) } else { None }
         }
         Attestation::PrePrepare(_)
         | Attestation::Prepare(_)
@@ -70,7 +70,7 @@ pub fn proven_by_one(attestation: &Attestation) -> Option<Offence> {
 }
 
 /// The value that an attestation refers to.
-pub(super) fn subject(attestation: &Attestation) -> Option<&VoteTarget> {
+pub(super) fn vote_target(attestation: &Attestation) -> Option<&VoteTarget> {
     let (Attestation::PrePrepare(subject) | Attestation::Prepare(subject) | Attestation::Commit(subject)) = attestation
     else {
         return None;
@@ -79,7 +79,7 @@ pub(super) fn subject(attestation: &Attestation) -> Option<&VoteTarget> {
 }
 
 /// The block that an attestation refers to. Only the short form of a vote counts, so evidence is canonical.
-pub(super) fn block(attestation: &Attestation) -> Option<&BlockId> {
+pub(super) fn voted_block(attestation: &Attestation) -> Option<&BlockId> {
     if let Attestation::Proposal(block) | Attestation::Vote(block) = attestation { Some(block) } else { None }
 }
 
@@ -89,8 +89,8 @@ pub(super) fn new_view_content(attestation: &Attestation) -> Option<(Term, Hash2
 }
 
 fn are_two_values(first: &Attestation, second: &Attestation) -> bool {
-    let Some(first) = subject(first) else { return false };
-    let Some(second) = subject(second) else { return false };
+    let Some(first) = vote_target(first) else { return false };
+    let Some(second) = vote_target(second) else { return false };
     first.view == second.view && first.sequence == second.sequence && first.hash != second.hash
 }
 
@@ -101,8 +101,8 @@ fn are_two_new_views(first: &Attestation, second: &Attestation) -> bool {
 }
 
 fn are_two_blocks(first: &Attestation, second: &Attestation) -> bool {
-    let Some(first) = block(first) else { return false };
-    let Some(second) = block(second) else { return false };
+    let Some(first) = voted_block(first) else { return false };
+    let Some(second) = voted_block(second) else { return false };
     first.view == second.view && first.block != second.block
 }
 
@@ -111,12 +111,12 @@ fn are_two_blocks(first: &Attestation, second: &Attestation) -> bool {
 fn hides_prepared(commit: &Attestation, change: &Attestation) -> bool {
     let Attestation::Commit(commit) = commit else { return false };
     let Attestation::ViewChange(change) = change else { return false };
-    change.view > commit.view && !covers(&change.known, commit)
+    change.view > commit.view && !accounts_for_commit(&change.known, commit)
 }
 
 /// Whether this state accounts for an earlier commit: by a checkpoint, a proof of the value, or a proof from a later
 /// view.
-fn covers(state: &PreparedState, commit: &VoteTarget) -> bool {
+fn accounts_for_commit(state: &PreparedState, commit: &VoteTarget) -> bool {
     let supersedes_commit = |prepared: &VoteTarget| {
         let is_later_view = prepared.view > commit.view;
         prepared.sequence == commit.sequence && (is_later_view || prepared == commit)
@@ -133,13 +133,13 @@ fn understates_qc(vote: &Attestation, timeout: &Attestation) -> bool {
 }
 
 /// The position in a history that an attestation acknowledges.
-pub(super) fn acknowledged(attestation: &Attestation) -> Option<Mark> {
+pub(super) fn acknowledged_mark(attestation: &Attestation) -> Option<Mark> {
     if let Attestation::Acknowledged { mark, .. } = attestation { Some(*mark) } else { None }
 }
 
 fn are_two_histories(first: &Attestation, second: &Attestation) -> bool {
-    let Some(first) = acknowledged(first) else { return false };
-    let Some(second) = acknowledged(second) else { return false };
+    let Some(first) = acknowledged_mark(first) else { return false };
+    let Some(second) = acknowledged_mark(second) else { return false };
     first.rank() == second.rank() && first.hash != second.hash
 }
 

@@ -37,7 +37,7 @@ pub fn in_payload(client: ClientId, payload: &[u8]) -> Option<Evidence> {
 
 /// Whether a payload is marked as evidence.
 #[must_use]
-pub fn is_marked(payload: &[u8]) -> bool {
+pub fn is_evidence(payload: &[u8]) -> bool {
     payload.starts_with(&PREFIX)
 }
 

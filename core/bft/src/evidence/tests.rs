@@ -26,45 +26,52 @@ fn signed(attestation: Attestation) -> SignedAttestation {
     SignedAttestation { attestation, signature: TestSigner(Identity::Node(NodeId(1))).sign(&statement) }
 }
 
-fn evidence(one: Attestation, other: Option<Attestation>) -> Option<Evidence> {
-    Evidence::of(NodeId(1), &domain(one.family()), signed(one), other.map(signed))
+fn build_evidence(first: Attestation, second: Option<Attestation>) -> Option<Evidence> {
+    Evidence::from_attestations(NodeId(1), &domain(first.family()), signed(first), second.map(signed))
 }
 
-fn verdict(one: Attestation, other: Attestation) -> Option<Offence> {
-    let proof = evidence(one.clone(), Some(other.clone()));
-    assert_eq!(proof, evidence(other, Some(one)), "the order makes no difference");
+fn proven_offence(first: Attestation, second: Attestation) -> Option<Offence> {
+    let proof = build_evidence(first.clone(), Some(second.clone()));
+    assert_eq!(proof, build_evidence(second, Some(first)), "the order makes no difference");
     proof.map(|evidence| evidence.judge(CLUSTER, &TestRing).expect("signed").offence)
 }
 
-fn hash(byte: u8) -> Hash256 {
+fn filled_hash(byte: u8) -> Hash256 {
     Hash256([byte; 32])
 }
 
+/// The target of a PBFT vote. Different values of `value` give different hashes.
 fn target(view: u64, sequence: u64, value: u8) -> VoteTarget {
-    VoteTarget { view: Term(view), sequence: Sequence(sequence), hash: hash(value) }
+    VoteTarget { view: Term(view), sequence: Sequence(sequence), hash: filled_hash(value) }
 }
 
 fn prepared_state(low: u64, prepared: &[VoteTarget]) -> PreparedState {
-    let snapshot = if low == 0 { Hash256::ZERO } else { hash(200) };
+    let snapshot = if low == 0 { Hash256::ZERO } else { filled_hash(200) };
     PreparedState { low: Sequence(low), snapshot, prepared: prepared.to_vec() }
 }
 
+/// A view change to `view` by a replica whose stable checkpoint is at the sequence number `low`.
 fn view_change(view: u64, low: u64, prepared: &[VoteTarget]) -> Attestation {
     let known = prepared_state(low, prepared);
     Attestation::ViewChange(Box::new(ViewChangeSummary { view: Term(view), replica: NodeId(1), known }))
 }
 
-fn block(view: u64, name: u8) -> BlockId {
-    BlockId { view: Term(view), block: hash(name) }
+fn short_new_view(view: u64, content: u8) -> Attestation {
+    Attestation::Began { view: Term(view), content: filled_hash(content) }
 }
 
+fn block(view: u64, name: u8) -> BlockId {
+    BlockId { view: Term(view), block: filled_hash(name) }
+}
+
+/// A HotStuff vote for a block of `view` that carries a QC of the view `justify`.
 fn vote_for(view: u64, justify: u64) -> Attestation {
-    let justify = QuorumCertificate { view: Term(justify), block: hash(9), ..QuorumCertificate::default() };
-    Attestation::VoteFor(Box::new(Header { view: Term(view), justify: Arc::new(justify), batch: hash(8) }))
+    let justify = QuorumCertificate { view: Term(justify), block: filled_hash(9), ..QuorumCertificate::default() };
+    Attestation::VoteFor(Box::new(Header { view: Term(view), justify: Arc::new(justify), batch: filled_hash(8) }))
 }
 
 fn mark(term: u64, sequence: u64, history: u8) -> Mark {
-    Mark { term: Term(term), sequence: Sequence(sequence), hash: hash(history) }
+    Mark { term: Term(term), sequence: Sequence(sequence), hash: filled_hash(history) }
 }
 
 fn acknowledged(mark: Mark, named: Option<Mark>) -> Attestation {
@@ -83,18 +90,27 @@ fn stopped(prepared: Option<Mark>) -> Attestation {
 #[test]
 fn rounds_convict_equivocation_and_hidden_certificate() {
     let acknowledgement = acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1)));
+
+    // An honest replica may sign these after the acknowledgement.
     for honest in [voted_in(3, Some(mark(2, 6, 1))), voted_in(4, Some(mark(3, 1, 1))), voted_in(2, None)] {
-        assert_eq!(verdict(acknowledgement.clone(), honest), None);
+        assert_eq!(proven_offence(acknowledgement.clone(), honest), None);
     }
-    assert_eq!(verdict(acknowledgement.clone(), stopped(Some(mark(2, 6, 1)))), None);
-    assert_eq!(verdict(acknowledgement.clone(), acknowledged(mark(3, 7, 2), None)), None, "another term");
-    assert_eq!(verdict(acknowledgement.clone(), acknowledged(mark(2, 8, 2), None)), None, "another sequence number");
-    let voted_again = verdict(voted_in(3, None), voted_in(3, Some(mark(2, 6, 1))));
+    assert_eq!(proven_offence(acknowledgement.clone(), stopped(Some(mark(2, 6, 1)))), None);
+    assert_eq!(proven_offence(acknowledgement.clone(), acknowledged(mark(3, 7, 2), None)), None, "another term");
+    assert_eq!(
+        proven_offence(acknowledgement.clone(), acknowledged(mark(2, 8, 2), None)),
+        None,
+        "another sequence number"
+    );
+    let voted_again = proven_offence(voted_in(3, None), voted_in(3, Some(mark(2, 6, 1))));
     assert_eq!(voted_again, None, "it may have learned of a certificate since");
-    assert_eq!(verdict(acknowledgement.clone(), voted_in(3, None)), Some(Offence::HidHistory));
-    assert_eq!(verdict(acknowledgement, stopped(Some(mark(2, 5, 1)))), Some(Offence::HidHistory));
+
+    // These report a lower certificate than the acknowledgement did.
+    assert_eq!(proven_offence(acknowledgement.clone(), voted_in(3, None)), Some(Offence::HidHistory));
+    assert_eq!(proven_offence(acknowledgement, stopped(Some(mark(2, 5, 1)))), Some(Offence::HidHistory));
 }
 
+/// A HotStuff timeout by a replica whose highest QC is of the view `high`.
 fn timeout(view: u64, high: u64) -> Attestation {
     Attestation::Timeout { view: Term(view), high: Term(high) }
 }
@@ -103,11 +119,11 @@ fn timeout(view: u64, high: u64) -> Attestation {
 fn conflicting_values_convict_in_any_phase() {
     let phases: [fn(VoteTarget) -> Attestation; 3] =
         [Attestation::PrePrepare, Attestation::Prepare, Attestation::Commit];
-    for one in phases {
-        for other in phases {
-            assert_eq!(verdict(one(target(3, 7, 1)), other(target(3, 7, 2))), Some(Offence::TwoValues));
-            for innocent in [target(3, 7, 1), target(4, 7, 2), target(3, 8, 2)] {
-                assert_eq!(verdict(one(target(3, 7, 1)), other(innocent)), None);
+    for first in phases {
+        for second in phases {
+            assert_eq!(proven_offence(first(target(3, 7, 1)), second(target(3, 7, 2))), Some(Offence::TwoValues));
+            for compatible in [target(3, 7, 1), target(4, 7, 2), target(3, 8, 2)] {
+                assert_eq!(proven_offence(first(target(3, 7, 1)), second(compatible)), None);
             }
         }
     }
@@ -124,8 +140,9 @@ fn view_change_hiding_committed_value_convicts() {
         view_change(4, 6, &[target(2, 7, 1)]),
         view_change(4, 6, &[target(3, 7, 2)]),
     ] {
-        assert_eq!(verdict(commit(), hiding), Some(Offence::HidPrepared));
+        assert_eq!(proven_offence(commit(), hiding), Some(Offence::HidPrepared));
     }
+
     for honest in [
         view_change(3, 0, &[]),
         view_change(2, 0, &[]),
@@ -134,14 +151,18 @@ fn view_change_hiding_committed_value_convicts() {
         view_change(4, 0, &[target(1, 2, 9), target(3, 7, 1)]),
         view_change(9, 6, &[target(8, 7, 2)]),
     ] {
-        assert_eq!(verdict(commit(), honest), None);
+        assert_eq!(proven_offence(commit(), honest), None);
     }
     assert_eq!(
-        verdict(Attestation::Prepare(target(3, 7, 1)), view_change(4, 0, &[])),
+        proven_offence(Attestation::Prepare(target(3, 7, 1)), view_change(4, 0, &[])),
         None,
         "an unprepared batch need not be reported"
     );
-    assert_eq!(verdict(view_change(4, 0, &[]), view_change(4, 8, &[])), None, "it may have restarted in between");
+    assert_eq!(
+        proven_offence(view_change(4, 0, &[]), view_change(4, 8, &[])),
+        None,
+        "it may have restarted in between"
+    );
 }
 
 #[test]
@@ -158,39 +179,44 @@ fn unfounded_or_conflicting_new_view_convicts_primary() {
         Attestation::NewView(Box::new(NewViewSummary { view: Term(4), changes: changes(), assigned }))
     };
     let null = Value::null().hash();
-    let justified = [(3, null), (4, hash(2)), (5, hash(5))];
-    assert_eq!(evidence(new_view(&justified), None), None);
-    let unjustified: [&[(u64, Hash256)]; 4] =
-        [&[], &justified[..2], &[(3, null), (4, hash(1)), (5, hash(5))], &[(3, hash(1)), (4, hash(2)), (5, hash(5))]];
+    let justified = [(3, null), (4, filled_hash(2)), (5, filled_hash(5))];
+    assert_eq!(build_evidence(new_view(&justified), None), None);
+
+    let unjustified: [&[(u64, Hash256)]; 4] = [
+        &[],
+        &justified[..2],
+        &[(3, null), (4, filled_hash(1)), (5, filled_hash(5))],
+        &[(3, filled_hash(1)), (4, filled_hash(2)), (5, filled_hash(5))],
+    ];
     for assigned in unjustified {
-        let proof = evidence(new_view(assigned), None).expect("the new view is unjustified");
+        let proof = build_evidence(new_view(assigned), None).expect("the new view is unjustified");
         assert_eq!(proof.judge(CLUSTER, &TestRing).map(|verdict| verdict.offence), Ok(Offence::UnfoundedNewView));
         assert_eq!(proof.claims(CLUSTER).len(), 1);
     }
-    let short_new_view = |view, content| Attestation::Began { view: Term(view), content: hash(content) };
-    assert_eq!(verdict(short_new_view(4, 1), short_new_view(4, 2)), Some(Offence::TwoNewViews));
-    assert_eq!(verdict(short_new_view(4, 1), short_new_view(5, 2)), None);
-    assert_eq!(verdict(short_new_view(4, 1), short_new_view(4, 1)), None);
+
+    assert_eq!(proven_offence(short_new_view(4, 1), short_new_view(4, 2)), Some(Offence::TwoNewViews));
+    assert_eq!(proven_offence(short_new_view(4, 1), short_new_view(5, 2)), None);
+    assert_eq!(proven_offence(short_new_view(4, 1), short_new_view(4, 1)), None);
 }
 
 /// Checking evidence examines at most [`super::MAX_WINDOW`] sequence numbers per view change, for any input.
 #[test]
 fn new_view_outside_any_window_is_not_evidence() {
     for prepared in [target(1, u64::MAX - 1, 1), target(1, super::MAX_WINDOW + 8, 1), target(1, 3, 1)] {
-        let known = PreparedState { low: Sequence(7), snapshot: hash(1), prepared: vec![prepared] };
+        let known = PreparedState { low: Sequence(7), snapshot: filled_hash(1), prepared: vec![prepared] };
         let new_view = NewViewSummary { view: Term(2), changes: vec![(NodeId(1), known)], assigned: Vec::new() };
-        assert_eq!(evidence(Attestation::NewView(Box::new(new_view)), None), None);
+        assert_eq!(build_evidence(Attestation::NewView(Box::new(new_view)), None), None);
     }
 }
 
 #[test]
 fn two_blocks_in_one_view_convict_signer() {
     let roles: [fn(BlockId) -> Attestation; 2] = [Attestation::Proposal, Attestation::Vote];
-    for one in roles {
-        for other in roles {
-            assert_eq!(verdict(one(block(3, 1)), other(block(3, 2))), Some(Offence::TwoBlocks));
-            assert_eq!(verdict(one(block(3, 1)), other(block(3, 1))), None);
-            assert_eq!(verdict(one(block(3, 1)), other(block(4, 2))), None);
+    for first in roles {
+        for second in roles {
+            assert_eq!(proven_offence(first(block(3, 1)), second(block(3, 2))), Some(Offence::TwoBlocks));
+            assert_eq!(proven_offence(first(block(3, 1)), second(block(3, 1))), None);
+            assert_eq!(proven_offence(first(block(3, 1)), second(block(4, 2))), None);
         }
     }
 }
@@ -198,54 +224,70 @@ fn two_blocks_in_one_view_convict_signer() {
 #[test]
 fn timeout_hiding_known_qc_convicts() {
     for hidden in [timeout(5, 3), timeout(9, 0)] {
-        assert_eq!(verdict(vote_for(5, 4), hidden), Some(Offence::HidCertificate));
+        assert_eq!(proven_offence(vote_for(5, 4), hidden), Some(Offence::HidCertificate));
     }
     for honest in [timeout(5, 4), timeout(6, 5), timeout(4, 3)] {
-        assert_eq!(verdict(vote_for(5, 4), honest), None);
+        assert_eq!(proven_offence(vote_for(5, 4), honest), None);
     }
-    assert_eq!(verdict(timeout(5, 3), timeout(5, 4)), None, "it may have learned of a certificate since");
-    assert_eq!(verdict(Attestation::Vote(block(5, 1)), timeout(5, 4)), None, "a timeout may follow a vote");
+    assert_eq!(proven_offence(timeout(5, 3), timeout(5, 4)), None, "it may have learned of a certificate since");
+    assert_eq!(proven_offence(Attestation::Vote(block(5, 1)), timeout(5, 4)), None, "a timeout may follow a vote");
 }
 
 /// Altering a signed attestation, or attributing it to another node or domain, never leads to a conviction.
 #[test]
 fn tampered_evidence_is_rejected_as_forged() {
-    let one = signed(Attestation::Prepare(target(3, 7, 1)));
-    let other = signed(Attestation::Prepare(target(3, 7, 2)));
+    let first = signed(Attestation::Prepare(target(3, 7, 1)));
+    let second = signed(Attestation::Prepare(target(3, 7, 2)));
     let pbft = domain(Family::Pbft);
     let judge = |evidence: Option<Evidence>| evidence.expect("a contradiction").judge(CLUSTER, &TestRing);
     let forged = |node| Err(InvalidEvidence::Forged(InvalidSignature { by: Identity::Node(NodeId(node)) }));
-    assert!(judge(Evidence::of(NodeId(1), &pbft, one.clone(), Some(other.clone()))).is_ok());
+    assert!(judge(Evidence::from_attestations(NodeId(1), &pbft, first.clone(), Some(second.clone()))).is_ok());
+
+    // The signature of one attestation is attached to another.
     for changed in [
         Attestation::Prepare(target(3, 7, 9)),
         Attestation::Commit(target(3, 7, 2)),
         Attestation::PrePrepare(target(3, 7, 2)),
     ] {
-        let changed = SignedAttestation { attestation: changed, ..other.clone() };
-        assert_eq!(judge(Evidence::of(NodeId(1), &pbft, one.clone(), Some(changed))), forged(1));
+        let changed = SignedAttestation { attestation: changed, ..second.clone() };
+        assert_eq!(judge(Evidence::from_attestations(NodeId(1), &pbft, first.clone(), Some(changed))), forged(1));
     }
-    assert_eq!(judge(Evidence::of(NodeId(2), &pbft, one.clone(), Some(other.clone()))), forged(2), "wrong signer");
+
+    // The attestations are attributed to another node, domain or cluster.
+    assert_eq!(
+        judge(Evidence::from_attestations(NodeId(2), &pbft, first.clone(), Some(second.clone()))),
+        forged(2),
+        "wrong signer"
+    );
     for other_domain in [Domain { configuration: 0, ..pbft }, Domain { instance: 4, ..pbft }] {
-        assert_eq!(judge(Evidence::of(NodeId(1), &other_domain, one.clone(), Some(other.clone()))), forged(1));
+        assert_eq!(
+            judge(Evidence::from_attestations(NodeId(1), &other_domain, first.clone(), Some(second.clone()))),
+            forged(1)
+        );
     }
-    let valid = Evidence::of(NodeId(1), &pbft, one, Some(other)).expect("a contradiction");
+    let valid = Evidence::from_attestations(NodeId(1), &pbft, first, Some(second)).expect("a contradiction");
     assert_eq!(valid.judge(CLUSTER + 1, &TestRing), forged(1), "another cluster");
 }
 
 #[test]
 fn view_change_of_other_replica_is_not_evidence() {
-    let Attestation::ViewChange(mut other) = view_change(4, 0, &[]) else { panic!("a view change") };
-    other.replica = NodeId(2);
-    assert_eq!(evidence(Attestation::Commit(target(3, 7, 1)), Some(Attestation::ViewChange(other))), None);
+    let Attestation::ViewChange(mut foreign_change) = view_change(4, 0, &[]) else { panic!("a view change") };
+    foreign_change.replica = NodeId(2);
+    assert_eq!(
+        build_evidence(Attestation::Commit(target(3, 7, 1)), Some(Attestation::ViewChange(foreign_change))),
+        None
+    );
 }
 
 #[test]
 fn evidence_encoding_is_canonical() {
-    let proof = evidence(Attestation::Vote(block(3, 1)), Some(Attestation::Vote(block(3, 2)))).expect("two votes");
+    let proof =
+        build_evidence(Attestation::Vote(block(3, 1)), Some(Attestation::Vote(block(3, 2)))).expect("two votes");
     let bytes = proof.encode();
     assert!(bytes.len() < 300, "{}", bytes.len());
     assert_eq!(Evidence::decode(&bytes), Ok(proof.clone()));
     assert_eq!(proof.hash(), Hash256::of(&bytes));
+
     let swapped = Evidence {
         first: proof.second.clone().expect("two statements"),
         second: Some(proof.first.clone()),
@@ -285,9 +327,7 @@ fn watch_detects_every_offence_in_either_order() {
     let pairs = [
         (Offence::TwoValues, Attestation::Prepare(target(3, 7, 1)), Attestation::Commit(target(3, 7, 2))),
         (Offence::HidPrepared, Attestation::Commit(target(3, 7, 1)), view_change(4, 0, &[])),
-        (Offence::TwoNewViews, Attestation::Began { view: Term(1), content: hash(1) }, {
-            Attestation::Began { view: Term(1), content: hash(2) }
-        }),
+        (Offence::TwoNewViews, short_new_view(1, 1), short_new_view(1, 2)),
         (Offence::TwoBlocks, Attestation::Vote(block(3, 1)), Attestation::Proposal(block(3, 2))),
         (Offence::HidCertificate, short_vote, timeout(6, 3)),
         (Offence::UnfoundedNewView, Attestation::NewView(Box::new(new_view)), Attestation::Prepare(target(3, 7, 1))),
@@ -296,10 +336,11 @@ fn watch_detects_every_offence_in_either_order() {
         (Offence::HidHistory, acknowledged(mark(2, 7, 1), Some(mark(2, 6, 1))), stopped(None)),
         (Offence::TwoStops, stopped(None), stopped(Some(mark(2, 5, 1)))),
     ];
+
     let mut detected = BTreeSet::new();
-    for (offence, one, other) in pairs {
-        for attestations in [[&one, &other], [&other, &one]] {
-            let mut watch = Watch::new(domain(one.family()), 8);
+    for (offence, first, second) in pairs {
+        for attestations in [[&first, &second], [&second, &first]] {
+            let mut watch = Watch::new(domain(first.family()), 8);
             watch.record_header((*header).clone());
             let evidence =
                 attestations.into_iter().find_map(|attestation| watch.record(NodeId(1), signed(attestation.clone())));
@@ -325,7 +366,7 @@ fn any_attestation() -> impl Strategy<Value = Attestation> {
         NewViewSummary {
             view: Term(view),
             changes: (1..).map(NodeId).zip(known).collect(),
-            assigned: assigned.into_iter().map(|(sequence, value)| (Sequence(sequence), hash(value))).collect(),
+            assigned: assigned.into_iter().map(|(sequence, value)| (Sequence(sequence), filled_hash(value))).collect(),
         }
     });
     let any_block = || (1..4u64, 0..3u8).prop_map(|(view, name)| block(view, name));
@@ -337,7 +378,7 @@ fn any_attestation() -> impl Strategy<Value = Attestation> {
             Attestation::ViewChange(Box::new(ViewChangeSummary { view: Term(view), replica: NodeId(1), known }))
         }),
         new_view.prop_map(|new_view| Attestation::NewView(Box::new(new_view))),
-        (1..3u64, 0..3u8).prop_map(|(view, content)| Attestation::Began { view: Term(view), content: hash(content) }),
+        (1..3u64, 0..3u8).prop_map(|(view, content)| short_new_view(view, content)),
         any_block().prop_map(Attestation::Proposal),
         any_block().prop_map(Attestation::Vote),
         (1..5u64, 0..4u64).prop_map(|(view, justify)| vote_for(view, justify)),
@@ -346,17 +387,16 @@ fn any_attestation() -> impl Strategy<Value = Attestation> {
 }
 
 /// Two attestations that together prove an offence, of each kind that needs two.
-fn conflict() -> impl Strategy<Value = (Attestation, Attestation)> {
+fn any_conflict() -> impl Strategy<Value = (Attestation, Attestation)> {
     (2..300u64, 1..300u64, any::<u8>()).prop_flat_map(|(view, sequence, value)| {
         let value_target = target(view, sequence, value);
         let rival = target(view, sequence, !value);
         let history = mark(view, sequence, value);
-        let short_new_view = |content| Attestation::Began { view: Term(view), content: hash(content) };
         prop::sample::select(vec![
             (Attestation::PrePrepare(value_target), Attestation::PrePrepare(rival)),
             (Attestation::Prepare(value_target), Attestation::Commit(rival)),
             (Attestation::Commit(value_target), view_change(view + 1, sequence - 1, &[rival])),
-            (short_new_view(value), short_new_view(!value)),
+            (short_new_view(view, value), short_new_view(view, !value)),
             (Attestation::Proposal(block(view, value)), Attestation::Vote(block(view, !value))),
             (vote_for(view, view - 1), timeout(view, view - 2)),
             (acknowledged(history, None), acknowledged(mark(view, sequence, !value), None)),
@@ -378,16 +418,16 @@ proptest! {
     }
 
     #[test]
-    fn evidence_is_symmetric_and_round_trips((one, other) in conflict()) {
-        let proof = evidence(one.clone(), Some(other.clone())).expect("the attestations conflict");
-        prop_assert_eq!(evidence(other, Some(one)), Some(proof.clone()));
+    fn evidence_is_symmetric_and_round_trips((first, second) in any_conflict()) {
+        let proof = build_evidence(first.clone(), Some(second.clone())).expect("the attestations conflict");
+        prop_assert_eq!(build_evidence(second, Some(first)), Some(proof.clone()));
         prop_assert!(convicts(&proof.encode()));
         prop_assert_eq!(Evidence::decode(&proof.encode()), Ok(proof));
     }
 
     #[test]
-    fn tampered_evidence_never_convicts((one, other) in conflict(), position: prop::sample::Index) {
-        let mut bytes = evidence(one, Some(other)).expect("the attestations conflict").encode().to_vec();
+    fn tampered_evidence_never_convicts((first, second) in any_conflict(), position: prop::sample::Index) {
+        let mut bytes = build_evidence(first, Some(second)).expect("the attestations conflict").encode().to_vec();
         *position.get_mut(&mut bytes) ^= 1;
         prop_assume!(Evidence::decode(&bytes).is_ok());
         prop_assert!(!convicts(&bytes));
@@ -396,9 +436,9 @@ proptest! {
     /// The valid prefix takes the decoder past its first fields.
     #[test]
     fn arbitrary_bytes_never_panic_or_convict(
-        (one, other) in conflict(), cut: prop::sample::Index, tail in prop::collection::vec(any::<u8>(), 0..400),
+        (first, second) in any_conflict(), cut: prop::sample::Index, tail in prop::collection::vec(any::<u8>(), 0..400),
     ) {
-        let valid = evidence(one, Some(other)).expect("the attestations conflict").encode();
+        let valid = build_evidence(first, Some(second)).expect("the attestations conflict").encode();
         let bytes = [&valid[..cut.index(valid.len())], &tail[..]].concat();
         prop_assert_eq!(convicts(&bytes), bytes == valid);
     }
@@ -409,6 +449,7 @@ fn zero_signature_convicts_nobody() {
     let unsigned = |attestation| SignedAttestation { attestation, signature: Signature([0; 64]) };
     let first = unsigned(Attestation::Vote(block(3, 1)));
     let second = unsigned(Attestation::Vote(block(3, 2)));
-    let framed = Evidence::of(NodeId(1), &domain(Family::HotStuff), first, Some(second)).expect("two votes");
+    let framed =
+        Evidence::from_attestations(NodeId(1), &domain(Family::HotStuff), first, Some(second)).expect("two votes");
     assert!(matches!(framed.judge(CLUSTER, &TestRing), Err(InvalidEvidence::Forged(_))));
 }

@@ -16,7 +16,7 @@ use quorumscope_base::types::{NodeId, Sequence, Term};
 
 use super::Evidence;
 use super::attestation::{Attestation, SignedAttestation};
-use super::offence::{self, acknowledged, block, new_view_content, subject};
+use super::offence::{self, acknowledged_mark, new_view_content, vote_target, voted_block};
 use crate::signed::hotstuff::Header;
 
 /// The recent attestations of all peers in one domain.
@@ -25,7 +25,7 @@ pub struct Watch {
     domain: Domain,
     /// The limit on attestations per peer, and on headers.
     capacity: usize,
-    peers: LiteMap<NodeId, Peer>,
+    peers: LiteMap<NodeId, PeerHistory>,
     /// Headers of proposed blocks, by view.
     headers: Vec<HashedHeader>,
 }
@@ -48,7 +48,7 @@ type Contradiction = (SignedAttestation, Option<SignedAttestation>);
 
 /// One peer's recent attestations.
 #[derive(Clone, Debug, Default)]
-struct Peer {
+struct PeerHistory {
     /// Sorted by view and sequence number.
     attestations: VecDeque<(SlotKey, SignedAttestation)>,
     /// The peer's view change for the highest view or, in the hybrid's two-round protocol, its vote in the highest
@@ -58,7 +58,7 @@ struct Peer {
     stop: Option<SignedAttestation>,
     /// The peer's timeout for the highest view.
     timeout: Option<SignedAttestation>,
-    is_exposed: bool,
+    is_reported: bool,
 }
 
 /// A view and a sequence number. Two attestations with the same pair may conflict.
@@ -66,14 +66,14 @@ type SlotKey = (Term, Sequence);
 
 /// The view and sequence number of a short attestation.
 fn slot_key(attestation: &Attestation) -> Option<SlotKey> {
-    if let Some(target) = subject(attestation) {
+    if let Some(target) = vote_target(attestation) {
         Some((target.view, target.sequence))
-    } else if let Some(block) = block(attestation) {
+    } else if let Some(block) = voted_block(attestation) {
         Some((block.view, Sequence(0)))
     } else if let Some((view, _)) = new_view_content(attestation) {
         Some((view, Sequence(0)))
     } else {
-        acknowledged(attestation).map(|mark| mark.rank())
+        acknowledged_mark(attestation).map(|mark| mark.rank())
     }
 }
 
@@ -87,18 +87,18 @@ impl Watch {
     /// Records a verified attestation. Returns evidence the first time that `by` is found to have misbehaved.
     pub fn record(&mut self, by: NodeId, signed: SignedAttestation) -> Option<Evidence> {
         if self.peers.get(&by).is_none() {
-            self.peers.insert(by, Peer::default());
+            self.peers.insert(by, PeerHistory::default());
         }
         let peer = self.peers.get_mut(&by)?;
-        if peer.is_exposed {
+        if peer.is_reported {
             return None;
         }
-        let Some((first, second)) = peer.contradiction(&signed, &self.headers) else {
+        let Some((first, second)) = peer.find_contradiction(&signed, &self.headers) else {
             peer.store(signed, self.capacity);
             return None;
         };
-        *peer = Peer { is_exposed: true, ..Peer::default() };
-        Evidence::of(by, &self.domain, first, second)
+        *peer = PeerHistory { is_reported: true, ..PeerHistory::default() };
+        Evidence::from_attestations(by, &self.domain, first, second)
     }
 
     /// Records a proposed block's header. Call this before passing in the block's votes: the header is needed to prove
@@ -131,31 +131,32 @@ impl Watch {
     }
 }
 
-impl Peer {
+impl PeerHistory {
     fn attestation_count(&self) -> usize {
         let latest = [&self.view_change, &self.stop, &self.timeout];
         self.attestations.len() + latest.into_iter().flatten().count()
     }
 
-    /// The attestations that prove an offence, if `new` is one of them.
-    fn contradiction(&self, new: &SignedAttestation, headers: &[HashedHeader]) -> Option<Contradiction> {
-        if offence::proven_by_one(&new.attestation).is_some() {
-            return Some((new.clone(), None));
+    /// The attestations that prove an offence, if `incoming` is one of them.
+    fn find_contradiction(&self, incoming: &SignedAttestation, headers: &[HashedHeader]) -> Option<Contradiction> {
+        if offence::proven_by_one(&incoming.attestation).is_some() {
+            return Some((incoming.clone(), None));
         }
-        match &new.attestation {
+        match &incoming.attestation {
             // These can conflict with a vote from any earlier view, so scan all stored attestations.
             Attestation::ViewChange(_) | Attestation::VotedIn { .. } | Attestation::Stopped { .. } => {
                 let mut candidates = self.attestations.iter().map(|(_, stored)| stored).chain(&self.stop);
-                let stored = candidates.find(|stored| are_in_conflict(stored, new))?;
-                Some((stored.clone(), Some(new.clone())))
+                let stored = candidates.find(|stored| are_in_conflict(stored, incoming))?;
+                Some((stored.clone(), Some(incoming.clone())))
             }
             Attestation::Timeout { high, .. } => {
                 // Only the vote for a block with a higher QC can conflict, and there is rarely such a block.
                 let blocks = headers.iter().filter(|block| block.header.justify.view > *high);
-                let votes = blocks.flat_map(|block| self.at_slot((block.header.view, Sequence(0))));
-                let vote =
-                    votes.filter_map(|vote| with_header(vote, headers)).find(|vote| are_in_conflict(vote, new))?;
-                Some((vote, Some(new.clone())))
+                let votes = blocks.flat_map(|block| self.attestations_at((block.header.view, Sequence(0))));
+                let vote = votes
+                    .filter_map(|vote| to_long_vote(vote, headers))
+                    .find(|vote| are_in_conflict(vote, incoming))?;
+                Some((vote, Some(incoming.clone())))
             }
             Attestation::PrePrepare(_)
             | Attestation::Prepare(_)
@@ -166,11 +167,11 @@ impl Peer {
             | Attestation::Vote(_)
             | Attestation::VoteFor(_)
             | Attestation::Acknowledged { .. } => {
-                let same_slot = self.at_slot(slot_key(&new.attestation)?);
+                let same_slot = self.attestations_at(slot_key(&incoming.attestation)?);
                 let mut candidates = same_slot.chain(&self.view_change).chain(&self.stop);
-                match candidates.find(|stored| are_in_conflict(stored, new)) {
-                    Some(stored) => Some((stored.clone(), Some(new.clone()))),
-                    None => self.conflict_with_timeout(new, headers),
+                match candidates.find(|stored| are_in_conflict(stored, incoming)) {
+                    Some(stored) => Some((stored.clone(), Some(incoming.clone()))),
+                    None => self.conflict_with_timeout(incoming, headers),
                 }
             }
         }
@@ -178,26 +179,26 @@ impl Peer {
 
     /// Checks whether the peer's timeout hides the QC in the block that `vote` is for.
     fn conflict_with_timeout(&self, vote: &SignedAttestation, headers: &[HashedHeader]) -> Option<Contradiction> {
-        let vote = with_header(vote, headers)?;
+        let vote = to_long_vote(vote, headers)?;
         let timeout = self.timeout.as_ref()?;
         if are_in_conflict(&vote, timeout) { Some((vote, Some(timeout.clone()))) } else { None }
     }
 
     /// The peer's attestations for this view and sequence number.
-    fn at_slot(&self, slot: SlotKey) -> impl Iterator<Item = &SignedAttestation> {
+    fn attestations_at(&self, slot: SlotKey) -> impl Iterator<Item = &SignedAttestation> {
         let first = self.attestations.partition_point(|(key, _)| *key < slot);
         self.attestations.range(first..).take_while(move |(key, _)| *key == slot).map(|(_, stored)| stored)
     }
 
-    fn store(&mut self, new: SignedAttestation, capacity: usize) {
-        match &new.attestation {
+    fn store(&mut self, incoming: SignedAttestation, capacity: usize) {
+        match &incoming.attestation {
             Attestation::ViewChange(change) => {
                 let stored_view = match self.view_change.as_ref().map(|stored| &stored.attestation) {
                     Some(Attestation::ViewChange(stored)) => stored.view,
                     Some(_) | None => Term(0),
                 };
                 if change.view >= stored_view {
-                    self.view_change = Some(new);
+                    self.view_change = Some(incoming);
                 }
             }
             Attestation::Timeout { view, .. } => {
@@ -206,7 +207,7 @@ impl Peer {
                     Some(_) | None => Term(0),
                 };
                 if *view >= stored_view {
-                    self.timeout = Some(new);
+                    self.timeout = Some(incoming);
                 }
             }
             Attestation::VotedIn { term, .. } => {
@@ -215,12 +216,12 @@ impl Peer {
                     Some(_) | None => Term(0),
                 };
                 if *term >= stored_term {
-                    self.view_change = Some(new);
+                    self.view_change = Some(incoming);
                 }
             }
             Attestation::Stopped { .. } => {
                 if self.stop.is_none() {
-                    self.stop = Some(new);
+                    self.stop = Some(incoming);
                 }
             }
             Attestation::PrePrepare(_)
@@ -231,17 +232,17 @@ impl Peer {
             | Attestation::Proposal(_)
             | Attestation::Vote(_)
             | Attestation::VoteFor(_)
-            | Attestation::Acknowledged { .. } => self.store_short(new, capacity),
+            | Attestation::Acknowledged { .. } => self.store_by_slot(incoming, capacity),
         }
     }
 
-    fn store_short(&mut self, new: SignedAttestation, capacity: usize) {
-        let Some(slot) = slot_key(&new.attestation) else { return };
-        if self.at_slot(slot).any(|stored| stored.attestation == new.attestation) {
+    fn store_by_slot(&mut self, incoming: SignedAttestation, capacity: usize) {
+        let Some(slot) = slot_key(&incoming.attestation) else { return };
+        if self.attestations_at(slot).any(|stored| stored.attestation == incoming.attestation) {
             return;
         }
         let index = self.attestations.partition_point(|(key, _)| *key <= slot);
-        self.attestations.insert(index, (slot, new));
+        self.attestations.insert(index, (slot, incoming));
         if self.attestations.len() > capacity {
             self.attestations.pop_front();
         }
@@ -253,7 +254,7 @@ fn are_in_conflict(first: &SignedAttestation, second: &SignedAttestation) -> boo
 }
 
 /// The long form of a vote, if its block's header is known.
-fn with_header(vote: &SignedAttestation, headers: &[HashedHeader]) -> Option<SignedAttestation> {
+fn to_long_vote(vote: &SignedAttestation, headers: &[HashedHeader]) -> Option<SignedAttestation> {
     let Attestation::Vote(block) = &vote.attestation else { return None };
     let index = headers.binary_search_by_key(&(block.view, block.block), HashedHeader::sort_key).ok()?;
     let header = &headers.get(index)?.header;

@@ -14,7 +14,7 @@ use quorumscope_base::protocol::{Effects, TransferProgress};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{MonoTime, NodeId, Now, Sequence};
 
-use super::{Checkpointed, Kernel, ResponseBudget, Snapshots};
+use super::{CheckpointState, Kernel, ResponseBudget, Snapshots};
 use crate::epoch::Root;
 use crate::transfer::{ChunkOutcome, SnapshotTransfer, Target};
 use crate::{Checkpoint, Chunk, FetchChunk, StableCheckpoint};
@@ -26,29 +26,29 @@ pub(super) const PIN_INTERVALS: u64 = 8;
 #[derive(Clone, Debug)]
 pub(super) struct Pin {
     peer: NodeId,
-    state: Checkpointed,
+    state: CheckpointState,
     /// The number of checkpoints that have become stable since the peer's last request.
-    age: u64,
+    idle_checkpoints: u64,
 }
 
 impl Target {
     /// A checkpoint to fetch from the other `voters`, and also from its signers if it is the epoch's `root`.
-    pub fn new(proof: Arc<StableCheckpoint>, root: Option<&Arc<Root>>, voters: &[NodeId], me: NodeId) -> Self {
+    pub fn new(proof: Arc<StableCheckpoint>, root: Option<&Arc<Root>>, voters: &[NodeId], this_node: NodeId) -> Self {
         let mut sources = Root::sources(root.map(|root| &**root), Some(&proof.checkpoint), voters);
-        sources.retain(|source| *source != me);
+        sources.retain(|source| *source != this_node);
         Self { proof, chain: Hash256::ZERO, sources }
     }
 }
 
 impl Snapshots {
     /// The sequence number of the newest checkpoint that the current transfer knows.
-    pub fn fetching(&self) -> Option<Sequence> {
-        self.transfer.as_ref().map(|transfer| transfer.newest().proof.checkpoint.sequence)
+    pub fn fetch_target_sequence(&self) -> Option<Sequence> {
+        self.transfer.as_ref().map(|transfer| transfer.newest_target().proof.checkpoint.sequence)
     }
 
     /// The number of bytes received in the current transfer, or 0 if there is none.
-    pub fn received(&self) -> u64 {
-        self.transfer.as_ref().map_or(0, SnapshotTransfer::received)
+    pub fn received_bytes(&self) -> u64 {
+        self.transfer.as_ref().map_or(0, SnapshotTransfer::received_bytes)
     }
 
     pub fn progress(&self) -> Option<TransferProgress> {
@@ -61,11 +61,11 @@ impl Snapshots {
     }
 
     /// A signer of an epoch's root; `None` while another snapshot is being fetched or installed.
-    pub fn root_source(&self, root: &Root, me: NodeId) -> Option<NodeId> {
+    pub fn root_source(&self, root: &Root, this_node: NodeId) -> Option<NodeId> {
         if self.transfer.is_some() || self.arrived.is_some() || self.installing.is_some() {
             return None;
         }
-        root.sources.iter().copied().find(|source| *source != me)
+        root.sources.iter().copied().find(|source| *source != this_node)
     }
 
     /// Starts a transfer, or tells the current one about a newer checkpoint. Returns whether a transfer has started.
@@ -75,7 +75,7 @@ impl Snapshots {
         let is_acceptable =
             bytes <= self.settings.max_bytes.into() && membership == Checkpoint::membership_hash(members);
         let is_installing = self.arrived.is_some() || self.installing.is_some();
-        if !is_acceptable || is_installing || self.fetching() >= Some(sequence) {
+        if !is_acceptable || is_installing || self.fetch_target_sequence() >= Some(sequence) {
             return false;
         }
         if let Some(transfer) = &mut self.transfer {
@@ -96,13 +96,13 @@ impl Snapshots {
         }
     }
 
-    /// Advances the transfer at the end of a step. `wrap` makes the protocol's message. A complete snapshot is held in
-    /// `arrived`.
+    /// Advances the transfer at the end of a step. `to_message` makes the protocol's message. A complete snapshot is
+    /// held in `arrived`.
     pub fn poll_transfer<M, H, E>(
         &mut self,
         now: Now,
         kernel: &Kernel<H>,
-        wrap: fn(FetchChunk) -> M,
+        to_message: fn(FetchChunk) -> M,
         out: &mut Effects<M, H, E>,
     ) {
         let Some(transfer) = &mut self.transfer else { return };
@@ -113,17 +113,17 @@ impl Snapshots {
             out.checkpoint(kernel.applied, false);
         }
         for (to, request) in transfer.poll(now.mono) {
-            out.send(to, wrap(request), None);
+            out.send(to, to_message(request), None);
         }
         self.finish_transfer(&kernel.members);
     }
 
     fn finish_transfer(&mut self, members: &Membership) {
         let Some(transfer) = &self.transfer else { return };
-        let Some(tree) = transfer.finished() else { return };
+        let Some(tree) = transfer.finished_tree() else { return };
         let Target { proof, chain, .. } = transfer.target();
         let snapshot = Arc::new(Snapshot { meta: proof.checkpoint.meta(members.clone()), data: tree.clone().into() });
-        let state = Checkpointed { checkpoint: proof.checkpoint, chain: *chain, snapshot };
+        let state = CheckpointState { checkpoint: proof.checkpoint, chain: *chain, snapshot };
         self.arrived = Some((state, Arc::clone(proof)));
         self.transfer = None;
     }
@@ -137,7 +137,13 @@ impl Snapshots {
     }
 
     /// Responds to a peer's request, and pins the checkpoint for it. Returns `None` if the peer has used up its budget.
-    pub fn chunk(&mut self, now: Now, peer: NodeId, fetch: &FetchChunk, budget: &mut ResponseBudget) -> Option<Chunk> {
+    pub fn serve_chunk(
+        &mut self,
+        now: Now,
+        peer: NodeId,
+        fetch: &FetchChunk,
+        budget: &mut ResponseBudget,
+    ) -> Option<Chunk> {
         if !budget.admit(now.mono, peer) {
             return None;
         }
@@ -146,7 +152,7 @@ impl Snapshots {
         let tree = state.as_ref().and_then(|state| state.snapshot.data.tree().ok());
         if let Some(state) = state {
             self.pins.retain(|pin| pin.peer != peer);
-            self.pins.push(Pin { peer, state, age: 0 });
+            self.pins.push(Pin { peer, state, idle_checkpoints: 0 });
         }
         Some(budget.serve_chunk(peer, fetch, tree.as_ref(), self.settings.transfer.chunk_bytes))
     }
@@ -154,9 +160,9 @@ impl Snapshots {
     /// Called for each new stable checkpoint.
     pub(super) fn age_pins(&mut self) {
         for pin in &mut self.pins {
-            pin.age += 1;
+            pin.idle_checkpoints += 1;
         }
-        self.pins.retain(|pin| pin.age <= PIN_INTERVALS);
+        self.pins.retain(|pin| pin.idle_checkpoints <= PIN_INTERVALS);
     }
 
     /// The oldest checkpoint that a peer is fetching.

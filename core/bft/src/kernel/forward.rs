@@ -25,17 +25,17 @@ impl<H> Kernel<H> {
         new_bundles
     }
 
-    /// Forwards new `bundles` to `leader`. `wrap` makes the protocol's message.
+    /// Forwards new `bundles` to `leader`. `to_message` makes the protocol's message.
     pub fn forward<M, E: From<KernelEvent>>(
         &self,
         leader: NodeId,
         bundles: Vec<Arc<Bundle>>,
-        wrap: impl FnOnce(Vec<Arc<Bundle>>) -> M,
+        to_message: impl FnOnce(Vec<Arc<Bundle>>) -> M,
         out: &mut Effects<M, H, E>,
     ) {
         if !bundles.is_empty() {
             out.note(|| KernelEvent::RequestsRelayed { leader, bundles: bundles.len() as u64 }.into());
-            out.send(leader, wrap(bundles), None);
+            out.send(leader, to_message(bundles), None);
         }
     }
 
@@ -44,16 +44,16 @@ impl<H> Kernel<H> {
         &mut self,
         leader: NodeId,
         includes_proposed: bool,
-        wrap: impl FnOnce(Vec<Arc<Bundle>>) -> M,
+        to_message: impl FnOnce(Vec<Arc<Bundle>>) -> M,
         out: &mut Effects<M, H, E>,
     ) {
-        let bundles = self.pool.to_forward(includes_proposed);
+        let bundles = self.pool.bundles_to_forward(includes_proposed);
         if bundles.is_empty() {
             return;
         }
         let event = KernelEvent::RequestsRelayed { leader, bundles: bundles.len() as u64 };
         let bytes = bundles.iter().map(|bundle| wire_bytes(bundle)).sum();
-        let messages = Retransmission::of(Stream::Requests, 0, bytes, wrap(bundles));
+        let messages = Retransmission::single(Stream::Requests, 0, bytes, to_message(bundles));
         let is_sent = self.retransmitter.send(leader, messages, None, out);
         if is_sent {
             out.note(|| event.into());

@@ -8,28 +8,28 @@ use quorumscope_base::protocol::Effects;
 use quorumscope_base::snapshot::TakenSnapshot;
 use quorumscope_base::types::{NodeId, Now, Sequence};
 
-use super::{Checkpointed, Kernel, Snapshots};
+use super::{CheckpointState, Kernel, Snapshots};
 use crate::transfer::{ChunkOutcome, Target};
 use crate::{Checkpoint, Chunk, FetchChunk, KernelEvent, StableCheckpoint};
 
 impl Snapshots {
     /// Handles the executor's snapshot. Returns its checkpoint if that is after the `stable` one, and so needs votes.
-    /// `end` is the last sequence number of the epoch, with the next members.
+    /// `epoch_end` is the last sequence number of the epoch, with the next members.
     pub fn on_taken<M, H: Default, E: From<KernelEvent>>(
         &mut self,
         kernel: &mut Kernel<H>,
         stable: Option<Checkpoint>,
-        end: Option<(Sequence, &Membership)>,
+        epoch_end: Option<(Sequence, &Membership)>,
         taken: TakenSnapshot,
         out: &mut Effects<M, H, E>,
-    ) -> Option<Checkpointed> {
+    ) -> Option<CheckpointState> {
         let stable = self.checkpoint_to_compare(stable);
-        let low = stable.map_or(Sequence(0), |stable| stable.sequence);
-        let state = self.taken(kernel, low, end, taken)?;
+        let stable_sequence = stable.map_or(Sequence(0), |stable| stable.sequence);
+        let state = self.finish_snapshot(kernel, stable_sequence, epoch_end, taken)?;
         let Checkpoint { sequence, index, snapshot, .. } = state.checkpoint;
         out.note(|| KernelEvent::CheckpointTaken { sequence, index, snapshot }.into());
-        if sequence == low {
-            self.store_own(kernel, state, stable, out);
+        if sequence == stable_sequence {
+            self.keep_local_state(kernel, state, stable, out);
             return None;
         }
         Some(state)
@@ -48,8 +48,8 @@ impl Snapshots {
 
     /// The stable checkpoint whose snapshot the executor is taking.
     fn certified_in_progress(&self) -> Option<Checkpoint> {
-        let taking = self.taking?;
-        self.certified.filter(|certified| certified.sequence == taking.sequence)
+        let batch = self.taking?;
+        self.certified.filter(|certified| certified.sequence == batch.sequence)
     }
 
     /// Handles a newer stable checkpoint, and keeps the replica's own state at it if there is one (PBFT §4.3).
@@ -65,7 +65,7 @@ impl Snapshots {
         let signers = || proof.certificate.voters().collect();
         out.note(|| KernelEvent::CheckpointStable { sequence, by: signers(), held: local_state.is_some() }.into());
         if let Some(local_state) = local_state {
-            self.store_own(kernel, local_state, Some(proof.checkpoint), out);
+            self.keep_local_state(kernel, local_state, Some(proof.checkpoint), out);
         }
     }
 
@@ -93,7 +93,7 @@ impl Snapshots {
     ) -> bool {
         let outcome = self.on_chunk(now, from, chunk);
         if outcome == ChunkOutcome::Forged {
-            let sequence = self.fetching().unwrap_or_default();
+            let sequence = self.fetch_target_sequence().unwrap_or_default();
             out.note(|| KernelEvent::InvalidChunk { sequence, by: from }.into());
         }
         outcome != ChunkOutcome::Ignored
@@ -106,12 +106,12 @@ impl Snapshots {
         now: Now,
         kernel: &mut Kernel<H>,
         executed: Sequence,
-        wrap: fn(FetchChunk) -> M,
+        to_message: fn(FetchChunk) -> M,
         out: &mut Effects<M, H, E>,
     ) -> Option<(Sequence, Hash256)> {
         self.cancel_transfer_through(executed);
-        self.poll_transfer(now, kernel, wrap, out);
-        let (Checkpoint { sequence, index, .. }, chain) = self.install_ready(kernel, executed)?;
+        self.poll_transfer(now, kernel, to_message, out);
+        let (Checkpoint { sequence, index, .. }, chain) = self.install_if_ready(kernel, executed)?;
         out.note(|| KernelEvent::Transferred { sequence, index }.into());
         Some((sequence, chain))
     }

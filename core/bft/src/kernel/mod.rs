@@ -23,7 +23,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 pub use leader_monitor::LeaderMonitor;
-pub use prober::{NEGLIGIBLE_BYTES, ProbeRound, Prober, negligible};
+pub use prober::{NEGLIGIBLE_BYTES, ProbeRound, Prober, max_negligible_delay};
 use quorumscope_base::crypto::{Domain, Hash256, Signature, Signer};
 use quorumscope_base::entry::EntryKind;
 use quorumscope_base::internal::Persist;
@@ -34,7 +34,7 @@ use quorumscope_base::protocol::{ApplyResult, Effects, Input, Outcome};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime, WriteId};
 pub use retransmit::{Retransmission, Retransmitter};
-pub use snapshots::{CheckpointSettings, Checkpointed, Snapshots};
+pub use snapshots::{CheckpointSettings, CheckpointState, Snapshots};
 pub use timeout::AdaptiveTimeout;
 pub use timers::{PendingWork, RateLimiter, Timers};
 pub use watermarks::Watermarks;
@@ -91,7 +91,7 @@ impl<H: Default> Kernel<H> {
     ) -> Self {
         let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
         let applied = snapshot.map_or(LogIndex::ZERO, |meta| meta.index);
-        let log = Log::after(image.base, &image.log);
+        let log = Log::with_base(image.base, &image.log);
         let log_time = match log.last() {
             Some(last) => Some(last.log_time),
             None => snapshot.map(|meta| meta.log_time),
@@ -120,33 +120,33 @@ impl<H: Default> Kernel<H> {
         require(self.apply_requested <= self.log.last_index(), "only executed entries are applied")
     }
 
-    /// Appends a committed batch that was first proposed in `view`. No entry gets a log time below `floor`. Returns the
-    /// number of entries.
-    pub fn append(&mut self, batch: &Batch, view: Term, floor: Option<WallTime>) -> u64 {
+    /// Appends a committed batch that was first proposed in `view`. No entry gets a log time below `min_log_time`.
+    /// Returns the number of entries.
+    pub fn append(&mut self, batch: &Batch, view: Term, min_log_time: Option<WallTime>) -> u64 {
         let previous_index = self.log.last_index();
-        let entries =
-            batch.entries_after(previous_index, view.in_instance(self.domain.instance), floor.unwrap_or_default());
+        let term = view.in_instance(self.domain.instance);
+        let entries = batch.entries_after(previous_index, term, min_log_time.unwrap_or_default());
         self.log.extend(&entries);
         if let Some(last) = entries.last() {
             self.log_time = Some(last.log_time);
         }
         self.persist.append(entries);
         for bundle in batch.bundles() {
-            self.pool.executed(&bundle.hash());
+            self.pool.remove_executed(&bundle.hash());
         }
         self.log.last_index().0 - previous_index.0
     }
 
-    /// Returns the next epoch's members if the batch contains a valid membership change. `on_void` is called for each
-    /// change that has no effect.
-    pub fn successors(
+    /// Returns the next epoch's members if the batch contains a valid membership change. `on_invalid` is called for
+    /// each change that has no effect.
+    pub fn next_epoch_members(
         &self,
         batch: &Batch,
         accepts_any_client: bool,
-        on_void: impl FnMut(InvalidChange),
+        on_invalid: impl FnMut(InvalidChange),
     ) -> Option<Membership> {
         let bundles = batch.bundles().iter().map(|bundle| &**bundle);
-        change::first(bundles, self.domain.configuration, &self.members, accepts_any_client, on_void)
+        change::first_valid_change(bundles, self.domain.configuration, &self.members, accepts_any_client, on_invalid)
     }
 
     /// Asks the executor to apply the log up to `through`.
@@ -180,6 +180,7 @@ impl<H: Default> Kernel<H> {
     ) {
         self.applied = self.applied.max(through);
         for ApplyResult { index, client, number, result } in results {
+            // Find the batch that contains this entry. If no batch awaits the entry, it gets no reply.
             while self.awaiting_reply.front().is_some_and(|(_, execution)| execution.last < index) {
                 self.awaiting_reply.pop_front();
             }
@@ -189,7 +190,7 @@ impl<H: Default> Kernel<H> {
                 continue;
             }
 
-            let signature = Signature([0; 64]);
+            let signature = Signature([0; 64]); // a placeholder until the reply is signed
             let mut reply =
                 Reply { by: self.id, view, client, number, index, batch: execution.hash, result, signature };
             if signer.signs_replies() {
@@ -217,11 +218,12 @@ impl<H: Default> Kernel<H> {
         is_reached || unapplied.any(|entry| entry.kind == EntryKind::Command)
     }
 
-    /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.
-    pub fn tick_due(&self, time: WallTime, jump: TimeDelta) -> WallTime {
-        let latest = time + jump;
+    /// Returns when a leader must next advance log time from `log_time`: at the next expiry, or after `max_step` at the
+    /// latest.
+    pub fn next_tick_time(&self, log_time: WallTime, max_step: TimeDelta) -> WallTime {
+        let latest = log_time + max_step;
         match self.expiry {
-            Some(expiry) if expiry > time => expiry.min(latest),
+            Some(expiry) if expiry > log_time => expiry.min(latest),
             Some(_) | None => latest,
         }
     }

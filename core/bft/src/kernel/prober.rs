@@ -12,7 +12,7 @@ const SLOW_FACTOR: u64 = 4;
 
 /// Delays below the initial timeout divided by this number are never slow, so that noise on a fast network has no
 /// effect.
-const TIMEOUT_PER_NEGLIGIBLE: u64 = 8;
+const NEGLIGIBLE_DELAY_DIVISOR: u64 = 8;
 
 /// Up to this many queued bytes count as an idle link.
 pub const NEGLIGIBLE_BYTES: u64 = 1 << 10;
@@ -21,11 +21,11 @@ pub const NEGLIGIBLE_BYTES: u64 = 1 << 10;
 const MAX_PADDING_BYTES: u64 = 256 << 10;
 
 /// Padding that arrives without a measurable delay may grow at least by this factor in the next round.
-const MIN_GROWTH: u64 = 4;
+const MIN_PADDING_GROWTH: u64 = 4;
 
 /// The longest delay that is never slow, given the initial timeout.
-pub fn negligible(timeout: TimeDelta) -> TimeDelta {
-    TimeDelta(timeout.0 / TIMEOUT_PER_NEGLIGIBLE)
+pub fn max_negligible_delay(timeout: TimeDelta) -> TimeDelta {
+    TimeDelta(timeout.0 / NEGLIGIBLE_DELAY_DIVISOR)
 }
 
 /// One replica's probes and its replies to those of its peers.
@@ -91,15 +91,15 @@ impl Prober {
 
     /// Whether a round is in progress to which `peer` has not replied.
     pub fn awaits(&self, peer: NodeId) -> bool {
-        self.round.as_ref().is_some_and(|round| round.reply(peer).is_none())
+        self.round.as_ref().is_some_and(|round| round.measurement_of(peer).is_none())
     }
 
     /// Ends the round if it has lasted for `period`. `timeout` is the initial timeout.
     pub fn finish(&mut self, now: Now, period: TimeDelta, timeout: TimeDelta) -> Option<ProbeRound> {
         let mut round = self.round.take_if(|round| now.mono - round.sent >= period)?;
-        let negligible_delay = negligible(timeout);
+        let negligible_delay = max_negligible_delay(timeout);
         let round_trip = round.quorum_round_trip.unwrap_or(period);
-        round.resolution = round_trip.min(TimeDelta(negligible_delay.0 / MIN_GROWTH));
+        round.resolution = round_trip.min(TimeDelta(negligible_delay.0 / MIN_PADDING_GROWTH));
         if round.is_padded() {
             let padding_time = *round.padding_time.get_or_insert(period);
             let padding_us = padding_time.max(round.resolution).0.max(1);
@@ -111,7 +111,7 @@ impl Prober {
     /// Records the duration of the timed write, if it is complete.
     pub fn time_write<H: Default>(&mut self, now: Now, kernel: &Kernel<H>) {
         if let Some(write) = self.timed_write
-            && kernel.persist.is_complete(write.write_id)
+            && kernel.persist.is_durable(write.write_id)
         {
             self.timed_write = None;
             self.write_time = now.mono - write.started_at;
@@ -136,7 +136,7 @@ impl Prober {
         match probe {
             Probe::Request { sent, padding } => {
                 // An honest peer sends at most one request per timeout.
-                if self.limiter.allow(index, voters.len(), now, TimeDelta(timeout.0 / 2)) {
+                if self.limiter.try_acquire(index, voters.len(), now, TimeDelta(timeout.0 / 2)) {
                     self.on_request(now, from, sent, padding, kernel, out);
                 }
             }
@@ -148,7 +148,11 @@ impl Prober {
                 {
                     let round_trip = now.mono - sent;
                     let padding_time = if padding.is_empty() { None } else { Some(round_trip) };
-                    round.add(Measurement { peer: from, round_trip, padding_time, write_time }, kernel.id, quorum);
+                    round.add_measurement(
+                        Measurement { peer: from, round_trip, padding_time, write_time },
+                        kernel.id,
+                        quorum,
+                    );
                 }
             }
         }
@@ -165,7 +169,7 @@ impl Prober {
         out: &mut Effects<M, H, E>,
     ) {
         // Accessing the hard state makes this step issue a write.
-        kernel.persist.hard();
+        kernel.persist.hard_state_mut();
         let after = kernel.persist.barrier();
         if self.timed_write.is_none()
             && let Some(write_id) = after
@@ -184,33 +188,36 @@ impl Prober {
 }
 
 impl ProbeRound {
-    fn reply(&self, peer: NodeId) -> Option<&Measurement> {
+    fn measurement_of(&self, peer: NodeId) -> Option<&Measurement> {
         self.replies.iter().find(|reply| reply.peer == peer)
     }
 
-    fn add(&mut self, reply: Measurement, me: NodeId, quorum: &ByzantineQuorum) {
-        match self.replies.iter_mut().find(|first| first.peer == reply.peer) {
+    fn add_measurement(&mut self, reply: Measurement, this_node: NodeId, quorum: &ByzantineQuorum) {
+        match self.replies.iter_mut().find(|earlier| earlier.peer == reply.peer) {
             None => self.replies.push(reply),
-            Some(first) => match (first.padding_time, reply.padding_time) {
-                (None, Some(time)) => first.padding_time = Some(TimeDelta(time.0.saturating_sub(first.round_trip.0))),
+            Some(earlier) => match (earlier.padding_time, reply.padding_time) {
+                (None, Some(time)) => {
+                    earlier.padding_time = Some(TimeDelta(time.0.saturating_sub(earlier.round_trip.0)))
+                }
                 // The padded reply has overtaken the empty one.
-                (Some(time), None) if time == first.round_trip => first.padding_time = Some(TimeDelta(0)),
+                (Some(time), None) if time == earlier.round_trip => earlier.padding_time = Some(TimeDelta(0)),
                 _ => return,
             },
         }
+
         let padding_times = self.replies.iter().filter_map(|reply| reply.padding_time);
         self.padding_time = padding_times.filter(|limit| self.is_quorum_within(*limit, quorum)).min();
 
         let repliers = self.replies.iter().map(|reply| reply.peer);
-        if self.quorum_round_trip.is_none() && quorum.is_quorum(repliers.chain([me])) {
+        if self.quorum_round_trip.is_none() && quorum.is_quorum(repliers.chain([this_node])) {
             self.quorum_round_trip = Some(reply.round_trip);
         }
     }
 
     /// Whether the peers that delivered the padding within `limit` form a quorum with this replica.
     fn is_quorum_within(&self, limit: TimeDelta, quorum: &ByzantineQuorum) -> bool {
-        let timely = self.replies.iter().filter(|reply| reply.padding_time.is_some_and(|time| time <= limit));
-        timely.count() + 1 >= quorum.needed() as usize
+        let timely_replies = self.replies.iter().filter(|reply| reply.padding_time.is_some_and(|time| time <= limit));
+        timely_replies.count() + 1 >= quorum.needed() as usize
     }
 
     pub fn is_padded(&self) -> bool {
@@ -219,7 +226,7 @@ impl ProbeRound {
 
     /// The round trip to `peer`, or the age of the round if the peer has not replied.
     pub fn round_trip(&self, peer: NodeId, now: Now) -> TimeDelta {
-        self.reply(peer).map_or(now.mono - self.sent, |reply| reply.round_trip)
+        self.measurement_of(peer).map_or(now.mono - self.sent, |reply| reply.round_trip)
     }
 
     /// The time that a quorum would take to reply behind `bytes`, or `None` if no quorum has replied. A round without
@@ -234,9 +241,10 @@ impl ProbeRound {
             }
         };
 
-        let measured = padding_time.0.saturating_mul(bytes.min(self.padding));
-        let extrapolated = padding_time.max(self.resolution).0.saturating_mul(bytes.saturating_sub(self.padding));
-        let sending_us = measured.saturating_add(extrapolated) / self.padding;
+        let measured_byte_us = padding_time.0.saturating_mul(bytes.min(self.padding));
+        let extrapolated_byte_us =
+            padding_time.max(self.resolution).0.saturating_mul(bytes.saturating_sub(self.padding));
+        let sending_us = measured_byte_us.saturating_add(extrapolated_byte_us) / self.padding;
         Some(TimeDelta(round_trip.0.saturating_add(sending_us)))
     }
 
@@ -248,14 +256,15 @@ impl ProbeRound {
 
     /// Whether a write of `peer` takes longer than the round trip of a quorum, and far longer than its writes.
     pub fn has_slow_disk(&self, peer: NodeId, timeout: TimeDelta) -> bool {
-        let Some(reply) = self.reply(peer) else { return false };
+        let Some(reply) = self.measurement_of(peer) else { return false };
         let Some(round_trip) = self.quorum_round_trip else { return false };
-        let quorum_replies = self.replies.iter().filter(|other| other.round_trip <= round_trip);
-        let baseline = quorum_replies.map(|other| other.write_time.min(round_trip)).max().unwrap_or_default();
+        let quorum_replies = self.replies.iter().filter(|quorum_reply| quorum_reply.round_trip <= round_trip);
+        let baseline =
+            quorum_replies.map(|quorum_reply| quorum_reply.write_time.min(round_trip)).max().unwrap_or_default();
         reply.write_time > round_trip && is_far_above(reply.write_time, baseline, timeout)
     }
 }
 
 fn is_far_above(delay: TimeDelta, baseline: TimeDelta, timeout: TimeDelta) -> bool {
-    delay > negligible(timeout) && delay.0 > baseline.0.saturating_mul(SLOW_FACTOR)
+    delay > max_negligible_delay(timeout) && delay.0 > baseline.0.saturating_mul(SLOW_FACTOR)
 }

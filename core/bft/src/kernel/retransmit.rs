@@ -25,7 +25,7 @@ const MAX_UNANSWERED_MARKERS: u32 = 32;
 pub struct Retransmission<M> {
     stream: Stream,
     /// The highest position of the stream that this replica has reached.
-    latest: u64,
+    latest_position: u64,
     messages: Vec<MissingMessage<M>>,
 }
 
@@ -38,19 +38,19 @@ struct MissingMessage<M> {
 }
 
 impl<M> Retransmission<M> {
-    /// An empty list for a stream that has reached the position `latest`.
-    pub fn new(stream: Stream, latest: u64) -> Self {
-        Self { stream, latest, messages: Vec::new() }
+    /// An empty list for a stream that has reached the position `latest_position`.
+    pub fn new(stream: Stream, latest_position: u64) -> Self {
+        Self { stream, latest_position, messages: Vec::new() }
     }
 
     /// A single message at the stream's latest position.
-    pub fn of(stream: Stream, position: u64, bytes: u64, message: M) -> Self {
-        Self { stream, latest: position, messages: vec![MissingMessage { position, bytes, message }] }
+    pub fn single(stream: Stream, position: u64, bytes: u64, message: M) -> Self {
+        Self { stream, latest_position: position, messages: vec![MissingMessage { position, bytes, message }] }
     }
 
     /// Adds a message that counts as lost once the peer has echoed a marker at `position` or later.
     pub fn push(&mut self, position: u64, bytes: u64, message: M) {
-        self.messages.push(MissingMessage { position: position.min(self.latest), bytes, message });
+        self.messages.push(MissingMessage { position: position.min(self.latest_position), bytes, message });
     }
 }
 
@@ -67,13 +67,13 @@ struct Flow {
 }
 
 impl Flow {
-    fn in_flight(&self) -> u64 {
+    fn bytes_in_flight(&self) -> u64 {
         self.sent_bytes - self.echoed_bytes
     }
 
-    /// Whether a marker is due. Asking early keeps small messages from ever waiting.
-    fn is_busy(&self) -> bool {
-        self.in_flight() > SPECULATIVE_BYTES / 2
+    /// Whether a marker is due. Sending it early keeps small messages from ever waiting.
+    fn needs_marker(&self) -> bool {
+        self.bytes_in_flight() > SPECULATIVE_BYTES / 2
     }
 }
 
@@ -96,41 +96,49 @@ impl Retransmitter {
     pub fn send<M: From<Probe>, H, E>(
         &mut self,
         to: NodeId,
-        Retransmission { stream, latest, messages }: Retransmission<M>,
+        Retransmission { stream, latest_position, messages }: Retransmission<M>,
         after: Option<WriteId>,
         out: &mut Effects<M, H, E>,
     ) -> bool {
         if messages.is_empty() {
             return true;
         }
-        if self.flow(to, stream).is_none() {
+        if self.flow_mut(to, stream).is_none() {
             self.peers.push(PeerFlows { node: to, flows: Default::default() });
         }
-        let Some(flow) = self.flow(to, stream) else { return false };
+        let Some(flow) = self.flow_mut(to, stream) else { return false };
         if flow.unanswered_markers >= MAX_UNANSWERED_MARKERS {
-            *flow = Flow { echoed_bytes: flow.sent_bytes, echoed_position: latest, unanswered_markers: 0, ..*flow };
+            *flow = Flow {
+                echoed_bytes: flow.sent_bytes,
+                echoed_position: latest_position,
+                unanswered_markers: 0,
+                ..*flow
+            };
         }
-        let is_drained = !flow.is_busy();
-        let mut is_complete = true;
+
+        let is_drained = !flow.needs_marker();
+        let mut has_sent_all = true;
         for MissingMessage { position, bytes, message } in messages {
             let is_lost = is_drained && position <= flow.echoed_position;
-            if !is_lost && flow.in_flight() + bytes > SPECULATIVE_BYTES {
-                is_complete = false;
+            if !is_lost && flow.bytes_in_flight() + bytes > SPECULATIVE_BYTES {
+                has_sent_all = false;
                 break;
             }
             flow.sent_bytes += bytes;
             out.send(to, message, after);
         }
-        if !is_complete || flow.is_busy() {
+
+        if !has_sent_all || flow.needs_marker() {
             flow.unanswered_markers += 1;
-            out.send(to, Probe::Marker(Marker { stream, bytes: flow.sent_bytes, position: latest }).into(), after);
+            let marker = Marker { stream, bytes: flow.sent_bytes, position: latest_position };
+            out.send(to, Probe::Marker(marker).into(), after);
         }
-        is_complete
+        has_sent_all
     }
 
     /// Records an echo. It may be false, or of a marker from before a restart.
     pub fn on_echo(&mut self, from: NodeId, marker: Marker) {
-        if let Some(flow) = self.flow(from, marker.stream) {
+        if let Some(flow) = self.flow_mut(from, marker.stream) {
             flow.echoed_bytes = flow.echoed_bytes.max(marker.bytes.min(flow.sent_bytes));
             flow.echoed_position = flow.echoed_position.max(marker.position);
             flow.unanswered_markers = 0;
@@ -144,13 +152,13 @@ impl Retransmitter {
 
     /// All bytes retransmitted to `peer` so far.
     pub(super) fn sent_bytes(&self, peer: NodeId) -> u64 {
-        let Some(state) = self.peers.iter().find(|state| state.node == peer) else { return 0 };
-        state.flows.iter().map(|flow| flow.sent_bytes).sum()
+        let Some(peer_flows) = self.peers.iter().find(|peer_flows| peer_flows.node == peer) else { return 0 };
+        peer_flows.flows.iter().map(|flow| flow.sent_bytes).sum()
     }
 
-    fn flow(&mut self, peer: NodeId, stream: Stream) -> Option<&mut Flow> {
-        let state = self.peers.iter_mut().find(|state| state.node == peer)?;
-        state.flows.get_mut(stream as usize)
+    fn flow_mut(&mut self, peer: NodeId, stream: Stream) -> Option<&mut Flow> {
+        let peer_flows = self.peers.iter_mut().find(|peer_flows| peer_flows.node == peer)?;
+        peer_flows.flows.get_mut(stream as usize)
     }
 }
 
@@ -161,12 +169,12 @@ mod tests {
     use super::*;
 
     const PEER: NodeId = NodeId(2);
-    const LARGE: u64 = SPECULATIVE_BYTES + 1;
+    const LARGE_BYTES: u64 = SPECULATIVE_BYTES + 1;
 
     /// Offers one message. Returns whether it was sent, and the marker behind it.
     fn offer(sender: &mut Retransmitter, stream: Stream, position: u64, bytes: u64) -> (bool, Option<Marker>) {
         let mut out = Effects::<Option<Probe>, (), ()>::new();
-        let is_sent = sender.send(PEER, Retransmission::of(stream, position, bytes, None), None, &mut out);
+        let is_sent = sender.send(PEER, Retransmission::single(stream, position, bytes, None), None, &mut out);
         let marker = out.drain().find_map(|effect| match effect {
             Effect::Send { message: Some(Probe::Marker(marker)), .. } => Some(marker),
             _ => None,
@@ -176,7 +184,7 @@ mod tests {
 
     /// Offers a large message. Returns whether it was sent.
     fn offer_large(sender: &mut Retransmitter, stream: Stream, position: u64) -> bool {
-        let (is_sent, _) = offer(sender, stream, position, LARGE);
+        let (is_sent, _) = offer(sender, stream, position, LARGE_BYTES);
         is_sent
     }
 
@@ -184,7 +192,7 @@ mod tests {
     fn large_message_is_sent_once_per_echo() {
         let mut sender = Retransmitter::default();
         for _ in 0..3 {
-            let (is_sent, marker) = offer(&mut sender, Stream::Proposals, 5, LARGE);
+            let (is_sent, marker) = offer(&mut sender, Stream::Proposals, 5, LARGE_BYTES);
             assert!(!is_sent, "the previous copy may be queued");
             sender.on_echo(PEER, marker.unwrap());
             assert!(!offer_large(&mut sender, Stream::Proposals, 6), "proposed after the marker");
@@ -195,7 +203,7 @@ mod tests {
 
     #[test]
     fn small_messages_wait_only_without_echoes() {
-        for (echoes, expected) in [(true, 20), (false, 4)] {
+        for (peer_echoes, expected) in [(true, 20), (false, 4)] {
             let mut sender = Retransmitter::default();
             let mut sent_count = 0;
             for position in 1..=20 {
@@ -203,7 +211,7 @@ mod tests {
                 if is_sent {
                     sent_count += 1;
                 }
-                if echoes && let Some(marker) = marker {
+                if peer_echoes && let Some(marker) = marker {
                     sender.on_echo(PEER, marker);
                 }
             }
@@ -227,7 +235,7 @@ mod tests {
     #[test]
     fn false_echo_releases_one_message() {
         let mut sender = Retransmitter::default();
-        offer(&mut sender, Stream::Commits, 1, LARGE);
+        offer(&mut sender, Stream::Commits, 1, LARGE_BYTES);
         sender.on_echo(PEER, Marker { stream: Stream::Commits, bytes: u64::MAX, position: u64::MAX });
         assert!(offer_large(&mut sender, Stream::Commits, 1));
         assert!(!offer_large(&mut sender, Stream::Commits, 1));

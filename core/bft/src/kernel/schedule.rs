@@ -29,10 +29,10 @@ pub(super) struct Schedule {
 }
 
 impl Snapshots {
-    /// Counts the payload `bytes` of the next executed batch. `low` is the stable checkpoint. After a restart, call it
-    /// again for each executed batch after `low`.
-    pub fn count_batch(&mut self, sequence: Sequence, bytes: u64, low: Sequence) {
-        if sequence <= low || self.settings.interval == 0 || self.is_checkpoint(sequence) {
+    /// Counts the payload `bytes` of the next executed batch. `stable_sequence` is the stable checkpoint. After a
+    /// restart, call it again for each executed batch after `stable_sequence`.
+    pub fn count_batch(&mut self, sequence: Sequence, bytes: u64, stable_sequence: Sequence) {
+        if sequence <= stable_sequence || self.settings.interval == 0 || self.is_checkpoint(sequence) {
             self.schedule.bytes = 0;
             return;
         }
@@ -54,9 +54,10 @@ impl Snapshots {
         self.full_windows() > 0
     }
 
-    /// Like [`Self::is_window_full`], for a peer whose stable checkpoint is `low`.
-    pub fn is_window_full_after(&self, low: Sequence) -> bool {
-        let unstable_checkpoints = self.schedule.unstable.iter().filter(|sequence| **sequence > low).count();
+    /// Like [`Self::is_window_full`], for a peer whose stable checkpoint is `stable_sequence`.
+    pub fn is_window_full_after(&self, stable_sequence: Sequence) -> bool {
+        let unstable_checkpoints =
+            self.schedule.unstable.iter().filter(|sequence| **sequence > stable_sequence).count();
         unstable_checkpoints as u64 >= WINDOW_INTERVALS
     }
 

@@ -37,7 +37,7 @@ pub struct CheckpointSettings {
 
 /// A snapshot with its checkpoint.
 #[derive(Clone, Debug)]
-pub struct Checkpointed {
+pub struct CheckpointState {
     pub checkpoint: Checkpoint,
     /// The hash of the history up to the checkpoint. Only a protocol that chains its batches reads it.
     pub chain: Hash256,
@@ -46,7 +46,7 @@ pub struct Checkpointed {
 
 /// A fetched snapshot that the state machine has not restored yet.
 #[derive(Clone, Copy, Debug)]
-pub struct Installing {
+pub struct PendingInstall {
     write_id: WriteId,
     index: LogIndex,
     restore_requested: bool,
@@ -77,19 +77,19 @@ pub struct Snapshots {
     pub(super) was_late: bool,
     pub votes: CheckpointVotes,
     /// Snapshots whose checkpoints are not stable yet.
-    pub pending: Vec<Checkpointed>,
+    pub pending: Vec<CheckpointState>,
     /// Stable snapshots that peers can fetch, oldest first.
-    pub(super) served: Vec<Checkpointed>,
+    pub(super) served: Vec<CheckpointState>,
     /// The state at the end of the epoch.
-    pub end: Option<Checkpointed>,
+    pub end: Option<CheckpointState>,
     pub(super) pins: Vec<Pin>,
     pub(super) deferred: DeferredStore,
     pub(super) transfer: Option<SnapshotTransfer>,
     /// Whether the executor was asked for the state that `transfer` starts from.
     pub(super) has_requested_local_tree: bool,
     /// A fetched snapshot that is not installed yet, and its certificate.
-    pub arrived: Option<(Checkpointed, Arc<StableCheckpoint>)>,
-    pub installing: Option<Installing>,
+    pub arrived: Option<(CheckpointState, Arc<StableCheckpoint>)>,
+    pub installing: Option<PendingInstall>,
 }
 
 impl Snapshots {
@@ -104,17 +104,17 @@ impl Snapshots {
     }
 
     /// The newest stable snapshot. It may not be stored.
-    pub fn newest(&self) -> Option<&Arc<Snapshot>> {
+    pub fn newest_stable(&self) -> Option<&Arc<Snapshot>> {
         self.served.last().map(|state| &state.snapshot)
     }
 
     /// The snapshot at `sequence`, stable or not.
-    pub fn get(&self, sequence: Sequence) -> Option<&Checkpointed> {
+    pub fn get(&self, sequence: Sequence) -> Option<&CheckpointState> {
         self.pending.iter().chain(&self.served).chain(&self.end).find(|state| state.checkpoint.sequence == sequence)
     }
 
     /// The index of the oldest pending checkpoint that [is disputed](Checkpoint::is_disputed).
-    pub fn disputed(&self, quorum: &ByzantineQuorum, is_blocking: bool) -> Option<LogIndex> {
+    pub fn disputed_index(&self, quorum: &ByzantineQuorum, is_blocking: bool) -> Option<LogIndex> {
         let mut pending = self.pending.iter().map(|state| state.checkpoint);
         let disputed =
             pending.find(|checkpoint| checkpoint.is_disputed(self.votes.checkpoints(), quorum, is_blocking))?;
@@ -132,7 +132,7 @@ impl Snapshots {
     }
 
     /// Queues an executed batch to be applied. Replies are sent for its entries after `replies_after`.
-    pub fn executed<H: Default>(
+    pub fn on_executed<H: Default>(
         &mut self,
         kernel: &mut Kernel<H>,
         execution: Execution,
@@ -144,8 +144,9 @@ impl Snapshots {
         }
     }
 
-    /// Applies the entries up to `limit`, but stops at the next checkpoint and requests a snapshot there. `low` is the
-    /// stable checkpoint. A snapshot is also taken at `end`, the last sequence number of the instance.
+    /// Applies the entries up to `limit`, but stops at the next checkpoint and requests a snapshot there.
+    /// `stable_sequence` is the stable checkpoint. A snapshot is also taken at `end`, the last sequence number of the
+    /// instance.
     ///
     /// A snapshot waits for its batch's write, because a vote for it lets the peers discard their certificates. The
     /// durable index would not do: a null request has no entries.
@@ -153,7 +154,7 @@ impl Snapshots {
         &mut self,
         kernel: &mut Kernel<H>,
         limit: LogIndex,
-        low: Sequence,
+        stable_sequence: Sequence,
         end: Option<Sequence>,
         out: &mut Effects<M, H, E>,
     ) {
@@ -163,19 +164,20 @@ impl Snapshots {
         while let Some(UnappliedBatch { execution, write }) = self.unapplied.front().copied()
             && execution.last <= kernel.applied
         {
-            if self.needs_snapshot(execution.sequence, low, end) {
-                if write.is_some_and(|write| !kernel.persist.is_complete(write)) {
+            if self.needs_snapshot(execution.sequence, stable_sequence, end) {
+                if write.is_some_and(|write| !kernel.persist.is_durable(write)) {
                     return;
                 }
                 match self.taking {
-                    Some(other) if other.sequence != execution.sequence => return,
+                    Some(in_progress) if in_progress.sequence != execution.sequence => return,
                     Some(_) => {}
-                    None => self.take(execution, end == Some(execution.sequence), out),
+                    None => self.request_snapshot(execution, end == Some(execution.sequence), out),
                 }
             }
             self.unapplied.pop_front();
         }
-        let through = match self.next_snapshot(low, end) {
+
+        let through = match self.next_snapshot(stable_sequence, end) {
             Some(index) => index.min(limit),
             None => limit,
         };
@@ -183,38 +185,40 @@ impl Snapshots {
     }
 
     /// The first executed index whose snapshot [`Self::apply_ready`] has yet to request.
-    pub fn next_snapshot(&self, low: Sequence, end: Option<Sequence>) -> Option<LogIndex> {
-        let batch = self.unapplied.iter().find(|batch| self.needs_snapshot(batch.execution.sequence, low, end))?;
+    pub fn next_snapshot(&self, stable_sequence: Sequence, end: Option<Sequence>) -> Option<LogIndex> {
+        let batch =
+            self.unapplied.iter().find(|batch| self.needs_snapshot(batch.execution.sequence, stable_sequence, end))?;
         Some(batch.execution.last)
     }
 
     /// Asks the executor for the state after this batch. `is_final` is true if the instance ends with the batch.
-    pub fn take<M, H, E>(&mut self, batch: Execution, is_final: bool, out: &mut Effects<M, H, E>) {
+    pub fn request_snapshot<M, H, E>(&mut self, batch: Execution, is_final: bool, out: &mut Effects<M, H, E>) {
         self.taking = Some(batch);
         out.checkpoint(batch.last, is_final);
     }
 
-    fn needs_snapshot(&self, sequence: Sequence, low: Sequence, end: Option<Sequence>) -> bool {
-        let is_due = self.is_checkpoint(sequence) || sequence == low || end == Some(sequence);
-        is_due && sequence >= low && self.get(sequence).is_none()
+    fn needs_snapshot(&self, sequence: Sequence, stable_sequence: Sequence, end: Option<Sequence>) -> bool {
+        let is_due = self.is_checkpoint(sequence) || sequence == stable_sequence || end == Some(sequence);
+        is_due && sequence >= stable_sequence && self.get(sequence).is_none()
     }
 
     /// Builds a checkpoint from the executor's snapshot, unless the snapshot is obsolete. The checkpoint at the `end`
     /// of an epoch contains the next epoch's membership.
-    pub fn taken<H>(
+    pub fn finish_snapshot<H>(
         &mut self,
         kernel: &Kernel<H>,
-        low: Sequence,
+        stable_sequence: Sequence,
         end: Option<(Sequence, &Membership)>,
         TakenSnapshot { index, digest, data }: TakenSnapshot,
-    ) -> Option<Checkpointed> {
+    ) -> Option<CheckpointState> {
         if let Some(transfer) = &mut self.transfer {
             transfer.set_local_tree(data.tree().unwrap_or_default());
         }
         let Execution { sequence, hash, .. } = self.taking.take_if(|taking| taking.last == index)?;
-        if sequence < low || self.get(sequence).is_some() {
+        if sequence < stable_sequence || self.get(sequence).is_some() {
             return None;
         }
+
         let term = kernel.log.term_at(index)?;
         let log_time = kernel.log.get(index).map(|entry| entry.log_time).or(self.base_time).unwrap_or_default();
         let membership = match end {
@@ -223,13 +227,13 @@ impl Snapshots {
         };
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         let snapshot = Arc::new(Snapshot { meta, data });
-        let checkpoint = Checkpoint::of(sequence, &snapshot);
-        Some(Checkpointed { checkpoint, chain: hash, snapshot })
+        let checkpoint = Checkpoint::of_snapshot(sequence, &snapshot);
+        Some(CheckpointState { checkpoint, chain: hash, snapshot })
     }
 
     /// Drops the votes and pending snapshots that a stable checkpoint covers. Returns its snapshot, if it was among
     /// them.
-    pub fn stabilize(&mut self, sequence: Sequence) -> Option<Checkpointed> {
+    pub fn stabilize(&mut self, sequence: Sequence) -> Option<CheckpointState> {
         self.votes.drop_through(sequence);
         self.schedule.unstable.retain(|unstable| *unstable > sequence);
         let local_state = self.pending.iter().find(|state| state.checkpoint.sequence == sequence).cloned();
@@ -239,7 +243,7 @@ impl Snapshots {
 
     /// Replaces the log with a fetched snapshot once no entries are being applied. Discards a snapshot that is not
     /// ahead of `executed`. Returns the installed checkpoint and its chain hash.
-    pub(super) fn install_ready<H: Default>(
+    pub(super) fn install_if_ready<H: Default>(
         &mut self,
         kernel: &mut Kernel<H>,
         executed: Sequence,
@@ -253,13 +257,13 @@ impl Snapshots {
             return None;
         }
 
-        let Checkpointed { checkpoint, chain, .. } = state;
+        let CheckpointState { checkpoint, chain, .. } = state;
         self.unapplied.clear();
         self.schedule = Schedule::default();
         kernel.awaiting_reply.clear();
         kernel.log_time = Some(checkpoint.log_time);
         let write_id = self.store(kernel, state);
-        self.installing = Some(Installing { write_id, index: checkpoint.index, restore_requested: false });
+        self.installing = Some(PendingInstall { write_id, index: checkpoint.index, restore_requested: false });
         Some((checkpoint, chain))
     }
 
@@ -267,7 +271,7 @@ impl Snapshots {
     pub fn restore_ready<M, H: Default, E>(&mut self, kernel: &mut Kernel<H>, out: &mut Effects<M, H, E>) {
         if let Some(installing) = &mut self.installing
             && !installing.restore_requested
-            && kernel.persist.is_complete(installing.write_id)
+            && kernel.persist.is_durable(installing.write_id)
         {
             installing.restore_requested = true;
             kernel.apply_requested = installing.index;
@@ -276,7 +280,7 @@ impl Snapshots {
     }
 
     /// Ends the installation if the state machine has reached the snapshot.
-    pub fn restored(&mut self, through: LogIndex) {
+    pub fn on_restored(&mut self, through: LogIndex) {
         if let Some(installing) = self.installing
             && installing.restore_requested
             && through >= installing.index

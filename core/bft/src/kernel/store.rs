@@ -13,7 +13,7 @@ use std::sync::Arc;
 use quorumscope_base::protocol::Effects;
 use quorumscope_base::types::{LogIndex, WriteId};
 
-use super::{Checkpointed, Kernel, Snapshots};
+use super::{CheckpointState, Kernel, Snapshots};
 use crate::Checkpoint;
 
 /// The number of stable checkpoints that a replica serves. A peer may not know of the newest yet.
@@ -21,28 +21,28 @@ const MAX_SERVED: usize = 2;
 
 /// Estimates of the disk space that the log takes apart from payloads: per entry, and per batch for its certificates
 /// and the padding of its writes.
-const ENTRY_BYTES: u64 = 64;
-const BATCH_BYTES: u64 = 4 << 10;
+const ENTRY_OVERHEAD_BYTES: u64 = 64;
+const BATCH_OVERHEAD_BYTES: u64 = 4 << 10;
 
 /// The progress of a deferred snapshot.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DeferredStore {
     /// The checkpoint that the executor is staging.
-    pub(super) staging: Option<Checkpointed>,
+    pub(super) staging: Option<CheckpointState>,
     /// Whether the next stable checkpoint is stored regardless of the log's size.
     is_requested: bool,
     /// The index of the last snapshot that did not fit on the disk.
     too_large_index: Option<LogIndex>,
     /// The number of batches since the last snapshot or restart.
-    batches: u64,
+    batch_count: u64,
 }
 
 impl Snapshots {
     /// Keeps the replica's own state at the `certified` checkpoint. Stops the replica if the two differ.
-    pub fn store_own<M, H: Default, E>(
+    pub fn keep_local_state<M, H: Default, E>(
         &mut self,
         kernel: &mut Kernel<H>,
-        state: Checkpointed,
+        state: CheckpointState,
         certified: Option<Checkpoint>,
         out: &mut Effects<M, H, E>,
     ) {
@@ -52,28 +52,28 @@ impl Snapshots {
         if self.settings.log_bytes == 0 {
             self.store(kernel, state);
         } else {
-            self.deferred.batches += u64::from(self.settings.interval);
-            self.serve(state);
+            self.deferred.batch_count += u64::from(self.settings.interval);
+            self.offer_to_peers(state);
         }
     }
 
     /// Writes a stable snapshot at once, and offers it to peers.
-    pub fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: Checkpointed) -> WriteId {
+    pub fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: CheckpointState) -> WriteId {
         let write_id = self.replace_log(kernel, &state);
-        self.serve(state);
+        self.offer_to_peers(state);
         write_id
     }
 
-    fn replace_log<H: Default>(&mut self, kernel: &mut Kernel<H>, state: &Checkpointed) -> WriteId {
+    fn replace_log<H: Default>(&mut self, kernel: &mut Kernel<H>, state: &CheckpointState) -> WriteId {
         let base = state.snapshot.meta.base();
         kernel.log.compact(base);
         self.base_time = Some(state.checkpoint.log_time);
-        self.deferred.batches = 0;
+        self.deferred.batch_count = 0;
         kernel.persist.snapshot(Arc::clone(&state.snapshot), base)
     }
 
     /// Offers a stable snapshot to peers.
-    pub fn serve(&mut self, state: Checkpointed) {
+    pub fn offer_to_peers(&mut self, state: CheckpointState) {
         self.served.push(state);
         if self.served.len() > MAX_SERVED {
             self.served.remove(0);
@@ -101,8 +101,9 @@ impl Snapshots {
         }
 
         // A payload may be written twice: in its batch, and in its entry.
-        let entries = log.last_index().0 - log.base().index.0;
-        let log_bytes = 2 * log.bytes() + entries * ENTRY_BYTES + deferred.batches * BATCH_BYTES;
+        let entry_count = log.last_index().0 - log.base().index.0;
+        let log_bytes =
+            2 * log.bytes() + entry_count * ENTRY_OVERHEAD_BYTES + deferred.batch_count * BATCH_OVERHEAD_BYTES;
         let is_log_large = log_bytes >= state.checkpoint.bytes.max(self.settings.log_bytes.into());
         if deferred.staging.is_none() && (is_log_large || deferred.is_requested) {
             out.stage(Arc::clone(&state.snapshot));

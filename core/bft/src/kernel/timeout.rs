@@ -10,7 +10,7 @@
 use quorumscope_base::types::TimeDelta;
 
 /// A success is quick if the timeout is more than this many times as long. Halving then leaves a margin of two.
-const MARGIN: u64 = 4;
+const QUICK_FACTOR: u64 = 4;
 
 /// The number of consecutive quick successes after which the timeout halves.
 const QUICK_PER_HALVING: u32 = 32;
@@ -41,16 +41,21 @@ impl AdaptiveTimeout {
         self.base
     }
 
+    /// The timeout with the doublings that are kept.
+    pub fn current(&self) -> TimeDelta {
+        self.after_doublings(0)
+    }
+
     /// The timeout after `doublings` further doublings, up to the cap.
-    pub fn after(&self, doublings: u32) -> TimeDelta {
+    pub fn after_doublings(&self, doublings: u32) -> TimeDelta {
         let doublings = self.kept_doublings.saturating_add(doublings).min(MAX_DOUBLINGS);
         TimeDelta(self.base.0.saturating_mul(1 << doublings).min(self.cap.0))
     }
 
     /// Records a success that took `duration`, after `failures` failed views.
     pub fn record(&mut self, failures: u32, duration: TimeDelta) {
-        let with_margin = TimeDelta(duration.0.saturating_mul(MARGIN));
-        if with_margin < self.after(0) {
+        let with_margin = TimeDelta(duration.0.saturating_mul(QUICK_FACTOR));
+        if with_margin < self.current() {
             self.quick_successes += 1;
             if self.quick_successes == QUICK_PER_HALVING {
                 self.kept_doublings = self.kept_doublings.saturating_sub(1);
@@ -58,9 +63,13 @@ impl AdaptiveTimeout {
             }
             return;
         }
+
         self.quick_successes = 0;
         let max_kept = self.kept_doublings.saturating_add(failures);
-        while self.kept_doublings < max_kept && self.after(0) <= with_margin && self.after(0) < self.after(1) {
+        while self.kept_doublings < max_kept
+            && self.current() <= with_margin
+            && self.current() < self.after_doublings(1)
+        {
             self.kept_doublings += 1;
         }
     }
@@ -70,12 +79,13 @@ impl AdaptiveTimeout {
 mod tests {
     use super::*;
 
+    /// The timeout after these successes, each given as the number of failed views before it and its duration.
     fn timeout_after(successes: &[(u32, u64)]) -> u64 {
         let mut timeout = AdaptiveTimeout::new((TimeDelta(100), TimeDelta(1_000)));
         for (failures, duration) in successes {
             timeout.record(*failures, TimeDelta(*duration));
         }
-        timeout.after(0).0
+        timeout.current().0
     }
 
     #[test]
@@ -93,11 +103,11 @@ mod tests {
 
     #[test]
     fn timeout_halves_after_consecutive_quick_successes() {
-        let raise: &[_] = &[(2, 90)];
+        let raising: &[_] = &[(2, 90)];
         let quick = [(0, 10); 32];
         let slow: &[_] = &[(0, 100)];
-        assert_eq!(timeout_after(&[raise, &quick[1..], slow, &quick[1..]].concat()), 400);
-        assert_eq!(timeout_after(&[raise, &quick].concat()), 200);
-        assert_eq!(timeout_after(&[raise, &quick, &quick, &quick].concat()), 100);
+        assert_eq!(timeout_after(&[raising, &quick[1..], slow, &quick[1..]].concat()), 400);
+        assert_eq!(timeout_after(&[raising, &quick].concat()), 200);
+        assert_eq!(timeout_after(&[raising, &quick, &quick, &quick].concat()), 100);
     }
 }

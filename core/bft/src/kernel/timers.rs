@@ -17,18 +17,18 @@ use crate::Pool;
 use crate::log_time::Tolerance;
 
 /// The polling interval doubles after this many polls without progress.
-const ROUNDS_PER_DOUBLING: u64 = 4;
+const POLLS_PER_DOUBLING: u64 = 4;
 
 /// A bound on the exponent of the polling backoff.
 const MAX_POLL_DOUBLINGS: u64 = 16;
 
 /// A state machine lags once it has had entries to apply for this long. Half of the grace period of an expiry leaves a
 /// lagging leader the time for a tick.
-const MACHINE_LAG: TimeDelta = TimeDelta(clocks::TOLERANCE.0 / 2);
+const MACHINE_LAG_THRESHOLD: TimeDelta = TimeDelta(clocks::TOLERANCE.0 / 2);
 
 /// The work whose duration a replica is measuring, with its start.
 #[derive(Clone, Copy, Debug)]
-enum Sample {
+enum Measurement {
     /// The oldest pending bundle.
     Request { hash: Hash256, since: MonoTime },
     /// An accepted batch. A backup that gets no requests from clients has nothing else to measure.
@@ -50,7 +50,7 @@ pub enum PendingWork {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Timers {
     pub timeout: AdaptiveTimeout,
-    sample: Option<Sample>,
+    measurement: Option<Measurement>,
     /// When the replica last entered a view.
     entered_at: MonoTime,
     /// The initial polling interval while the replica waits for messages.
@@ -69,28 +69,33 @@ pub struct Timers {
     /// When the next expiry becomes overdue.
     overdue_at: Option<MonoTime>,
     /// The number of consecutive views that failed to execute the awaited bundle.
-    pub attempts: u32,
+    pub failed_views: u32,
     pub poll_at: MonoTime,
     polled_at: Option<MonoTime>,
     /// Polls since the last progress.
-    pub rounds: u64,
+    pub polls_without_progress: u64,
     was_waiting: bool,
     tick_at: Option<MonoTime>,
 }
 
 impl Timers {
-    /// Creates the timers. The first poll is due immediately, unless the store is empty (`is_blank`).
-    pub fn new(now: Now, timeout: (TimeDelta, TimeDelta), polling: (TimeDelta, TimeDelta), is_blank: bool) -> Self {
+    /// Creates the timers. The first poll is due immediately, unless the store is empty.
+    pub fn new(
+        now: Now,
+        timeout: (TimeDelta, TimeDelta),
+        polling: (TimeDelta, TimeDelta),
+        is_store_empty: bool,
+    ) -> Self {
         let timeout = AdaptiveTimeout::new(timeout);
         let (min_poll_interval, idle_poll_interval) = polling;
-        let poll_at = if is_blank { now.mono + idle_poll_interval } else { now.mono };
+        let poll_at = if is_store_empty { now.mono + idle_poll_interval } else { now.mono };
         Self { timeout, min_poll_interval, idle_poll_interval, poll_at, ..Self::default() }
     }
 
     /// The current request timeout, whether or not the timer runs.
-    pub fn request_timeout(&self, grows: bool) -> TimeDelta {
-        let doublings = if grows { self.attempts.saturating_sub(1) } else { 0 };
-        self.timeout.after(doublings)
+    pub fn request_timeout(&self, uses_backoff: bool) -> TimeDelta {
+        let doublings = if uses_backoff { self.failed_views.saturating_sub(1) } else { 0 };
+        self.timeout.after_doublings(doublings)
     }
 
     /// Measures one request or batch at a time, and adapts the timeout when it is executed. `executed` and `accepted`
@@ -99,35 +104,35 @@ impl Timers {
     /// A measurement continues during a view change. Work that then completes in the old view shows that the timeout
     /// was too short.
     pub fn adapt(&mut self, now: Now, pool: &Pool, executed: Sequence, accepted: Sequence) {
-        let duration = match self.sample {
-            Some(Sample::Request { hash, .. }) if pool.get(&hash).is_some() => return,
-            Some(Sample::Request { since, .. }) => Some(now.mono - since),
+        let duration = match self.measurement {
+            Some(Measurement::Request { hash, .. }) if pool.get(&hash).is_some() => return,
+            Some(Measurement::Request { since, .. }) => Some(now.mono - since),
             // Other batches must not end the backoff while a request is pending: the leader may be censoring it.
-            Some(Sample::Batch { .. }) if !pool.is_empty() => None,
-            Some(Sample::Batch { sequence, .. }) if executed < sequence => return,
+            Some(Measurement::Batch { .. }) if !pool.is_empty() => None,
+            Some(Measurement::Batch { sequence, .. }) if executed < sequence => return,
             // A request also travels to the leader and back, which can take as long as the voting.
-            Some(Sample::Batch { since, .. }) => Some(TimeDelta((now.mono - since).0.saturating_mul(2))),
+            Some(Measurement::Batch { since, .. }) => Some(TimeDelta((now.mono - since).0.saturating_mul(2))),
             None => None,
         };
         if let Some(duration) = duration {
-            self.timeout.record(self.attempts, duration);
-            self.attempts = 0;
+            self.timeout.record(self.failed_views, duration);
+            self.failed_views = 0;
         }
 
-        self.sample = if let Some(bundle) = pool.waiting().next()
-            && let Some(arrived_at) = pool.oldest()
+        self.measurement = if let Some(bundle) = pool.pending_bundles().next()
+            && let Some(arrived_at) = pool.oldest_arrival()
         {
-            Some(Sample::Request { hash: bundle.hash(), since: arrived_at.max(self.entered_at) })
+            Some(Measurement::Request { hash: bundle.hash(), since: arrived_at.max(self.entered_at) })
         } else if accepted > executed {
-            Some(Sample::Batch { sequence: accepted, since: now.mono })
+            Some(Measurement::Batch { sequence: accepted, since: now.mono })
         } else {
             None
         };
     }
 
     /// Starts the request timer and returns its length.
-    pub fn arm(&mut self, now: Now, grows: bool) -> TimeDelta {
-        let timeout = self.request_timeout(grows);
+    pub fn start_request_timer(&mut self, now: Now, uses_backoff: bool) -> TimeDelta {
+        let timeout = self.request_timeout(uses_backoff);
         self.request = Some(Timer { kind: TimerKind::Request, armed: now.mono, deadline: now.mono + timeout });
         timeout
     }
@@ -147,20 +152,20 @@ impl Timers {
     }
 
     /// The request timer, unless it is paused.
-    pub fn running(&self) -> Option<Timer> {
+    pub fn running_request_timer(&self) -> Option<Timer> {
         if self.paused_since.is_some() { None } else { self.request }
     }
 
     /// Stops the request timer, and counts the view as failed.
-    pub fn left_view(&mut self) {
+    pub fn on_view_left(&mut self) {
         self.request = None;
-        self.attempts = self.attempts.saturating_add(1);
+        self.failed_views = self.failed_views.saturating_add(1);
     }
 
     /// Stops the request timer, and restarts the measurement for the new view.
-    pub fn entered_view(&mut self, now: Now) {
+    pub fn on_view_entered(&mut self, now: Now) {
         self.request = None;
-        self.sample = None;
+        self.measurement = None;
         self.entered_at = now.mono;
     }
 
@@ -174,9 +179,9 @@ impl Timers {
     }
 
     /// Records a poll and schedules the next one.
-    pub fn polled(&mut self, now: Now, is_waiting: bool) {
+    pub fn on_polled(&mut self, now: Now, is_waiting: bool) {
         self.polled_at = Some(now.mono);
-        self.rounds += 1;
+        self.polls_without_progress += 1;
         self.poll_at = now.mono + self.poll_interval(is_waiting);
     }
 
@@ -189,7 +194,7 @@ impl Timers {
         if !has_changed || is_first_poll_due {
             return None;
         }
-        self.rounds = 0;
+        self.polls_without_progress = 0;
         Some(now.mono + self.poll_interval(is_waiting))
     }
 
@@ -197,7 +202,7 @@ impl Timers {
         if !is_waiting {
             return self.idle_poll_interval;
         }
-        let doublings = (self.rounds / ROUNDS_PER_DOUBLING).min(MAX_POLL_DOUBLINGS);
+        let doublings = (self.polls_without_progress / POLLS_PER_DOUBLING).min(MAX_POLL_DOUBLINGS);
         TimeDelta(self.min_poll_interval.0.saturating_mul(1 << doublings)).min(self.idle_poll_interval)
     }
 
@@ -210,13 +215,13 @@ impl Timers {
     }
 
     fn is_machine_lagging(&self, now: Now) -> bool {
-        self.applying_since.is_some_and(|since| now.mono - since >= MACHINE_LAG)
+        self.applying_since.is_some_and(|since| now.mono - since >= MACHINE_LAG_THRESHOLD)
     }
 
     /// Whether an idle leader should advance log time, because its unapplied entries may have set an expiry. This
     /// needs no wake-up: a backup that waits for the tick polls the leader.
     pub fn may_miss_expiry<H: Default>(&self, now: Now, kernel: &Kernel<H>) -> bool {
-        let is_log_time_old = kernel.log_time.is_some_and(|time| time + MACHINE_LAG <= now.wall);
+        let is_log_time_old = kernel.log_time.is_some_and(|time| time + MACHINE_LAG_THRESHOLD <= now.wall);
         self.is_machine_lagging(now) && is_log_time_old && kernel.may_expiry_change()
     }
 
@@ -253,16 +258,17 @@ impl Timers {
         if self.awaited.is_some() && self.awaited == self.overdue_expiry.map(PendingWork::Expiry) {
             return self.awaited;
         }
-        match pool.waiting().next() {
+        match pool.pending_bundles().next() {
             Some(bundle) => Some(PendingWork::Request(bundle.hash())),
             None => self.overdue_expiry.map(PendingWork::Expiry),
         }
     }
 
     /// The earliest deadline of all timers.
-    pub fn next(&self) -> MonoTime {
-        let request = self.running().map(|timer| timer.deadline);
-        [request, self.tick_at, self.overdue_at].into_iter().flatten().fold(self.poll_at, MonoTime::min)
+    pub fn next_deadline(&self) -> MonoTime {
+        let request = self.running_request_timer().map(|timer| timer.deadline);
+        let running_deadlines = [request, self.tick_at, self.overdue_at].into_iter().flatten();
+        running_deadlines.fold(self.poll_at, MonoTime::min)
     }
 }
 
@@ -274,12 +280,12 @@ pub struct RateLimiter {
 
 impl RateLimiter {
     /// Returns whether a response to the voter at `index` is allowed now, and if so records it.
-    pub fn allow(&mut self, index: usize, voters: usize, now: Now, pause: TimeDelta) -> bool {
-        self.last_responses.resize(voters, None);
-        let Some(last) = self.last_responses.get_mut(index) else { return false };
-        let is_allowed = last.is_none_or(|last| now.mono - last >= pause);
+    pub fn try_acquire(&mut self, index: usize, voter_count: usize, now: Now, pause: TimeDelta) -> bool {
+        self.last_responses.resize(voter_count, None);
+        let Some(last_response) = self.last_responses.get_mut(index) else { return false };
+        let is_allowed = last_response.is_none_or(|last_response| now.mono - last_response >= pause);
         if is_allowed {
-            *last = Some(now.mono);
+            *last_response = Some(now.mono);
         }
         is_allowed
     }

@@ -12,7 +12,7 @@ use quorumscope_base::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumbe
 use super::{Admission, Limits, Pool};
 use crate::{Bundle, Reply};
 
-fn pool(requests: u32, bytes: u32) -> Pool {
+fn pool_with_limits(requests: u32, bytes: u32) -> Pool {
     Pool::new(Limits { requests, bytes, request_bytes: bytes, replies: 3, clients: 2, ..Limits::default() })
 }
 
@@ -29,63 +29,71 @@ fn reply(client: u64, number: u64) -> Reply {
     }
 }
 
-fn numbers(bundles: &[Arc<Bundle>]) -> Vec<(u64, u64)> {
+/// The client and the first request number of each bundle.
+fn request_ids(bundles: &[Arc<Bundle>]) -> Vec<(u64, u64)> {
     bundles.iter().map(|bundle| (bundle.client().0, bundle.proposals()[0].number.0)).collect()
 }
 
 #[test]
 fn bundles_are_taken_once_in_arrival_order() {
-    let mut pool = pool(100, 1_000);
+    let mut pool = pool_with_limits(100, 1_000);
     for (position, (client, number)) in [(1, 1), (2, 1), (1, 2), (3, 1)].into_iter().enumerate() {
         assert_eq!(pool.admit(MonoTime(position as u64), bundle(client, &[number], 5)), Admission::Pooled);
     }
     assert_eq!(pool.admit(MonoTime(9), bundle(2, &[1], 5)), Admission::Known);
-    assert_eq!(numbers(&pool.take(3, 1_000)), [(1, 1), (2, 1), (1, 2)]);
+    assert_eq!(request_ids(&pool.take_unproposed(3, 1_000)), [(1, 1), (2, 1), (1, 2)]);
     assert!(pool.has_unproposed());
-    assert_eq!(numbers(&pool.take(3, 1_000)), [(3, 1)]);
-    assert!(!pool.has_unproposed() && pool.take(3, 1_000).is_empty());
-    assert_eq!((pool.requests(), pool.bytes(), pool.oldest()), (4, 20, Some(MonoTime(0))), "nothing is executed yet");
+    assert_eq!(request_ids(&pool.take_unproposed(3, 1_000)), [(3, 1)]);
+    assert!(!pool.has_unproposed() && pool.take_unproposed(3, 1_000).is_empty());
+    assert_eq!(
+        (pool.requests(), pool.bytes(), pool.oldest_arrival()),
+        (4, 20, Some(MonoTime(0))),
+        "nothing is executed yet"
+    );
 }
 
 #[test]
 fn take_respects_limits_but_returns_at_least_one() {
-    let mut pool = pool(100, 1_000);
+    let mut pool = pool_with_limits(100, 1_000);
     for (client, requests) in [(1, &[1, 2, 3, 4][..]), (2, &[1]), (3, &[1, 2])] {
         pool.admit(MonoTime(0), bundle(client, requests, 10));
     }
-    assert_eq!(numbers(&pool.take(3, 1_000)), [(1, 1)], "more requests than a batch may have");
-    assert_eq!(numbers(&pool.take(3, 29)), [(2, 1)]);
-    assert_eq!(numbers(&pool.take(3, 1)), [(3, 1)]);
+    assert_eq!(request_ids(&pool.take_unproposed(3, 1_000)), [(1, 1)], "more requests than a batch may have");
+    assert_eq!(request_ids(&pool.take_unproposed(3, 29)), [(2, 1)]);
+    assert_eq!(request_ids(&pool.take_unproposed(3, 1)), [(3, 1)]);
 }
 
 #[test]
 fn unmarked_bundle_keeps_queue_position() {
-    let mut pool = pool(100, 1_000);
+    let mut pool = pool_with_limits(100, 1_000);
     let bundles = [1, 2, 3, 4].map(|client| bundle(client, &[1], 1));
     for bundle in &bundles {
         pool.admit(MonoTime(0), Arc::clone(bundle));
     }
     pool.mark_proposed(&bundles[0].hash());
-    assert_eq!(numbers(&pool.take(2, 100)), [(2, 1), (3, 1)]);
-    pool.unmark(&bundles[1].hash());
-    assert_eq!(numbers(&pool.take(1, 100)), [(2, 1)]);
-    pool.unmark_all();
-    assert_eq!(numbers(&pool.take(9, 100)), [(1, 1), (2, 1), (3, 1), (4, 1)]);
+    assert_eq!(request_ids(&pool.take_unproposed(2, 100)), [(2, 1), (3, 1)]);
+    pool.mark_unproposed(&bundles[1].hash());
+    assert_eq!(request_ids(&pool.take_unproposed(1, 100)), [(2, 1)]);
+    pool.mark_all_unproposed();
+    assert_eq!(request_ids(&pool.take_unproposed(9, 100)), [(1, 1), (2, 1), (3, 1), (4, 1)]);
 }
 
 /// PBFT §4.1: "if the request has already been processed, the replicas simply re-send the reply".
 #[test]
 fn executed_request_gets_cached_reply() {
-    let mut pool = pool(100, 1_000);
+    let mut pool = pool_with_limits(100, 1_000);
     let request = bundle(1, &[1, 2], 1);
     pool.admit(MonoTime(0), Arc::clone(&request));
     pool.cache_reply(reply(1, 1));
-    pool.executed(&request.hash());
-    assert!(pool.is_empty() && pool.oldest().is_none());
+    pool.remove_executed(&request.hash());
+    assert!(pool.is_empty() && pool.oldest_arrival().is_none());
     assert_eq!(pool.admit(MonoTime(1), Arc::clone(&request)), Admission::Pooled, "one of two replies is not enough");
+
     pool.cache_reply(reply(1, 2));
-    pool.executed(&request.hash());
+    pool.remove_executed(&request.hash());
     assert_eq!(pool.admit(MonoTime(2), bundle(1, &[2], 1)), Admission::Executed(vec![reply(1, 2)]));
+
+    // A retry of the whole bundle gets both cached replies.
     let mut out: Effects<(), (), ()> = Effects::new();
     pool.admit_requests(MonoTime(2), vec![request], &mut out);
     let as_response = |effect: &Effect<(), (), ()>| match effect {
@@ -98,12 +106,13 @@ fn executed_request_gets_cached_reply() {
 
 #[test]
 fn reply_cache_evicts_oldest_client_and_request() {
-    let mut pool = pool(100, 1_000);
+    let mut pool = pool_with_limits(100, 1_000);
     for number in 1..=4 {
         pool.cache_reply(reply(1, number));
     }
 
     assert!(!is_cached(&pool, 1, 1) && [2, 3, 4].into_iter().all(|number| is_cached(&pool, 1, number)));
+
     pool.cache_reply(reply(2, 1));
     pool.cache_reply(reply(1, 5));
     pool.cache_reply(reply(3, 1));
@@ -130,16 +139,17 @@ fn reply_cache_evicts_by_bytes() {
 
 #[test]
 fn greedy_clients_leave_capacity_for_others() {
-    let mut pool = pool(64, 1 << 20);
-    let mut rejected = 0;
+    let mut pool = pool_with_limits(64, 1 << 20);
+    let mut rejected_count = 0;
     for number in 1..=64 {
-        for greedy in 1..=3 {
-            if pool.admit(MonoTime(0), bundle(greedy, &[number], 1)) == Admission::Overloaded {
-                rejected += 1;
+        for greedy_client in 1..=3 {
+            if pool.admit(MonoTime(0), bundle(greedy_client, &[number], 1)) == Admission::Overloaded {
+                rejected_count += 1;
             }
         }
     }
-    assert_eq!((pool.requests(), rejected), (48, 144), "each share is limited by the free space");
+    assert_eq!((pool.requests(), rejected_count), (48, 144), "each share is limited by the free space");
+
     assert_eq!(pool.admit(MonoTime(1), bundle(4, &[1, 2, 3, 4], 1)), Admission::Pooled);
     let mut out: Effects<(), (), ()> = Effects::new();
     pool.admit_requests(MonoTime(1), vec![bundle(1, &[99], 1)], &mut out);
@@ -161,7 +171,7 @@ fn admit_enforces_total_and_per_request_byte_limits() {
 
 #[test]
 fn admit_rejects_malformed_bundles() {
-    let mut pool = pool(100, 1_000);
+    let mut pool = pool_with_limits(100, 1_000);
     for numbers in [&[][..], &[2, 1], &[1, 1]] {
         assert_eq!(pool.admit(MonoTime(0), bundle(1, numbers, 1)), Admission::Malformed);
     }
@@ -178,7 +188,7 @@ enum PoolOp {
     Execute(usize),
 }
 
-fn operation() -> impl Strategy<Value = PoolOp> {
+fn any_operation() -> impl Strategy<Value = PoolOp> {
     prop_oneof![
         6 => (1..5_u64, 1..12_u64, 1..4_u8, 0..30_usize).prop_map(|(client, first_number, count, bytes)| {
             PoolOp::Admit { client, first_number, count, bytes }
@@ -201,10 +211,10 @@ struct ModelBundle {
 /// A reference model of the pool: a list and a map, with totals recomputed on demand.
 #[derive(Default)]
 struct ModelPool {
-    list: Vec<ModelBundle>,
+    pending: Vec<ModelBundle>,
     replies: BTreeMap<u64, Vec<u64>>,
     /// Clients in the order of their latest reply, oldest first.
-    order: Vec<u64>,
+    clients_by_recency: Vec<u64>,
 }
 
 impl ModelPool {
@@ -212,7 +222,7 @@ impl ModelPool {
     fn totals(&self, client: Option<u64>) -> (u64, u64) {
         let mut requests = 0;
         let mut bytes = 0;
-        for ModelBundle { bundle, .. } in &self.list {
+        for ModelBundle { bundle, .. } in &self.pending {
             if client.is_none_or(|client| bundle.client().0 == client) {
                 requests += bundle.proposals().len() as u64;
                 bytes += bundle.bytes();
@@ -222,11 +232,11 @@ impl ModelPool {
     }
 
     fn hash_at(&self, position: usize) -> Hash256 {
-        self.list.get(position).map_or(Hash256::ZERO, |pending| pending.bundle.hash())
+        self.pending.get(position).map_or(Hash256::ZERO, |pending| pending.bundle.hash())
     }
 
     fn set_proposed(&mut self, position: usize, is_proposed: bool) {
-        if let Some(pending) = self.list.get_mut(position) {
+        if let Some(pending) = self.pending.get_mut(position) {
             pending.is_proposed = is_proposed;
         }
     }
@@ -238,7 +248,7 @@ impl ModelPool {
         if numbers.iter().all(|number| cached.contains(number)) {
             return Admission::Executed(numbers.into_iter().map(|number| reply(client, number)).collect());
         }
-        if self.list.iter().any(|pending| pending.bundle.hash() == bundle.hash()) {
+        if self.pending.iter().any(|pending| pending.bundle.hash() == bundle.hash()) {
             return Admission::Known;
         }
         let (pool_requests, pool_bytes) = self.totals(None);
@@ -248,31 +258,31 @@ impl ModelPool {
         if !requests_fit || !bytes_fit {
             return Admission::Overloaded;
         }
-        self.list.push(ModelBundle { bundle: Arc::clone(bundle), arrived_at: now, is_proposed: false });
+        self.pending.push(ModelBundle { bundle: Arc::clone(bundle), arrived_at: now, is_proposed: false });
         Admission::Pooled
     }
 
     fn take(&mut self, max_requests: u32, max_bytes: u32) -> Vec<Arc<Bundle>> {
-        let mut taken = Vec::new();
+        let mut bundles = Vec::new();
         let mut requests = 0;
         let mut bytes = 0;
-        for ModelBundle { bundle, is_proposed, .. } in self.list.iter_mut().filter(|pending| !pending.is_proposed) {
+        for ModelBundle { bundle, is_proposed, .. } in self.pending.iter_mut().filter(|pending| !pending.is_proposed) {
             requests += bundle.proposals().len() as u64;
             bytes += bundle.bytes();
-            if !taken.is_empty() && (requests > u64::from(max_requests) || bytes > u64::from(max_bytes)) {
+            if !bundles.is_empty() && (requests > u64::from(max_requests) || bytes > u64::from(max_bytes)) {
                 break;
             }
             *is_proposed = true;
-            taken.push(Arc::clone(bundle));
+            bundles.push(Arc::clone(bundle));
         }
-        taken
+        bundles
     }
 
     fn execute(&mut self, limits: Limits, position: usize) -> Option<Arc<Bundle>> {
-        if position >= self.list.len() {
+        if position >= self.pending.len() {
             return None;
         }
-        let bundle = self.list.remove(position).bundle;
+        let bundle = self.pending.remove(position).bundle;
         let client = bundle.client().0;
         for proposal in bundle.proposals() {
             let cached = self.replies.entry(client).or_default();
@@ -280,10 +290,10 @@ impl ModelPool {
             cached.push(proposal.number.0);
             let surplus = cached.len().saturating_sub(limits.replies as usize);
             cached.drain(..surplus);
-            self.order.retain(|other| *other != client);
-            self.order.push(client);
-            if self.order.len() > limits.clients as usize {
-                self.replies.remove(&self.order.remove(0));
+            self.clients_by_recency.retain(|listed_client| *listed_client != client);
+            self.clients_by_recency.push(client);
+            if self.clients_by_recency.len() > limits.clients as usize {
+                self.replies.remove(&self.clients_by_recency.remove(0));
             }
         }
         Some(bundle)
@@ -293,7 +303,7 @@ impl ModelPool {
 proptest! {
     #![proptest_config(quorumscope_base::property_config!(quorumscope_base::testing::sweep::cases(256)))]
     #[test]
-    fn pool_matches_reference_model(operations in prop::collection::vec(operation(), 0..80)) {
+    fn pool_matches_reference_model(operations in prop::collection::vec(any_operation(), 0..80)) {
         let limits = Limits { requests: 24, bytes: 400, request_bytes: 50, replies: 3, clients: 2, ..Limits::default() };
         let mut pool = Pool::new(limits);
         let mut model = ModelPool::default();
@@ -306,19 +316,19 @@ proptest! {
                     prop_assert_eq!(pool.admit(now, Arc::clone(&bundle)), model.admit(limits, now, &bundle));
                 }
                 PoolOp::Take { requests, bytes } => {
-                    prop_assert_eq!(pool.take(requests, bytes), model.take(requests, bytes));
+                    prop_assert_eq!(pool.take_unproposed(requests, bytes), model.take(requests, bytes));
                 }
                 PoolOp::Mark(position) => {
                     pool.mark_proposed(&model.hash_at(position));
                     model.set_proposed(position, true);
                 }
                 PoolOp::Unmark(position) => {
-                    pool.unmark(&model.hash_at(position));
+                    pool.mark_unproposed(&model.hash_at(position));
                     model.set_proposed(position, false);
                 }
                 PoolOp::UnmarkAll => {
-                    pool.unmark_all();
-                    for pending in &mut model.list {
+                    pool.mark_all_unproposed();
+                    for pending in &mut model.pending {
                         pending.is_proposed = false;
                     }
                 }
@@ -327,14 +337,15 @@ proptest! {
                     for proposal in executed.iter().flat_map(|bundle| bundle.proposals()) {
                         pool.cache_reply(reply(proposal.client.0, proposal.number.0));
                     }
-                    pool.executed(&executed.map_or(Hash256::ZERO, |bundle| bundle.hash()));
+                    pool.remove_executed(&executed.map_or(Hash256::ZERO, |bundle| bundle.hash()));
                 }
             }
+
             prop_assert_eq!((pool.requests(), pool.bytes()), model.totals(None));
-            prop_assert_eq!(pool.oldest(), model.list.first().map(|pending| pending.arrived_at));
-            prop_assert_eq!(pool.has_unproposed(), model.list.iter().any(|pending| !pending.is_proposed));
+            prop_assert_eq!(pool.oldest_arrival(), model.pending.first().map(|pending| pending.arrived_at));
+            prop_assert_eq!(pool.has_unproposed(), model.pending.iter().any(|pending| !pending.is_proposed));
             for (client, _) in pool.clients.iter() {
-                let is_waiting = model.list.iter().any(|pending| pending.bundle.client() == *client);
+                let is_waiting = model.pending.iter().any(|pending| pending.bundle.client() == *client);
                 prop_assert!(is_waiting || model.replies.contains_key(&client.0), "no stale client remains");
             }
         }

@@ -81,10 +81,10 @@ pub fn vote_statement(domain: &Domain, view: Term, block: &Hash256, names_view: 
     Statement::new(domain, VOTE).number(view.0).hash(block)
 }
 
-/// The statement that a replica signs on a timeout. `high` is the view of its highest QC.
+/// The statement that a replica signs on a timeout. `high_qc_view` is the view of its highest QC.
 #[must_use]
-pub fn timeout_statement(domain: &Domain, view: Term, high: Term) -> Statement {
-    Statement::new(domain, TIMEOUT).number(view.0).number(high.0)
+pub fn timeout_statement(domain: &Domain, view: Term, high_qc_view: Term) -> Statement {
+    Statement::new(domain, TIMEOUT).number(view.0).number(high_qc_view.0)
 }
 
 impl QuorumCertificate {
@@ -96,7 +96,7 @@ impl QuorumCertificate {
 
     /// Returns the QC for an instance whose genesis block has the hash `block`. This QC needs no votes.
     #[must_use]
-    pub fn before(block: Hash256) -> Self {
+    pub fn for_genesis(block: Hash256) -> Self {
         Self { block, ..Self::default() }
     }
 }

@@ -43,7 +43,7 @@ impl Mark {
 
     /// Whether the term and the sequence number are in range.
     #[must_use]
-    pub fn is_possible(&self) -> bool {
+    pub fn is_in_range(&self) -> bool {
         self.term <= Term::MAX && self.sequence < Sequence::MAX
     }
 }

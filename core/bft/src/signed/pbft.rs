@@ -194,36 +194,36 @@ pub struct NewViewPlan {
 /// Computes a new view's proposals (𝒪) from its view-change messages (𝒱).
 ///
 /// min-s is the highest stable checkpoint, and max-s the highest prepared sequence number. Each sequence number in
-/// (min-s, max-s] gets the value prepared in the highest view, or the null request if there is none. If `with_null` is
+/// (min-s, max-s] gets the value prepared in the highest view, or the null request if there is none. If `fills_gaps` is
 /// false (the rule `pbft.null-requests` is disabled), such gaps are left unfilled.
 ///
 /// The view changes must be well formed and verified.
 #[must_use]
-pub fn plan_new_view(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool) -> NewViewPlan {
+pub fn plan_new_view(view_changes: &[Arc<ViewChange>], null_hash: Hash256, fills_gaps: bool) -> NewViewPlan {
     // min-s. Two proofs of one checkpoint cover the same state, so either will do.
     let checkpoints = view_changes.iter().filter_map(|change| change.stable.as_ref());
     let stable = checkpoints.max_by_key(|stable| stable.checkpoint.sequence);
     let low = stable.map_or(Sequence(0), |stable| stable.checkpoint.sequence);
 
     // The certificate from the highest view, for each sequence number up to max-s.
-    let mut highest: Vec<Option<&Arc<Prepared>>> = Vec::new();
+    let mut highest_prepared: Vec<Option<&Arc<Prepared>>> = Vec::new();
     for prepared in view_changes.iter().flat_map(|change| &change.prepared) {
         let Some(index) = prepared.subject.sequence.0.checked_sub(low.0 + 1) else { continue };
         let Ok(index) = usize::try_from(index) else { continue };
-        if index >= highest.len() {
-            highest.resize(index + 1, None);
+        if index >= highest_prepared.len() {
+            highest_prepared.resize(index + 1, None);
         }
-        if highest[index].is_none_or(|other| other.subject.view < prepared.subject.view) {
-            highest[index] = Some(prepared);
+        if highest_prepared[index].is_none_or(|best| best.subject.view < prepared.subject.view) {
+            highest_prepared[index] = Some(prepared);
         }
     }
 
     let mut values = Vec::new();
-    for (sequence, prepared) in (low.next().0..).map(Sequence).zip(highest) {
+    for (sequence, prepared) in (low.next().0..).map(Sequence).zip(highest_prepared) {
         if let Some(prepared) = prepared {
             values.push((sequence, prepared.subject.hash, Some(Arc::clone(prepared))));
-        } else if with_null {
-            values.push((sequence, null, None));
+        } else if fills_gaps {
+            values.push((sequence, null_hash, None));
         }
     }
     NewViewPlan { values, stable: stable.cloned() }

@@ -7,19 +7,19 @@ use quorumscope_base::types::{MonoTime, NodeId, TimeDelta};
 use quorumscope_base::{quorum, small_sort};
 
 /// The maximum number of requests in flight to one peer.
-const WINDOW: usize = 4;
+const MAX_IN_FLIGHT: usize = 4;
 
 /// A request times out after this multiple of the usual latency.
 const TIMEOUT_FACTOR: u64 = 4;
 
 /// The timeout also allows for the response to arrive at this many bytes per microsecond (MB/s).
-const SLOW_RATE: u64 = 4;
+const SLOW_BYTES_PER_US: u64 = 4;
 
 /// A peer's pause doubles with each consecutive failure, up to this many times.
 const MAX_DOUBLINGS: u32 = 3;
 
 /// Ranks a peer behind all that have responded correctly, in microseconds.
-const LAST_RANK: u64 = 1 << 40;
+const LAST_RANK_US: u64 = 1 << 40;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Source {
@@ -28,7 +28,7 @@ struct Source {
     latency: Option<TimeDelta>,
     /// Microseconds that are added to the latency for ranking. Decays with each valid response, so one quick response
     /// does not make a peer the first choice again.
-    penalty: u64,
+    penalty_us: u64,
     /// The number of consecutive failures.
     failures: u32,
     paused_until: MonoTime,
@@ -39,13 +39,13 @@ struct Source {
 impl Source {
     /// The number of requests that may be in flight to this peer.
     fn window(&self) -> usize {
-        if self.failures == 0 && self.latency.is_some() { WINDOW } else { 1 }
+        if self.failures == 0 && self.latency.is_some() { MAX_IN_FLIGHT } else { 1 }
     }
 
     /// The peer with the lowest rank is the first choice.
     fn rank(&self) -> u64 {
-        let latency_us = self.latency.map_or(LAST_RANK, |latency| latency.0);
-        latency_us.saturating_add(self.penalty)
+        let latency_us = self.latency.map_or(LAST_RANK_US, |latency| latency.0);
+        latency_us.saturating_add(self.penalty_us)
     }
 }
 
@@ -53,21 +53,26 @@ impl Source {
 #[derive(Clone, Debug)]
 pub(super) struct Sources {
     /// The shortest timeout and the shortest pause.
-    retry: TimeDelta,
+    min_retry_delay: TimeDelta,
     peers: Vec<Source>,
 }
 
 impl Sources {
-    pub(super) fn new(retry: TimeDelta) -> Self {
-        Self { retry, peers: Vec::new() }
+    pub(super) fn new(min_retry_delay: TimeDelta) -> Self {
+        Self { min_retry_delay, peers: Vec::new() }
     }
 
     /// Sets the peers for another checkpoint. Keeps their ranks, and forgets their failures.
     pub(super) fn reset(&mut self, nodes: &[NodeId]) {
         let old_sources = core::mem::take(&mut self.peers);
         for &node in nodes {
-            let old = old_sources.iter().find(|source| source.node == node).copied().unwrap_or_default();
-            self.peers.push(Source { node, latency: old.latency, penalty: old.penalty, ..Source::default() });
+            let previous = old_sources.iter().find(|source| source.node == node).copied().unwrap_or_default();
+            self.peers.push(Source {
+                node,
+                latency: previous.latency,
+                penalty_us: previous.penalty_us,
+                ..Source::default()
+            });
         }
     }
 
@@ -79,16 +84,18 @@ impl Sources {
     }
 
     /// The timeout for a response of `bytes`. The usual latency is that of the (f+1)-th fastest peer, so f Byzantine
-    /// peers can neither shorten the timeout nor stretch it. If at most 2f peers have responded, the f slowest are still
-    /// left out: a timeout that is too short only repeats requests, because late responses are used.
+    /// peers can neither shorten the timeout nor stretch it. If at most 2f peers have responded, the f slowest are
+    /// still left out: a timeout that is too short only repeats requests, because late responses are used.
     pub(super) fn timeout(&self, bytes: u64) -> TimeDelta {
-        let mut latencies: Vec<u64> =
+        let mut latencies_us: Vec<u64> =
             self.peers.iter().filter_map(|source| source.latency).map(|latency| latency.0).collect();
-        small_sort::sort(&mut latencies, |a, b| a < b);
-        let position = self.max_faulty_peers().min(latencies.len().saturating_sub(self.max_faulty_peers() + 1));
-        let usual_latency = latencies.get(position).copied().unwrap_or(0);
-        let latency_allowance = usual_latency.saturating_mul(TIMEOUT_FACTOR).max(self.retry.0);
-        TimeDelta(latency_allowance.saturating_add(bytes / SLOW_RATE))
+        small_sort::sort(&mut latencies_us, |a, b| a < b);
+
+        let max_faulty = self.max_faulty_peers();
+        let position = max_faulty.min(latencies_us.len().saturating_sub(max_faulty + 1));
+        let usual_latency = latencies_us.get(position).copied().unwrap_or(0);
+        let latency_allowance = usual_latency.saturating_mul(TIMEOUT_FACTOR).max(self.min_retry_delay.0);
+        TimeDelta(latency_allowance.saturating_add(bytes / SLOW_BYTES_PER_US))
     }
 
     /// The next end of a pause.
@@ -100,8 +107,9 @@ impl Sources {
     /// of them lacks it. f Byzantine peers alone cannot make a transfer start over. Neither can timeouts alone: on a
     /// slow link, each restart would discard the responses in flight.
     pub(super) fn are_exhausted(&self) -> bool {
-        let unusable = self.peers.iter().filter(|source| source.lacks_state || source.failures > MAX_DOUBLINGS).count();
-        unusable > self.max_faulty_peers() && self.peers.iter().any(|source| source.lacks_state)
+        let unusable_count =
+            self.peers.iter().filter(|source| source.lacks_state || source.failures > MAX_DOUBLINGS).count();
+        unusable_count > self.max_faulty_peers() && self.peers.iter().any(|source| source.lacks_state)
     }
 
     /// The number of peers that may be Byzantine.
@@ -111,8 +119,8 @@ impl Sources {
 
     pub(super) fn on_response(&mut self, node: NodeId, latency: TimeDelta) {
         if let Some(source) = self.get_mut(node) {
-            let penalty = source.penalty - source.penalty / 4;
-            *source = Source { node, latency: Some(latency), penalty, ..Source::default() };
+            let penalty_us = source.penalty_us - source.penalty_us / 4;
+            *source = Source { node, latency: Some(latency), penalty_us, ..Source::default() };
         }
     }
 
@@ -121,24 +129,24 @@ impl Sources {
     }
 
     pub(super) fn on_forged(&mut self, now: MonoTime, node: NodeId) {
-        self.on_failure(now, node, LAST_RANK);
+        self.on_failure(now, node, LAST_RANK_US);
     }
 
     pub(super) fn on_missing(&mut self, now: MonoTime, node: NodeId) {
-        self.on_failure(now, node, self.retry.0);
+        self.on_failure(now, node, self.min_retry_delay.0);
         if let Some(source) = self.get_mut(node) {
             source.lacks_state = true;
         }
     }
 
     /// The failures of requests that were in flight together cause one pause.
-    fn on_failure(&mut self, now: MonoTime, node: NodeId, penalty: u64) {
-        let retry = self.retry;
+    fn on_failure(&mut self, now: MonoTime, node: NodeId, penalty_us: u64) {
+        let min_retry_delay = self.min_retry_delay;
         let Some(source) = self.get_mut(node) else { return };
-        source.penalty = source.penalty.saturating_add(penalty);
+        source.penalty_us = source.penalty_us.saturating_add(penalty_us);
         if source.paused_until <= now {
             let doublings = source.failures.min(MAX_DOUBLINGS);
-            source.paused_until = now + TimeDelta(retry.0.saturating_mul(1 << doublings));
+            source.paused_until = now + TimeDelta(min_retry_delay.0.saturating_mul(1 << doublings));
             source.failures = source.failures.saturating_add(1);
         }
     }

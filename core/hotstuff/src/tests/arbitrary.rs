@@ -11,7 +11,7 @@ use quorumscope_testing::{costly_seeds, sweep};
 
 use super::super::message::SignedCheckpoint;
 use super::super::{Block, Fetch, Message, Proposal, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
-use super::cluster::{ClusterExt as _, n, start, start_with};
+use super::cluster::{ClusterExt as _, node_id, start, start_with};
 use super::craft::{batch, certificate_of};
 
 struct ByzantineNode {
@@ -39,10 +39,10 @@ impl ByzantineNode {
 
     fn certificate(&mut self) -> Certificate {
         if self.rng.below(3) > 0 {
-            return certificate_of(&[1, 2, 3].map(|voter| (n(voter), Signature([3; 64]))));
+            return certificate_of(&[1, 2, 3].map(|voter| (node_id(voter), Signature([3; 64]))));
         }
         let count = self.rng.below(6);
-        let signatures: Vec<_> = (0..count).map(|_| (n(self.rng.below(7) as u32), Signature([3; 64]))).collect();
+        let signatures: Vec<_> = (0..count).map(|_| (node_id(self.rng.below(7) as u32), Signature([3; 64]))).collect();
         certificate_of(&signatures)
     }
 
@@ -160,16 +160,16 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
         for other in 2..=4 {
             cluster.crash(other);
         }
-        cluster.node_mut(n(1)).hook.may_halt = false;
+        cluster.node_mut(node_id(1)).hook.may_halt = false;
         let batches = (0..4).map(|number| batch(&cluster, number)).collect();
         let mut byzantine = ByzantineNode { rng: Rng::new(seed, 3), blocks: Vec::new(), batches };
         for number in 0..250 {
-            let from = n(byzantine.rng.below(6) as u32);
+            let from = node_id(byzantine.rng.below(6) as u32);
             let message = byzantine.message();
             let replica = cluster.instance(1);
             let mut claims = Vec::new();
             replica.claims(from, &message, &mut claims);
-            cluster.step(n(1), Input::Receive { from, message });
+            cluster.step(node_id(1), Input::Receive { from, message });
             if number % 10 == 0 {
                 cluster.run_micros(byzantine.rng.below(50_000));
                 cluster.submit_to_all(1, number + 1);
@@ -184,7 +184,7 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
             runs_without_halt += 1;
         }
     }
-    assert!(runs_without_halt > 100 || !sweep::is_whole(), "only {runs_without_halt} runs ended without a halt");
+    assert!(runs_without_halt > 100 || !sweep::is_full_tier(), "only {runs_without_halt} runs ended without a halt");
 }
 
 #[test]
@@ -203,10 +203,10 @@ fn spurious_inputs_are_ignored() {
         Input::ExpiryAt(None),
     ];
     for input in inputs {
-        cluster.step(n(1), input);
+        cluster.step(node_id(1), input);
         cluster.now += 1;
     }
-    cluster.run(5_000);
+    cluster.run_millis(5_000);
     cluster.check();
     assert_eq!(cluster.sent.len(), 0);
 }

@@ -20,7 +20,7 @@ use quorumscope_testing::{bundle, costly_seeds, sign, sweep};
 
 use super::super::message::{SignedCheckpoint, proposal_statement, timeout_statement, vote_statement};
 use super::super::{Block, Message, Proposal, Timeout, Vote};
-use super::cluster::{Cluster, ClusterExt as _, RELIABLE_NETWORK, n, small_limits, start_with, switched, unwrapped};
+use super::cluster::{Cluster, ClusterExt as _, RELIABLE_NETWORK, node_id, small_limits, start_with, rules_with, unwrapped};
 use super::craft;
 
 /// State shared by all Byzantine replicas.
@@ -128,11 +128,11 @@ impl Adversary {
             }
             epoch::Message::Proofs(proofs) => {
                 let forge = |proof: &Arc<EpochProof>| {
-                    let members = Membership::of(vec![from]);
+                    let members = Membership::from_voters(vec![from]);
                     let membership = Checkpoint::membership_hash(&members);
                     let checkpoint = Checkpoint { membership, ..proof.checkpoint };
                     let signed = [(from, sign(&checkpoint, proof.epoch))];
-                    let certificate = Certificate::of(signed.into_iter(), 1);
+                    let certificate = Certificate::from_signatures(signed.into_iter(), 1);
                     Arc::new(EpochProof { epoch: proof.epoch, checkpoint, members, certificate })
                 };
                 epoch::Message::Proofs(proofs.iter().map(forge).collect())
@@ -152,15 +152,15 @@ fn run_and_count(nodes: u32, seed: u64) -> (Cluster, u64) {
     for number in 1..=30 {
         cluster.submit_to_all(1 + number % 3, number);
         match cluster.rng.below(4) {
-            0 => cluster.cut_any(),
+            0 => cluster.cut_random_link(),
             1 => cluster.cut.clear(),
             _ => {}
         }
         if cluster.rng.below(12) == 0 {
-            let node = cluster.any_node();
+            let node = cluster.random_node();
             cluster.restart(node.0);
         }
-        cluster.pause(150);
+        cluster.run_random_duration(150);
     }
     cluster.heal_and_finish(12_000);
     (cluster, tampered.get())
@@ -179,22 +179,22 @@ fn f_byzantine_replicas_break_neither_safety_nor_liveness() {
         let (_, count) = run_and_count(nodes, seed);
         tampered += count;
     }
-    assert!(tampered > 7_000 || !sweep::is_whole(), "{tampered}");
+    assert!(tampered > 7_000 || !sweep::is_full_tier(), "{tampered}");
 }
 
 /// Any two quorums share an honest voter. With quorums that are one vote smaller, they may share none.
 #[test]
 fn undersized_quorum_allows_split_brain() {
     for is_disabled in [false, true] {
-        let mut cluster = start_with(6, 1, |config| config.rules = switched(Rule::HotStuffQuorum, !is_disabled));
-        cluster.cut_off(&[1, 2, 3]);
+        let mut cluster = start_with(6, 1, |config| config.rules = rules_with(Rule::HotStuffQuorum, !is_disabled));
+        cluster.isolate(&[1, 2, 3]);
         for (client, half) in [(1, 1..=3), (2, 4..=6)] {
             for node in half {
-                cluster.request(n(node), &bundle(client, &[1], 8));
+                cluster.request(node_id(node), &bundle(client, &[1], 8));
             }
         }
-        cluster.run(30_000);
-        assert_eq!((cluster.agrees(), cluster.applied.is_empty()), (!is_disabled, !is_disabled));
+        cluster.run_millis(30_000);
+        assert_eq!((cluster.has_agreement(), cluster.applied.is_empty()), (!is_disabled, !is_disabled));
     }
 }
 
@@ -203,17 +203,17 @@ fn undersized_quorum_allows_split_brain() {
 fn false_timeouts_cannot_end_healthy_view() {
     for (nodes, honest) in [(4, 3), (7, 5)] {
         let mut cluster = start_with(nodes, 1, |_| {});
-        cluster.byzantine.extend((honest + 1..=nodes).map(n));
+        cluster.byzantine.extend((honest + 1..=nodes).map(node_id));
         cluster.submit_to_all(1, 1);
         for _ in 0..60 {
             for to in 1..=honest {
                 let view = cluster.instance(to).status().term;
                 for by in honest + 1..=nodes {
                     let timeout = craft::timeout(&cluster, by, view.0, &craft::genesis(), None, None);
-                    cluster.deliver(n(by), n(to), timeout);
+                    cluster.deliver(node_id(by), node_id(to), timeout);
                 }
             }
-            cluster.run(1);
+            cluster.run_millis(1);
         }
         assert!(cluster.all_done());
         assert_eq!(cluster.forged, 0);

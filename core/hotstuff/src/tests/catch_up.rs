@@ -12,7 +12,7 @@ use quorumscope_testing::sign;
 
 use super::super::message::Fetch;
 use super::super::{Block, Event, Message, VoteRejection};
-use super::cluster::{Cluster, ClusterExt as _, n, small_limits, start_with};
+use super::cluster::{Cluster, ClusterExt as _, node_id, small_limits, start_with};
 use super::craft::{REPLICA, batch, block, certified, genesis, lone_replica, propose};
 
 /// A chain of certified blocks up to the view `last`, each with one request.
@@ -35,14 +35,14 @@ fn state_after(cluster: &Cluster, view: u64) -> (StableCheckpoint, Bytes) {
         index: LogIndex(view),
         term: Term(view),
         log_time: cluster.clock(0).wall,
-        membership: Membership::of(cluster.config.voters.clone()),
+        membership: Membership::from_voters(cluster.config.voters.clone()),
         digest: machine.digest(),
         subscription: None,
     };
-    let checkpoint = Checkpoint::of(Sequence(view), &Snapshot { meta, data: data.clone().into() });
+    let checkpoint = Checkpoint::of_snapshot(Sequence(view), &Snapshot { meta, data: data.clone().into() });
     let statement = checkpoint.statement(&cluster.config.domain());
-    let signed = [2, 3, 4].map(|by| (n(by), sign(n(by), &statement)));
-    (StableCheckpoint { checkpoint, certificate: Certificate::of(signed.into_iter(), 3) }, data)
+    let signed = [2, 3, 4].map(|by| (node_id(by), sign(node_id(by), &statement)));
+    (StableCheckpoint { checkpoint, certificate: Certificate::from_signatures(signed.into_iter(), 3) }, data)
 }
 
 /// The replica has fetched two blocks and is fetching their ancestors when it installs a snapshot taken between the
@@ -53,21 +53,21 @@ fn installed_snapshot_cancels_fetch_of_older_blocks() {
     let blocks = chain(&cluster, 20);
     let (proof, data) = state_after(&cluster, 19);
     let newest = certified(&cluster, &blocks[19]);
-    cluster.deliver(n(2), n(REPLICA), Message::Certificate(newest));
-    cluster.deliver(n(2), n(REPLICA), Message::Blocks(vec![Arc::clone(&blocks[19]), Arc::clone(&blocks[18])]));
-    cluster.deliver(n(2), n(REPLICA), Message::Stable(Box::new(proof)));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(newest));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Blocks(vec![Arc::clone(&blocks[19]), Arc::clone(&blocks[18])]));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Stable(Box::new(proof)));
     let tree = StateTree::from_bytes(&data);
     for _ in 0..4 {
-        cluster.run(1);
+        cluster.run_millis(1);
         for (_, to, message) in std::mem::take(&mut cluster.sent) {
             if let Message::FetchChunk(fetch) = message {
-                cluster.deliver(to, n(REPLICA), Message::Chunk(fetch.respond(Some(&tree), u32::MAX)));
+                cluster.deliver(to, node_id(REPLICA), Message::Chunk(fetch.respond(Some(&tree), u32::MAX)));
             }
         }
     }
     assert_eq!(cluster.count(REPLICA, |event| matches!(event, Event::StateInstalled { .. })), 1);
     cluster.sent.clear();
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     let fetches = cluster.messages().filter(|message| matches!(message, Message::Fetch(_))).count();
     assert_eq!(fetches, 0, "the replica stops fetching");
     let replica = cluster.instance(REPLICA);
@@ -83,11 +83,11 @@ fn late_responses_complete_fetch() {
     let blocks = chain(&cluster, 10);
     let newest_first = |blocks: &[Arc<Block>]| Message::Blocks(blocks.iter().rev().cloned().collect());
     for block in &blocks[8..] {
-        cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, block)));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(certified(&cluster, block)));
     }
-    cluster.run(40);
-    cluster.deliver(n(2), n(REPLICA), newest_first(&blocks[..9]));
-    cluster.deliver(n(3), n(REPLICA), newest_first(&blocks[9..]));
+    cluster.run_millis(40);
+    cluster.deliver(node_id(2), node_id(REPLICA), newest_first(&blocks[..9]));
+    cluster.deliver(node_id(3), node_id(REPLICA), newest_first(&blocks[9..]));
     assert_eq!(cluster.count(REPLICA, |event| matches!(event, Event::Fetched { blocks: 10, .. })), 1);
 }
 
@@ -95,11 +95,11 @@ fn late_responses_complete_fetch() {
 fn retried_fetch_waits_for_previous_response() {
     let mut cluster = lone_replica(|_| ());
     let blocks = chain(&cluster, 20);
-    cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &blocks[19])));
-    cluster.deliver(n(2), n(REPLICA), Message::Blocks(blocks.iter().rev().cloned().collect()));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(certified(&cluster, &blocks[19])));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Blocks(blocks.iter().rev().cloned().collect()));
     for (is_retry, expected_responses) in [(false, 1), (true, 0), (true, 0), (false, 1)] {
         cluster.sent.clear();
-        cluster.deliver(n(3), n(REPLICA), Message::Fetch(Fetch { block: blocks[19].hash(), above: Term(0), is_retry }));
+        cluster.deliver(node_id(3), node_id(REPLICA), Message::Fetch(Fetch { block: blocks[19].hash(), above: Term(0), is_retry }));
         let responses = cluster.messages().filter(|message| matches!(message, Message::Blocks(_))).count();
         assert_eq!(responses, expected_responses);
     }
@@ -109,12 +109,12 @@ fn retried_fetch_waits_for_previous_response() {
 fn after_lost_checkpoint_votes(blocks: u64) -> Cluster {
     let mut cluster = start_with(4, 1, small_limits);
     cluster.crash(4);
-    cluster.lose(|_, _, message| matches!(message, Message::Checkpoint(_)));
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Checkpoint(_)));
     for number in 1..=blocks {
         cluster.submit_to_all(1, number);
         cluster.run_until(300, Cluster::all_done);
     }
-    cluster.run(500);
+    cluster.run_millis(500);
     cluster.tamper = None;
     cluster
 }
@@ -123,9 +123,9 @@ fn after_lost_checkpoint_votes(blocks: u64) -> Cluster {
 fn lost_checkpoint_votes_are_retransmitted() {
     let mut cluster = after_lost_checkpoint_votes(4);
     cluster.wait_for(2_000, |cluster| (1..=3).all(|node| cluster.node(node).disk().snapshot.is_some()));
-    cluster.run(100);
+    cluster.run_millis(100);
     cluster.sent.clear();
-    cluster.run(3_000);
+    cluster.run_millis(3_000);
     assert!(cluster.sent.is_empty(), "retransmission ends once the checkpoint is stable");
 }
 
@@ -151,7 +151,7 @@ fn blocks_are_kept_until_checkpoint_is_stable() {
     cluster.retry_ms = None;
     cluster.crash(1);
     cluster.restart(4);
-    cluster.submit_at(&[n(2), n(3)], 2, &[1]);
+    cluster.submit_at(&[node_id(2), node_id(3)], 2, &[1]);
     cluster.wait_for(10_000, Cluster::all_done);
 }
 
@@ -170,7 +170,7 @@ fn restarted_replicas_vote_for_latest_checkpoint() {
 #[test]
 fn long_chain_of_empty_blocks_gets_checkpoint() {
     let mut cluster = start_with(4, 1, small_limits);
-    cluster.lose(|_, _, message| matches!(message, Message::Proposal(sent) if sent.block.view().0.is_multiple_of(3)));
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Proposal(sent) if sent.block.view().0.is_multiple_of(3)));
     cluster.submit_to_all(1, 1);
     cluster.wait_for(60_000, |cluster| cluster.instance(1).blocks().len() > 60);
     cluster.tamper = None;
@@ -188,8 +188,8 @@ fn voter_rejects_requests_far_beyond_stable_checkpoint() {
     });
     let blocks = chain(&cluster, 49);
     for known in blocks[..48].chunks(16) {
-        cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &known[15])));
-        cluster.deliver(n(2), n(REPLICA), Message::Blocks(known.iter().rev().cloned().collect()));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(certified(&cluster, &known[15])));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Blocks(known.iter().rev().cloned().collect()));
     }
     propose(&mut cluster, &blocks[48], None);
     let is_rejection = |event: &Event| matches!(event, Event::VoteRejected { reason: VoteRejection::TooLong, .. });

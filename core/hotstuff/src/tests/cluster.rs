@@ -7,7 +7,7 @@ use quorumscope_base::rules::Switches;
 use quorumscope_base::types::{Term, TimeDelta};
 use quorumscope_bft::epoch::{ClassifiedRef, Envelope as _, Epochs};
 use quorumscope_testing::cluster::{self, Network};
-pub(super) use quorumscope_testing::cluster::{n, switched};
+pub(super) use quorumscope_testing::cluster::{node_id, rules_with};
 use quorumscope_testing::{CLUSTER, TestKeys};
 
 use super::super::{Config, Event, HotStuff, Message};
@@ -24,12 +24,12 @@ pub(super) fn start(nodes: u32, seed: u64) -> Cluster {
 }
 
 pub(super) fn start_with(nodes: u32, seed: u64, change: impl FnOnce(&mut Config<Switches>)) -> Cluster {
-    let mut config = Config::new(CLUSTER, (1..=nodes).map(n).collect(), Arc::new(TestKeys), Switches::all_on());
+    let mut config = Config::new(CLUSTER, (1..=nodes).map(node_id).collect(), Arc::new(TestKeys), Switches::all_on());
     config.settings.view_timeout = TimeDelta::from_millis(60);
     config.settings.max_view_timeout = TimeDelta::from_millis(960);
     config.settings.fetch_retry = TimeDelta::from_millis(30);
     change(&mut config);
-    let mut cluster = Cluster::of(nodes, seed, config);
+    let mut cluster = Cluster::with_config(nodes, seed, config);
     cluster.network = RELIABLE_NETWORK;
     cluster.retry_ms = Some(2_000);
     cluster
@@ -78,9 +78,9 @@ pub(super) impl Cluster {
     /// Runs for `millis` milliseconds, then calls [`Self::check`] and asserts that every request has a response.
     #[track_caller]
     fn finish(&mut self, millis: u64) {
-        self.run(millis);
+        self.run_millis(millis);
         self.check();
-        assert_eq!(self.incomplete(), 0, "seed {}", self.seed);
+        assert_eq!(self.incomplete_count(), 0, "seed {}", self.seed);
     }
 
     /// Heals all faults except Byzantine behaviour, then calls [`Self::finish`].
@@ -95,7 +95,7 @@ pub(super) impl Cluster {
     fn submit_spaced(&mut self, numbers: impl Iterator<Item = u64>, millis: u64) {
         for number in numbers {
             self.submit_to_all(1, number);
-            self.run(millis);
+            self.run_millis(millis);
         }
     }
 }

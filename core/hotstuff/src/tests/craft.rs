@@ -10,7 +10,7 @@ use quorumscope_testing::{bundle, sign};
 
 use super::super::message::{proposal_statement, timeout_statement, vote_statement};
 use super::super::{Block, Config, Message, Proposal, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
-use super::cluster::{Cluster, ClusterExt as _, n, start_with};
+use super::cluster::{Cluster, ClusterExt as _, node_id, start_with};
 
 /// The replica under test, which leads views 4, 8, and so on. Node 2 leads view 1.
 pub(super) const REPLICA: u32 = 1;
@@ -55,14 +55,14 @@ pub(super) fn block(view: u64, justify: &Arc<QuorumCertificate>, batch: Batch) -
 
 pub(super) fn vote(cluster: &Cluster, signer: u32, view: u64, block: Hash256) -> Vote {
     let statement = vote_statement(&domain(cluster), Term(view), &block, true);
-    Vote { view: Term(view), block, signature: sign(n(signer), &statement) }
+    Vote { view: Term(view), block, signature: sign(node_id(signer), &statement) }
 }
 
 /// A QC for `block` in `view`, signed by `voters`.
 pub(super) fn certified_as(cluster: &Cluster, view: u64, block: Hash256, voters: &[u32]) -> Arc<QuorumCertificate> {
     let statement = vote_statement(&domain(cluster), Term(view), &block, true);
-    let signatures = voters.iter().map(|voter| (n(*voter), sign(n(*voter), &statement)));
-    Arc::new(QuorumCertificate { view: Term(view), block, certificate: Certificate::of(signatures, 99) })
+    let signatures = voters.iter().map(|voter| (node_id(*voter), sign(node_id(*voter), &statement)));
+    Arc::new(QuorumCertificate { view: Term(view), block, certificate: Certificate::from_signatures(signatures, 99) })
 }
 
 pub(super) fn certified(cluster: &Cluster, block: &Block) -> Arc<QuorumCertificate> {
@@ -78,15 +78,15 @@ pub(super) fn certificate_of(list: &[(NodeId, Signature)]) -> Certificate {
 /// A TC for `view` from three replicas whose highest QCs are from view `high`.
 pub(super) fn timeout_certificate(cluster: &Cluster, view: u64, high: u64) -> Arc<TimeoutCertificate> {
     let statement = timeout_statement(&domain(cluster), Term(view), Term(high));
-    let signatures = [2, 3, 4].map(|voter| (n(voter), sign(n(voter), &statement)));
-    let certificate = Certificate::of(signatures.into_iter(), 3);
+    let signatures = [2, 3, 4].map(|voter| (node_id(voter), sign(node_id(voter), &statement)));
+    let certificate = Certificate::from_signatures(signatures.into_iter(), 3);
     Arc::new(TimeoutCertificate { view: Term(view), highs: vec![Term(high); 3], certificate })
 }
 
 /// A proposal by the leader of the block's view. `entered_by` proves that the previous view timed out.
 pub(super) fn proposal(cluster: &Cluster, block: &Arc<Block>, entered_by: Option<Arc<TimeoutCertificate>>) -> Message {
     let statement = proposal_statement(&domain(cluster), block.view(), &block.hash());
-    let signature = sign(n(leader(block.view().0)), &statement);
+    let signature = sign(node_id(leader(block.view().0)), &statement);
     Message::Proposal(Arc::new(Proposal { block: Arc::clone(block), entered_by, signature }))
 }
 
@@ -103,15 +103,15 @@ pub(super) fn timeout(
     entered_by: Option<Arc<TimeoutCertificate>>,
     vote: Option<Vote>,
 ) -> Message {
-    let signature = sign(n(signer), &timeout_statement(&domain(cluster), Term(view), high.view));
+    let signature = sign(node_id(signer), &timeout_statement(&domain(cluster), Term(view), high.view));
     Message::Timeout(Box::new(Timeout { view: Term(view), high: Arc::clone(high), entered_by, vote, signature }))
 }
 
 /// Delivers a proposal to the replica, and waits for its write to complete.
 pub(super) fn propose(cluster: &mut Cluster, block: &Arc<Block>, entered_by: Option<Arc<TimeoutCertificate>>) {
     let message = proposal(cluster, block, entered_by);
-    cluster.deliver(n(leader(block.view().0)), n(REPLICA), message);
-    cluster.run(1);
+    cluster.deliver(node_id(leader(block.view().0)), node_id(REPLICA), message);
+    cluster.run_millis(1);
 }
 
 /// The view and block hash of each vote that the replica has sent.

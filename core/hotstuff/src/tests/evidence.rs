@@ -17,9 +17,9 @@ fn gather(cluster: &Cluster) -> AttestationLog {
     let mut gathered = AttestationLog::default();
     for (from, _, message) in &cluster.sent {
         if let Message::Proposal(proposal) = message {
-            gathered.show(proposal.block.header());
+            gathered.record_header(proposal.block.header());
         }
-        attestations_in_hotstuff(message, *from, &mut |by, signed| gathered.take(&domain, by, signed));
+        attestations_in_hotstuff(message, *from, &mut |by, signed| gathered.record(&domain, by, signed));
     }
     gathered
 }
@@ -33,7 +33,7 @@ fn only_byzantine_replicas_are_convicted() {
         let nodes = if seed % 3 == 2 { 7 } else { 4 };
         let cluster = byzantine::run(nodes, seed);
         let byzantine_nodes = pick_byzantine(nodes, seed);
-        gather(&cluster).judge(&cluster.config.domain(), &byzantine_nodes, seed, &mut tally);
+        gather(&cluster).assert_convicts_only(&cluster.config.domain(), &byzantine_nodes, seed, &mut tally);
         for node in cluster.voters().into_iter().filter(|node| !byzantine_nodes.contains(node)) {
             let recorded = cluster.node(node.0).machine().convicted();
             assert_eq!(cluster.instance(node.0).accuser.convictions(), recorded, "seed {seed}");
@@ -44,7 +44,7 @@ fn only_byzantine_replicas_are_convicted() {
             convictions += recorded.len();
         }
     }
-    if sweep::is_whole() {
+    if sweep::is_full_tier() {
         assert!(tally.offences.contains(&Offence::TwoBlocks), "{tally:?}");
         assert!(convictions > 100, "the cluster has decided it {convictions} times");
         tally.assert_above(20_000, 100);
@@ -58,6 +58,6 @@ proptest! {
         let nodes = if size == 0 { 7 } else { 4 };
         let cluster = if has_byzantine { byzantine::run(nodes, seed) } else { random::run(nodes, seed) };
         let byzantine_nodes = if has_byzantine { pick_byzantine(nodes, seed) } else { Vec::new() };
-        gather(&cluster).judge(&cluster.config.domain(), &byzantine_nodes, seed, &mut Tally::default());
+        gather(&cluster).assert_convicts_only(&cluster.config.domain(), &byzantine_nodes, seed, &mut Tally::default());
     }
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use quorumscope_bft::Batch;
 use quorumscope_bft::epoch::Instance as _;
 use quorumscope_bft::request::OPERATOR;
-use quorumscope_testing::epochs::{change_by, swap};
+use quorumscope_testing::epochs::{signed_change, voter_change};
 
 use super::super::{Block, Message};
-use super::cluster::{Cluster, ClusterExt as _, n};
+use super::cluster::{Cluster, ClusterExt as _, node_id};
 use super::craft::{
     REPLICA, batch, block, certified, committed_view, genesis, lone_replica, propose, timeout_certificate,
 };
@@ -52,7 +52,7 @@ fn qc_on_side_branch_commits() {
     }
     extend_fork(&mut cluster, &other);
     let side_qc = certified(&cluster, &third);
-    cluster.deliver(n(2), n(REPLICA), Message::Certificate(side_qc));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(side_qc));
     assert_eq!(committed_view(&cluster), 1);
 }
 
@@ -66,10 +66,10 @@ fn block_of_side_branch_qc_is_fetched() {
     }
     extend_fork(&mut cluster, &other);
     let side_qc = certified(&cluster, &third);
-    cluster.deliver(n(2), n(REPLICA), Message::Certificate(side_qc));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(side_qc));
     let is_fetch_of_third = |message: &Message| matches!(message, Message::Fetch(fetch) if fetch.block == third.hash());
     assert!(cluster.messages().any(is_fetch_of_third));
-    cluster.deliver(n(2), n(REPLICA), Message::Blocks(vec![third]));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Blocks(vec![third]));
     assert_eq!(committed_view(&cluster), 1);
 }
 
@@ -77,7 +77,7 @@ fn block_of_side_branch_qc_is_fetched() {
 #[test]
 fn epoch_end_on_side_branch_resends_committing_qc() {
     let mut cluster = lone_replica(|_| {});
-    let request = change_by(OPERATOR, 0, 1, swap(&[5], &[4]));
+    let request = signed_change(OPERATOR, 0, 1, voter_change(&[5], &[4]));
     let [first, second, third, other] = fork_with(&cluster, Batch::new(Some(cluster.clock(0).wall), vec![request]));
     for block in [&first, &second, &third] {
         propose(&mut cluster, block, None);
@@ -85,7 +85,7 @@ fn epoch_end_on_side_branch_resends_committing_qc() {
     extend_fork(&mut cluster, &other);
     cluster.sent.clear();
     let side_qc = certified(&cluster, &third);
-    cluster.deliver(n(2), n(REPLICA), Message::Certificate(Arc::clone(&side_qc)));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(Arc::clone(&side_qc)));
     assert!(cluster.instance(REPLICA).ended().is_some());
     let certificates = |cluster: &Cluster| {
         let extract = |message: &Message| match message {
@@ -94,12 +94,12 @@ fn epoch_end_on_side_branch_resends_committing_qc() {
         };
         cluster.messages().filter_map(extract).collect::<Vec<_>>()
     };
-    cluster.run(10);
+    cluster.run_millis(10);
     assert_eq!(certificates(&cluster), vec![Arc::clone(&side_qc); 3]);
     // The replica sends the same QC after a restart.
     cluster.sent.clear();
     cluster.restart(REPLICA);
-    cluster.run(10);
+    cluster.run_millis(10);
     assert_eq!(certificates(&cluster), vec![side_qc; 3]);
 }
 
@@ -116,13 +116,13 @@ fn unannounced_side_branch_commit_keeps_timer_running() {
         }
         propose_fork(&mut cluster, &other);
         let side_qc = certified(&cluster, &third);
-        cluster.deliver(n(2), n(REPLICA), Message::Certificate(Arc::clone(&side_qc)));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(Arc::clone(&side_qc)));
         assert_eq!(committed_view(&cluster), 1);
         if is_announced {
             let entered_by = timeout_certificate(&cluster, 5, 3);
             propose(&mut cluster, &block(6, &side_qc, Batch::null()), Some(entered_by));
         }
-        cluster.run(5_000);
+        cluster.run_millis(5_000);
         let is_timeout = |message: &Message| matches!(message, Message::Timeout(_));
         assert_eq!(cluster.messages().any(is_timeout), !is_announced);
     }

@@ -6,11 +6,11 @@ use quorumscope_base::storage::Hard as _;
 use quorumscope_bft::Batch;
 use quorumscope_bft::request::OPERATOR;
 use quorumscope_testing::bundle;
-use quorumscope_testing::epochs::{change_by, swap};
+use quorumscope_testing::epochs::{signed_change, voter_change};
 
 use super::super::sync::{KeepLimits, SyncState};
 use super::super::{Block, Message, QuorumCertificate};
-use super::cluster::{Cluster, ClusterExt as _, n, small_limits, start_with, unwrapped};
+use super::cluster::{Cluster, ClusterExt as _, node_id, small_limits, start_with, unwrapped};
 use super::craft::{
     REPLICA, block, certified, committed_view, genesis, lone_replica, propose, timeout_certificate, votes,
 };
@@ -61,8 +61,8 @@ fn oversized_tree_accepts_fetched_fork() {
     extend(&mut cluster, 3, &high, 0);
     let fork = sized_block(&cluster, 1, &genesis(), 700);
     let tip = sized_block(&cluster, 5, &certified(&cluster, &fork), 0);
-    cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &tip)));
-    cluster.deliver(n(2), n(REPLICA), Message::Blocks(vec![Arc::clone(&tip), fork]));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(certified(&cluster, &tip)));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Blocks(vec![Arc::clone(&tip), fork]));
     assert_eq!(cluster.instance(REPLICA).high_qc.block, tip.hash());
 }
 
@@ -94,8 +94,8 @@ fn leader_holds_requests_beyond_half_of_byte_limit() {
         let mut cluster = with_byte_limit();
         let high = extend(&mut cluster, 3, &genesis(), bytes);
         cluster.submit_to_all(2, 1);
-        cluster.run(5);
-        cluster.deliver(n(4), n(REPLICA), Message::Certificate(high));
+        cluster.run_millis(5);
+        cluster.deliver(node_id(4), node_id(REPLICA), Message::Certificate(high));
         let proposed = cluster.instance(REPLICA).tree.iter().find(|block| block.view().0 == 4);
         assert_eq!(proposed.unwrap().requests(), requests);
     }
@@ -126,8 +126,8 @@ fn full_voter_follows_late_certificate() {
                 if previous_view > 0 { Some(timeout_certificate(&cluster, previous_view, 0)) } else { None };
             propose(&mut cluster, block, entered_by);
         }
-        cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &blocks[late])));
-        cluster.deliver(n(2), n(REPLICA), Message::Blocks(vec![Arc::clone(&blocks[2])]));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(certified(&cluster, &blocks[late])));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Blocks(vec![Arc::clone(&blocks[2])]));
         assert_eq!(cluster.instance(REPLICA).high_qc.block, blocks[late].hash());
     }
 }
@@ -170,12 +170,12 @@ fn voters_without_initial_state_vote_only_for_stored_blocks() {
     for voters in [&[2][..], &[2, 3, 4, 5]] {
         let mut cluster = start_with(1, 1, small_limits).with_new_nodes(4);
         cluster.submit_spaced(1..=2, 20);
-        cluster.lose(|_, _, message| matches!(unwrapped(message).1, Message::FetchChunk(_)));
-        cluster.submit(change_by(OPERATOR, 0, 1, swap(voters, &[1])));
-        cluster.run(500);
+        cluster.drop_messages(|_, _, message| matches!(unwrapped(message).1, Message::FetchChunk(_)));
+        cluster.submit(signed_change(OPERATOR, 0, 1, voter_change(voters, &[1])));
+        cluster.run_millis(500);
         cluster.submit_to_all(1, 3);
         cluster.wait_for(5_000, |cluster| cluster.instance(2).is_full());
-        cluster.run(200);
+        cluster.run_millis(200);
         for voter in voters {
             let replica = cluster.instance(*voter);
             assert!(replica.tree.contains(&replica.voting.vote.unwrap().block), "n{voter} of {voters:?}");
@@ -197,6 +197,6 @@ fn block_dropped_and_stored_again_in_one_write_stays_on_disk() {
         replica.store_block(block);
     }
     let mut disk = cluster.node(REPLICA).disk().hard.clone();
-    disk.merge(replica.kernel.persist.hard().clone());
+    disk.merge(replica.kernel.persist.hard_state_mut().clone());
     assert!(disk.blocks.contains(&fork));
 }

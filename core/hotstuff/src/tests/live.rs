@@ -8,10 +8,10 @@ use quorumscope_base::protocol::{Input, Outcome};
 use quorumscope_base::types::WallTime;
 use quorumscope_machine::executor::{self, Output};
 use quorumscope_testing::executor::RecordingMachine;
-use quorumscope_testing::{bundle, sample, sweep};
+use quorumscope_testing::{bundle, sample_cases, sweep};
 
 use super::super::{Event, HotStuff, Message};
-use super::cluster::{Cluster, ClusterExt as _, FAULTY_NETWORK, n, start, start_with};
+use super::cluster::{Cluster, ClusterExt as _, FAULTY_NETWORK, node_id, start, start_with};
 
 /// One of four or two of seven replicas are silent, in every combination.
 #[test]
@@ -22,15 +22,15 @@ fn commits_with_any_f_silent_leaders() {
             cases.push((7, vec![first, second]));
         }
     }
-    for (nodes, silent) in sample(cases.into_iter()) {
+    for (nodes, silent) in sample_cases(cases.into_iter()) {
         let mut cluster = start(nodes, 1);
         for silent in &silent {
             cluster.crash(*silent);
         }
         for number in sweep::seeds(1..101) {
             cluster.submit_to_all(1, number);
-            cluster.run(2_000);
-            assert_eq!(cluster.incomplete(), 0, "{silent:?} of {nodes} silent: request {number}");
+            cluster.run_millis(2_000);
+            assert_eq!(cluster.incomplete_count(), 0, "{silent:?} of {nodes} silent: request {number}");
         }
         cluster.check();
         assert_eq!(cluster.applied.len(), sweep::seeds(1..101).count(), "{silent:?} of {nodes}: applied once");
@@ -43,7 +43,7 @@ fn fault_free_latency_is_bounded() {
     for number in 1..=50 {
         cluster.submit_to_all(1, number);
         cluster.wait_for(49, Cluster::all_done);
-        cluster.run(170);
+        cluster.run_millis(170);
     }
     cluster.check();
 }
@@ -52,10 +52,10 @@ fn fault_free_latency_is_bounded() {
 fn idle_cluster_sends_no_messages() {
     let mut cluster = start(4, 1);
     cluster.submit_to_all(1, 1);
-    cluster.run(1_000);
-    assert_eq!(cluster.incomplete(), 0);
+    cluster.run_millis(1_000);
+    assert_eq!(cluster.incomplete_count(), 0);
     cluster.sent.clear();
-    cluster.run(60_000);
+    cluster.run_millis(60_000);
     assert_eq!(cluster.sent.len(), 0);
     assert!((1..=4).all(|node| cluster.instance(node).log().last_index().0 == 1), "all replicas executed the request");
 }
@@ -69,7 +69,7 @@ fn timeout_messages_are_bounded_without_quorum() {
         cluster.crash(down);
     }
     cluster.submit_to_all(1, 1);
-    cluster.run(60_000);
+    cluster.run_millis(60_000);
     let timeouts = cluster.messages().filter(|message| matches!(message, Message::Timeout(_))).count();
     assert!((10..1_000).contains(&timeouts), "{timeouts}");
 }
@@ -82,7 +82,7 @@ fn requests_complete_after_network_heals() {
         cluster.network = FAULTY_NETWORK;
         for number in 1..=20 {
             cluster.submit_to_all(1 + number % 3, number);
-            cluster.run(300);
+            cluster.run_millis(300);
         }
         cluster.heal_and_finish(10_000);
     }
@@ -99,11 +99,11 @@ fn lagging_replica_fetches_blocks_or_snapshot() {
                 config.settings.max_blocks = 40;
             });
             cluster.submit_to_all(1, 1);
-            cluster.run(500);
+            cluster.run_millis(500);
             cluster.crash(4);
             cluster.submit_spaced(2..2 + missed, 150);
             cluster.restart(4);
-            cluster.run(100);
+            cluster.run_millis(100);
             let restarts_twice = seed % 2 == 1;
             if restarts_twice {
                 cluster.restart(4);
@@ -131,7 +131,7 @@ fn log_and_block_tree_stay_bounded() {
     });
     for number in 1..=200 {
         cluster.submit_to_all(1, number);
-        cluster.run(50);
+        cluster.run_millis(50);
         for node in cluster.nodes.values() {
             assert!(node.protocol().instance().log().iter().count() <= 24);
             assert!(node.disk().log.len() <= 24 && node.disk().hard.blocks.len() <= 60);
@@ -142,11 +142,11 @@ fn log_and_block_tree_stay_bounded() {
 
 #[test]
 fn clusters_of_any_size_make_progress() {
-    for nodes in (1..=10).filter(|nodes| *nodes <= 5 || sweep::is_whole()) {
+    for nodes in (1..=10).filter(|nodes| *nodes <= 5 || sweep::is_full_tier()) {
         let mut cluster = start(nodes, 1);
         cluster.submit_spaced(1..=10, 200);
         cluster.check();
-        assert_eq!(cluster.incomplete(), 0, "{nodes}");
+        assert_eq!(cluster.incomplete_count(), 0, "{nodes}");
     }
 }
 
@@ -160,11 +160,11 @@ fn idle_cluster_commits_tick_on_expiry() {
         }
         let due = WallTime(cluster.now + 5_000_000);
         for node in 1..=4 {
-            cluster.step(n(node), Input::ExpiryAt(Some(due)));
+            cluster.step(node_id(node), Input::ExpiryAt(Some(due)));
         }
-        cluster.run(4_900);
+        cluster.run_millis(4_900);
         assert!(cluster.applied.is_empty());
-        cluster.run(1_500);
+        cluster.run_millis(1_500);
         cluster.check();
         let kinds: Vec<_> = cluster.applied.values().map(|entry| (entry.kind, entry.log_time >= due)).collect();
         assert_eq!(kinds, [(EntryKind::Tick, true)]);

@@ -5,17 +5,17 @@ use std::sync::Arc;
 use quorumscope_base::crypto::Signature;
 use quorumscope_base::rules::Rule;
 use quorumscope_base::types::{Term, TimeDelta, WallTime};
-use quorumscope_testing::{bundle, sample};
+use quorumscope_testing::{bundle, sample_cases};
 
 use super::super::{Event, IgnoreReason, Message, QuorumCertificate, VoteRejection};
-use super::cluster::{Cluster, ClusterExt as _, n, start, start_with, switched};
+use super::cluster::{Cluster, ClusterExt as _, node_id, start, start_with, rules_with};
 use super::craft::{
     REPLICA, batch, block, certificate_of, certified, certified_as, chain, committed_view, genesis, leader,
     lone_replica, proposal, propose, stamped, timeout, timeout_certificate, vote, votes,
 };
 
 fn replica_with_rule(rule: Rule, is_disabled: bool) -> Cluster {
-    lone_replica(|config| config.rules = switched(rule, !is_disabled))
+    lone_replica(|config| config.rules = rules_with(rule, !is_disabled))
 }
 
 fn rejections(cluster: &Cluster) -> Vec<VoteRejection> {
@@ -106,7 +106,7 @@ fn qc_signatures_bind_view() {
         let signed_as = if is_disabled { 0 } else { 1 };
         let honest = certified_as(&cluster, signed_as, first.hash(), &[2, 3, 4]);
         let renamed = Arc::new(QuorumCertificate { view: Term(7), ..(*honest).clone() });
-        cluster.deliver(n(2), n(REPLICA), Message::Certificate(renamed));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(renamed));
         assert_eq!(cluster.instance(REPLICA).view(), if is_disabled { Term(8) } else { Term(1) });
         assert_eq!(cluster.forged, if is_disabled { 0 } else { 1 });
     }
@@ -117,8 +117,8 @@ fn qc_view_must_match_block_view() {
     let mut cluster = lone_replica(|_| {});
     let first = chain(&mut cluster, &[1]).remove(0);
     let mislabelled_qc = certified_as(&cluster, 7, first.hash(), &[2, 3, 4]);
-    cluster.deliver(n(2), n(REPLICA), Message::Certificate(mislabelled_qc));
-    let rejected = Event::Ignored { from: n(2), reason: IgnoreReason::CertificateOfAnotherView };
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(mislabelled_qc));
+    let rejected = Event::Ignored { from: node_id(2), reason: IgnoreReason::CertificateOfAnotherView };
     assert_eq!((cluster.count(REPLICA, |event| *event == rejected), cluster.instance(REPLICA).view()), (1, Term(1)));
 }
 
@@ -128,7 +128,7 @@ fn forged_embedded_qc_is_detected() {
     for is_disabled in [false, true] {
         let mut cluster = replica_with_rule(Rule::HotStuffVerifyCertificates, is_disabled);
         let first = chain(&mut cluster, &[1]).remove(0);
-        let forged = [2, 3, 4].map(|voter| (n(voter), Signature([9; 64])));
+        let forged = [2, 3, 4].map(|voter| (node_id(voter), Signature([9; 64])));
         let forged =
             Arc::new(QuorumCertificate { view: Term(1), block: first.hash(), certificate: certificate_of(&forged) });
         let next = block(2, &forged, batch(&cluster, 2));
@@ -138,7 +138,7 @@ fn forged_embedded_qc_is_detected() {
             (2, Message::Certificate(Arc::clone(&forged))),
         ];
         for (from, message) in messages {
-            cluster.deliver(n(from), n(REPLICA), message);
+            cluster.deliver(node_id(from), node_id(REPLICA), message);
         }
         assert_eq!(cluster.forged, if is_disabled { 0 } else { 3 });
         assert_eq!(cluster.instance(REPLICA).view() > Term(1), is_disabled);
@@ -152,9 +152,9 @@ fn duplicate_signers_count_once() {
         let mut cluster = replica_with_rule(Rule::HotStuffDistinctSigners, is_disabled);
         let first = chain(&mut cluster, &[1]).remove(0);
         let signature = vote(&cluster, 4, 1, first.hash()).signature;
-        let certificate = certificate_of(&[(n(4), signature); 3]);
+        let certificate = certificate_of(&[(node_id(4), signature); 3]);
         let qc = QuorumCertificate { view: Term(1), block: first.hash(), certificate };
-        cluster.deliver(n(4), n(REPLICA), Message::Certificate(Arc::new(qc)));
+        cluster.deliver(node_id(4), node_id(REPLICA), Message::Certificate(Arc::new(qc)));
         assert_eq!(cluster.instance(REPLICA).view() > Term(1), is_disabled);
     }
 }
@@ -168,7 +168,7 @@ fn vote_is_sent_after_state_is_durable() {
         let blocks = [1, 2].map(|number| block(1, &genesis(), batch(&cluster, number)));
         propose(&mut cluster, &blocks[0], None);
         assert_eq!(votes(&cluster).len(), if is_disabled { 1 } else { 0 }, "the write is in flight");
-        cluster.crash_and_lose(REPLICA);
+        cluster.crash_losing_unsynced(REPLICA);
         cluster.restart(REPLICA);
         cluster.network.sync = (1, 1);
         propose(&mut cluster, &blocks[1], None);
@@ -196,7 +196,7 @@ fn vote_rejects_log_time_far_from_clock() {
 fn replica_does_not_vote_after_view_timeout() {
     let mut cluster = lone_replica(|_| {});
     cluster.submit_to_all(1, 1);
-    cluster.run(200);
+    cluster.run_millis(200);
     let timed_out = |message: &Message| matches!(message, Message::Timeout(timeout) if timeout.view == Term(1));
     assert!(cluster.messages().any(timed_out));
     let late = block(1, &genesis(), batch(&cluster, 1));
@@ -214,12 +214,12 @@ fn votes_in_timeouts_complete_silent_leaders_qc() {
         let last = blocks.pop().expect("three");
         let high = certified(&cluster, &blocks[1]);
         cluster.submit_to_all(2, 1);
-        cluster.run(10);
+        cluster.run_millis(10);
         for other in [2, 3, 4] {
             let vote = if other == 4 { None } else { Some(vote(&cluster, other, 3, last.hash())) };
             let message = timeout(&cluster, other, 3, &high, None, vote);
-            cluster.deliver(n(other), n(REPLICA), message);
-            cluster.run(2);
+            cluster.deliver(node_id(other), node_id(REPLICA), message);
+            cluster.run_millis(2);
         }
         let extends = |message: &Message| match message {
             Message::Proposal(proposal) => Some(proposal.block.parent() == last.hash()),
@@ -236,12 +236,12 @@ fn votes_in_timeouts_complete_silent_leaders_qc() {
 fn liveness_requires_votes_in_timeouts() {
     for is_disabled in [false, true] {
         let mut cluster =
-            start_with(4, 3, |config| config.rules = switched(Rule::HotStuffVotesInTimeouts, !is_disabled));
+            start_with(4, 3, |config| config.rules = rules_with(Rule::HotStuffVotesInTimeouts, !is_disabled));
         cluster.crash(4);
-        cluster.lose(|from, to, message| (from, to) == (n(1), n(2)) && matches!(message, Message::Vote(_)));
+        cluster.drop_messages(|from, to, message| (from, to) == (node_id(1), node_id(2)) && matches!(message, Message::Vote(_)));
         cluster.submit_to_all(1, 1);
-        cluster.run(20_000);
-        assert_eq!(cluster.incomplete() > 0, is_disabled);
+        cluster.run_millis(20_000);
+        assert_eq!(cluster.incomplete_count() > 0, is_disabled);
     }
 }
 
@@ -251,14 +251,14 @@ fn liveness_requires_votes_in_timeouts() {
 fn view_synchronization_requires_timeout_certificates() {
     for is_disabled in [false, true] {
         let mut cluster =
-            start_with(4, 3, |config| config.rules = switched(Rule::HotStuffTimeoutCertificates, !is_disabled));
+            start_with(4, 3, |config| config.rules = rules_with(Rule::HotStuffTimeoutCertificates, !is_disabled));
         cluster.crash(4);
         // Only one replica gets a request, so only its timer runs.
-        cluster.request(n(3), &bundle(9, &[1], 1));
-        cluster.run(10_000);
+        cluster.request(node_id(3), &bundle(9, &[1], 1));
+        cluster.run_millis(10_000);
         cluster.submit_to_all(1, 1);
-        cluster.run(20_000);
-        assert_eq!(cluster.incomplete() > 0, is_disabled);
+        cluster.run_millis(20_000);
+        assert_eq!(cluster.incomplete_count() > 0, is_disabled);
     }
 }
 
@@ -267,11 +267,11 @@ fn view_synchronization_requires_timeout_certificates() {
 fn liveness_requires_capped_view_timeout() {
     for is_disabled in [false, true] {
         // A replica that skips silent leaders would not wait for the timeout.
-        let rules = switched(Rule::HotStuffTimerIsCapped, !is_disabled).without(Rule::HotStuffSkipFaultyLeader);
+        let rules = rules_with(Rule::HotStuffTimerIsCapped, !is_disabled).without(Rule::HotStuffSkipFaultyLeader);
         let mut cluster = start_with(4, 3, |config| config.rules = rules);
         cluster.crash(2);
         cluster.submit_spaced(1..=40, 1_000);
-        assert_eq!(cluster.incomplete() > 0, is_disabled);
+        assert_eq!(cluster.incomplete_count() > 0, is_disabled);
     }
 }
 
@@ -285,11 +285,11 @@ fn leader_proposes_once_per_view_across_restart() {
         let blocks = cluster.instance(REPLICA).blocks();
         certified(&cluster, blocks.iter().find(|block| block.view() == Term(3)).expect("proposed"))
     };
-    cluster.deliver(n(leader(3)), n(REPLICA), Message::Certificate(third));
-    cluster.run(3);
+    cluster.deliver(node_id(leader(3)), node_id(REPLICA), Message::Certificate(third));
+    cluster.run_millis(3);
     cluster.restart(REPLICA);
     cluster.submit_to_all(2, 2);
-    cluster.run(20);
+    cluster.run_millis(20);
     let mut proposed = Vec::new();
     for (.., message) in &cluster.sent[before..] {
         if let Message::Proposal(proposal) = message {
@@ -303,14 +303,14 @@ fn leader_proposes_once_per_view_across_restart() {
 /// Without faults a decision takes a proposal, votes to the leader of the same view, and one certificate.
 #[test]
 fn each_view_takes_2n_minus_1_messages() {
-    for nodes in sample([4, 7, 10].into_iter()) {
+    for nodes in sample_cases([4, 7, 10].into_iter()) {
         let mut cluster = start(nodes, 1);
         for number in 1..=400 {
             cluster.submit_to_all(1 + number % 8, number);
-            cluster.run(2);
+            cluster.run_millis(2);
         }
-        cluster.run(100);
-        assert_eq!(cluster.incomplete(), 0);
+        cluster.run_millis(100);
+        assert_eq!(cluster.incomplete_count(), 0);
         let mut counts = std::collections::BTreeMap::<u64, [u32; 3]>::new();
         for message in cluster.messages() {
             let (view, kind) = match message {
@@ -334,16 +334,16 @@ fn votes_are_bounded_and_view_jump_needs_proof() {
     let high = certified(&cluster, &first);
     for view in 2..200 {
         let vote = vote(&cluster, 2, view, first.hash());
-        cluster.deliver(n(2), n(REPLICA), Message::Vote(vote));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Vote(vote));
         let claim = timeout(&cluster, 2, view + 1, &high, None, None);
-        cluster.deliver(n(2), n(REPLICA), claim);
+        cluster.deliver(node_id(2), node_id(REPLICA), claim);
     }
     let replica = cluster.instance(REPLICA);
     assert_eq!((replica.votes.len(), replica.pacemaker.len(), replica.view()), (2, 0, Term(1)));
-    let rejected = Event::Ignored { from: n(2), reason: IgnoreReason::Malformed };
+    let rejected = Event::Ignored { from: node_id(2), reason: IgnoreReason::Malformed };
     assert_eq!(cluster.count(REPLICA, |event| *event == rejected), 198);
     let proven = timeout(&cluster, 2, 40, &high, Some(timeout_certificate(&cluster, 39, 1)), None);
-    cluster.deliver(n(2), n(REPLICA), proven);
+    cluster.deliver(node_id(2), node_id(REPLICA), proven);
     assert_eq!(cluster.instance(REPLICA).view(), Term(40), "one message with its proof is enough");
 }
 
@@ -354,9 +354,9 @@ fn replica_missing_certified_block_still_times_out() {
     let mut cluster = lone_replica(|_| {});
     let lost = block(2, &certified(&cluster, &block(1, &genesis(), batch(&cluster, 1))), batch(&cluster, 2));
     let unknown = certified(&cluster, &lost);
-    cluster.deliver(n(3), n(REPLICA), Message::Certificate(Arc::clone(&unknown)));
+    cluster.deliver(node_id(3), node_id(REPLICA), Message::Certificate(Arc::clone(&unknown)));
     cluster.submit_to_all(1, 1);
-    cluster.run(300);
+    cluster.run_millis(300);
     let timeout_views = |message: &Message| match message {
         Message::Timeout(timeout) => Some((timeout.view, timeout.high.view)),
         _ => None,

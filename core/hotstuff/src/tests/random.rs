@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use quorumscope_base::types::NodeId;
-use quorumscope_testing::{RealKeys, costly_seeds, sample, sweep};
+use quorumscope_testing::{RealKeys, costly_seeds, sample_cases, sweep};
 
 use super::super::Event;
-use super::cluster::{Cluster, ClusterExt as _, FAULTY_NETWORK, n, small_limits, start, start_with};
+use super::cluster::{Cluster, ClusterExt as _, FAULTY_NETWORK, node_id, small_limits, start, start_with};
 
 #[easy_ext::ext(RandomFaults)]
 pub(super) impl Cluster {
@@ -28,21 +28,21 @@ pub(super) impl Cluster {
                 self.submit_to_all(1 + number % 5, number);
             }
             each_round(self);
-            let node = self.any_node();
+            let node = self.random_node();
             match self.rng.below(8) {
                 0 => self.crash(node.0),
                 1 if Some(node) != absent => self.restart(node.0),
-                2 => self.cut_any(),
+                2 => self.cut_random_link(),
                 3 => self.cut.clear(),
                 _ => {
-                    for node in self.down() {
+                    for node in self.down_nodes() {
                         if Some(node) != absent {
                             self.restart(node.0);
                         }
                     }
                 }
             }
-            self.pause(200);
+            self.run_random_duration(200);
         }
     }
 }
@@ -51,7 +51,7 @@ pub(super) impl Cluster {
 /// the first period.
 pub(super) fn run(nodes: u32, seed: u64) -> Cluster {
     let mut cluster = start_with(nodes, seed, small_limits);
-    let absent = if seed.is_multiple_of(5) { Some(cluster.any_node()) } else { None };
+    let absent = if seed.is_multiple_of(5) { Some(cluster.random_node()) } else { None };
     cluster.run_fault_rounds(absent, |_| {});
     cluster.heal_and_finish(8_000);
     cluster
@@ -73,22 +73,22 @@ fn random_faults_preserve_safety_and_liveness() {
         }
     }
     let counts = [fetched, installed, failed_views, stable];
-    assert!(counts.iter().all(|count| *count > 10) || !sweep::is_whole(), "each path is taken: {counts:?}");
+    assert!(counts.iter().all(|count| *count > 10) || !sweep::is_full_tier(), "each path is taken: {counts:?}");
 }
 
 /// The locked block and the last voted view must survive a crash at any step.
 #[test]
 fn crash_at_any_step_is_safe_and_live() {
     let crash_points = [1, 2, 3].into_iter().flat_map(|node| (1..120).map(move |steps| (node, steps)));
-    for (node, steps) in sample(crash_points) {
+    for (node, steps) in sample_cases(crash_points) {
         let mut cluster = start(4, u64::from(steps));
-        cluster.crash_after = Some((n(node), steps));
+        cluster.crash_after = Some((node_id(node), steps));
         cluster.network.sync = (100, 4_000);
         cluster.crash(4);
         cluster.submit_spaced(1..=6, 40);
-        cluster.run(4_000);
+        cluster.run_millis(4_000);
         cluster.check();
-        assert_eq!(cluster.incomplete(), 0, "n{node} after {steps} steps");
+        assert_eq!(cluster.incomplete_count(), 0, "n{node} after {steps} steps");
     }
 }
 
@@ -100,7 +100,7 @@ fn full_cluster_crash_loses_no_acknowledged_request() {
             for number in 1..=5 {
                 cluster.submit_to_all(1 + number, round * 5 + number);
             }
-            cluster.pause(60);
+            cluster.run_random_duration(60);
             for node in 1..=4 {
                 cluster.restart(node);
             }
@@ -111,13 +111,13 @@ fn full_cluster_crash_loses_no_acknowledged_request() {
 
 #[test]
 fn commits_with_real_signatures() {
-    for (nodes, silent) in sample([(4, &[2][..]), (7, &[3, 4])].into_iter()) {
+    for (nodes, silent) in sample_cases([(4, &[2][..]), (7, &[3, 4])].into_iter()) {
         let mut cluster = start_with(nodes, 1, |config| config.signers = Arc::new(RealKeys)).with_real_keys();
         for node in silent {
             cluster.crash(*node);
         }
         cluster.submit_spaced(1..=12, 400);
         cluster.check();
-        assert_eq!((cluster.incomplete(), cluster.forged), (0, 0));
+        assert_eq!((cluster.incomplete_count(), cluster.forged), (0, 0));
     }
 }

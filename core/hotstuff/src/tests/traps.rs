@@ -2,7 +2,7 @@
 
 use super::super::Message;
 use super::catch_up::chain;
-use super::cluster::{Cluster, ClusterExt as _, n};
+use super::cluster::{Cluster, ClusterExt as _, node_id};
 use super::craft::{REPLICA, certified, lone_replica};
 
 /// Block fetching must be bounded. A replica abandons a fetched chain that exceeds twice `max_blocks` without
@@ -16,10 +16,10 @@ fn block_fetch_aborts_beyond_tree_limit() {
         config.settings.max_blocks_per_answer = BLOCKS_PER_RESPONSE as u32;
     });
     let blocks = chain(&cluster, 200);
-    cluster.deliver(n(2), n(REPLICA), Message::Certificate(certified(&cluster, &blocks[199])));
+    cluster.deliver(node_id(2), node_id(REPLICA), Message::Certificate(certified(&cluster, &blocks[199])));
     let mut longest = 0;
     for response in blocks.rchunks(BLOCKS_PER_RESPONSE) {
-        cluster.deliver(n(2), n(REPLICA), Message::Blocks(response.iter().rev().cloned().collect()));
+        cluster.deliver(node_id(2), node_id(REPLICA), Message::Blocks(response.iter().rev().cloned().collect()));
         longest = longest.max(cluster.instance(REPLICA).sync.len());
     }
     assert!(

@@ -22,7 +22,7 @@ use super::{Effects, MAX_LINKS_PER_RESPONSE, Rounds};
 impl<R: Rules> Rounds<R> {
     /// Whether this replica is waiting for messages from its peers.
     pub(super) fn is_waiting(&self) -> bool {
-        let is_behind = self.committed < self.stable_sequence() || self.snapshots.fetching().is_some();
+        let is_behind = self.committed < self.stable_sequence() || self.snapshots.fetch_target_sequence().is_some();
         if self.is_silent() {
             return self.missing_history.is_some() || is_behind;
         }
@@ -92,7 +92,7 @@ impl<R: Rules> Rounds<R> {
         let voters = self.quorum.voters().len();
         let interval = self.response_interval();
         let Some(index) = self.index_of(from) else { return self.ignore(from, IgnoreReason::NotNeeded, out) };
-        if !self.status_limiter.allow(index, voters, now, interval) || !self.kernel.budget.admit(now.mono, from) {
+        if !self.status_limiter.try_acquire(index, voters, now, interval) || !self.kernel.budget.admit(now.mono, from) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
 
@@ -184,11 +184,11 @@ impl<R: Rules> Rounds<R> {
         let voters = self.quorum.voters().len();
         let interval = self.response_interval();
         let Some(index) = self.index_of(from) else { return self.ignore(from, IgnoreReason::NotNeeded, out) };
-        if !self.link_limiter.allow(index, voters, now, interval) || !self.kernel.budget.admit(now.mono, from) {
+        if !self.link_limiter.try_acquire(index, voters, now, interval) || !self.kernel.budget.admit(now.mono, from) {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if let Some(path) = self.chain.path(hash, after) {
-            let links = Retransmission::of(Stream::Bodies, 0, wire_bytes(&path), Message::Links(path));
+            let links = Retransmission::single(Stream::Bodies, 0, wire_bytes(&path), Message::Links(path));
             self.kernel.respond(from, links, None, out);
         }
     }

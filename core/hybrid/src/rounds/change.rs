@@ -56,7 +56,7 @@ impl<R: Rules> Rounds<R> {
         let supports_changes = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
         if self.ended.is_none() && supports_changes {
             let next_members =
-                self.kernel.successors(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), on_invalid);
+                self.kernel.next_epoch_members(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), on_invalid);
             self.ended = next_members.map(|members| (link.sequence(), members));
         }
     }
@@ -73,7 +73,7 @@ impl<R: Rules> Rounds<R> {
 
     /// The pending requests that this replica does not know to be executed.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
-        self.kernel.pool.waiting()
+        self.kernel.pool.pending_bundles()
     }
 
     /// Sets the log time of the earliest expiry in the state machine.
@@ -132,6 +132,6 @@ impl<R: Rules> Rounds<R> {
     /// Returns this replica's latest stable snapshot.
     #[must_use]
     pub fn newest_state(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest()
+        self.snapshots.newest_stable()
     }
 }

@@ -11,7 +11,7 @@ use quorumscope_base::crypto::{Hash256, Signature};
 use quorumscope_base::rules::Rules;
 use quorumscope_base::snapshot::TakenSnapshot;
 use quorumscope_base::types::{LogIndex, NodeId, Now, Sequence};
-use quorumscope_bft::internal::Checkpointed;
+use quorumscope_bft::internal::CheckpointState;
 use quorumscope_bft::{Chunk, FetchChunk};
 
 use super::event::IgnoreReason;
@@ -45,7 +45,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     pub(crate) fn disputed_checkpoint(&self) -> Option<LogIndex> {
-        self.snapshots.disputed(&self.quorum, self.awaits_checkpoint())
+        self.snapshots.disputed_index(&self.quorum, self.awaits_checkpoint())
     }
 
     /// Signs and broadcasts the checkpoint of a finished snapshot.
@@ -140,7 +140,7 @@ impl<R: Rules> Rounds<R> {
             return;
         }
         self.stable = Some(Arc::clone(stable));
-        self.kernel.persist.hard().stable = Some(Arc::clone(stable));
+        self.kernel.persist.hard_state_mut().stable = Some(Arc::clone(stable));
         self.snapshots.on_stable(&mut self.kernel, &stable.proof, out);
         self.early_checkpoints.retain(|vote| vote.sequence() > sequence);
         self.prune_links();
@@ -197,7 +197,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     pub(super) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
-        match self.snapshots.chunk(now, from, fetch, &mut self.kernel.budget) {
+        match self.snapshots.serve_chunk(now, from, fetch, &mut self.kernel.budget) {
             Some(chunk) => out.send(from, Message::Chunk(Box::new(chunk)), None),
             None => self.ignore(from, IgnoreReason::NotNeeded, out),
         }
@@ -219,6 +219,6 @@ impl<R: Rules> Rounds<R> {
     }
 }
 
-fn with_chain_hash(state: &Checkpointed) -> ChainCheckpoint {
+fn with_chain_hash(state: &CheckpointState) -> ChainCheckpoint {
     ChainCheckpoint { checkpoint: state.checkpoint, chain: state.chain }
 }

@@ -59,13 +59,13 @@ impl<R: Rules> Rounds<R> {
     /// Returns the snapshot of the latest stable checkpoint. It may not be stored.
     #[must_use]
     pub fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest()
+        self.snapshots.newest_stable()
     }
 
     /// Stops applying entries and responding to clients, so that another protocol can take over. Returns the pending
     /// requests.
     pub fn retire(&mut self) -> Vec<Arc<Bundle>> {
-        let waiting = self.kernel.pool.waiting().cloned().collect();
+        let waiting = self.kernel.pool.pending_bundles().cloned().collect();
         self.kernel.pool.clear();
         self.snapshots.cancel_transfer_through(Sequence::MAX);
         self.retired = true;

@@ -38,14 +38,14 @@ impl<R: Rules> Rounds<R> {
             let last = self.kernel.log.last_index();
             self.snapshots.count_batch(sequence, link.batch().bytes(), self.stable_sequence());
             let execution = Execution { sequence, last, hash: link.hash() };
-            self.snapshots.executed(&mut self.kernel, execution, Some(previous_index));
+            self.snapshots.on_executed(&mut self.kernel, execution, Some(previous_index));
             out.note(|| Event::Executed { sequence, entries: count, last }.into());
         }
         self.chain.settle(self.committed);
     }
 
     pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {
-        self.snapshots.restored(through);
+        self.snapshots.on_restored(through);
         self.kernel.on_applied(self.term, through, results, out);
     }
 }

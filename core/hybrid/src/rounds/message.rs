@@ -68,7 +68,7 @@ impl Prepared {
     /// Whether a quorum acknowledges the mark. Does not verify signatures.
     #[must_use]
     pub fn has_quorum(&self, quorum: &ByzantineQuorum) -> bool {
-        self.mark.is_possible()
+        self.mark.is_in_range()
             && is_quorum(&self.acks, quorum)
             && self.acks.iter().all(|(_, ack)| ack.mark == self.mark)
     }
@@ -89,7 +89,7 @@ impl Committed {
             let is_term_allowed = !own_term || ack.mark.term == self.mark.term;
             ack.named == Some(self.mark) && is_term_allowed
         };
-        self.mark.is_possible() && is_quorum(&self.acks, quorum) && self.acks.iter().all(|(_, ack)| confirms(ack))
+        self.mark.is_in_range() && is_quorum(&self.acks, quorum) && self.acks.iter().all(|(_, ack)| confirms(ack))
     }
 
     /// Lists the signatures to verify.

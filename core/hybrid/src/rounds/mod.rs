@@ -186,7 +186,7 @@ impl<R: Rules> Rounds<R> {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
             Input::Requests(bundles) => self.on_requests(now, bundles, out),
-            Input::Written(write_id) => self.kernel.persist.complete(write_id),
+            Input::Written(write_id) => self.kernel.persist.mark_durable(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::ExpiryAt(at) => self.kernel.expiry = at,
@@ -207,7 +207,7 @@ impl<R: Rules> Rounds<R> {
     #[must_use]
     pub fn next_deadline(&self) -> Option<MonoTime> {
         self.kernel.signer.as_ref()?;
-        let timer_deadline = self.timers.next();
+        let timer_deadline = self.timers.next_deadline();
         match self.snapshots.deadline() {
             Some(transfer_deadline) => Some(transfer_deadline.min(timer_deadline)),
             None => Some(timer_deadline),
@@ -335,7 +335,7 @@ impl<R: Rules> Rounds<R> {
             Message::Requests(bundles, committed) => {
                 for bundle in bundles {
                     if !self.is_ordered_after(committed, &bundle) {
-                        self.kernel.pool.admit_again(now.mono, bundle);
+                        self.kernel.pool.admit_bypassing_cache(now.mono, bundle);
                     }
                 }
             }

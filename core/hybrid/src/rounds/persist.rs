@@ -23,11 +23,11 @@ pub(super) trait PersistExt {
 
 impl PersistExt for Persist {
     fn changed(&mut self) {
-        self.hard();
+        self.hard_state_mut();
     }
 
     fn cut(&mut self, after: Sequence, kept: Vec<Arc<ChainLink>>) {
-        let hard = self.hard();
+        let hard = self.hard_state_mut();
         hard.links.retain(|link| link.sequence() <= after);
         hard.cut = Some(hard.cut.map_or(after, |cut| cut.min(after)));
         hard.kept.extend(kept);

@@ -11,7 +11,7 @@ use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, NodeId, Now, Term};
-use quorumscope_bft::internal::{Checkpointed, Execution, Kernel, RateLimiter, Snapshots, Timers};
+use quorumscope_bft::internal::{CheckpointState, Execution, Kernel, RateLimiter, Snapshots, Timers};
 use quorumscope_pbft::Config;
 use quorumscope_pbft::internal::checkpoint_settings;
 
@@ -28,8 +28,8 @@ impl<R: Rules> Rounds<R> {
     #[must_use]
     pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
         let settings = &config.settings;
-        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
-        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
+        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(settings.voters.clone()));
+        let quorum = ByzantineQuorum::new(&members.voters, !config.rules.on(Rule::HybridQuorum));
         let can_sign = image.format.is_some() && quorum.is_voter(node);
         let signer = if can_sign { config.signers.signer(node) } else { None };
         let polling = (settings.retransmit, settings.idle_status);
@@ -110,11 +110,11 @@ impl<R: Rules> Rounds<R> {
             if let Some(snapshot) = &image.snapshot
                 && snapshot.meta.index == last_index
             {
-                self.snapshots.serve(Checkpointed { checkpoint, chain, snapshot: Arc::clone(snapshot) });
+                self.snapshots.offer_to_peers(CheckpointState { checkpoint, chain, snapshot: Arc::clone(snapshot) });
             } else {
                 // The replica takes the snapshot again once it has applied the log up to the checkpoint.
                 let execution = Execution { sequence: stable_sequence, last: last_index, hash: chain };
-                self.snapshots.executed(&mut self.kernel, execution, None);
+                self.snapshots.on_executed(&mut self.kernel, execution, None);
             }
         }
 
@@ -129,7 +129,7 @@ impl<R: Rules> Rounds<R> {
             last_index = LogIndex(previous_index.0 + link.entries());
             self.snapshots.count_batch(link.sequence(), link.batch().bytes(), stable_sequence);
             let execution = Execution { sequence: link.sequence(), last: last_index, hash: link.hash() };
-            self.snapshots.executed(&mut self.kernel, execution, Some(previous_index));
+            self.snapshots.on_executed(&mut self.kernel, execution, Some(previous_index));
         }
     }
 }

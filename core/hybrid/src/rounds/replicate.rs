@@ -92,7 +92,7 @@ impl<R: Rules> Rounds<R> {
         }
         while self.may_propose() && self.kernel.pool.has_unproposed() {
             let settings = &self.config.settings;
-            let bundles = self.kernel.pool.take(settings.max_batch_requests, settings.max_batch_bytes);
+            let bundles = self.kernel.pool.take_unproposed(settings.max_batch_requests, settings.max_batch_bytes);
             self.propose(now, bundles, out);
         }
         self.tick_if_due(now, out);
@@ -136,7 +136,7 @@ impl<R: Rules> Rounds<R> {
             self.kernel.pool.mark_proposed(&bundle.hash());
         }
         if self.chain.push(Arc::clone(&link)) {
-            self.kernel.persist.hard().links.push(link);
+            self.kernel.persist.hard_state_mut().links.push(link);
         }
     }
 
@@ -177,7 +177,7 @@ impl<R: Rules> Rounds<R> {
     /// the leader's disk anyway, but a single-node cluster could otherwise lose a commit.
     pub(super) fn count_own_acks(&mut self, out: &mut Effects) {
         while let Some((_, ack)) =
-            self.own_acks.pop_front_if(|(write_id, _)| self.kernel.persist.is_complete(*write_id))
+            self.own_acks.pop_front_if(|(write_id, _)| self.kernel.persist.is_durable(*write_id))
         {
             if self.leads() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {
                 self.count_ack(self.kernel.id, ack, out);
@@ -250,7 +250,7 @@ impl<R: Rules> Rounds<R> {
         let Append { ack, links, prepared, committed } = append;
         let mark = ack.mark;
         self.note_if_late(from, mark.term);
-        if mark.term < self.term || !mark.is_possible() || self.is_silent() {
+        if mark.term < self.term || !mark.is_in_range() || self.is_silent() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         if mark.term > self.term || !self.is_active {
@@ -470,7 +470,7 @@ impl<R: Rules> Rounds<R> {
             Event::Prepared { term: mark.term, sequence: mark.sequence, hash: mark.hash, by }.into()
         });
         self.prepared = Some(Arc::clone(&prepared));
-        self.kernel.persist.hard().prepared = Some(prepared);
+        self.kernel.persist.hard_state_mut().prepared = Some(prepared);
         if !self.on(Rule::HybridTwoRounds) && self.is_aligned && self.chain.contains(&mark) {
             self.execute_through(mark.sequence, out);
         }
@@ -501,7 +501,7 @@ impl<R: Rules> Rounds<R> {
         });
         self.last_commit = Some(Arc::clone(committed));
         self.commits.push_back(Arc::clone(committed));
-        self.kernel.persist.hard().commit = Some(Arc::clone(committed));
+        self.kernel.persist.hard_state_mut().commit = Some(Arc::clone(committed));
         self.execute_through(mark.sequence, out);
     }
 

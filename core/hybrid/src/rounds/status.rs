@@ -94,7 +94,7 @@ impl<R: Rules> Rounds<R> {
     /// Returns the timer for the oldest pending request.
     #[must_use]
     pub fn timer(&self) -> Option<Timer> {
-        self.timers.running()
+        self.timers.running_request_timer()
     }
 
     /// The replica's observable status.

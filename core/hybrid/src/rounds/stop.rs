@@ -24,7 +24,7 @@ impl<R: Rules> Rounds<R> {
         self.stopped = true;
         self.is_append_due = false;
         self.statement = self.make_statement();
-        self.kernel.persist.hard().statement = self.statement.clone();
+        self.kernel.persist.hard_state_mut().statement = self.statement.clone();
         let prepared = self.prepared.as_ref().map(|prepared| prepared.mark.rank());
         out.note(|| Event::Stopped { prepared }.into());
         self.follow_up(now, out);

@@ -156,7 +156,7 @@ impl<R: Rules> Rounds<R> {
             return;
         }
         self.adopt_term(term, out);
-        self.kernel.persist.hard().wishes = self.known_wishes();
+        self.kernel.persist.hard_state_mut().wishes = self.known_wishes();
         self.wished_term = self.wished_term.max(term);
         self.broadcast_wishes(out);
         self.cast_vote(now, out);
@@ -174,8 +174,8 @@ impl<R: Rules> Rounds<R> {
         self.announced_prepare = None;
         self.announced_commit = None;
         self.missing_history = None;
-        self.kernel.pool.unmark_all();
-        self.timers.left_view();
+        self.kernel.pool.mark_all_unproposed();
+        self.timers.on_view_left();
         // A replica knows that it did not stall a term that it led itself.
         self.note_if_late(self.kernel.id, from);
         self.monitor.on_view_change();
@@ -230,7 +230,7 @@ impl<R: Rules> Rounds<R> {
         self.ballots.record_vote(index, self.quorum.voters().len(), vote);
 
         let votes_for_term = || self.ballots.votes.iter().flatten().filter(|vote| vote.term == term);
-        let count = self.quorum.distinct(votes_for_term().map(|vote| vote.by));
+        let count = self.quorum.count_distinct_voters(votes_for_term().map(|vote| vote.by));
         let needed = self.quorum.needed();
         out.note(|| Event::VoteCounted { term, from, count, needed }.into());
         if count < needed || self.leader_of(term) != Some(self.kernel.id) || term < self.term {
@@ -263,8 +263,8 @@ impl<R: Rules> Rounds<R> {
         self.is_active = true;
         self.is_aligned = false;
         self.term_proof = Some(Arc::clone(proof));
-        self.kernel.persist.hard().lead = Some(Arc::clone(proof));
-        self.timers.entered_view(now);
+        self.kernel.persist.hard_state_mut().lead = Some(Arc::clone(proof));
+        self.timers.on_view_entered(now);
 
         let start = proof.start().cloned();
         let leader = self.leader().unwrap_or(self.kernel.id);
@@ -323,7 +323,7 @@ impl<R: Rules> Rounds<R> {
         }
         for link in path.iter().skip(common_links) {
             if self.chain.push(Arc::clone(link)) {
-                self.kernel.persist.hard().links.push(Arc::clone(link));
+                self.kernel.persist.hard_state_mut().links.push(Arc::clone(link));
             }
         }
     }

@@ -51,7 +51,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
-        if let Some(timer) = self.timers.running()
+        if let Some(timer) = self.timers.running_request_timer()
             && timer.deadline <= now.mono
         {
             self.timers.request = None;
@@ -62,7 +62,7 @@ impl<R: Rules> Rounds<R> {
         }
         if self.timers.poll_at <= now.mono {
             self.poll_peers(now, out);
-            self.timers.polled(now, self.is_waiting());
+            self.timers.on_polled(now, self.is_waiting());
         }
     }
 
@@ -72,7 +72,7 @@ impl<R: Rules> Rounds<R> {
             self.timers.adapt(now, &self.kernel.pool, self.committed, self.chain.last());
         }
         self.update_request_timer(now);
-        self.late_terms.count = self.late_terms.count.min(self.timers.attempts);
+        self.late_terms.count = self.late_terms.count.min(self.timers.failed_views);
 
         let progress = Progress {
             term: self.term,
@@ -80,7 +80,7 @@ impl<R: Rules> Rounds<R> {
             is_aligned: self.is_aligned,
             committed: self.committed,
             last_link: self.chain.last(),
-            received: self.snapshots.received(),
+            received: self.snapshots.received_bytes(),
         };
         if let Some(poll_at) = self.timers.reset_polling(now, progress != self.progress, self.is_waiting()) {
             self.timers.poll_at = self.timers.poll_at.min(poll_at);
@@ -103,7 +103,7 @@ impl<R: Rules> Rounds<R> {
         if self.timers.awaited.is_some() && self.timers.awaited != oldest {
             // The timed work is done.
             self.timers.awaited = None;
-            self.timers.attempts = 0;
+            self.timers.failed_views = 0;
             self.timers.request = None;
         } else if self.committed > self.progress.committed && !self.on(Rule::HybridTimerOfOneRequest) {
             // If any execution reset the timer, a leader could starve one client forever.
@@ -113,7 +113,7 @@ impl<R: Rules> Rounds<R> {
             // Pending work waits for the next epoch.
             self.timers.request = None;
             self.timers.awaited = None;
-            self.timers.attempts = 0;
+            self.timers.failed_views = 0;
             return;
         }
         // Behind a stable checkpoint, a pending request may be executed already.
@@ -125,7 +125,7 @@ impl<R: Rules> Rounds<R> {
         }
         self.timers.awaited = oldest;
         if self.timers.request.is_none() {
-            self.timers.arm(now, true);
+            self.timers.start_request_timer(now, true);
         }
     }
 
@@ -156,7 +156,7 @@ impl<R: Rules> Rounds<R> {
     /// ones.
     #[must_use]
     pub fn stalled_terms(&self) -> u32 {
-        self.timers.attempts.saturating_sub(self.late_terms.count)
+        self.timers.failed_views.saturating_sub(self.late_terms.count)
     }
 
     /// On an idle leader, proposes a tick if an expiry is due, or if the clock is at least `tolerance.jump` ahead of
@@ -174,6 +174,6 @@ impl<R: Rules> Rounds<R> {
 
     fn tick_due_at(&self) -> Option<WallTime> {
         let log_time = self.tip_time()?;
-        Some(self.kernel.tick_due(log_time, self.config.settings.tolerance.jump))
+        Some(self.kernel.next_tick_time(log_time, self.config.settings.tolerance.jump))
     }
 }

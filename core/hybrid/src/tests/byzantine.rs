@@ -10,7 +10,7 @@ use quorumscope_base::types::{NodeId, Sequence, Term, WallTime};
 use quorumscope_bft::{Batch, Checkpoint};
 use quorumscope_pbft::testing::pbft_settings;
 use quorumscope_pbft::{self as pbft, PrePrepare, Value, Vote, VoteTarget};
-use quorumscope_testing::cluster::{self, Falsifiable, n, settings};
+use quorumscope_testing::cluster::{self, Falsifiable, node_id, settings};
 use quorumscope_testing::{costly_seeds, sign};
 
 use super::switching::run_with_switch;
@@ -27,7 +27,7 @@ pub(super) fn without_stop_statements(pre_prepare: &PrePrepare) -> pbft::Message
     let time = pre_prepare.value.batch().log_time();
     let value = Arc::new(Value::new(pre_prepare.value.origin(), Batch::new(time, Vec::new())));
     let subject = VoteTarget { hash: value.hash(), ..pre_prepare.target() };
-    let signature = sign(n(1), &subject.pre_prepare(&pbft_domain(1)));
+    let signature = sign(node_id(1), &subject.pre_prepare(&pbft_domain(1)));
     pbft::Message::PrePrepare(PrePrepare { value, signature, ..pre_prepare.clone() })
 }
 
@@ -120,13 +120,13 @@ fn switch_tolerates_two_byzantine_replicas_of_seven() {
 fn opening_ignores_votes_beyond_small_window() {
     let config = Cluster::new(4, 1).config.opening(0);
     let domain = config.settings.domain();
-    let mut opening = cluster::Cluster::<pbft::Pbft<Switches>>::of(4, 1, config);
+    let mut opening = cluster::Cluster::<pbft::Pbft<Switches>>::with_config(4, 1, config);
     let is_outside =
         |event: &pbft::Event| matches!(event, pbft::Event::Ignored { reason: pbft::IgnoreReason::OutsideWindow, .. });
     for (sequence, is_ignored) in [(1, false), (1_000, true)] {
         let subject = VoteTarget { view: Term(0), sequence: Sequence(sequence), hash: Hash256([7; 32]) };
-        let signature = sign(n(4), &subject.prepare(&domain));
-        opening.deliver(n(4), n(2), pbft::Message::Prepare(Vote { subject, signature }));
+        let signature = sign(node_id(4), &subject.prepare(&domain));
+        opening.deliver(node_id(4), node_id(2), pbft::Message::Prepare(Vote { subject, signature }));
         assert_eq!(opening.has_event(2, is_outside), is_ignored);
     }
 }

@@ -2,7 +2,7 @@
 
 use quorumscope_base::protocol::{Protocol as _, Role};
 use quorumscope_base::types::{MonoTime, NodeId, Term};
-use quorumscope_testing::cluster::{FAULT_FREE, FAULTY, n};
+use quorumscope_testing::cluster::{FAULT_FREE, FAULTY, node_id};
 use quorumscope_testing::sweep;
 
 use super::Cluster;
@@ -18,7 +18,7 @@ fn events(cluster: &Cluster, node: u32) -> Vec<Event> {
 fn switched(seed: u64) -> Cluster {
     let mut cluster = Cluster::new(4, seed);
     for number in 1..=10 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
     }
     cluster.wait_for(200, Cluster::all_done);
     for node in [2, 3] {
@@ -26,7 +26,7 @@ fn switched(seed: u64) -> Cluster {
     }
     cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
     }
     cluster.wait_for(1_000, Cluster::all_done);
     cluster
@@ -70,9 +70,9 @@ fn switch_emits_events_in_order() {
     let emitted = events(&switched(1), 2);
     let critical = Event::ThreatChanged { from: threat::Level::None, to: threat::Level::Critical, worst: None };
     assert_eq!(emitted[..2], [critical, Event::Alarmed { count: 1, needed: 2 }]);
-    let stopped = Event::Stopped { reason: StopReason::Alarms(vec![n(2), n(3)]) };
+    let stopped = Event::Stopped { reason: StopReason::Alarms(vec![node_id(2), node_id(3)]) };
     let positions: Vec<Option<usize>> = vec![
-        emitted.iter().position(|event| *event == Event::AlarmReceived { from: n(3), count: 2, needed: 2 }),
+        emitted.iter().position(|event| *event == Event::AlarmReceived { from: node_id(3), count: 2, needed: 2 }),
         emitted.iter().position(|event| *event == stopped),
         emitted
             .iter()
@@ -88,7 +88,7 @@ fn switch_emits_events_in_order() {
 #[test]
 fn return_emits_event_and_increases_term() {
     let mut cluster = super::returning::short_dwell_cluster(4, 1);
-    cluster.submit_one(1, &[1]);
+    cluster.submit_to_first_voter(1, &[1]);
     cluster.wait_for(200, Cluster::all_done);
     super::returning::switch(&mut cluster, 0);
     let before = cluster.replica(2).status().term;
@@ -107,18 +107,18 @@ fn honest_switch_raises_no_suspicion() {
     for seed in sweep::seeds(0..100) {
         let mut cluster = Cluster::new(4, seed);
         cluster.network = FAULTY;
-        cluster.submit_one(1, &[1]);
-        cluster.run(100);
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(100);
         for node in 1..=4 {
             convict(&mut cluster, node);
         }
-        cluster.run(500);
+        cluster.run_millis(500);
         cluster.network = FAULT_FREE;
         cluster.run_until(5_000, all_in_bft);
         let now = MonoTime(cluster.now);
         for (node, member) in &cluster.nodes {
             let suspects: Vec<NodeId> = (1..=4)
-                .map(n)
+                .map(node_id)
                 .filter(|peer| member.protocol().monitor.level_of(*peer, now) > threat::Level::None)
                 .collect();
             assert_eq!(suspects, [], "seed {seed}: {node} suspects a replica");
@@ -134,7 +134,7 @@ fn status_shows_acks_and_link_progress() {
     let mut prepared = 0;
     let mut committed = 0;
     for number in 1..=6 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
         cluster.wait_for(200, Cluster::all_done);
         for node in 1..=4 {
             let Some(rounds) = cluster.replica(node).replica().rounds else { panic!("not in two-round mode") };

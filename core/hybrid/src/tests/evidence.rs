@@ -7,7 +7,7 @@ use quorumscope_base::protocol::{Input, Protocol as _};
 use quorumscope_base::types::{NodeId, Sequence, Term};
 use quorumscope_bft::evidence::{Attestation, Evidence, Offence, SignedAttestation};
 use quorumscope_pbft::testing::pbft_settings;
-use quorumscope_testing::cluster::{n, settings};
+use quorumscope_testing::cluster::{node_id, settings};
 use quorumscope_testing::evidence::{AttestationLog, Tally};
 use quorumscope_testing::{costly_seeds, sign, sweep};
 
@@ -34,14 +34,14 @@ fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence
         let signature = sign(signer, &attestation.statement(&domain));
         SignedAttestation { attestation, signature }
     };
-    Arc::new(Evidence::of(culprit, &domain, signed_ack(1), Some(signed_ack(2))).expect("a contradiction"))
+    Arc::new(Evidence::from_attestations(culprit, &domain, signed_ack(1), Some(signed_ack(2))).expect("a contradiction"))
 }
 
 /// Collects the attestations in the first era's two-round messages and stop statements.
 fn gather(cluster: &Cluster) -> AttestationLog {
     let domain = domain(0);
     let mut gathered = AttestationLog::default();
-    let mut take = |by, signed| gathered.take(&domain, by, signed);
+    let mut take = |by, signed| gathered.record(&domain, by, signed);
     for (from, _, message) in &cluster.sent {
         match message {
             Message::Rounds(message) => attestations_in_rounds(message, *from, &mut take),
@@ -57,12 +57,12 @@ fn only_byzantine_replicas_are_convicted() {
     let mut tally = Tally::default();
     for seed in costly_seeds(0..120) {
         let nodes = if seed % 5 == 4 { 7 } else { 4 };
-        let byzantine_nodes = if seed % 3 == 2 { vec![] } else { vec![n(1 + (seed % 4) as u32)] };
+        let byzantine_nodes = if seed % 3 == 2 { vec![] } else { vec![node_id(1 + (seed % 4) as u32)] };
         let mut cluster = Cluster::new(nodes, seed).with_byzantine(byzantine_nodes.clone());
         run_with_switch(&mut cluster);
-        gather(&cluster).judge(&domain(0), &byzantine_nodes, seed, &mut tally);
+        gather(&cluster).assert_convicts_only(&domain(0), &byzantine_nodes, seed, &mut tally);
     }
-    if sweep::is_whole() {
+    if sweep::is_full_tier() {
         assert_eq!(tally.offences, [Offence::TwoHistories, Offence::HidHistory, Offence::TwoStops].into());
         tally.assert_above(4_000, 40);
     }
@@ -75,9 +75,9 @@ fn convicted(cluster: &Cluster, node: u32) -> Vec<NodeId> {
 fn cluster_with_history(seed: u64) -> Cluster {
     let mut cluster = short_dwell_cluster(4, seed);
     for number in 1..=5 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
     }
-    cluster.run(100);
+    cluster.run_millis(100);
     cluster
 }
 
@@ -86,9 +86,9 @@ fn cluster_with_history(seed: u64) -> Cluster {
 #[test]
 fn evidence_triggers_switch_conviction_and_return() {
     let mut cluster = cluster_with_history(3);
-    let evidence = two_histories(n(1), n(1), 0);
-    cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(Arc::clone(&evidence)) });
-    let all_convict = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1)]);
+    let evidence = two_histories(node_id(1), node_id(1), 0);
+    cluster.step(node_id(2), Input::Receive { from: node_id(3), message: Message::Evidence(Arc::clone(&evidence)) });
+    let all_convict = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [node_id(1)]);
     assert!(
         cluster.run_until(20_000, all_convict),
         "{:?}",
@@ -96,36 +96,36 @@ fn evidence_triggers_switch_conviction_and_return() {
     );
     assert!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Bft));
     cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
-    cluster.submit_one(1, &[100]);
+    cluster.submit_to_first_voter(1, &[100]);
     cluster.wait_for(20_000, Cluster::all_done);
-    assert!((1..=4).all(|node| cluster.replica(node).status().leader != Some(n(1))), "n1 never leads");
+    assert!((1..=4).all(|node| cluster.replica(node).status().leader != Some(node_id(1))), "n1 never leads");
     // More evidence against the same replica changes nothing, whatever its era.
     for instance in [0, 3] {
-        let evidence = two_histories(n(1), n(1), instance);
+        let evidence = two_histories(node_id(1), node_id(1), instance);
         let message = Message::Later { era: 1, message: Box::new(Message::Evidence(evidence)) };
-        cluster.step(n(3), Input::Receive { from: n(1), message });
+        cluster.step(node_id(3), Input::Receive { from: node_id(1), message });
     }
-    cluster.run(3_000);
+    cluster.run_millis(3_000);
     assert!(all_in(&cluster, 3), "a decided conviction causes no switch");
     cluster.assert_agreement();
     // A restarted replica recovers the conviction from storage.
     cluster.restart(4);
     assert!(cluster.run_until(20_000, |cluster| {
         let convictions = cluster.replica(4).replica().convictions;
-        convictions.iter().map(|conviction| conviction.culprit).eq([n(1)])
+        convictions.iter().map(|conviction| conviction.culprit).eq([node_id(1)])
     }));
-    assert_eq!(convicted(&cluster, 4), [n(1)]);
+    assert_eq!(convicted(&cluster, 4), [node_id(1)]);
 }
 
 /// Evidence from an older era does not stop the two-round protocol, which commits the conviction itself.
 #[test]
 fn older_era_evidence_convicts_without_switch() {
     let mut cluster = cluster_with_history(4);
-    cluster.step(n(2), Input::Receive { from: n(3), message: Message::Evidence(two_histories(n(1), n(1), 0)) });
+    cluster.step(node_id(2), Input::Receive { from: node_id(3), message: Message::Evidence(two_histories(node_id(1), node_id(1), 0)) });
     cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
-    let late = Message::Evidence(two_histories(n(4), n(4), 2));
-    cluster.step(n(2), Input::Receive { from: n(4), message: Message::Later { era: 1, message: Box::new(late) } });
-    let both = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1), n(4)]);
+    let late = Message::Evidence(two_histories(node_id(4), node_id(4), 2));
+    cluster.step(node_id(2), Input::Receive { from: node_id(4), message: Message::Later { era: 1, message: Box::new(late) } });
+    let both = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [node_id(1), node_id(4)]);
     assert!(cluster.run_until(20_000, both), "{:?}", convicted(&cluster, 2));
     assert!(all_in(&cluster, 3), "no switch occurs");
     cluster.assert_agreement();
@@ -136,9 +136,9 @@ fn older_era_evidence_convicts_without_switch() {
 fn forged_evidence_convicts_nobody() {
     let mut cluster = cluster_with_history(5);
     for node in 1..=3 {
-        cluster.post(n(4), n(node), Message::Evidence(two_histories(n(2), n(4), 0)));
+        cluster.inject_message(node_id(4), node_id(node), Message::Evidence(two_histories(node_id(2), node_id(4), 0)));
     }
-    cluster.run(5_000);
+    cluster.run_millis(5_000);
     assert!((1..=4).all(|node| convicted(&cluster, node).is_empty()));
     assert!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Rounds));
 }

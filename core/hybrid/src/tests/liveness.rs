@@ -2,7 +2,7 @@
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::types::Term;
-use quorumscope_testing::cluster::n;
+use quorumscope_testing::cluster::node_id;
 use quorumscope_testing::properties;
 
 use super::Cluster;
@@ -11,12 +11,12 @@ use crate::{Message, Phase, rounds};
 /// Makes n2 and n3 raise alarms.
 fn raise_alarms(cluster: &mut Cluster) {
     for node in [2, 3].repeat(6) {
-        cluster.step(n(node), Input::Forged { from: n(1) });
+        cluster.step(node_id(node), Input::Forged { from: node_id(1) });
     }
 }
 
 fn all_run_pbft(cluster: &Cluster) -> bool {
-    cluster.honest().all(|node| node.protocol().phase() == Phase::Bft)
+    cluster.honest_replicas().all(|node| node.protocol().phase() == Phase::Bft)
 }
 
 fn restart_all_and_heal(cluster: &mut Cluster) {
@@ -33,7 +33,7 @@ fn assert_acknowledges(cluster: &mut Cluster, node: u32) {
     cluster.submit_to_all(9, 1);
     cluster.complete_all();
     let is_ack = |message: &Message| matches!(message, Message::Rounds(rounds::Message::Ack(_)));
-    assert!(cluster.sent.iter().any(|(from, _, message)| *from == n(node) && is_ack(message)));
+    assert!(cluster.sent.iter().any(|(from, _, message)| *from == node_id(node) && is_ack(message)));
 }
 
 #[test]
@@ -53,9 +53,9 @@ fn overdue_expiry_replaces_dead_primary() {
 fn follower_acknowledges_after_state_transfer() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=20 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(20);
-        cluster.cut_off(&[4]);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(20);
+        cluster.isolate(&[4]);
     }
     cluster.heal();
     assert_acknowledges(&mut cluster, 4);
@@ -67,11 +67,11 @@ fn follower_acknowledges_after_state_transfer() {
 fn restarted_replica_retransmits_wishes() {
     let mut cluster = Cluster::new(4, 1);
     cluster.retry_ms = None;
-    cluster.lose(|_, to, _| to != n(4));
+    cluster.drop_messages(|_, to, _| to != node_id(4));
     let bundle = cluster.bundle(1, &[1]);
-    cluster.request(n(2), &bundle);
-    cluster.request(n(3), &bundle);
-    cluster.run(400);
+    cluster.request(node_id(2), &bundle);
+    cluster.request(node_id(3), &bundle);
+    cluster.run_millis(400);
     assert_eq!([1, 2, 3, 4].map(|node| cluster.replica(node).term().0), [0, 0, 0, 1]);
     restart_all_and_heal(&mut cluster);
     assert_acknowledges(&mut cluster, 4);
@@ -81,9 +81,9 @@ fn restarted_replica_retransmits_wishes() {
 #[test]
 fn restarted_replica_retransmits_alarms() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.lose(|_, to, _| to != n(4));
+    cluster.drop_messages(|_, to, _| to != node_id(4));
     raise_alarms(&mut cluster);
-    cluster.run(100);
+    cluster.run_millis(100);
     assert_eq!([3, 4].map(|node| cluster.replica(node).phase()), [Phase::Rounds, Phase::Stopped]);
     restart_all_and_heal(&mut cluster);
     cluster.wait_for(3_000, all_run_pbft);
@@ -93,14 +93,14 @@ fn restarted_replica_retransmits_alarms() {
 #[test]
 fn restarted_replica_retransmits_evidence() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.lose(|_, _, _| true);
+    cluster.drop_messages(|_, _, _| true);
     for client in [1, 2] {
         let mut twin = Cluster::new(4, 1);
-        twin.submit_one(client, &[1]);
-        twin.run(1);
-        cluster.deliver(n(1), n(4), twin.messages().next().expect("the leader has proposed").clone());
+        twin.submit_to_first_voter(client, &[1]);
+        twin.run_millis(1);
+        cluster.deliver(node_id(1), node_id(4), twin.messages().next().expect("the leader has proposed").clone());
     }
-    cluster.run(100);
+    cluster.run_millis(100);
     assert_eq!([3, 4].map(|node| cluster.replica(node).phase()), [Phase::Rounds, Phase::Stopped]);
     restart_all_and_heal(&mut cluster);
     cluster.wait_for(3_000, all_run_pbft);

@@ -9,14 +9,14 @@ use crate::Phase;
 
 /// Whether all honest replicas run the two-round protocol in the same era.
 fn has_returned(cluster: &Cluster) -> bool {
-    all_in(cluster, instances(cluster)[0]) && cluster.honest().all(|node| node.protocol().phase() == Phase::Rounds)
+    all_in(cluster, instances(cluster)[0]) && cluster.honest_replicas().all(|node| node.protocol().phase() == Phase::Rounds)
 }
 
 /// A random run with alarms and fault-free periods. Returns the total number of switches to PBFT and back.
 fn random_run(mut cluster: Cluster) -> u64 {
     let mut acknowledged = Vec::new();
     for number in 1..=24 {
-        cluster.submit_any(number);
+        cluster.submit_to_random_voter(number);
         cluster.network = if cluster.rng.below(3) == 0 { FAULTY } else { FAULT_FREE };
         if number == 1 || cluster.rng.below(5) == 0 {
             for node in cluster.voters() {
@@ -24,25 +24,25 @@ fn random_run(mut cluster: Cluster) -> u64 {
             }
         }
         match cluster.rng.below(9) {
-            0 | 1 => cluster.crash_any(2_500),
-            2 => cluster.cut_any(),
+            0 | 1 => cluster.crash_random_node(2_500),
+            2 => cluster.cut_random_link(),
             3 => cluster.cut.clear(),
             _ => {}
         }
         if number == 16 {
             acknowledged = cluster.accepted_replies();
         }
-        cluster.pause(700);
+        cluster.run_random_duration(700);
     }
     acknowledged.extend(cluster.accepted_replies());
     cluster.heal();
     cluster.complete_all();
     // Byzantine replicas keep causing switches, so a replica may be fetching a snapshot at any moment.
-    cluster.wait_for(20_000, Cluster::has_one_state);
+    cluster.wait_for(20_000, Cluster::have_equal_states);
     let done = cluster.run_until(30_000, |cluster| has_returned(cluster) && cluster.all_done());
     assert!(done || !cluster.byzantine.is_empty(), "seed {}: {:?}", cluster.seed, instances(&cluster));
-    cluster.run(1_500);
-    cluster.wait_for(20_000, Cluster::has_one_state);
+    cluster.run_millis(1_500);
+    cluster.wait_for(20_000, Cluster::have_equal_states);
     cluster.assert_acks_retained(&acknowledged);
     // Each era has one switch, and each but the last has a return.
     let last_instance = instances(&cluster).into_iter().max().unwrap_or_default();
@@ -56,7 +56,7 @@ fn random_run(mut cluster: Cluster) -> u64 {
 fn assert_random_runs_switch(seeds: u64, minimum: u64, start: impl Fn(u64) -> Cluster) {
     let seeds = option_env!("WANDER").and_then(|text| text.parse().ok()).unwrap_or(seeds);
     let changes: u64 = costly_seeds(0..seeds).map(start).map(random_run).sum();
-    assert!(changes > minimum * seeds || !sweep::is_whole(), "{changes}");
+    assert!(changes > minimum * seeds || !sweep::is_full_tier(), "{changes}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::{Rule, Switches};
 use quorumscope_base::types::Sequence;
-use quorumscope_testing::cluster::n;
+use quorumscope_testing::cluster::node_id;
 use quorumscope_testing::sweep;
 
 use super::byzantine::false_final_state;
@@ -23,9 +23,9 @@ fn without(rule: Rule) -> Switches {
 fn in_pbft(rules: Switches, seed: u64) -> Cluster {
     let mut cluster = short_dwell_cluster_with(4, seed, rules);
     for number in 1..=6 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
     }
-    cluster.run(100);
+    cluster.run_millis(100);
     switch(&mut cluster, 0);
     cluster
 }
@@ -39,7 +39,7 @@ fn one_calm_replica_cannot_trigger_return() {
             for node in [1, 2, 3] {
                 alarm(&mut cluster, node);
             }
-            cluster.run(200);
+            cluster.run_millis(200);
         }
         instances(&cluster).into_iter().any(|instance| instance != 2)
     };
@@ -54,12 +54,12 @@ fn requests_ordered_after_pbft_ends_are_void() {
     let agrees = |rules: &Switches, seed: u64| {
         let mut cluster = in_pbft(*rules, seed);
         for number in 0..700 {
-            let to = n(1 + (number % 4) as u32);
+            let to = node_id(1 + (number % 4) as u32);
             cluster.submit_at(&[to], 1 + number % 3, &[100 + number]);
-            cluster.run(3);
+            cluster.run_millis(3);
         }
-        cluster.run(1_000);
-        cluster.agrees()
+        cluster.run_millis(1_000);
+        cluster.has_agreement()
     };
     assert!(sweep::seeds(0..4).all(|seed| agrees(&all_rules(), seed)));
     assert!(!(0..4).all(|seed| agrees(&without(Rule::HybridLeaveEndsInstance), seed)));
@@ -71,13 +71,13 @@ fn pbft_takes_no_stable_checkpoint_at_its_end() {
     let checkpointed_ends = |rules: Switches, seed: u64| {
         let mut cluster = in_pbft(rules, seed);
         for number in 0..seed {
-            cluster.submit_one(1, &[100 + number]);
-            cluster.run(10);
+            cluster.submit_to_first_voter(1, &[100 + number]);
+            cluster.run_millis(10);
         }
         // For each replica and step at which PBFT has ended where a checkpoint is due: whether it is stable.
         let mut observations = Vec::new();
         while !all_in(&cluster, 3) && cluster.now < 20_000_000 {
-            cluster.tick(1);
+            cluster.process_events(1);
             for node in cluster.nodes.values() {
                 if let Some(bft) = &node.protocol().bft
                     && let Some(end) = bft.ended()
@@ -104,9 +104,9 @@ fn one_replica_cannot_start_era() {
         let proof = cluster.replica(2).rounds.stable().cloned();
         let checkpoint =
             quorumscope_bft::Checkpoint { sequence: Sequence(3), ..proof.expect("a checkpoint").proof.checkpoint };
-        let message = false_final_state(n(4), 0, checkpoint);
-        cluster.step(n(2), Input::Receive { from: n(4), message });
-        cluster.run(200);
+        let message = false_final_state(node_id(4), 0, checkpoint);
+        cluster.step(node_id(2), Input::Receive { from: node_id(4), message });
+        cluster.run_millis(200);
         cluster.replica(2).instance() != 2
     };
     assert!(!leaves_pbft(all_rules()));
@@ -135,18 +135,18 @@ fn second_dwell_time_is_doubled() {
 fn convicted_replica_never_leads() {
     let leader = |rules| {
         let mut cluster = short_dwell_cluster_with(4, 1, rules);
-        cluster.submit_one(1, &[1]);
-        cluster.run(50);
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(50);
         for node in 1..=4 {
-            convict_node(&mut cluster, node, n(1));
+            convict_node(&mut cluster, node, node_id(1));
         }
         cluster.wait_for(6_000, |cluster| all_in(cluster, 3));
-        cluster.submit_at(&[2, 3].map(n), 1, &[2]);
+        cluster.submit_at(&[2, 3].map(node_id), 1, &[2]);
         cluster.wait_for(2_000, Cluster::all_done);
         for node in 1..=4 {
             cluster.restart(node);
         }
-        cluster.run(100);
+        cluster.run_millis(100);
         (1..=4).map(|node| cluster.replica(node).rounds.leader().expect("voters").0).collect::<Vec<_>>()
     };
     assert_eq!(leader(all_rules()), [2; 4]);
@@ -161,7 +161,7 @@ fn impossible_eras_raise_threat_level() {
     let out_of_range = in_era(u64::MAX, Message::InPhase(Default::default()));
     let nested = in_era(0, in_era(0, Message::InPhase(Default::default())));
     for message in [out_of_range, nested] {
-        cluster.step(n(2), Input::Receive { from: n(4), message });
+        cluster.step(node_id(2), Input::Receive { from: node_id(4), message });
     }
     let level = cluster.replica(2).threat(cluster.clock(0));
     assert_eq!(level, crate::threat::Level::Low);

@@ -3,8 +3,8 @@
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::Rule;
 use quorumscope_base::types::NodeId;
-use quorumscope_testing::cluster::{FAULT_FREE, FAULTY, n};
-use quorumscope_testing::{costly_seeds, sample};
+use quorumscope_testing::cluster::{FAULT_FREE, FAULTY, node_id};
+use quorumscope_testing::{costly_seeds, sample_cases};
 
 use super::{Cluster, Message};
 use crate::Phase;
@@ -14,7 +14,7 @@ fn phases(cluster: &Cluster) -> Vec<Phase> {
 }
 
 pub(super) fn all_in_bft(cluster: &Cluster) -> bool {
-    cluster.honest().all(|node| node.protocol().phase() == Phase::Bft)
+    cluster.honest_replicas().all(|node| node.protocol().phase() == Phase::Bft)
 }
 
 fn all_done_in_bft(cluster: &Cluster) -> bool {
@@ -23,21 +23,21 @@ fn all_done_in_bft(cluster: &Cluster) -> bool {
 
 /// Makes `node` convict the replica with the highest ID.
 pub(super) fn convict(cluster: &mut Cluster, node: u32) {
-    let last = n(cluster.nodes.len() as u32);
+    let last = node_id(cluster.nodes.len() as u32);
     convict_node(cluster, node, last);
 }
 
 /// Makes `node` convict the replica `byzantine`.
 pub(super) fn convict_node(cluster: &mut Cluster, node: u32, byzantine: NodeId) {
-    cluster.act(n(node), |replica, now, out| replica.convict(now, byzantine, out));
+    cluster.act(node_id(node), |replica, now, out| replica.convict(now, byzantine, out));
 }
 
 #[test]
 fn fault_free_cluster_stays_in_rounds() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=20 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(20);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(20);
     }
     assert!(cluster.all_done());
     cluster.assert_agreement();
@@ -49,18 +49,18 @@ fn fault_free_cluster_stays_in_rounds() {
 fn switch_requires_f_plus_one_alarms() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=10 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
     }
     cluster.wait_for(200, Cluster::all_done);
     let acknowledged = cluster.accepted_replies();
     assert_eq!(acknowledged.len(), 10);
     convict(&mut cluster, 2);
-    cluster.run(2_000);
+    cluster.run_millis(2_000);
     assert_eq!(phases(&cluster), vec![Phase::Rounds; 4], "one false alarm causes no switch");
     convict(&mut cluster, 3);
     cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
     }
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.settle(500);
@@ -74,7 +74,7 @@ fn six_forged_signatures_raise_alarm() {
     let mut cluster = Cluster::new(4, 1);
     for _ in 0..6 {
         for node in [2, 3] {
-            cluster.step(n(node), Input::Forged { from: n(4) });
+            cluster.step(node_id(node), Input::Forged { from: node_id(4) });
         }
     }
     cluster.wait_for(1_000, all_in_bft);
@@ -87,7 +87,7 @@ fn two_consecutive_silent_leaders_trigger_switch() {
     for node in [1, 2] {
         cluster.crash(node);
     }
-    cluster.submit_at(&[3, 4, 5, 6, 7].map(n), 1, &[1]);
+    cluster.submit_at(&[3, 4, 5, 6, 7].map(node_id), 1, &[1]);
     cluster.wait_for(6_000, all_done_in_bft);
     for node in [1, 2] {
         cluster.restart(node);
@@ -101,8 +101,8 @@ fn two_consecutive_silent_leaders_trigger_switch() {
 fn pending_requests_are_ordered_by_pbft() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(1);
-    cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
-    cluster.run(50);
+    cluster.submit_at(&[2, 3, 4].map(node_id), 1, &[1]);
+    cluster.run_millis(50);
     for node in [2, 3] {
         convict(&mut cluster, node);
     }
@@ -113,25 +113,25 @@ fn pending_requests_are_ordered_by_pbft() {
 #[test]
 fn replica_missing_switch_catches_up() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.submit_one(1, &[1]);
-    cluster.run(50);
+    cluster.submit_to_first_voter(1, &[1]);
+    cluster.run_millis(50);
     cluster.crash(4);
     for number in 2..=30 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(20);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(20);
     }
     for node in [2, 3] {
         convict(&mut cluster, node);
     }
     cluster.wait_for(2_000, all_in_bft);
     for number in 31..=90 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(20);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(20);
     }
     for node in [1, 2, 3] {
         cluster.restart(node);
     }
-    cluster.run(500);
+    cluster.run_millis(500);
     cluster.restart(4);
     cluster.wait_for(5_000, all_done_in_bft);
     cluster.settle(2_000);
@@ -140,16 +140,16 @@ fn replica_missing_switch_catches_up() {
 /// Crashes one replica, at a different step of the switch in each run.
 #[test]
 fn switch_survives_one_crash_at_any_step() {
-    for events in sample((0..700).step_by(5)) {
+    for events in sample_cases((0..700).step_by(5)) {
         let mut cluster = Cluster::new(4, 5);
         for number in 1..=6 {
-            cluster.submit_one(1, &[number]);
+            cluster.submit_to_first_voter(1, &[number]);
         }
-        cluster.run(8);
+        cluster.run_millis(8);
         for node in [2, 3] {
             convict(&mut cluster, node);
         }
-        cluster.tick(events);
+        cluster.process_events(events);
         let acknowledged = cluster.accepted_replies();
         cluster.restart(1 + (events / 5 % 4) as u32);
         let done = cluster.run_until(20_000, all_done_in_bft);
@@ -166,7 +166,7 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
     let switch_at = 2 + cluster.rng.below(12);
     let mut acknowledged = Vec::new();
     for number in 1..=18 {
-        cluster.submit_any(number);
+        cluster.submit_to_random_voter(number);
         if number == switch_at {
             acknowledged = cluster.accepted_replies();
             for node in 1..=nodes {
@@ -174,12 +174,12 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
             }
         }
         match cluster.rng.below(8) {
-            0 => cluster.crash_any(1_000),
-            1 => cluster.cut_any(),
+            0 => cluster.crash_random_node(1_000),
+            1 => cluster.cut_random_link(),
             2 => cluster.cut.clear(),
             _ => {}
         }
-        cluster.pause(200);
+        cluster.run_random_duration(200);
     }
     cluster.network = FAULT_FREE;
     // Alarms are lost on restart, so repeat the conviction on each replica.
@@ -209,7 +209,7 @@ fn seven_replicas_switch_safely_under_faults() {
 /// With the rule disabled, a single Byzantine node could stop the two-round protocol.
 #[test]
 fn one_alarm_switches_if_rule_is_off() {
-    let mut cluster = Cluster::without(4, 1, Rule::HybridAlarmsOfSeveral);
+    let mut cluster = Cluster::without_rule(4, 1, Rule::HybridAlarmsOfSeveral);
     convict(&mut cluster, 2);
     cluster.wait_for(2_000, all_in_bft);
 }
@@ -218,29 +218,29 @@ fn one_alarm_switches_if_rule_is_off() {
 #[test]
 fn stop_is_sent_after_it_is_durable() {
     let sends_stop_early = |mut cluster: Cluster| {
-        cluster.slow = [2, 3].map(n).into();
+        cluster.slow = [2, 3].map(node_id).into();
         for node in [2, 3] {
             convict(&mut cluster, node);
         }
-        cluster.run(500);
-        [2, 3].iter().any(|node| cluster.promised.contains_key(&(n(*node), vec![7, u64::from(*node)])))
+        cluster.run_millis(500);
+        [2, 3].iter().any(|node| cluster.promised.contains_key(&(node_id(*node), vec![7, u64::from(*node)])))
     };
     assert!(!sends_stop_early(Cluster::new(4, 1)));
-    assert!(sends_stop_early(Cluster::without(4, 1, Rule::HybridPersistBeforeStop)));
+    assert!(sends_stop_early(Cluster::without_rule(4, 1, Rule::HybridPersistBeforeStop)));
 }
 
 /// Runs a switch in which a Byzantine primary proposes a value other than a quorum of stop statements to the opening
 /// instance.
 fn run_with_invalid_opening(mut cluster: Cluster) -> Cluster {
-    cluster.byzantine.insert(n(1));
+    cluster.byzantine.insert(node_id(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {
-        Message::Opening(quorumscope_pbft::Message::PrePrepare(pre_prepare)) if from == n(1) => {
+        Message::Opening(quorumscope_pbft::Message::PrePrepare(pre_prepare)) if from == node_id(1) => {
             vec![Message::Opening(super::byzantine::without_stop_statements(&pre_prepare))]
         }
         message => vec![message],
     }));
-    cluster.submit_one(1, &[1]);
-    cluster.run(50);
+    cluster.submit_to_first_voter(1, &[1]);
+    cluster.run_millis(50);
     let acknowledged = cluster.accepted_replies();
     for node in 2..=4 {
         convict(&mut cluster, node);
@@ -255,6 +255,6 @@ fn run_with_invalid_opening(mut cluster: Cluster) -> Cluster {
 fn primary_proposing_wrong_opening_is_replaced() {
     let with_rule = run_with_invalid_opening(Cluster::new(4, 1));
     assert!(all_in_bft(&with_rule), "{:?}", phases(&with_rule));
-    let without_rule = run_with_invalid_opening(Cluster::without(4, 1, Rule::HybridOpeningHoldsStatements));
+    let without_rule = run_with_invalid_opening(Cluster::without_rule(4, 1, Rule::HybridOpeningHoldsStatements));
     assert!(!all_in_bft(&without_rule), "PBFT has no initial state");
 }

@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn fork_needs_two_valid_certificates() {
         let domain = crate::pbft::domain(1, 0);
-        let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
+        let quorum = ByzantineQuorum::new(&[1, 2, 3, 4].map(NodeId), false);
         let mut ring = Ed25519Ring::default();
         let mut signers: Vec<(NodeId, Arc<dyn Signer>)> = Vec::new();
         for number in 1..=3 {

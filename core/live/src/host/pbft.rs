@@ -168,7 +168,7 @@ impl Host {
         }
         let Some(operator) = &self.operator else { return };
 
-        let mut members = Membership::of(operator.voters.quorum().voters().to_vec());
+        let mut members = Membership::from_voters(operator.voters.quorum().voters().to_vec());
         let joined = self.nodes.iter().filter(|(_, info)| !info.is_applicant).map(|(node, _)| *node);
         members.learners = joined.filter(|node| self.is_tab(*node) && !members.is_voter(*node)).collect();
         let may_change = operator.fork.is_none() && self.cut.is_empty() && self.is_settled();
@@ -222,7 +222,7 @@ impl Host {
         let quorum = operator.voters.quorum();
         let is_convicted = |culprit: &NodeId| {
             let witnesses = self.pbft_voters().filter(|(_, info)| info.status.convicted.contains(culprit));
-            quorum.distinct(witnesses.map(|(node, _)| node)) >= quorum.one_honest()
+            quorum.count_distinct_voters(witnesses.map(|(node, _)| node)) >= quorum.one_honest()
         };
         Some(PbftOverview {
             tolerated: quorum.max_faulty(),

@@ -4,7 +4,7 @@
 //! full state. A tab cannot record its own crash, so the host does that for it.
 
 use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record, Roster};
-use quorumscope_core::storage::{Hard as _, change_log};
+use quorumscope_core::storage::{Hard as _, apply_to_log};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::Host;
@@ -146,7 +146,7 @@ fn update_stored(stored: &mut Option<Box<NodeState>>, body: &Body) {
     let Some(state) = stored else { return };
 
     let has_space = state.log.len() < MAX_STORED_ENTRIES && state.base.index < LogIndex::MAX;
-    if !has_space || change_log(&mut state.base, &mut state.log, write).is_err() {
+    if !has_space || apply_to_log(&mut state.base, &mut state.log, write).is_err() {
         return;
     }
     if let Some(hard) = &write.hard

@@ -347,7 +347,7 @@ fn withhold<C: Clock>(node: &mut PbftNode<C>, matches: impl Fn(NodeId, &Message)
 }
 
 fn quorum<C>(node: &PbftNode<C>) -> ByzantineQuorum {
-    ByzantineQuorum::of(&node.protocol().members().voters, false)
+    ByzantineQuorum::new(&node.protocol().members().voters, false)
 }
 
 fn conflicting(subject: VoteTarget) -> VoteTarget {

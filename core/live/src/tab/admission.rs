@@ -182,7 +182,7 @@ impl<P: TabProtocol> Tab<P> {
             return;
         }
 
-        let initial_members = Membership::of(admission.params.first_voters.clone());
+        let initial_members = Membership::from_voters(admission.params.first_voters.clone());
         self.member.set_admission(key, Some(admission));
         self.pending_frame = Some(PendingFrame::Checkpoint);
         self.admission.rejection = None;

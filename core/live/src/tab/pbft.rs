@@ -194,7 +194,7 @@ impl TabProtocol for Replica {
             screen.timer = None;
         }
         screen.pbft = Some(PbftScreen {
-            needed: ByzantineQuorum::of(&directory.voters, false).one_honest(),
+            needed: ByzantineQuorum::new(&directory.voters, false).one_honest(),
             attack: local.attacker.as_ref().map(|attacker| attacker.attack),
             splits_writes: local.has_renewed && local.client.has_session(),
             coalition: directory.coalition,
@@ -221,7 +221,7 @@ impl Running<Replica> {
         match &self.local.link.directory {
             Some(directory) if !self.is_voter() => {
                 let view = Term(directory.view.unwrap_or_default());
-                (view, ByzantineQuorum::of(&directory.voters, false).primary_of(view))
+                (view, ByzantineQuorum::new(&directory.voters, false).primary_of(view))
             }
             Some(_) | None => (self.node.protocol().instance().view(), self.node.status_summary().leader),
         }

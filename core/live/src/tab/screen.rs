@@ -163,7 +163,7 @@ impl<P: TabProtocol> Tab<P> {
         // Every honest replica submits its own evidence, which would push the disputed write off the screen.
         let log = running.node.log();
         let newest_first = (0..=log.last_index().0).rev().map_while(|index| log.get(LogIndex(index)));
-        let without_evidence = newest_first.filter(|entry| !submission::is_marked(entry.payload));
+        let without_evidence = newest_first.filter(|entry| !submission::is_evidence(entry.payload));
         let mut lines: Vec<Line> = without_evidence.take(MAX_LINES).map(line).collect();
         lines.reverse();
 
@@ -262,8 +262,8 @@ pub(crate) fn describe_command(payload: &[u8]) -> String {
         Some(Payload::Open | Payload::OpenFor { .. }) => "a client opens a session".into(),
         Some(Payload::Close) => "a client closes its session".into(),
         Some(Payload::RaiseFormat { level }) => format!("an upgrade to disk format {level}"),
-        None if change::is_marked(payload) => "a membership change".into(),
-        None if submission::is_marked(payload) => "evidence against a replica".into(),
+        None if change::is_change(payload) => "a membership change".into(),
+        None if submission::is_evidence(payload) => "evidence against a replica".into(),
         None => "a command".into(),
     };
     text.chars().take(MAX_LINE_CHARS).collect()

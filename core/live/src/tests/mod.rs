@@ -182,7 +182,7 @@ impl<P: TestProtocol> World<P> {
     }
 
     fn start_native(&mut self, cluster: u64, id: NodeId, voters: &[NodeId]) {
-        let image = DiskImage::formatted(cluster, id, Membership::of(voters.to_vec()));
+        let image = DiskImage::formatted(cluster, id, Membership::from_voters(voters.to_vec()));
         let (config, verifier) = P::native_config(self.host.params(), id);
         let node = RecordingExecutor::start(
             &config,

@@ -34,7 +34,7 @@ impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
     pub fn new(config: &P::Config, voters: &[NodeId], machine: &M) -> Self {
         let now = Now::default();
         let start = |id: &NodeId| {
-            let mut image = DiskImage::formatted(1, *id, Membership::of(voters.to_vec()));
+            let mut image = DiskImage::formatted(1, *id, Membership::from_voters(voters.to_vec()));
             image.incarnation.0 += 1;
             Executor::recover(config, *id, image, machine.clone(), u64::from(id.0), now)
         };

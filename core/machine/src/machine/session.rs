@@ -421,10 +421,10 @@ impl<S: RawStateMachine> Sessions<S> {
         if client == one_off::SHARED_CLIENT {
             return SessionResponse::Malformed;
         }
-        if submission::is_marked(payload) {
+        if submission::is_evidence(payload) {
             return self.apply_conviction(log_time, submission::in_payload(client, payload));
         }
-        if change::is_marked(payload) {
+        if change::is_change(payload) {
             return SessionResponse::Result(Bytes::new());
         }
         match PayloadRef::read(payload) {
@@ -473,7 +473,7 @@ impl<S: RawStateMachine> Sessions<S> {
     /// Applies a replica's request for a conviction. The replicas that ordered it have verified its signatures, so only
     /// the attestations are checked again. Only the first conviction of a node counts.
     fn apply_conviction(&mut self, log_time: WallTime, evidence: Option<Evidence>) -> SessionResponse {
-        let Some(conviction) = evidence.and_then(|evidence| evidence.verified().ok()) else {
+        let Some(conviction) = evidence.and_then(|evidence| evidence.to_conviction().ok()) else {
             return SessionResponse::Malformed;
         };
         if self.convicted.iter().all(|earlier| earlier.culprit != conviction.culprit) {

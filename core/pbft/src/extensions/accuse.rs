@@ -39,7 +39,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Broadcasts the evidence that is due, and submits it for ordering.
     pub(crate) fn accuse(&mut self, now: Now, out: &mut Effects) {
-        let due = self.accuser.due(now.mono, self.kernel.signer.as_deref(), out);
+        let due = self.accuser.take_due_submissions(now.mono, self.kernel.signer.as_deref(), out);
         for (evidence, request) in due {
             self.broadcast(&Message::Evidence(evidence), None, out);
             self.on_requests(now, vec![request], out);
@@ -104,7 +104,7 @@ fn attestations_in_view_change(
     quorum: &ByzantineQuorum,
     take: &mut impl FnMut(NodeId, SignedAttestation),
 ) {
-    let left = ViewChangeSummary { view: change.view, replica: change.replica, known: PreparedState::of(change) };
+    let left = ViewChangeSummary { view: change.view, replica: change.replica, known: PreparedState::from_view_change(change) };
     take(
         change.replica,
         SignedAttestation { attestation: Attestation::ViewChange(Box::new(left)), signature: change.signature },
@@ -135,7 +135,7 @@ fn attestations_in_new_view(
     take(
         primary,
         SignedAttestation {
-            attestation: Attestation::NewView(Box::new(NewViewSummary::of(new_view))),
+            attestation: Attestation::NewView(Box::new(NewViewSummary::from_new_view(new_view))),
             signature: *signature,
         },
     );

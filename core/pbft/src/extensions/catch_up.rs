@@ -38,7 +38,7 @@ const ALL_RESPOND_MAX: usize = 7;
 impl<R: Rules> Pbft<R> {
     /// Whether this replica needs messages from its peers to make progress.
     pub(crate) fn is_waiting(&self) -> bool {
-        let behind = self.executed < self.low_watermark() || self.snapshots.fetching().is_some();
+        let behind = self.executed < self.low_watermark() || self.snapshots.fetch_target_sequence().is_some();
         let unfinished = || self.slots.following(self.executed).any(|(_, slot)| !slot.is_blank());
         self.changing || behind || self.timers.pending_work(&self.kernel.pool).is_some() || unfinished()
     }
@@ -59,7 +59,7 @@ impl<R: Rules> Pbft<R> {
             changing: self.changing,
             stable: self.low_watermark(),
             executed: self.executed,
-            round: self.timers.rounds,
+            round: self.timers.polls_without_progress,
             view_change: Term(0),
             stages: self.slots.following(self.executed).take(MAX_SLOTS_PER_RESPONSE).map(stage).collect(),
         };
@@ -92,13 +92,13 @@ impl<R: Rules> Pbft<R> {
         let Some(change) = self.view_changes.by(self.kernel.id, self.view).cloned() else { return };
         let bytes = self.wire_bytes(&change);
         let message = Message::ViewChange(change);
-        self.retransmit(to, Retransmission::of(Stream::ViewChanges, self.view.0, bytes, message), out);
+        self.retransmit(to, Retransmission::single(Stream::ViewChanges, self.view.0, bytes, message), out);
     }
 
     fn resend_new_view(&mut self, to: NodeId, out: &mut Effects) {
         let Some(new_view) = self.new_view.clone().filter(|began| began.view == self.view) else { return };
         let bytes = new_view.view_changes.iter().map(|change| self.wire_bytes(change)).sum();
-        self.retransmit(to, Retransmission::of(Stream::NewViews, self.view.0, bytes, Message::NewView(new_view)), out);
+        self.retransmit(to, Retransmission::single(Stream::NewViews, self.view.0, bytes, Message::NewView(new_view)), out);
     }
 
     /// An estimate of the bytes that a view change takes on a link.
@@ -121,7 +121,7 @@ impl<R: Rules> Pbft<R> {
     /// also asks the primary to order them again: they may have been executed earlier than this replica's reply cache
     /// goes back.
     fn relay_again(&mut self, out: &mut Effects) {
-        let reorder = self.timers.rounds >= STALLED_POLLS;
+        let reorder = self.timers.polls_without_progress >= STALLED_POLLS;
         let Some(primary) = self.relay_target() else { return };
         let wrap = |bundles| Message::Requests(Relayed { bundles, reorder, executed: self.executed });
         self.kernel.forward_again(primary, reorder, wrap, out);
@@ -173,7 +173,7 @@ impl<R: Rules> Pbft<R> {
         let voters = self.quorum.voters().len();
         let turn = ((own + voters - index) as u64 + round % voters.max(1) as u64) % voters.max(1) as u64;
         let mine = voters <= ALL_RESPOND_MAX || turn < u64::from(self.quorum.one_honest()) + 1;
-        mine && self.response_limiter.allow(index, voters, now, self.pause())
+        mine && self.response_limiter.try_acquire(index, voters, now, self.pause())
             && self.kernel.budget.admit(now.mono, from)
     }
 
@@ -343,7 +343,7 @@ impl<R: Rules> Pbft<R> {
         let index = self.index_of(from);
         let voters = self.quorum.voters().len();
         let pause = self.pause();
-        let is_due = index.is_some_and(|index| self.bodies.allow(index, voters, now, pause));
+        let is_due = index.is_some_and(|index| self.bodies.try_acquire(index, voters, now, pause));
         if !is_due || !self.kernel.budget.admit(now.mono, from) {
             return self.drop_unneeded(from, out);
         }
@@ -389,7 +389,7 @@ impl<R: Rules> Pbft<R> {
         }
         if let Some(vote) = self.snapshots.votes.vote_of(self.kernel.id, sequence)
             && let Some(index) = self.index_of(to)
-            && self.checkpoint_limiter.allow(index, self.quorum.voters().len(), now, interval)
+            && self.checkpoint_limiter.try_acquire(index, self.quorum.voters().len(), now, interval)
         {
             out.send(to, Message::Checkpoint(Box::new(vote)), None);
         }

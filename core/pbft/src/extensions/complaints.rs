@@ -96,7 +96,7 @@ impl<R: Rules> Pbft<R> {
         if self.config.settings.complain_on_timeout {
             if self.complained_in != Some(self.view) {
                 self.complained_in = Some(self.view);
-                self.kernel.persist.hard().complained_in = self.complained_in;
+                self.kernel.persist.hard_state_mut().complained_in = self.complained_in;
             }
             after = self.kernel.persist.barrier();
         }
@@ -105,7 +105,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Counts a complaint. The replica adds its own at f+1, and leaves the view at a quorum.
     fn count_complaint(&mut self, now: Now, by: NodeId, out: &mut Effects) {
-        let lifetime = self.timers.timeout.after(0).0.saturating_mul(COMPLAINT_TIMEOUTS);
+        let lifetime = self.timers.timeout.current().0.saturating_mul(COMPLAINT_TIMEOUTS);
         // An idle replica repeats its complaint only with each status report.
         let min_lifetime = self.config.settings.idle_status.0.saturating_mul(2);
         let expiry = now.mono + TimeDelta(lifetime.max(min_lifetime));
@@ -128,7 +128,7 @@ impl<R: Rules> Pbft<R> {
     fn complainers(&self) -> u32 {
         let left = self.view_changes.iter().filter(|change| change.view > self.view).map(|change| change.replica);
         let left = left.filter(|replica| !self.has_complaint_by(*replica));
-        self.quorum.distinct(self.complaints.iter().map(|(by, _)| *by).chain(left))
+        self.quorum.count_distinct_voters(self.complaints.iter().map(|(by, _)| *by).chain(left))
     }
 
     /// Discards the complaints and measurements of the previous view.

@@ -73,7 +73,7 @@ impl<R: Rules> Instance for Pbft<R> {
     }
 
     fn issue(&mut self) -> WriteId {
-        self.kernel.persist.issue()
+        self.kernel.persist.allocate_write_id()
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {
@@ -93,7 +93,7 @@ impl<R: Rules> Instance for Pbft<R> {
     }
 
     fn newest_state(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest()
+        self.snapshots.newest_stable()
     }
 
     fn as_fetch(message: &Message) -> Option<&FetchChunk> {
@@ -111,7 +111,7 @@ impl<R: Rules> Pbft<R> {
         let epoch = self.kernel.domain.configuration;
         let by_anybody = !self.on(Rule::EpochChangeByOperatorOnly);
         let void = |reason| out.note(|| Event::ChangeVoid { reason }.into());
-        let Some(members) = self.kernel.successors(value.batch(), by_anybody, void) else { return };
+        let Some(members) = self.kernel.next_epoch_members(value.batch(), by_anybody, void) else { return };
         out.note(|| Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
         self.ended = Some(sequence);
         self.successors = Some(members);
@@ -126,7 +126,7 @@ impl<R: Rules> Pbft<R> {
     /// and applied entries, because it may become a voter later.
     pub(crate) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
-            Input::Written(write_id) => self.kernel.persist.complete(write_id),
+            Input::Written(write_id) => self.kernel.persist.mark_durable(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Convicted(convictions) => drop(self.accuser.on_convicted(&convictions, out)),

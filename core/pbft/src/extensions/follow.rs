@@ -74,7 +74,7 @@ impl<R: Rules> Pbft<R> {
         if !self.quorum.is_quorum(commits().map(|(voter, _)| voter)) {
             return None;
         }
-        let certificate = Certificate::of(commits(), self.quorum.needed());
+        let certificate = Certificate::from_signatures(commits(), self.quorum.needed());
         Some((Arc::clone(value), CommitCertificate { subject, certificate }))
     }
 }

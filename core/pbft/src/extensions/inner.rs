@@ -95,7 +95,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Returns the pending requests, oldest first.
     pub fn waiting(&self) -> impl Iterator<Item = &Arc<Bundle>> {
-        self.kernel.pool.waiting()
+        self.kernel.pool.pending_bundles()
     }
 
     /// Whether the instance ends at `sequence`. No checkpoint is signed there: a node that fetched that state without

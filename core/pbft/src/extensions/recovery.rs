@@ -10,7 +10,7 @@ use quorumscope_base::crypto::Hash256;
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{LogIndex, Sequence, WriteId};
-use quorumscope_bft::internal::{Checkpointed, Execution};
+use quorumscope_bft::internal::{CheckpointState, Execution};
 
 use crate::hard::HardState;
 use crate::persist::PersistExt as _;
@@ -26,12 +26,12 @@ impl<R: Rules> Pbft<R> {
             && stable.checkpoint.index == snapshot.meta.index
         {
             let snapshot = Arc::clone(snapshot);
-            self.snapshots.serve(Checkpointed { checkpoint: stable.checkpoint, chain: Hash256::ZERO, snapshot });
+            self.snapshots.offer_to_peers(CheckpointState { checkpoint: stable.checkpoint, chain: Hash256::ZERO, snapshot });
         } else if let Some(stable) = stable.as_ref().filter(|stable| stable.checkpoint.sequence <= *executed) {
             // The replica takes the snapshot again once it has applied the log up to the checkpoint.
             let last = stable.checkpoint.index;
             let hash = stable.checkpoint.snapshot;
-            self.snapshots.executed(&mut self.kernel, Execution { sequence: low, last, hash }, None);
+            self.snapshots.on_executed(&mut self.kernel, Execution { sequence: low, last, hash }, None);
         }
         for (sequence, hard) in slots.iter().filter(|(sequence, _)| *sequence > low) {
             if let Some(last) = hard.last
@@ -43,7 +43,7 @@ impl<R: Rules> Pbft<R> {
                 let hash = proof.subject.hash;
                 let bytes = hard.value(hash).map_or(0, |value| value.batch().bytes());
                 let before = hard.value(hash).map(|value| LogIndex(last.0.saturating_sub(value.batch().len() as u64)));
-                self.snapshots.executed(&mut self.kernel, Execution { sequence: *sequence, last, hash }, before);
+                self.snapshots.on_executed(&mut self.kernel, Execution { sequence: *sequence, last, hash }, before);
                 self.snapshots.count_batch(*sequence, bytes, low);
             }
             if let Some(slot) = self.slots.at(*sequence) {
@@ -98,7 +98,7 @@ impl<R: Rules> Pbft<R> {
         let Some(index) = self.index_of(self.kernel.id) else { return };
         let voters = self.quorum.voters().len();
         while let Some((_, vote)) =
-            self.own_commits.pop_front_if(|(write_id, _)| self.kernel.persist.is_complete(*write_id))
+            self.own_commits.pop_front_if(|(write_id, _)| self.kernel.persist.is_durable(*write_id))
         {
             let sequence = vote.subject.sequence;
             let Some(slot) = self.slots.get_mut(sequence) else { continue };

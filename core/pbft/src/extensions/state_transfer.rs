@@ -61,7 +61,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     pub(crate) fn on_fetch_chunk(&mut self, now: Now, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
-        match self.snapshots.chunk(now, from, fetch, &mut self.kernel.budget) {
+        match self.snapshots.serve_chunk(now, from, fetch, &mut self.kernel.budget) {
             Some(chunk) => out.send(from, Message::Chunk(Box::new(chunk)), None),
             None => self.drop_unneeded(from, out),
         }
@@ -76,7 +76,7 @@ impl<R: Rules> Pbft<R> {
     /// Returns the snapshot of the latest stable checkpoint that this replica holds. It may not be durable yet.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest()
+        self.snapshots.newest_stable()
     }
 
     /// Frees the slots up to a stable checkpoint, except for the batches with which this replica or a slightly lagging

@@ -35,7 +35,7 @@ impl<R: Rules> Pbft<R> {
         if self.timers.poll_at <= now.mono {
             self.renew_complaint(now, out);
             self.poll_peers(out);
-            self.timers.polled(now, self.is_waiting());
+            self.timers.on_polled(now, self.is_waiting());
         }
     }
 
@@ -63,7 +63,7 @@ impl<R: Rules> Pbft<R> {
     /// Lets an idle primary write an executed batch together with its next pre-prepare, which would otherwise queue
     /// behind that sync. A backup need not wait: its sync overlaps with the primary's next one.
     pub(crate) fn update_write_deferral(&mut self, now: Now) {
-        if !self.kernel.persist.is_open() {
+        if !self.kernel.persist.has_current_write() {
             let is_durable = self.kernel.persist.barrier().is_none();
             self.write_deferred_until.take_if(|until| is_durable || *until <= now.mono);
             return;
@@ -78,7 +78,7 @@ impl<R: Rules> Pbft<R> {
     /// Updates the timers at the end of a step.
     pub(crate) fn update_timers(&mut self, now: Now, out: &mut Effects) {
         self.timers.track_expiry(now, &self.kernel, &self.config.settings.tolerance);
-        let received = self.snapshots.received();
+        let received = self.snapshots.received_bytes();
         let progress = Progress { view: self.view, changing: self.changing, executed: self.executed, received };
         let has_executed = progress.executed > self.progress.executed;
         let awaited = self.awaited();
@@ -121,6 +121,6 @@ impl<R: Rules> Pbft<R> {
     fn tick_due_at(&self) -> Option<quorumscope_base::types::WallTime> {
         // An instance that has ordered nothing yet continues from the log time of its initial state.
         let time = self.order.time.or(self.kernel.log_time)?;
-        Some(self.kernel.tick_due(time, self.config.settings.tolerance.jump))
+        Some(self.kernel.next_tick_time(time, self.config.settings.tolerance.jump))
     }
 }

@@ -12,7 +12,7 @@ use quorumscope_bft::probe::{Marker, Probe, Stream};
 use quorumscope_bft::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, ReplicaEvent, StableCheckpoint};
 use quorumscope_testing::{bundle, costly_seeds};
 
-use super::cluster::{LoneReplica, n};
+use super::cluster::{LoneReplica, node_id};
 use super::messages;
 use crate::{
     Assigned, CommitCertificate, Committed, Event, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage,
@@ -30,7 +30,7 @@ fn number(rng: &mut Rng) -> u64 {
 }
 
 fn node(rng: &mut Rng) -> NodeId {
-    n(1 + rng.below(5) as u32)
+    node_id(1 + rng.below(5) as u32)
 }
 
 fn signature(rng: &mut Rng) -> Signature {
@@ -55,7 +55,7 @@ fn subject(rng: &mut Rng) -> VoteTarget {
 
 fn certificate(rng: &mut Rng) -> Certificate {
     let count = rng.below(5) as u32;
-    Certificate::of((0..count).map(|voter| (n(1 + voter), signature(rng))), 4)
+    Certificate::from_signatures((0..count).map(|voter| (node_id(1 + voter), signature(rng))), 4)
 }
 
 fn checkpoint(rng: &mut Rng) -> Checkpoint {
@@ -85,7 +85,7 @@ fn view_change(rng: &mut Rng, replica: NodeId, view: Term) -> Arc<ViewChange> {
 fn new_view(rng: &mut Rng) -> Arc<NewView> {
     let view = Term(number(rng));
     let first = rng.below(2) as u32;
-    let view_changes = (1..=3).map(|voter| view_change(rng, n(first + voter), view)).collect();
+    let view_changes = (1..=3).map(|voter| view_change(rng, node_id(first + voter), view)).collect();
     let assigned = |rng: &mut Rng| Assigned {
         sequence: Sequence(number(rng)),
         hash: value(rng).hash(),
@@ -241,7 +241,7 @@ fn obsolete_messages_change_nothing() {
     // During a view change, the replica keeps some messages of the view that it has left.
     for from in [1, 2] {
         let signature = Signature([0; 64]);
-        let change = ViewChange { view: Term(7), replica: n(from), stable: None, prepared: Vec::new(), signature };
+        let change = ViewChange { view: Term(7), replica: node_id(from), stable: None, prepared: Vec::new(), signature };
         alone.receive(from, Message::ViewChange(Arc::new(change)));
     }
     assert!(alone.replica.changing);
@@ -253,10 +253,10 @@ fn assert_obsolete_messages_are_dropped(alone: &mut LoneReplica) {
     let mut rng = Rng::new(1, 1);
     let mut obsolete = 0;
     for _ in 0..10_000 {
-        let message = message(&mut rng, n(4));
+        let message = message(&mut rng, node_id(4));
         if alone.replica.is_obsolete(&message) {
             obsolete += 1;
-            let effects = alone.step(Input::Receive { from: n(4), message: message.clone() });
+            let effects = alone.step(Input::Receive { from: node_id(4), message: message.clone() });
             let is_ignored = matches!(effects.as_slice(), [Effect::Note(ReplicaEvent::Own(Event::Ignored { .. }))]);
             assert!(is_ignored, "{message:?}: {effects:?}");
         }
@@ -270,7 +270,7 @@ fn assert_obsolete_messages_are_dropped(alone: &mut LoneReplica) {
 fn messages_round_trip_as_bytes_and_json() {
     let mut rng = Rng::new(1, 1);
     for _ in 0..500 {
-        let message = message(&mut rng, n(1));
+        let message = message(&mut rng, node_id(1));
         let bytes = postcard::to_allocvec(&message).expect("it encodes");
         assert_eq!(postcard::from_bytes::<Message>(&bytes).expect("it decodes"), message);
         let text = serde_json::to_string(&message).expect("it encodes");

@@ -6,13 +6,13 @@ use quorumscope_base::protocol::Input;
 use quorumscope_base::types::{Sequence, Term, TimeDelta};
 use quorumscope_testing::bundle;
 
-use super::cluster::{LoneReplica, n, settings};
+use super::cluster::{LoneReplica, node_id, settings};
 use super::messages::{change, committed, hash, new_view, ordered, ordered_at, prepared, vote};
 use crate::{Event, IgnoreReason, Message, StatusReport};
 
 #[test]
 fn replica_waits_for_pending_request_or_unfinished_slot() {
-    let prepare = Input::Receive { from: n(3), message: Message::Prepare(vote(ordered().target())) };
+    let prepare = Input::Receive { from: node_id(3), message: Message::Prepare(vote(ordered().target())) };
     for input in [prepare, Input::Requests(vec![bundle(1, &[1], 3)])] {
         let mut backup = LoneReplica::new(2);
         backup.replica.slots.at(Sequence(1));
@@ -53,7 +53,7 @@ fn status_report_acknowledges_view_change_of_its_receiver() {
 fn status_report_is_answered_with_own_votes() {
     let mut backup = LoneReplica::new(2);
     backup.receive(1, Message::PrePrepare(ordered()));
-    let responses = backup.sent(Input::Receive { from: n(3), message: Message::StatusReport(Box::default()) });
+    let responses = backup.sent(Input::Receive { from: node_id(3), message: Message::StatusReport(Box::default()) });
     assert!(responses.iter().any(|response| matches!(response, (3, Message::Prepare(_)))), "{responses:?}");
 }
 
@@ -61,7 +61,7 @@ fn status_report_is_answered_with_own_votes() {
 fn missing_body_of_new_view_is_requested_from_signers() {
     let mut backup = LoneReplica::new(4);
     let message = Message::NewView(Arc::new(new_view(&[1, 2, 3], &[prepared(0, 1, 7, &[1, 2, 3])])));
-    let mut requests = backup.sent(Input::Receive { from: n(2), message });
+    let mut requests = backup.sent(Input::Receive { from: node_id(2), message });
     requests.retain(|(_, message)| matches!(message, Message::FetchValues(_)));
     assert_eq!(requests, [1, 2].map(|to| (to, Message::FetchValues(vec![(Sequence(1), hash(7))]))));
 }
@@ -70,7 +70,7 @@ fn missing_body_of_new_view_is_requested_from_signers() {
 fn body_requests_are_served_twice_per_retransmission_interval() {
     let mut backup = LoneReplica::new(2);
     backup.receive(1, Message::PrePrepare(ordered()));
-    let ignored = Event::Ignored { from: n(3), reason: IgnoreReason::NotNeeded };
+    let ignored = Event::Ignored { from: node_id(3), reason: IgnoreReason::NotNeeded };
     for is_ignored in [false, true, false, true] {
         let events = backup.receive(3, Message::FetchValues(vec![(Sequence(1), ordered().value.hash())]));
         assert_eq!(events.contains(&ignored), is_ignored);

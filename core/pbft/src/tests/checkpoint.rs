@@ -3,7 +3,7 @@
 use quorumscope_base::crypto::Signature;
 use quorumscope_base::types::Sequence;
 
-use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
+use super::cluster::{Cluster, ClusterExt as _, LoneReplica, node_id};
 use super::messages::{committed, stable};
 use crate::slots::Slots;
 use crate::{Event, IgnoreReason, Message};
@@ -13,7 +13,7 @@ use crate::{Event, IgnoreReason, Message};
 fn unscheduled_checkpoint_is_rejected_only_after_execution() {
     let mut backup = LoneReplica::new(4);
     backup.receive(1, committed(1));
-    let malformed = Event::Ignored { from: n(3), reason: IgnoreReason::Malformed };
+    let malformed = Event::Ignored { from: node_id(3), reason: IgnoreReason::Malformed };
     for (sequence, is_rejected) in [(1, true), (2, false)] {
         let vote = Message::Checkpoint(Box::new((stable(sequence).checkpoint, Signature([0; 64]))));
         assert_eq!(backup.receive(3, vote).contains(&malformed), is_rejected);
@@ -23,10 +23,10 @@ fn unscheduled_checkpoint_is_rejected_only_after_execution() {
 #[test]
 fn primary_proposes_nothing_above_high_watermark() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.lose(|_, _, message| matches!(message, Message::Checkpoint(_)));
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Checkpoint(_)));
     for number in 1..=18 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(10);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(10);
     }
     let proposed = cluster.messages().filter_map(Message::value).map(|(sequence, _)| sequence);
     assert_eq!(proposed.max(), Some(Sequence(16)));
@@ -37,12 +37,12 @@ fn primary_proposes_nothing_above_high_watermark() {
 fn ended_instance_neither_executes_nor_signs_final_checkpoint() {
     let mut cluster = Cluster::new(4, 1);
     for node in 1..=4 {
-        cluster.act(n(node), |replica, _, _| replica.ends_with(|value, _| value.batch().len() == 2, None));
+        cluster.act(node_id(node), |replica, _, _| replica.ends_with(|value, _| value.batch().len() == 2, None));
     }
     let batches: [&[u64]; 5] = [&[1], &[2], &[3], &[4, 5], &[6]];
     for numbers in batches {
-        cluster.submit_one(1, numbers);
-        cluster.run(20);
+        cluster.submit_to_first_voter(1, numbers);
+        cluster.run_millis(20);
     }
     assert_eq!(cluster.executed(2), 4);
     assert!(cluster.replica(2).final_state().is_some());

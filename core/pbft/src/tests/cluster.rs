@@ -7,7 +7,7 @@ use quorumscope_base::storage::DiskImage;
 use quorumscope_base::types::{MonoTime, Now, WallTime};
 use quorumscope_bft::ReplicaEvent;
 use quorumscope_testing::adapters::TestProtocol as _;
-pub(super) use quorumscope_testing::cluster::{n, settings, switched};
+pub(super) use quorumscope_testing::cluster::{node_id, settings, rules_with};
 use quorumscope_testing::{CLUSTER, cluster};
 
 use crate::{Event, Message, Pbft};
@@ -35,8 +35,8 @@ pub(super) struct LoneReplica {
 impl LoneReplica {
     pub(super) fn new(node: u32) -> Self {
         let now = Now { mono: MonoTime(1_000_000), wall: WallTime(1_000_000) };
-        let disk = DiskImage::formatted(CLUSTER, n(node), Membership::of(settings(4).voters));
-        Self { replica: Pbft::recover(&Pbft::config(settings(4), Switches::all_on()), n(node), &disk, 0, now), now }
+        let disk = DiskImage::formatted(CLUSTER, node_id(node), Membership::from_voters(settings(4).voters));
+        Self { replica: Pbft::recover(&Pbft::config(settings(4), Switches::all_on()), node_id(node), &disk, 0, now), now }
     }
 
     pub(super) fn step(&mut self, input: Input<Message>) -> EffectsOf<Pbft<Switches>> {
@@ -59,6 +59,6 @@ impl LoneReplica {
     /// Passes a message to the replica, and returns its events.
     pub(super) fn receive(&mut self, from: u32, message: Message) -> Vec<Event> {
         let own = |effect| if let Effect::Note(ReplicaEvent::Own(event)) = effect { Some(event) } else { None };
-        self.step(Input::Receive { from: n(from), message }).drain().filter_map(own).collect()
+        self.step(Input::Receive { from: node_id(from), message }).drain().filter_map(own).collect()
     }
 }

@@ -4,24 +4,24 @@ use quorumscope_base::rules::Switches;
 use quorumscope_testing::adapters::TestProtocol as _;
 use quorumscope_testing::{costly_seeds, properties};
 
-use super::cluster::{Cluster, ClusterExt as _, n, settings};
+use super::cluster::{Cluster, ClusterExt as _, node_id, settings};
 use crate::{Message, Pbft};
 
 fn start(nodes: u32, seed: u64) -> Cluster {
     let mut config = Pbft::config(settings(nodes), Switches::all_on());
     config.settings.complain_on_timeout = true;
-    Cluster::of(nodes, seed, config)
+    Cluster::with_config(nodes, seed, config)
 }
 
 /// Asserts that every honest replica that is up votes for the next request.
 #[track_caller]
 fn assert_all_vote(cluster: &mut Cluster) {
-    cluster.run(3_000);
+    cluster.run_millis(3_000);
     cluster.sent.clear();
     cluster.submit_to_all(9, 1);
     cluster.complete_all();
     cluster.settle(100);
-    for node in cluster.honest().map(|node| node.protocol().id()) {
+    for node in cluster.honest_replicas().map(|node| node.protocol().id()) {
         let has_voted = cluster.sent.iter().any(|(from, _, sent)| *from == node && matches!(sent, Message::Commit(_)));
         assert!(has_voted, "seed {}: {node} does not vote", cluster.seed);
     }
@@ -30,9 +30,9 @@ fn assert_all_vote(cluster: &mut Cluster) {
 #[test]
 fn lone_timeout_keeps_replica_voting() {
     let mut cluster = start(4, 1);
-    cluster.cut_off(&[4]);
-    cluster.submit_at(&[n(4)], 1, &[1]);
-    cluster.run(2_000);
+    cluster.isolate(&[4]);
+    cluster.submit_at(&[node_id(4)], 1, &[1]);
+    cluster.run_millis(2_000);
     cluster.heal();
     assert_all_vote(&mut cluster);
     assert_eq!(cluster.view(1), 0);
@@ -42,9 +42,9 @@ fn lone_timeout_keeps_replica_voting() {
 fn lost_new_view_keeps_replica_voting() {
     let mut cluster = start(7, 1);
     cluster.crash(1);
-    cluster.lose(|_, to, message| to == n(4) && matches!(message, Message::NewView(_)));
+    cluster.drop_messages(|_, to, message| to == node_id(4) && matches!(message, Message::NewView(_)));
     cluster.submit_to_all(1, 1);
-    cluster.run(2_000);
+    cluster.run_millis(2_000);
     cluster.tamper = None;
     assert_all_vote(&mut cluster);
     assert_eq!(cluster.view(2), 1);
@@ -56,11 +56,11 @@ fn lost_new_view_keeps_replica_voting() {
 fn complainers_follow_replica_that_left() {
     for restarts in [false, true] {
         let mut cluster = start(4, 1);
-        cluster.lose(|_, to, _| to != n(4));
+        cluster.drop_messages(|_, to, _| to != node_id(4));
         cluster.submit_to_all(1, 1);
-        cluster.run(400);
-        cluster.lose(|_, _, message| matches!(message, Message::Complaint(_) | Message::ViewChange(_)));
-        cluster.run(8_000);
+        cluster.run_millis(400);
+        cluster.drop_messages(|_, _, message| matches!(message, Message::Complaint(_) | Message::ViewChange(_)));
+        cluster.run_millis(8_000);
         assert!(cluster.all_done());
         assert_eq!([1, 2, 3, 4].map(|node| cluster.view(node)), [0, 0, 0, 1]);
         if restarts {
@@ -98,5 +98,5 @@ fn all_replicas_vote_after_random_faults() {
 
 #[test]
 fn complaints_tolerate_byzantine_replicas() {
-    properties::survives_random_faults(12, 30, |seed| start(4, seed).with_f_byzantine(), &[]);
+    properties::assert_survives_random_faults(12, 30, |seed| start(4, seed).with_f_byzantine(), &[]);
 }

@@ -9,16 +9,16 @@ use quorumscope_testing::cluster::{FAULTY, Network, pick_byzantine};
 use quorumscope_testing::evidence::{AttestationLog, Tally};
 use quorumscope_testing::{costly_seeds, sweep};
 
-use super::cluster::{Cluster, n, settings};
+use super::cluster::{Cluster, node_id, settings};
 use crate::extensions::accuse::attestations_in_pbft;
 use crate::testing::pbft_settings;
 
 /// The attestations in all messages of a run.
 fn gather(cluster: &Cluster) -> AttestationLog {
-    let (domain, quorum) = (pbft_settings(settings(4)).domain(), ByzantineQuorum::of(&cluster.voters(), false));
+    let (domain, quorum) = (pbft_settings(settings(4)).domain(), ByzantineQuorum::new(&cluster.voters(), false));
     let mut gathered = AttestationLog::default();
     for (from, _, message) in &cluster.sent {
-        attestations_in_pbft(message, *from, &quorum, &mut |by, signed| gathered.take(&domain, by, signed));
+        attestations_in_pbft(message, *from, &quorum, &mut |by, signed| gathered.record(&domain, by, signed));
     }
     gathered
 }
@@ -27,7 +27,7 @@ fn gather(cluster: &Cluster) -> AttestationLog {
 fn judge_run(nodes: u32, seed: u64, rounds: u64, byzantine_nodes: &[NodeId], tally: &mut Tally) {
     let mut cluster = Cluster::new(nodes, seed).with_byzantine(byzantine_nodes.to_vec());
     cluster.run_with_faults(rounds);
-    gather(&cluster).judge(&pbft_settings(settings(nodes)).domain(), byzantine_nodes, seed, tally);
+    gather(&cluster).assert_convicts_only(&pbft_settings(settings(nodes)).domain(), byzantine_nodes, seed, tally);
 }
 
 /// The runs contain 125 Byzantine replicas in total.
@@ -38,7 +38,7 @@ fn only_byzantine_replicas_are_convicted() {
         let nodes = if seed % 4 == 3 { 7 } else { 4 };
         judge_run(nodes, seed, 25, &pick_byzantine(nodes, seed), &mut tally);
     }
-    if sweep::is_whole() {
+    if sweep::is_full_tier() {
         let all = [Offence::TwoValues, Offence::HidPrepared, Offence::UnfoundedNewView, Offence::TwoNewViews];
         assert_eq!(tally.offences, all.into());
         tally.assert_above(20_000, 100);
@@ -51,14 +51,14 @@ fn known_convictions_are_prefix_of_committed_ones() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = Cluster::new(4, seed).with_f_byzantine();
         cluster.run_with_faults(25);
-        cluster.run(3_000);
-        for node in cluster.honest() {
+        cluster.run_millis(3_000);
+        for node in cluster.honest_replicas() {
             let (recorded, known) = (node.machine().convicted(), node.protocol().accuser.convictions());
             assert!(recorded.starts_with(known), "seed {seed}: a replica knows {known:?} of {recorded:?}");
             decided += known.len();
         }
     }
-    assert!(decided > 20 || !sweep::is_whole(), "{decided} times");
+    assert!(decided > 20 || !sweep::is_full_tier(), "{decided} times");
 }
 
 /// If votes are sent before they are durable, crashes alone make replicas equivocate.
@@ -68,18 +68,18 @@ fn replica_losing_unpersisted_votes_is_convicted() {
         [(Rule::PbftPersistBeforePrepare, Offence::TwoValues), (Rule::PbftPersistBeforeCommit, Offence::HidPrepared)]
     {
         let forgets = |seed| {
-            let mut cluster = Cluster::without(4, seed, rule);
+            let mut cluster = Cluster::without_rule(4, seed, rule);
             cluster.network = Network { sync: (20_000, 400_000), ..FAULTY };
             for number in 1..=40 {
-                cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[number]);
-                cluster.pause(60);
+                cluster.submit_at(&[1, 2, 3, 4].map(node_id), 1, &[number]);
+                cluster.run_random_duration(60);
                 if number % 4 == 0 {
-                    let node = cluster.any_node();
+                    let node = cluster.random_node();
                     cluster.restart(node.0);
                 }
             }
             gather(&cluster)
-                .convicted(&pbft_settings(settings(4)).domain())
+                .offences_by_culprit(&pbft_settings(settings(4)).domain())
                 .values()
                 .any(|offences| offences.contains(&of))
         };

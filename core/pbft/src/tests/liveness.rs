@@ -3,18 +3,18 @@
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::{Rule, Switches};
 use quorumscope_base::types::{ClientId, Sequence, Term, WallTime};
-use quorumscope_testing::properties::{self, stops_without};
+use quorumscope_testing::properties::{self, assert_stalls_without};
 
-use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
+use super::cluster::{Cluster, ClusterExt as _, LoneReplica, node_id};
 use super::messages::{committed, ordered_at};
 use crate::{Message, Pbft};
 
 /// §4.5.2: the timeout doubles until it is long enough for the network.
 #[test]
 fn view_timeout_grows_on_slow_network() {
-    stops_without(Rule::PbftTimerGrows, |cluster: &mut Cluster| {
+    assert_stalls_without(Rule::PbftTimerGrows, |cluster: &mut Cluster| {
         cluster.network.delay = (400_000, 450_000);
-        cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[1, 2, 3, 4].map(node_id), 1, &[1]);
         cluster.run_until(30_000, Cluster::all_done);
     });
 }
@@ -22,10 +22,10 @@ fn view_timeout_grows_on_slow_network() {
 /// §4.5.2: a replica joins a view change once it has f+1 view-change messages for higher views.
 #[test]
 fn idle_replica_joins_view_change() {
-    stops_without(Rule::PbftJoinViewChange, |cluster: &mut Cluster| {
+    assert_stalls_without(Rule::PbftJoinViewChange, |cluster: &mut Cluster| {
         cluster.retry_ms = None;
         cluster.crash(1);
-        cluster.submit_at(&[2, 3].map(n), 1, &[1]);
+        cluster.submit_at(&[2, 3].map(node_id), 1, &[1]);
         cluster.run_until(10_000, Cluster::all_done);
     });
 }
@@ -33,19 +33,19 @@ fn idle_replica_joins_view_change() {
 /// Trap 31: a faulty primary serves one client and ignores another.
 #[test]
 fn primary_censoring_one_client_is_replaced() {
-    stops_without(Rule::PbftTimerOfOneRequest, |cluster: &mut Cluster| {
-        cluster.dropped_client = Some((n(1), ClientId(2)));
+    assert_stalls_without(Rule::PbftTimerOfOneRequest, |cluster: &mut Cluster| {
+        cluster.dropped_client = Some((node_id(1), ClientId(2)));
         cluster.tamper = Some(Box::new(|_, to, message| match message {
-            Message::Requests(mut relayed) if to == n(1) => {
+            Message::Requests(mut relayed) if to == node_id(1) => {
                 relayed.bundles.retain(|bundle| bundle.client() != ClientId(2));
                 vec![Message::Requests(relayed)]
             }
             message => vec![message],
         }));
-        cluster.submit_at(&[2, 3, 4].map(n), 2, &[1]);
+        cluster.submit_at(&[2, 3, 4].map(node_id), 2, &[1]);
         for number in 1..=40 {
-            cluster.submit_one(1, &[number]);
-            cluster.run(100);
+            cluster.submit_to_first_voter(1, &[number]);
+            cluster.run_millis(100);
         }
         assert!((1..=40).all(|number| cluster.is_done(1, number)), "the other client is served");
     });
@@ -54,26 +54,26 @@ fn primary_censoring_one_client_is_replaced() {
 /// Without the rule, each execution resets the request timer, but no other step does.
 #[test]
 fn dead_primary_is_replaced_with_timer_of_any_request() {
-    let mut cluster = Cluster::without(4, 1, Rule::PbftTimerOfOneRequest);
+    let mut cluster = Cluster::without_rule(4, 1, Rule::PbftTimerOfOneRequest);
     cluster.crash(1);
-    cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
+    cluster.submit_at(&[2, 3, 4].map(node_id), 1, &[1]);
     cluster.wait_for(2_000, Cluster::all_done);
 }
 
 /// §4.4: a sequence number without a prepared batch gets the null request. Otherwise later batches would never execute.
 #[test]
 fn new_view_fills_gaps_with_null_requests() {
-    stops_without(Rule::PbftNullRequests, |cluster: &mut Cluster| {
+    assert_stalls_without(Rule::PbftNullRequests, |cluster: &mut Cluster| {
         // No replica prepares the first batch. The batch is empty, so no client retries it.
         cluster.tamper = Some(Box::new(|_, _, message| match message {
             Message::Prepare(vote) if vote.subject.sequence == Sequence(1) && vote.subject.view == Term(0) => vec![],
             Message::Commit(vote) if vote.subject.view == Term(0) => vec![],
             message => vec![message],
         }));
-        cluster.act(n(1), |primary, now, out| primary.send_pre_prepare(now, Vec::new(), out));
-        cluster.step(n(1), Input::ExpiryAt(None));
-        cluster.run(50);
-        cluster.submit_one(1, &[1]);
+        cluster.act(node_id(1), |primary, now, out| primary.send_pre_prepare(now, Vec::new(), out));
+        cluster.step(node_id(1), Input::ExpiryAt(None));
+        cluster.run_millis(50);
+        cluster.submit_to_first_voter(1, &[1]);
         cluster.run_until(8_000, Cluster::all_done);
     });
 }
@@ -82,15 +82,15 @@ fn new_view_fills_gaps_with_null_requests() {
 #[test]
 fn idle_cluster_commits_tick_on_expiry() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.submit_one(1, &[1]);
+    cluster.submit_to_first_voter(1, &[1]);
     cluster.wait_for(1_000, Cluster::all_done);
-    cluster.run(20);
+    cluster.run_millis(20);
     let before = cluster.executed(1);
     let at = WallTime(cluster.now + 100_000 + 60_000);
     for node in 1..=4 {
-        cluster.step(n(node), Input::ExpiryAt(Some(at)));
+        cluster.step(node_id(node), Input::ExpiryAt(Some(at)));
     }
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     assert_eq!((1..=4).map(|node| cluster.executed(node)).collect::<Vec<_>>(), [before + 1; 4]);
     cluster.assert_agreement();
 }
@@ -100,21 +100,21 @@ fn idle_cluster_commits_tick_on_expiry() {
 #[test]
 fn replica_alone_in_view_change_keeps_executing() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.cut.insert((n(4), n(1)));
+    cluster.cut.insert((node_id(4), node_id(1)));
     cluster.retry_ms = None;
-    cluster.submit_at(&[n(4)], 2, &[1]);
-    cluster.run(400);
+    cluster.submit_at(&[node_id(4)], 2, &[1]);
+    cluster.run_millis(400);
     cluster.cut.clear();
     cluster.sent.clear();
     for number in 1..=100 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(10);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(10);
         assert_eq!(cluster.executed(4), number);
     }
     cluster.settle(20_000);
     assert_eq!([1, 2, 3, 4].map(|node| cluster.view(node)), [0, 0, 0, 1]);
     let is_vote = |message: &Message| matches!(message, Message::Prepare(_) | Message::Commit(_));
-    assert!(!cluster.sent.iter().any(|(from, _, message)| *from == n(4) && is_vote(message)));
+    assert!(!cluster.sent.iter().any(|(from, _, message)| *from == node_id(4) && is_vote(message)));
 }
 
 /// A replica that waits for a snapshot does not blame the primary for its own pending request.
@@ -123,13 +123,13 @@ fn replica_behind_checkpoint_stays_in_view() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(4);
     for number in 1..=30 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(10);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(10);
     }
-    cluster.lose(|_, _, message| matches!(message, Message::Chunk(_)));
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Chunk(_)));
     cluster.restart(4);
-    cluster.submit_at(&[n(4)], 2, &[1]);
-    cluster.run(2_000);
+    cluster.submit_at(&[node_id(4)], 2, &[1]);
+    cluster.run_millis(2_000);
     assert_eq!((cluster.executed(4), cluster.view(4)), (0, 0));
 }
 
@@ -158,7 +158,7 @@ fn primary_is_probed_only_until_instance_ends() {
         let mut sent = Vec::new();
         for sequence in 2..=12 {
             sent.extend(
-                backup.sent(Input::Receive { from: n(1), message: Message::PrePrepare(ordered_at(0, sequence)) }),
+                backup.sent(Input::Receive { from: node_id(1), message: Message::PrePrepare(ordered_at(0, sequence)) }),
             );
         }
         assert_eq!(sent.iter().any(|(_, message)| matches!(message, Message::Probe(_))), !has_ended);

@@ -7,14 +7,14 @@ use quorumscope_base::types::{Digest, LogIndex, Sequence, Term, WallTime};
 use quorumscope_bft::{Batch, Certificate, Checkpoint, StableCheckpoint};
 use quorumscope_testing::sign;
 
-use super::cluster::{n, settings};
+use super::cluster::{node_id, settings};
 use crate::testing::pbft_settings;
 use crate::{
     Assigned, CommitCertificate, Committed, Message, NewView, PrePrepare, Prepared, Value, ViewChange, Vote, VoteTarget,
 };
 
 pub(super) fn certificate(voters: &[u32]) -> Certificate {
-    Certificate::of(voters.iter().map(|voter| (n(*voter), Signature([0; 64]))), 4)
+    Certificate::from_signatures(voters.iter().map(|voter| (node_id(*voter), Signature([0; 64]))), 4)
 }
 
 pub(super) fn hash(number: u8) -> Hash256 {
@@ -44,7 +44,7 @@ pub(super) fn change(replica: u32, low: u64, proofs: &[Arc<Prepared>]) -> Arc<Vi
     let stable = (low > 0).then(|| stable(low));
     let view = Term(5);
     let signature = Signature([0; 64]);
-    Arc::new(ViewChange { view, replica: n(replica), stable, prepared: proofs.to_vec(), signature })
+    Arc::new(ViewChange { view, replica: node_id(replica), stable, prepared: proofs.to_vec(), signature })
 }
 
 /// Returns the first pre-prepare of view 0.
@@ -58,7 +58,7 @@ pub(super) fn ordered_at(view: u64, sequence: u64) -> PrePrepare {
     let sequence = Sequence(sequence);
     let value = Arc::new(Value::new(view, Batch::new(Some(WallTime(1_000_000)), Vec::new())));
     let subject = VoteTarget { view, sequence, hash: value.hash() };
-    let primary = n(1 + u32::try_from(view.0 % 4).expect("the remainder is below four"));
+    let primary = node_id(1 + u32::try_from(view.0 % 4).expect("the remainder is below four"));
     let signature = sign(primary, &subject.pre_prepare(&pbft_settings(settings(4)).domain()));
     PrePrepare { view, sequence, value, signature }
 }

@@ -11,7 +11,7 @@ use quorumscope_machine::executor::{Executor, Output};
 use quorumscope_testing::executor::RecordingMachine;
 use quorumscope_testing::{TestSigner, bundle};
 
-use super::cluster::{Cluster, ClusterExt as _, n};
+use super::cluster::{Cluster, ClusterExt as _, node_id};
 use crate::{Event, Pbft, Phase};
 
 /// §4.2: "a request is executed by a replica once it is committed-local and all requests with lower numbers are
@@ -20,8 +20,8 @@ use crate::{Event, Pbft, Phase};
 fn fault_free_requests_execute_in_same_order() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=20 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(3);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(3);
     }
     assert!(cluster.run_until(1_000, Cluster::all_done), "executed: {}", cluster.executed(1));
     cluster.settle(100);
@@ -33,10 +33,10 @@ fn fault_free_requests_execute_in_same_order() {
 fn silent_primary_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(1);
-    cluster.submit_one(1, &[1]);
+    cluster.submit_to_first_voter(1, &[1]);
     assert!(cluster.run_until(3_000, Cluster::all_done), "views: {:?}", [2, 3, 4].map(|node| cluster.view(node)));
     assert!(cluster.has_event(2, |event| matches!(event, Event::NewViewMade { .. })));
-    cluster.submit_at(&[n(2)], 1, &[2]);
+    cluster.submit_at(&[node_id(2)], 1, &[2]);
     assert!(cluster.run_until(100, Cluster::all_done), "the new primary orders at once");
     cluster.assert_agreement();
 }
@@ -46,8 +46,8 @@ fn silent_primary_is_replaced() {
 fn batch_takes_2n_times_n_minus_1_messages() {
     for (nodes, expected) in [(1, 0), (2, 4), (4, 24), (7, 84), (10, 180)] {
         let mut cluster = Cluster::new(nodes, 1);
-        cluster.submit_one(1, &[1, 2, 3]);
-        cluster.run(60);
+        cluster.submit_to_first_voter(1, &[1, 2, 3]);
+        cluster.run_millis(60);
         assert_eq!(cluster.sent.len(), expected, "{nodes} replicas");
         assert!((1..=nodes).all(|node| cluster.executed(node) == 1));
     }
@@ -86,8 +86,8 @@ fn replica_signs_twice_per_batch_and_once_per_reply() {
         let mut cluster = Cluster::new(nodes, 1);
         cluster.config.signers = Arc::new(CountedKeys(Arc::clone(&count)));
         (1..=nodes).for_each(|node| cluster.restart(node));
-        cluster.submit_one(1, &(1..=requests).collect::<Vec<_>>());
-        cluster.run(60);
+        cluster.submit_to_first_voter(1, &(1..=requests).collect::<Vec<_>>());
+        cluster.run_millis(60);
         assert_eq!(count.load(Ordering::Relaxed), u64::from(nodes) * (2 + requests));
     }
 }
@@ -97,12 +97,12 @@ fn replica_signs_twice_per_batch_and_once_per_reply() {
 fn idle_cluster_sends_few_messages() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=9 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(20);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(20);
     }
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     cluster.sent.clear();
-    cluster.run(10_000);
+    cluster.run_millis(10_000);
     assert!(cluster.sent.len() <= 12 * 21, "{} messages in ten seconds", cluster.sent.len());
     assert_eq!(cluster.view(1), 0);
 }
@@ -112,11 +112,11 @@ fn idle_cluster_sends_few_messages() {
 fn checkpoints_bound_log_and_store() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=60 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(8);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(8);
     }
     cluster.wait_for(1_000, Cluster::all_done);
-    cluster.run(100);
+    cluster.run_millis(100);
     for node in 1..=4 {
         let (replica, image) = (cluster.replica(node), cluster.node(node).disk());
         assert!(replica.log().iter().count() < 16, "the log of {node}");
@@ -132,8 +132,8 @@ fn lagging_replica_fetches_stable_checkpoint() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(4);
     for number in 1..=60 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(8);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(8);
     }
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.restart(4);
@@ -148,14 +148,14 @@ fn lagging_replica_fetches_stable_checkpoint() {
 fn single_replica_checkpoints_and_restarts() {
     let cluster = Cluster::new(1, 1);
     let (disk, now) = (cluster.node(1).disk().clone(), cluster.clock(0));
-    let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, n(1), disk, RecordingMachine::default(), 0, now);
+    let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, node_id(1), disk, RecordingMachine::default(), 0, now);
     for number in 1..=9 {
         let mut outputs = Vec::new();
         node.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), |output| outputs.push(output)).unwrap();
         assert!(matches!(&outputs[..], [Output::Response(.., Outcome::Replied(reply))] if reply.index.0 == number));
         assert_eq!(node.protocol().log().base().index, LogIndex(number / 4 * 4), "a snapshot after four batches");
     }
-    let again = Pbft::recover(&cluster.config, n(1), &node.image(), 0, now);
+    let again = Pbft::recover(&cluster.config, node_id(1), &node.image(), 0, now);
     assert_eq!((again.executed(), again.log()), (node.protocol().executed(), node.protocol().log()));
 }
 
@@ -163,8 +163,8 @@ fn single_replica_checkpoints_and_restarts() {
 #[test]
 fn status_summary_omits_only_slots() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.submit_one(1, &[1]);
-    cluster.run(20);
+    cluster.submit_to_first_voter(1, &[1]);
+    cluster.run_millis(20);
     let mut status = cluster.replica(2).status();
     let slots = std::mem::take(&mut status.detail.as_mut().expect("PBFT has a detail").slots);
     assert_eq!(slots.len(), 1);

@@ -5,7 +5,7 @@ use quorumscope_base::rules::Rule;
 use quorumscope_base::types::LogIndex;
 use quorumscope_testing::sweep;
 
-use super::cluster::{Cluster, ClusterExt as _, n, switched};
+use super::cluster::{Cluster, ClusterExt as _, node_id, rules_with};
 use crate::{Message, Stable};
 
 /// A sync outlasts all three phases on the network, in microseconds.
@@ -14,16 +14,16 @@ const SYNC: (u64, u64) = (20_000, 20_000);
 /// Completes one request, and then crashes all replicas. Their logs must be empty.
 fn lose_power_after_reply(cluster: &mut Cluster) {
     cluster.network.sync = SYNC;
-    cluster.submit_one(1, &[1]);
+    cluster.submit_to_first_voter(1, &[1]);
     while !cluster.all_done() {
         assert!(cluster.now < 2_000_000, "the request completes");
-        cluster.run(1);
+        cluster.run_millis(1);
     }
     for node in cluster.voters() {
-        cluster.crash_and_lose(node.0);
+        cluster.crash_losing_unsynced(node.0);
         assert_eq!(cluster.node(node.0).disk().last_index(), LogIndex::ZERO);
     }
-    cluster.run(100);
+    cluster.run_millis(100);
 }
 
 fn restart_all(cluster: &mut Cluster) {
@@ -52,14 +52,14 @@ fn idle_cluster_commits_again_without_byzantine_votes() {
         for complain_on_timeout in [false, true] {
             let mut cluster = Cluster::new(nodes, 1);
             cluster.config.settings.complain_on_timeout = complain_on_timeout;
-            cluster.byzantine.extend(byzantine.iter().copied().map(n));
-            cluster.cut_off(absent);
+            cluster.byzantine.extend(byzantine.iter().copied().map(node_id));
+            cluster.isolate(absent);
             lose_power_after_reply(&mut cluster);
-            cluster.run(3_600_000);
+            cluster.run_millis(3_600_000);
             cluster.cut.clear();
-            cluster.cut_off(byzantine);
+            cluster.isolate(byzantine);
             restart_all(&mut cluster);
-            cluster.wait_for(20_000, |cluster| cluster.honest().all(|node| node.applied() > LogIndex::ZERO));
+            cluster.wait_for(20_000, |cluster| cluster.honest_replicas().all(|node| node.applied() > LogIndex::ZERO));
             cluster.assert_acks_retained(&cluster.accepted_replies());
         }
     }
@@ -70,15 +70,15 @@ fn idle_cluster_commits_again_without_byzantine_votes() {
 fn reply_survives_only_with_the_sync_before_commit() {
     for seed in sweep::seeds(0..10) {
         for is_on in [true, false] {
-            let mut cluster = Cluster::with(4, seed, switched(Rule::PbftPersistBeforeCommit, is_on));
+            let mut cluster = Cluster::with_rules(4, seed, rules_with(Rule::PbftPersistBeforeCommit, is_on));
             lose_power_after_reply(&mut cluster);
-            cluster.lose(|_, _, message| {
+            cluster.drop_messages(|_, _, message| {
                 matches!(message, Message::Prepare(vote) | Message::Commit(vote) if vote.subject.view.0 == 0)
             });
             restart_all(&mut cluster);
             cluster.submit_to_all(2, 1);
             assert!(cluster.run_until(20_000, Cluster::all_done));
-            assert_eq!(cluster.agrees(), is_on, "seed {seed}");
+            assert_eq!(cluster.has_agreement(), is_on, "seed {seed}");
         }
     }
 }
@@ -87,15 +87,15 @@ fn reply_survives_only_with_the_sync_before_commit() {
 fn checkpoint_waits_for_the_disk() {
     let mut cluster = Cluster::new(4, 1);
     let interval = u64::from(cluster.config.settings.checkpoint_interval);
-    cluster.slow.insert(n(4));
+    cluster.slow.insert(node_id(4));
     for number in 1..=interval {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
         cluster.complete_all();
     }
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     assert_eq!(cluster.node(4).applied(), LogIndex(interval));
     assert!(cluster.replica(4).snapshots.get(cluster.replica(4).executed()).is_none());
-    cluster.run(10_000);
+    cluster.run_millis(10_000);
     assert!(cluster.replica(4).snapshots.get(cluster.replica(4).executed()).is_some());
 }
 
@@ -110,37 +110,37 @@ fn checkpoint_at_null_request_survives() {
     let gap = 2 * u64::from(cluster.config.settings.checkpoint_interval);
     cluster.network.sync = SYNC;
     for number in 1..gap {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
         cluster.complete_all();
     }
 
     // The checkpoint's batch is never prepared, but the next one is. View 1 fills the gap.
-    cluster.lose(move |_, _, message| {
+    cluster.drop_messages(move |_, _, message| {
         matches!(message, Message::Prepare(vote) if vote.subject.view.0 == 0 && vote.subject.sequence.0 == gap)
     });
-    cluster.run(100);
-    cluster.act(n(1), |primary, now, out| primary.send_pre_prepare(now, Vec::new(), out));
-    cluster.step(n(1), Input::ExpiryAt(None));
+    cluster.run_millis(100);
+    cluster.act(node_id(1), |primary, now, out| primary.send_pre_prepare(now, Vec::new(), out));
+    cluster.step(node_id(1), Input::ExpiryAt(None));
     cluster.submit_to_all(1, gap);
     while cluster.replica(1).low_watermark().0 < gap {
         assert!(cluster.now < 10_000_000, "the checkpoint becomes stable");
-        cluster.run(1);
+        cluster.run_millis(1);
     }
     let proof = cluster.replica(1).stable_checkpoint().unwrap().clone();
     assert_eq!(proof.checkpoint.index, LogIndex(gap - 1));
 
     for node in cluster.voters() {
-        cluster.crash_and_lose(node.0);
+        cluster.crash_losing_unsynced(node.0);
     }
-    cluster.run(100);
-    cluster.byzantine.insert(n(1));
+    cluster.run_millis(100);
+    cluster.byzantine.insert(node_id(1));
     for node in 2..=4 {
         // The proof arrives during the earlier checkpoint, whose state the transfer then starts from.
-        cluster.machines.entry(n(node)).or_default().checkpoint_ms = 50;
+        cluster.machines.entry(node_id(node)).or_default().checkpoint_ms = 50;
         cluster.restart(node);
-        cluster.step(n(node), Input::DeadlineReached);
-        cluster.run(5);
-        cluster.deliver(n(1), n(node), Message::Stable(Box::new(Stable { proof: proof.clone(), gone: true })));
+        cluster.step(node_id(node), Input::DeadlineReached);
+        cluster.run_millis(5);
+        cluster.deliver(node_id(1), node_id(node), Message::Stable(Box::new(Stable { proof: proof.clone(), gone: true })));
     }
     cluster.submit_to_all(2, 1);
     cluster.wait_for(20_000, Cluster::all_done);

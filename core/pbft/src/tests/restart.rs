@@ -7,17 +7,17 @@ use crate::Pbft;
 
 #[test]
 fn backup_crash_at_any_step_is_safe() {
-    properties::a_crash_at_any_point_loses_nothing::<Pbft<_>>(3, 400);
+    properties::assert_crash_at_any_point_loses_nothing::<Pbft<_>>(3, 400);
 }
 
 #[test]
 fn primary_crash_at_any_step_is_safe() {
-    properties::a_crash_at_any_point_loses_nothing::<Pbft<_>>(1, 400);
+    properties::assert_crash_at_any_point_loses_nothing::<Pbft<_>>(1, 400);
 }
 
 #[test]
 fn new_primary_crash_at_any_step_is_safe() {
-    properties::a_crash_of_the_next_leader_loses_nothing::<Pbft<_>>(600);
+    properties::assert_next_leader_crash_loses_nothing::<Pbft<_>>(600);
 }
 
 /// All replicas crash at once, four times.
@@ -26,8 +26,8 @@ fn cluster_recovers_from_power_loss() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = Cluster::new(4, seed);
         for number in 1..=12 {
-            cluster.submit_one(1, &[number]);
-            cluster.pause(30);
+            cluster.submit_to_first_voter(1, &[number]);
+            cluster.run_random_duration(30);
             if number % 3 == 0 {
                 (1..=4).for_each(|node| cluster.restart(node));
             }
@@ -39,10 +39,10 @@ fn cluster_recovers_from_power_loss() {
 
 #[test]
 fn a_replica_without_its_store_is_silent() {
-    properties::a_replica_without_its_store_is_silent::<Pbft<_>>();
+    properties::assert_replica_without_store_is_silent::<Pbft<_>>();
 }
 
 #[test]
 fn restart_behind_checkpoint_replies_with_original_batch() {
-    properties::a_restart_behind_a_stable_checkpoint_keeps_the_batches::<Pbft<_>>();
+    properties::assert_restart_behind_checkpoint_keeps_batches::<Pbft<_>>();
 }

@@ -24,17 +24,17 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "Transferred",
         "MissingRequested",
     ];
-    properties::survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
+    properties::assert_survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
 }
 
 #[test]
 fn seven_replicas_are_safe_and_live_under_faults() {
-    properties::survives_random_faults(100, 30, |seed| Cluster::new(7, seed), &[]);
+    properties::assert_survives_random_faults(100, 30, |seed| Cluster::new(7, seed), &[]);
 }
 
 #[test]
 fn real_signatures_are_safe_and_live_under_faults() {
     let config =
         Config::new(pbft_settings(settings(4)), Switches::all_on(), Arc::new(RealKeys)).expect("valid settings");
-    properties::survives_random_faults(2, 10, |seed| Cluster::of(4, seed, config.clone()).with_real_keys(), &[]);
+    properties::assert_survives_random_faults(2, 10, |seed| Cluster::with_config(4, seed, config.clone()).with_real_keys(), &[]);
 }

@@ -9,7 +9,7 @@ use quorumscope_base::types::{NodeId, Sequence, Term, TimeDelta, WallTime};
 use quorumscope_bft::{Batch, KernelEvent};
 use quorumscope_testing::{properties, sign};
 
-use super::cluster::{Cluster, ClusterExt as _, Tamper, n, settings, switched};
+use super::cluster::{Cluster, ClusterExt as _, Tamper, node_id, settings, rules_with};
 use crate::testing::pbft_settings;
 use crate::{Event, Message, NewView, PrePrepare, Value, Vote, VoteTarget};
 
@@ -30,17 +30,17 @@ pub(super) fn other(of: &PrePrepare, primary: NodeId) -> PrePrepare {
 fn equivocates(second: &'static [u32]) -> Tamper {
     let mut others: BTreeMap<Hash256, Hash256> = BTreeMap::new();
     Box::new(move |from, to, message| {
-        if from != n(1) || !second.contains(&to.0) {
+        if from != node_id(1) || !second.contains(&to.0) {
             return vec![message];
         }
         match message {
             Message::PrePrepare(signed) => {
-                let changed = other(&signed, n(1));
+                let changed = other(&signed, node_id(1));
                 others.insert(signed.value.hash(), changed.value.hash());
                 vec![Message::PrePrepare(changed)]
             }
             Message::Commit(vote) => match others.get(&vote.subject.hash) {
-                Some(hash) => vec![commit(n(1), VoteTarget { hash: *hash, ..vote.subject })],
+                Some(hash) => vec![commit(node_id(1), VoteTarget { hash: *hash, ..vote.subject })],
                 None => vec![],
             },
             message => vec![message],
@@ -55,11 +55,11 @@ fn commit(by: NodeId, subject: VoteTarget) -> Message {
 /// Checks that safety depends on `rule` when a client sends one request and `tamper` alters the messages. The safety
 /// checks exclude `byzantine`.
 fn breaks_without(rule: Rule, byzantine: Option<u32>, millis: u64, tamper: impl Fn() -> Tamper) {
-    properties::breaks_without(rule, |cluster: &mut Cluster| {
-        cluster.byzantine.extend(byzantine.map(n));
+    properties::assert_unsafe_without(rule, |cluster: &mut Cluster| {
+        cluster.byzantine.extend(byzantine.map(node_id));
         cluster.tamper = Some(tamper());
-        cluster.submit_one(1, &[1]);
-        cluster.run(millis);
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(millis);
     });
 }
 
@@ -91,10 +91,10 @@ fn backup_accepts_one_digest_per_sequence_number() {
                 _ => true,
             };
             match message {
-                Message::PrePrepare(signed) if from == n(1) => {
+                Message::PrePrepare(signed) if from == node_id(1) => {
                     let known = first.get_or_insert_with(|| signed.clone()).clone();
-                    let changed = second.get_or_insert_with(|| other(&known, n(1))).clone();
-                    if signed.value.hash() != known.value.hash() && to != n(4) {
+                    let changed = second.get_or_insert_with(|| other(&known, node_id(1))).clone();
+                    if signed.value.hash() != known.value.hash() && to != node_id(4) {
                         return vec![];
                     }
                     match to.0 {
@@ -103,8 +103,8 @@ fn backup_accepts_one_digest_per_sequence_number() {
                         _ => vec![Message::PrePrepare(changed)],
                     }
                 }
-                Message::Commit(vote) if from == n(1) && to != n(2) => match &second {
-                    Some(second) => vec![commit(n(1), VoteTarget { hash: second.value.hash(), ..vote.subject })],
+                Message::Commit(vote) if from == node_id(1) && to != node_id(2) => match &second {
+                    Some(second) => vec![commit(node_id(1), VoteTarget { hash: second.value.hash(), ..vote.subject })],
                     None => vec![],
                 },
                 Message::Prepare(vote) | Message::Commit(vote) if !passes(vote.subject.hash, to) => vec![],
@@ -120,9 +120,9 @@ fn commits_reach_one_alone(also_lost: impl Fn(&Message) -> bool + 'static) -> Ta
     let mut commits = 0;
     Box::new(move |from, to, message| {
         let is_commit = matches!(message, Message::Commit(_));
-        commits += u32::from(is_commit && to == n(1));
-        let isolated = commits >= 3 && (from == n(1) || (to == n(1) && !is_commit));
-        let lost = isolated || (is_commit && to != n(1) && commits < 4) || also_lost(&message);
+        commits += u32::from(is_commit && to == node_id(1));
+        let isolated = commits >= 3 && (from == node_id(1) || (to == node_id(1) && !is_commit));
+        let lost = isolated || (is_commit && to != node_id(1) && commits < 4) || also_lost(&message);
         if lost { vec![] } else { vec![message] }
     })
 }
@@ -153,22 +153,22 @@ fn new_view_omitting_prepared_batch_is_rejected() {
                 first.get_or_insert_with(|| signed.clone());
             }
             match message {
-                Message::NewView(signed) if from == n(2) && signed.view == Term(1) => {
+                Message::NewView(signed) if from == node_id(2) && signed.view == Term(1) => {
                     let signed = NewView { pre_prepares: Vec::new(), ..(*signed).clone() };
-                    let signature = sign(n(2), &signed.statement(&domain()));
+                    let signature = sign(node_id(2), &signed.statement(&domain()));
                     let forged = Message::NewView(Arc::new(NewView { signature, ..signed }));
                     let Some(first) = &first else { return vec![forged] };
                     let batch = Batch::new(Some(WallTime(2_000_000)), first.value.batch().bundles().to_vec());
                     let value = Arc::new(Value::new(Term(1), batch));
                     let subject = VoteTarget { view: Term(1), sequence: Sequence(1), hash: value.hash() };
-                    let signature = sign(n(2), &subject.pre_prepare(&domain()));
+                    let signature = sign(node_id(2), &subject.pre_prepare(&domain()));
                     let again = PrePrepare { view: Term(1), sequence: Sequence(1), value, signature };
-                    if to == n(1) {
+                    if to == node_id(1) {
                         return vec![];
                     }
-                    vec![forged, Message::PrePrepare(again), commit(n(2), subject)]
+                    vec![forged, Message::PrePrepare(again), commit(node_id(2), subject)]
                 }
-                Message::PrePrepare(signed) if from == n(2) && signed.view == Term(1) => vec![],
+                Message::PrePrepare(signed) if from == node_id(2) && signed.view == Term(1) => vec![],
                 message => isolates(from, to, message),
             }
         })
@@ -184,14 +184,14 @@ fn slow_disks(cluster: &mut Cluster) {
 #[test]
 fn restarted_primary_never_reuses_sequence_number() {
     for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforePrepare, on));
+        let mut cluster = Cluster::with_rules(4, 1, rules_with(Rule::PbftPersistBeforePrepare, on));
         slow_disks(&mut cluster);
-        cluster.submit_one(1, &[1]);
-        cluster.run(50);
-        cluster.crash_and_lose(1);
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(50);
+        cluster.crash_losing_unsynced(1);
         cluster.restart(1);
-        cluster.submit_one(2, &[2]);
-        cluster.run(50);
+        cluster.submit_to_first_voter(2, &[2]);
+        cluster.run_millis(50);
         assert_eq!(cluster.contradictions.is_empty(), on, "{:?}", cluster.contradictions);
     }
 }
@@ -200,30 +200,30 @@ fn restarted_primary_never_reuses_sequence_number() {
 #[test]
 fn prepared_certificate_survives_restart_after_commit() {
     for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
+        let mut cluster = Cluster::with_rules(4, 1, rules_with(Rule::PbftPersistBeforeCommit, on));
         cluster.tamper = Some(commits_reach_one_alone(|_| false));
-        cluster.submit_one(1, &[1]);
+        cluster.submit_to_first_voter(1, &[1]);
         // All replicas store the pre-prepare. Only replica 1 stores anything after it.
         let accepted = |cluster: &Cluster, node: u32| {
             cluster.has_event(node, |event| matches!(event, Event::Prepared { .. }))
                 && cluster.node(1).last_pending_write().is_none()
         };
-        cluster.slow = [2, 3, 4].map(n).into();
+        cluster.slow = [2, 3, 4].map(node_id).into();
         cluster.slow_after_first_write = true;
         cluster.run_until(40, |cluster| (1..=4).all(|node| accepted(cluster, node)));
-        cluster.run(20);
+        cluster.run_millis(20);
         assert_eq!(cluster.executed(1) > 0, !on, "with the rule, no commit message is sent yet");
         for node in [2, 3, 4] {
-            cluster.crash_and_lose(node);
+            cluster.crash_losing_unsynced(node);
         }
         cluster.slow.clear();
         // Replica 1 is cut off, and the others cannot prepare in that view again.
-        cluster.cut_off(&[1]);
-        cluster.lose(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
+        cluster.isolate(&[1]);
+        cluster.drop_messages(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
         for node in [2, 3, 4] {
             cluster.restart(node);
         }
-        cluster.run(3_000);
+        cluster.run_millis(3_000);
         assert_eq!(cluster.contradictions.is_empty(), on, "{:?}", cluster.contradictions);
     }
 }
@@ -232,16 +232,16 @@ fn prepared_certificate_survives_restart_after_commit() {
 #[test]
 fn own_commit_counts_only_when_durable() {
     for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
-        cluster.slow = [n(2)].into();
+        let mut cluster = Cluster::with_rules(4, 1, rules_with(Rule::PbftPersistBeforeCommit, on));
+        cluster.slow = [node_id(2)].into();
         // Replica 2 receives commits from only two other replicas.
-        cluster.lose(|from, to, message| (from, to) == (n(4), n(2)) && matches!(message, Message::Commit(_)));
-        cluster.submit_one(1, &[1]);
-        cluster.run(50);
+        cluster.drop_messages(|from, to, message| (from, to) == (node_id(4), node_id(2)) && matches!(message, Message::Commit(_)));
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(50);
         assert!(cluster.executed(1) > 0, "a quorum has committed");
         assert_eq!(cluster.executed(2) > 0, !on);
         cluster.slow.clear();
-        cluster.run(20_000);
+        cluster.run_millis(20_000);
         assert!(cluster.executed(2) > 0, "a durable vote counts");
     }
 }
@@ -251,15 +251,15 @@ fn own_commit_counts_only_when_durable() {
 #[test]
 fn view_change_is_sent_after_it_is_durable() {
     for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeViewChange, on));
+        let mut cluster = Cluster::with_rules(4, 1, rules_with(Rule::PbftPersistBeforeViewChange, on));
         cluster.crash(1);
-        cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[2, 3, 4].map(node_id), 1, &[1]);
         slow_disks(&mut cluster);
         let left = |cluster: &Cluster| {
             cluster.has_event(2, |event| matches!(event, Event::ViewChangeCounted { from, .. } if from.0 > 2))
         };
         assert_eq!(cluster.run_until(2_000, left), !on);
-        cluster.crash_and_lose(3);
+        cluster.crash_losing_unsynced(3);
         cluster.restart(3);
         assert_eq!(cluster.view(3), 0, "the replica has forgotten its view change");
     }
@@ -269,17 +269,17 @@ fn view_change_is_sent_after_it_is_durable() {
 #[test]
 fn forged_snapshot_is_discarded() {
     for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftSnapshotMatchesProof, on));
-        cluster.byzantine.insert(n(1));
+        let mut cluster = Cluster::with_rules(4, 1, rules_with(Rule::PbftSnapshotMatchesProof, on));
+        cluster.byzantine.insert(node_id(1));
         cluster.crash(4);
         for number in 1..=30 {
-            cluster.submit_one(1, &[number]);
-            cluster.run(10);
+            cluster.submit_to_first_voter(1, &[number]);
+            cluster.run_millis(10);
         }
         cluster.wait_for(1_000, Cluster::all_done);
         cluster.tamper = Some(Box::new(|from, _, message| match message {
-            Message::Stable(_) if from != n(1) => vec![],
-            Message::Chunk(mut chunk) if from == n(1) => {
+            Message::Stable(_) if from != node_id(1) => vec![],
+            Message::Chunk(mut chunk) if from == node_id(1) => {
                 let mut flipped = chunk.data.to_vec();
                 if let Some(last) = flipped.last_mut() {
                     *last ^= 1;
@@ -290,9 +290,9 @@ fn forged_snapshot_is_discarded() {
             message => vec![message],
         }));
         cluster.restart(4);
-        cluster.run(3_000);
+        cluster.run_millis(3_000);
         assert_eq!(cluster.has_event(4, |event| matches!(event, Event::Kernel(KernelEvent::InvalidChunk { .. }))), on);
-        assert_eq!((cluster.has_one_state(), cluster.agrees()), (on, on));
+        assert_eq!((cluster.have_equal_states(), cluster.has_agreement()), (on, on));
     }
 }
 
@@ -300,18 +300,18 @@ fn forged_snapshot_is_discarded() {
 #[test]
 fn primary_with_future_timestamps_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.byzantine.insert(n(1));
+    cluster.byzantine.insert(node_id(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {
-        Message::PrePrepare(signed) if from == n(1) => {
+        Message::PrePrepare(signed) if from == node_id(1) => {
             let late = signed.value.batch().log_time().map(|time| time + TimeDelta::from_secs(30));
             let value = Arc::new(Value::new(signed.view, Batch::new(late, signed.value.batch().bundles().to_vec())));
             let subject = VoteTarget { hash: value.hash(), ..signed.target() };
-            let signature = sign(n(1), &subject.pre_prepare(&domain()));
+            let signature = sign(node_id(1), &subject.pre_prepare(&domain()));
             vec![Message::PrePrepare(PrePrepare { value, signature, ..signed })]
         }
         message => vec![message],
     }));
-    cluster.submit_one(1, &[1]);
+    cluster.submit_to_first_voter(1, &[1]);
     cluster.wait_for(3_000, Cluster::all_done);
     assert!(cluster.view(2) > 0);
     assert!(cluster.replica(2).log().iter().all(|entry| entry.log_time < WallTime(10_000_000)));
@@ -321,5 +321,5 @@ fn primary_with_future_timestamps_is_replaced() {
 #[test]
 #[should_panic(expected = "begins with a NEW-VIEW")]
 fn cluster_checks_invariants() {
-    Cluster::new(4, 1).act(n(1), |replica, _, _| replica.view.0 += 1);
+    Cluster::new(4, 1).act(node_id(1), |replica, _, _| replica.view.0 += 1);
 }

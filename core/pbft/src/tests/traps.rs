@@ -8,12 +8,12 @@ use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::types::{NodeId, Sequence, Term};
 use quorumscope_bft::StableCheckpoint;
 
-use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
+use super::cluster::{Cluster, ClusterExt as _, LoneReplica, node_id};
 use super::messages::{certificate, change, hash, ordered, ordered_at, prepared, stable, vote};
 use crate::{Event, Message, PrePrepare, Stable, ViewChange, VoteTarget, plan_new_view};
 
 fn quorum() -> ByzantineQuorum {
-    ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false)
+    ByzantineQuorum::new(&[1, 2, 3, 4].map(NodeId), false)
 }
 
 /// The view-change messages report different low watermarks.
@@ -61,13 +61,13 @@ fn view_change_with_invalid_proof_is_rejected() {
 fn backup_recovers_pre_prepares_beyond_window() {
     let mut cluster = Cluster::new(4, 1);
     // Replica 4 receives no checkpoint messages, so its window advances only when it polls its peers.
-    cluster.lose(|_, to, message| to == n(4) && matches!(message, Message::Checkpoint(_)));
+    cluster.drop_messages(|_, to, message| to == node_id(4) && matches!(message, Message::Checkpoint(_)));
     for number in 1..=40 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(8);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(8);
     }
     cluster.wait_for(2_000, Cluster::all_done);
-    cluster.run(1_500);
+    cluster.run_millis(1_500);
     assert_eq!(cluster.executed(4), cluster.executed(1));
     assert_eq!(cluster.view(4), 0);
     cluster.assert_agreement();
@@ -78,9 +78,9 @@ fn backup_recovers_pre_prepares_beyond_window() {
 fn unprepared_request_is_reproposed_in_next_view() {
     let mut cluster = Cluster::new(4, 1);
     cluster.retry_ms = None;
-    cluster.lose(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
-    cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
-    cluster.run(60);
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
+    cluster.submit_at(&[1, 2, 3, 4].map(node_id), 1, &[1]);
+    cluster.run_millis(60);
     assert!((2..=4).all(|node| cluster.has_event(node, |event| matches!(event, Event::PrePrepareAccepted { .. }))));
     assert!(!(1..=4).any(|node| cluster.has_event(node, |event| matches!(event, Event::Prepared { .. }))));
     cluster.wait_for(5_000, Cluster::all_done);
@@ -159,8 +159,8 @@ fn commits_count_only_after_prepared() {
 #[test]
 fn request_ordered_twice_executes_once() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.submit_one(1, &[1]);
-    cluster.submit_one(1, &[2]);
+    cluster.submit_to_first_voter(1, &[1]);
+    cluster.submit_to_first_voter(1, &[2]);
     cluster.wait_for(1_000, Cluster::all_done);
     let result = |cluster: &Cluster| cluster.accepted_replies().swap_remove(1).result;
     let before = result(&cluster);
@@ -168,8 +168,8 @@ fn request_ordered_twice_executes_once() {
     // A restart loses the cached replies and keeps the sessions.
     (1..=4).for_each(|node| cluster.restart(node));
     cluster.crash(1);
-    cluster.submit_at(&[2, 3, 4].map(n), 1, &[2]);
-    cluster.submit_at(&[2, 3, 4].map(n), 1, &[3]);
+    cluster.submit_at(&[2, 3, 4].map(node_id), 1, &[2]);
+    cluster.submit_at(&[2, 3, 4].map(node_id), 1, &[3]);
     cluster.wait_for(5_000, Cluster::all_done);
     assert_eq!(result(&cluster), before, "request 2 has the same result");
     assert!(cluster.applied.len() > applied);
@@ -182,19 +182,19 @@ fn request_ordered_twice_executes_once() {
 fn forgotten_duplicate_causes_no_view_change() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=8 {
-        cluster.submit_one(1, &[number]);
-        cluster.run(30);
+        cluster.submit_to_first_voter(1, &[number]);
+        cluster.run_millis(30);
     }
-    cluster.run(200);
+    cluster.run_millis(200);
     cluster.restart(4);
-    cluster.run(200);
+    cluster.run_millis(200);
     cluster.retry_ms = None;
     let before = cluster.executed(1);
     let old = cluster.bundle(1, &[2]);
-    cluster.request(n(4), &old);
-    cluster.run(50);
+    cluster.request(node_id(4), &old);
+    cluster.run_millis(50);
     assert_eq!(cluster.replica(4).replica().waiting, 1);
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     assert_eq!(cluster.replica(4).replica().waiting, 0);
     assert_eq!([cluster.view(1), cluster.view(4), cluster.executed(1) - before], [0, 0, 1]);
     cluster.assert_agreement();
@@ -205,17 +205,17 @@ fn forgotten_duplicate_causes_no_view_change() {
 #[test]
 fn forgotten_duplicate_causes_no_view_change_under_load() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.submit_one(1, &[1]);
-    cluster.submit_one(2, &[1]);
-    cluster.run(200);
+    cluster.submit_to_first_voter(1, &[1]);
+    cluster.submit_to_first_voter(2, &[1]);
+    cluster.run_millis(200);
     cluster.restart(4);
-    cluster.run(200);
+    cluster.run_millis(200);
     cluster.retry_ms = None;
     let old = cluster.bundle(1, &[1]);
-    cluster.request(n(4), &old);
+    cluster.request(node_id(4), &old);
     for number in 2..=40 {
-        cluster.submit_one(2, &[number]);
-        cluster.run(25);
+        cluster.submit_to_first_voter(2, &[number]);
+        cluster.run_millis(25);
     }
     assert_eq!(cluster.replica(4).replica().waiting, 0);
     assert_eq!([cluster.view(1), cluster.view(4)], [0, 0]);
@@ -228,12 +228,12 @@ fn forgotten_duplicate_causes_no_view_change_under_load() {
 fn duplicate_of_executed_request_is_not_queued() {
     let mut cluster = Cluster::new(4, 1);
     cluster.retry_ms = None;
-    cluster.slow.insert(n(4));
-    cluster.submit_one(1, &[1]);
-    cluster.run(100);
+    cluster.slow.insert(node_id(4));
+    cluster.submit_to_first_voter(1, &[1]);
+    cluster.run_millis(100);
     assert_eq!(cluster.executed(4), 1);
     let copy = cluster.bundle(1, &[1]);
-    cluster.request(n(4), &copy);
+    cluster.request(node_id(4), &copy);
     assert_eq!(cluster.replica(4).replica().waiting, 0);
 }
 
@@ -241,7 +241,7 @@ fn duplicate_of_executed_request_is_not_queued() {
 #[test]
 fn checkpoint_hash_covers_client_sessions() {
     let mut with = Cluster::new(4, 1);
-    with.submit_one(1, &[1]);
+    with.submit_to_first_voter(1, &[1]);
     assert!(with.run_until(1_000, Cluster::all_done));
     let machine = with.node(1).machine().clone();
     let forgetful = machine.clone().without_sessions_in_snapshots();
@@ -262,7 +262,7 @@ fn far_future_messages_use_bounded_memory() {
         }
         let pre_prepare = PrePrepare { view: Term(far), sequence: Sequence(1), ..signed.clone() };
         replica.receive(1, Message::PrePrepare(pre_prepare));
-        let change = ViewChange { view: Term(far), replica: n(3), ..(*change(3, 0, &[])).clone() };
+        let change = ViewChange { view: Term(far), replica: node_id(3), ..(*change(3, 0, &[])).clone() };
         replica.receive(3, Message::ViewChange(Arc::new(change)));
     }
     let (slots, changes, words) = replica.replica.held();

@@ -7,21 +7,21 @@ use quorumscope_base::protocol::Protocol as _;
 use quorumscope_base::types::{ClientId, Term};
 use quorumscope_testing::bundle;
 
-use super::cluster::{LoneReplica, n};
+use super::cluster::{LoneReplica, node_id};
 use super::messages::{change, committed, new_view, ordered, prepared, stable, vote};
 use crate::{Event, Message, NewView, NewViewRejection, Stable, ViewChange};
 
 /// The signers whose signatures the replica wants verified in a message from n3.
 fn signers(backup: &LoneReplica, message: &Message) -> Vec<Identity> {
     let mut claims = Vec::new();
-    backup.replica.claims(n(3), message, &mut claims);
+    backup.replica.claims(node_id(3), message, &mut claims);
     claims.iter().map(|claim| claim.by).collect()
 }
 
 #[test]
 fn vote_needs_signature_of_its_sender() {
     let prepare = Message::Prepare(vote(ordered().target()));
-    assert_eq!(signers(&LoneReplica::new(4), &prepare), [Identity::Node(n(3))]);
+    assert_eq!(signers(&LoneReplica::new(4), &prepare), [Identity::Node(node_id(3))]);
 }
 
 #[test]

@@ -368,7 +368,7 @@ mod tests {
             subscription: None,
         };
         let snapshot = Arc::new(Snapshot { meta, data: Default::default() });
-        let sending = OutgoingSnapshot { snapshot, window: SendWindow::at(0) };
+        let sending = OutgoingSnapshot { snapshot, window: SendWindow::starting_at(0) };
         let mut progress = replicating(0, 3);
         progress.flow.mode = Mode::Snapshot(Box::new(sending));
         assert_eq!((progress.available_window(10), progress.back_up(LogIndex(2), LogIndex(1))), (0, false));

@@ -138,8 +138,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if self.on(Rule::VotersConfirm) {
             return None;
         }
-        let anybody = Membership::of(self.membership().members().collect());
-        Some(Q::of(&anybody, !self.on(Rule::MajorityQuorum)))
+        let anybody = Membership::from_voters(self.membership().members().collect());
+        Some(Q::new(&anybody, !self.on(Rule::MajorityQuorum)))
     }
 }
 

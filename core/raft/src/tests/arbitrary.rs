@@ -38,8 +38,8 @@ fn entries(rng: &mut Rng, prev: u64) -> Entries {
 fn members(rng: &mut Rng) -> Membership {
     match rng.below(16) {
         0 => Membership::default(),
-        1..=12 => Membership::of((0..3).map(|_| n(1 + rng.below(5) as u32)).collect()),
-        _ => Membership { observers: vec![n(2), n(5)], ..Membership::of(vec![n(1), n(3)]) },
+        1..=12 => Membership::from_voters((0..3).map(|_| n(1 + rng.below(5) as u32)).collect()),
+        _ => Membership { observers: vec![n(2), n(5)], ..Membership::from_voters(vec![n(1), n(3)]) },
     }
 }
 

@@ -62,7 +62,7 @@ impl Cluster {
     pub(super) fn with_spares(voters: u32, nodes: u32, change: impl FnOnce(&mut Config<Switches>)) -> Self {
         let mut config = Config::new((1..=voters).map(NodeId).collect(), Switches::all_on());
         change(&mut config);
-        let first = Membership::of(config.voters.clone());
+        let first = Membership::from_voters(config.voters.clone());
         let images = (1..=nodes).map(|node| (n(node), DiskImage::formatted(1, n(node), first.clone()))).collect();
         Self::from_images(config, images)
     }
@@ -71,7 +71,7 @@ impl Cluster {
     pub(super) fn with_logs(term: u64, logs: &[&[u64]], change: impl FnOnce(&mut Config<Switches>)) -> Self {
         let mut config = Config::new((1..).map(NodeId).take(logs.len()).collect(), Switches::all_on());
         change(&mut config);
-        let first = Membership::of(config.voters.clone());
+        let first = Membership::from_voters(config.voters.clone());
         let image = |(node, terms): (&NodeId, &&[u64])| {
             let mut image = DiskImage::<HardState>::formatted(1, *node, first.clone());
             image.hard.current_term = Term(term);

@@ -228,7 +228,7 @@ proptest! {
             apply(&mut log, &mut plain, change);
             same(&log, &plain)?;
         }
-        prop_assert_eq!(Log::after(plain.base, &plain.entries), log);
+        prop_assert_eq!(Log::with_base(plain.base, &plain.entries), log);
     }
 
     /// For any sequence of replies, `matched` never decreases, `next` stays above it, and the window is respected.
@@ -275,7 +275,7 @@ proptest! {
     ) {
         prop_assume!(!voters.is_empty());
         let members = Membership { voters: voters.clone(), outgoing: outgoing.clone(), ..Membership::default() };
-        let system = Majority::of(&members, false);
+        let system = Majority::new(&members, false);
         let enough = |least: u64| {
             let has = |node: NodeId| holds[node.0 as usize] >= least;
             more_than_half(&voters, has) && (outgoing.is_empty() || more_than_half(&outgoing, has))
@@ -292,13 +292,13 @@ proptest! {
         let before = membership_of(transitions.iter().map(|(before, _)| *before));
         let after = membership_of(transitions.iter().map(|(_, after)| *after));
         prop_assume!(!before.voters.is_empty() && !after.voters.is_empty() && before != after);
-        prop_assert_eq!(before.after(&change_of(&transitions)), Ok(after.clone()));
+        prop_assert_eq!(before.with_change(&change_of(&transitions)), Ok(after.clone()));
         let joint = Membership { outgoing: before.voters.clone(), ..after.clone() };
         prop_assert_eq!(joint.leave_joint(), after.clone());
         for members in [&before, &after, &joint] {
             prop_assert_eq!(Membership::decode(&members.encode()), Some(members.clone()));
         }
-        let systems = [&before, &joint, &after].map(|members| Majority::of(members, false));
+        let systems = [&before, &joint, &after].map(|members| Majority::new(members, false));
         for set in 0..1_u32 << 9 {
             let (has, lacks) = (|node: NodeId| set >> (node.0 - 1) & 1 != 0, |node: NodeId| set >> (node.0 - 1) & 1 == 0);
             for other in [&systems[0], &systems[1], &systems[2]] {

@@ -28,7 +28,7 @@ enum RequestPoint {
 fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
     let mut config = Config::new(vec![n(1)], AllOn);
     config.snapshots.retained_entries = 0;
-    let mut image = DiskImage::formatted(1, n(1), Membership::of(vec![n(1)]));
+    let mut image = DiskImage::formatted(1, n(1), Membership::from_voters(vec![n(1)]));
     image.incarnation.0 = 1;
     let mut now = Now::default();
     let mut raft = Raft::recover(&config, n(1), &image, 7, now).expect("valid settings");

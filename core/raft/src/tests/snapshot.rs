@@ -48,7 +48,7 @@ fn is_chunk(message: &Message) -> bool {
 }
 
 pub(super) fn install(term: u64, last: (u64, u64), data: &'static [u8]) -> Message {
-    let membership = Membership::of(vec![n(1), n(2), n(3)]);
+    let membership = Membership::from_voters(vec![n(1), n(2), n(3)]);
     let (index, last) = (LogIndex(last.0), Term(last.1));
     let meta = SnapshotMeta {
         index,
@@ -412,7 +412,7 @@ fn transfer_completes_after_network_heals() {
         transfers += cluster.node(3).hook.restored.len();
         assert_eq!(cluster.node(3).protocol().snapshot().is_some(), cluster.stored_snapshot(3) > 0, "seed {seed}");
     }
-    assert!(transfers > 100 || !sweep::is_whole(), "{transfers} installed snapshots");
+    assert!(transfers > 100 || !sweep::is_full_tier(), "{transfers} installed snapshots");
 }
 
 /// §7: a snapshot "also includes" the newest configuration of its index; thesis §5.1.

@@ -83,7 +83,7 @@ impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
             }
             Effect::Write(write) => {
                 self.tags |= write.append.iter().any(|entry| has_edges(entry));
-                self.record_effect(|| Body::WriteBegan(write.recorded()));
+                self.record_effect(|| Body::WriteBegan(write.without_snapshot_data()));
             }
             Effect::Note(event) => _ = self.record_effect(|| Body::Event(event.clone().into())),
             Effect::Evaluated(evaluation) => {

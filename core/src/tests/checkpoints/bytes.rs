@@ -13,7 +13,7 @@ use crate::types::{Sequence, Term, WallTime};
 const CHECKPOINT_BYTES: u32 = 500;
 
 fn opened<S: TestProtocol>(settings: TestSettings) -> Cluster<S> {
-    let mut cluster = Cluster::of(4, 1, S::config(settings, Switches::all_on()));
+    let mut cluster = Cluster::with_config(4, 1, S::config(settings, Switches::all_on()));
     cluster.submit_to_all(1, 1);
     cluster.complete_all();
     cluster
@@ -38,7 +38,7 @@ fn overwrite<S: TestProtocol>(cluster: &mut Cluster<S>, count: u64) {
     for number in (1..=count).map(|turn| turn * KEYS) {
         write(cluster, number..number + 1);
     }
-    cluster.run(50);
+    cluster.run_millis(50);
 }
 
 under_each_protocol!(checkpoints_by_bytes_survive_restarts_and_transfers);
@@ -56,7 +56,7 @@ fn checkpoints_by_bytes_survive_restarts_and_transfers<S: Transfers>() {
     for number in 14..24 {
         cluster.restart(2);
         write(&mut cluster, number..number + 1);
-        cluster.run(200);
+        cluster.run_millis(200);
         let bytes: usize = cluster.node(1).disk().log.iter().map(|entry| entry.payload.len()).sum();
         assert!(bytes < CHECKPOINT_BYTES as usize, "the log has {bytes} bytes after request {number}");
     }
@@ -68,7 +68,7 @@ fn small_limits_survive_random_faults<S: Transfers>() {
         let snapshot_log_bytes = if seed % 2 == 0 { 0 } else { 30_000 };
         let settings =
             TestSettings { checkpoint_interval: 8, checkpoint_bytes: 30, snapshot_log_bytes, ..with_reply_bytes(20) };
-        Cluster::<S>::of(4, seed, S::config(settings, Switches::all_on())).run_with_faults(50);
+        Cluster::<S>::with_config(4, seed, S::config(settings, Switches::all_on())).run_with_faults(50);
     }
 }
 
@@ -114,7 +114,7 @@ fn closing_session_frees_replies<S: Transfers>() {
     assert!(buffer_bytes(&cluster, 1, "reply cache") > 2 * VALUE_BYTES as u64);
     let close = Proposal::new(ClientId(1), RequestNumber(4 * KEYS), Payload::Close.encode());
     cluster.submit(Arc::new(Bundle::signed(CLUSTER, [close].into(), &TestSigner(Identity::Client(ClientId(1))))));
-    cluster.run(100);
+    cluster.run_millis(100);
     assert_eq!(buffer_bytes(&cluster, 1, "reply cache"), 1, "only the reply to the close remains");
 }
 
@@ -123,7 +123,7 @@ fn budget_limits_replayed_requests_but_not_transfer<S: Transfers>() {
     let transferred = |response_bytes| {
         let settings =
             TestSettings { limits: Limits { response_bytes, ..Limits::default() }, chunk_bytes: 4_096, ..settings(4) };
-        let mut cluster = Cluster::<S>::of(4, 1, S::config(settings, Switches::all_on()));
+        let mut cluster = Cluster::<S>::with_config(4, 1, S::config(settings, Switches::all_on()));
         cluster.crash(4);
         let mut cluster = filled(cluster);
         cluster.restart(4);
@@ -134,12 +134,12 @@ fn budget_limits_replayed_requests_but_not_transfer<S: Transfers>() {
     let mut cluster = transferred(20_000);
     assert_eq!(cluster.now, transferred(u32::MAX).now, "the honest transfer takes no longer");
 
-    let requests: Vec<_> = cluster.sent.iter().filter(|(from, ..)| *from == n(4)).cloned().collect();
+    let requests: Vec<_> = cluster.sent.iter().filter(|(from, ..)| *from == node_id(4)).cloned().collect();
     let mut replay = |pause_ms| {
-        cluster.run(pause_ms);
+        cluster.run_millis(pause_ms);
         cluster.sent.clear();
         for (from, _, request) in requests.iter().cycle().take(8 * requests.len()) {
-            cluster.deliver(*from, n(1), request.clone());
+            cluster.deliver(*from, node_id(1), request.clone());
         }
         served_by(&mut cluster, 1)
     };
@@ -155,10 +155,10 @@ fn pbft_limits_bytes_of_buffered_pre_prepares() {
         let batch = Batch::new(Some(WallTime(cluster.now)), vec![bundle(2, &[sequence.0], 1_000)]);
         let value = Arc::new(pbft::Value::new(Term(0), batch));
         let target = pbft::VoteTarget { view: Term(0), sequence, hash: value.hash() };
-        let signature = sign(n(1), &target.pre_prepare(&domain));
+        let signature = sign(node_id(1), &target.pre_prepare(&domain));
         cluster.deliver(
-            n(1),
-            n(2),
+            node_id(1),
+            node_id(2),
             pbft::Message::PrePrepare(pbft::PrePrepare { view: Term(0), sequence, value, signature }),
         );
     }
@@ -170,7 +170,7 @@ fn window_fills_by_bytes<S: Transfers>(is_vote: fn(&S::Message) -> bool) {
     let mut cluster = opened::<S>(TestSettings { checkpoint_bytes: 100, ..by_bytes() });
     cluster.tamper = Some(Box::new(move |_, _, message| if is_vote(&message) { Vec::new() } else { vec![message] }));
     write(&mut cluster, 2..6);
-    cluster.run(20);
+    cluster.run_millis(20);
     submit(&mut cluster, 6..7);
     assert!(!cluster.run_until(200, Cluster::all_done));
     cluster.tamper = None;

@@ -20,17 +20,17 @@ fn diverging<P: Windowed>(noise: [Option<u8>; 4]) -> Cluster<Epochs<P>> {
 fn correct<S: TestProtocol>(cluster: &mut Cluster<S>, node: u32) {
     assert!(matches!(cluster.node(node).stop_reason(), None | Some(StopReason::Diverged { .. })));
     assert!(cluster.contradictions.is_empty(), "{:?}", cluster.contradictions);
-    cluster.machines.remove(&n(node));
+    cluster.machines.remove(&node_id(node));
     cluster.restart(node);
     // The stop and a different vote for a final state are expected.
     cluster.contradictions.clear();
-    cluster.promised.retain(|(by, _), _| *by != n(node));
+    cluster.promised.retain(|(by, _), _| *by != node_id(node));
 }
 
 fn correct_all<S: TestProtocol>(cluster: &mut Cluster<S>, pause_ms: u64) {
     for node in 1..=4 {
         correct(cluster, node);
-        cluster.run(pause_ms);
+        cluster.run_millis(pause_ms);
     }
 }
 
@@ -43,13 +43,13 @@ fn disputes<S: TestProtocol>(cluster: &Cluster<S>) -> [Option<LogIndex>; 4] {
 fn assert_recovers<S: TestProtocol>(cluster: &mut Cluster<S>) {
     cluster.complete_all();
     for number in 100..105 {
-        cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[number]);
+        cluster.submit_at(&[1, 2, 3, 4].map(node_id), 1, &[number]);
         cluster.complete_all();
     }
     cluster.wait_for(10_000, Cluster::has_converged);
     cluster.assert_acks_retained(&cluster.accepted_replies());
     assert_eq!(disputes(cluster), [None; 4]);
-    assert!(cluster.honest().all(|node| node.machine().convicted().is_empty()));
+    assert!(cluster.honest_replicas().all(|node| node.machine().convicted().is_empty()));
 }
 
 under_each_protocol!(diverged_replica_stops_and_recovers);
@@ -67,7 +67,7 @@ under_each_protocol!(false_checkpoint_stops_nobody_else);
 fn false_checkpoint_stops_nobody_else<P: Windowed>() {
     let mut cluster = diverging::<P>(ONE_DIFFERS);
     // The false vote is among the first three.
-    cluster.machines.entry(n(3)).or_default().checkpoint_ms = 200;
+    cluster.machines.entry(node_id(3)).or_default().checkpoint_ms = 200;
     offer(&mut cluster, 2..5, 100);
     assert_eq!(disputes(&cluster)[..3], [None; 3]);
     offer(&mut cluster, 5..25, 50);
@@ -80,8 +80,8 @@ fn false_checkpoint_stops_nobody_else<P: Windowed>() {
 fn stalled<P: Windowed>(noise: [Option<u8>; 4]) -> Cluster<Epochs<P>> {
     let mut cluster = diverging::<P>(noise);
     offer(&mut cluster, 2..20, 30);
-    cluster.run(1_000);
-    assert!(cluster.incomplete() > 0);
+    cluster.run_millis(1_000);
+    assert!(cluster.incomplete_count() > 0);
     assert_eq!(disputes(&cluster), [Some(LogIndex(4)); 4]);
     assert_no_blame(&cluster);
     cluster
@@ -101,11 +101,11 @@ fn split_cluster_reports_index_and_recovers<P: Windowed>() {
 #[test]
 fn split_cluster_recovers_during_view_change() {
     let mut cluster = stalled::<Pbft<Switches>>(ALL_DIFFER);
-    cluster.lose(|_, _, message| matches!(message, pbft::Message::NewView(_)));
+    cluster.drop_messages(|_, _, message| matches!(message, pbft::Message::NewView(_)));
     for (from, to) in [(1, 3), (2, 3), (1, 4), (2, 4)] {
-        cluster.deliver(n(from), n(to), pbft::Message::Complaint(Term(0)));
+        cluster.deliver(node_id(from), node_id(to), pbft::Message::Complaint(Term(0)));
     }
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     assert_eq!(cluster.replica(1).status().leader, None);
     cluster.tamper = None;
     correct_all(&mut cluster, 0);
@@ -128,9 +128,9 @@ fn epoch_ends_after_correction<P: Windowed>() {
     for noise in [ONE_DIFFERS, TWO_AGAINST_TWO, ALL_DIFFER] {
         let mut cluster = diverging::<P>(noise).with_new_nodes(1);
         end_epoch(&mut cluster);
-        cluster.run(200);
+        cluster.run_millis(200);
         correct_final_state(&mut cluster, noise);
-        cluster.wait_for(10_000, |cluster| cluster.is_in(1));
+        cluster.wait_for(10_000, |cluster| cluster.is_in_epoch(1));
         assert_recovers(&mut cluster);
     }
 }
@@ -140,7 +140,7 @@ fn era_ends_after_correction() {
     for noise in [ONE_DIFFERS, ALL_DIFFER] {
         let mut cluster = diverging::<Hybrid<Switches>>(noise);
         end_era(&mut cluster);
-        cluster.run(3_000);
+        cluster.run_millis(3_000);
         correct_final_state(&mut cluster, noise);
         cluster.wait_for(10_000, is_in_second_era);
         assert_recovers(&mut cluster);

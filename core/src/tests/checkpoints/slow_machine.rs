@@ -66,8 +66,8 @@ fn crashed_leader_is_replaced_despite_full_window<P: Windowed>() {
 fn censoring_primary_is_replaced_despite_full_window() {
     let mut cluster = with_checkpoint_ms::<Pbft<Switches>>(settings(4), [200; 4]);
     offer(&mut cluster, 2..22, 10);
-    cluster.lose(|_, to, message| to == n(1) && matches!(message, pbft::Message::Requests(_)));
-    cluster.submit_at(&[2, 3, 4].map(n), 2, &[1]);
+    cluster.drop_messages(|_, to, message| to == node_id(1) && matches!(message, pbft::Message::Requests(_)));
+    cluster.submit_at(&[2, 3, 4].map(node_id), 2, &[1]);
     offer(&mut cluster, 22..80, 25);
     assert_eq!(cluster.replica(2).status().term, Term(1));
 }
@@ -88,12 +88,12 @@ fn unapplied_expiry_keeps_leader() {
         for (readers, first_ttl_ms, second_ttl_ms) in [(&[1][..], 60_000, 200), (&[2, 3], 200, 60_000)] {
             let mut cluster = with_checkpoint_ms::<P>(settings(4), [0; 4]);
             set_with_ttl(&mut cluster, 2, first_ttl_ms);
-            cluster.run(20);
+            cluster.run_millis(20);
             for reader in readers {
-                cluster.occupy_machine(n(*reader), 3_000);
+                cluster.occupy_machine(node_id(*reader), 3_000);
             }
             set_with_ttl(&mut cluster, 3, second_ttl_ms);
-            cluster.run(4_000);
+            cluster.run_millis(4_000);
             assert_undisturbed(&mut cluster);
         }
     }
@@ -105,8 +105,8 @@ under_each_protocol!(slow_final_state_of_epoch_is_not_fetched);
 fn slow_final_state_of_epoch_is_not_fetched<P: Windowed>() {
     let mut cluster = with_checkpoint_ms::<P>(settings(4), [1_000, 1_000, 1_000, 2_000]).with_new_nodes(1);
     end_epoch(&mut cluster);
-    cluster.run(6_000);
-    assert!(cluster.is_in(1));
+    cluster.run_millis(6_000);
+    assert!(cluster.is_in_epoch(1));
     assert_undisturbed(&mut cluster);
 }
 
@@ -114,7 +114,7 @@ fn slow_final_state_of_epoch_is_not_fetched<P: Windowed>() {
 fn slow_final_state_of_era_is_not_fetched() {
     let mut cluster = with_checkpoint_ms::<Hybrid<Switches>>(settings(4), [0, 0, 0, 1_000]);
     end_era(&mut cluster);
-    cluster.run(6_000);
+    cluster.run_millis(6_000);
     assert!(is_in_second_era(&cluster));
     assert_no_transfer(&cluster);
 }

@@ -25,28 +25,28 @@ pub(super) fn proof<P: EpochProtocol>(epoch: u64, members: &Membership, by: &[u3
     let checkpoint = checkpoint(members);
     let signature_of = |id: &u32| {
         let key_holder = if forged.contains(id) { 99 } else { *id };
-        (n(*id), sign(n(key_holder), &proof::statement(&checkpoint, &domain)))
+        (node_id(*id), sign(node_id(key_holder), &proof::statement(&checkpoint, &domain)))
     };
-    let certificate = Certificate::of(by.iter().map(signature_of), 4);
+    let certificate = Certificate::from_signatures(by.iter().map(signature_of), 4);
     Arc::new(EpochProof { epoch, checkpoint, members: members.clone(), certificate })
 }
 
 fn send<P: EpochProtocol>(cluster: &mut Cluster<P>, from: u32, to: u32, message: Message) {
-    cluster.post(n(from), n(to), P::epoch_control(message));
+    cluster.inject_message(node_id(from), node_id(to), P::epoch_control(message));
 }
 
 fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 1);
     cluster.serves(1, 1);
-    let old = Membership::of(ids(&[1, 2, 3, 4]));
-    let new = Membership::of(ids(&[5]));
+    let old = Membership::from_voters(node_ids(&[1, 2, 3, 4]));
+    let new = Membership::from_voters(node_ids(&[5]));
     let valid_proof = proof::<P>(1, &new, &[1, 2, 3], &[]);
-    let other_members = EpochProof { members: Membership::of(ids(&[4])), ..(*valid_proof).clone() };
-    let learners = Membership { learners: ids(&[6]), ..new.clone() };
+    let other_members = EpochProof { members: Membership::from_voters(node_ids(&[4])), ..(*valid_proof).clone() };
+    let learners = Membership { learners: node_ids(&[6]), ..new.clone() };
     let repeated_signer = {
         let domain = domain::<P>(1);
-        let signature = sign(n(4), &proof::statement(&checkpoint(&new), &domain));
-        let doubled = postcard::to_allocvec(&vec![(n(4), signature), (n(4), signature), (n(4), signature)]);
+        let signature = sign(node_id(4), &proof::statement(&checkpoint(&new), &domain));
+        let doubled = postcard::to_allocvec(&vec![(node_id(4), signature), (node_id(4), signature), (node_id(4), signature)]);
         let certificate = postcard::from_bytes(&doubled.expect("a list")).expect("a certificate");
         EpochProof { certificate, ..(*valid_proof).clone() }
     };
@@ -64,11 +64,11 @@ fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
         for to in [1, 2, 3, 5] {
             send(&mut cluster, 4, to, Message::Proofs(vec![Arc::clone(&false_proof)]));
         }
-        cluster.run(200);
+        cluster.run_millis(200);
         assert!((1..=5).all(|node| cluster.epoch(node) == 0), "{false_proof:?}");
     }
-    assert!(cluster.epoch_events(1, |event| matches!(event, Event::ProofRejected { .. })) > 0);
-    let quorum = ByzantineQuorum::of(&old.voters, false);
+    assert!(cluster.count_epoch_events(1, |event| matches!(event, Event::ProofRejected { .. })) > 0);
+    let quorum = ByzantineQuorum::new(&old.voters, false);
     assert!(
         valid_proof.follows(0, &quorum, true) && !valid_proof.follows(1, &quorum, true),
         "the genuine proof is valid"
@@ -79,15 +79,15 @@ fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
 /// Only the voters of the previous epoch can sign a proof.
 fn proof_chain_is_followed_until_invalid_proof<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(4, 2);
-    let new = Membership::of(ids(&[5, 6, 7, 8]));
-    let newer = Membership::of(ids(&[4]));
+    let new = Membership::from_voters(node_ids(&[5, 6, 7, 8]));
+    let newer = Membership::from_voters(node_ids(&[4]));
     let chain = vec![
         proof::<P>(1, &new, &[1, 2, 3], &[]),
         // A quorum of the first voters signs this one, but they do not vote in the second epoch.
         proof::<P>(2, &newer, &[1, 2, 3], &[]),
     ];
     send(&mut cluster, 4, 5, Message::Proofs(chain));
-    cluster.run(50);
+    cluster.run_millis(50);
     assert_eq!((cluster.epoch(5), cluster.replica(5).members()), (1, &new));
 }
 
@@ -95,18 +95,18 @@ fn proof_chain_is_followed_until_invalid_proof<P: EpochProtocol>() {
 fn false_end_vote_does_not_block_change<P: EpochProtocol>() {
     for seed in sweep::seeds(0..10) {
         let mut cluster = cluster::<P>(1, seed);
-        cluster.byzantine.insert(n(1));
+        cluster.byzantine.insert(node_id(1));
         cluster.tamper = Some(Box::new(|from, _, message| match P::classify_ref(&message) {
-            ClassifiedRef::Epoch(Message::EndVote(vote)) if from == n(1) => {
+            ClassifiedRef::Epoch(Message::EndVote(vote)) if from == node_id(1) => {
                 let domain = domain::<P>(vote.epoch);
                 let checkpoint = Checkpoint { digest: Digest(9), ..vote.checkpoint };
-                let signature = sign(n(1), &proof::statement(&checkpoint, &domain));
+                let signature = sign(node_id(1), &proof::statement(&checkpoint, &domain));
                 vec![P::epoch_control(Message::EndVote(Box::new(EndVote { checkpoint, signature, ..**vote })))]
             }
             _ => vec![message],
         }));
         cluster.serves(1, 1);
-        cluster.change_to(0, swap(&[5], &[1]));
+        cluster.change_to(0, voter_change(&[5], &[1]));
         cluster.serves(1, 2);
         cluster.assert_one_state();
     }
@@ -116,22 +116,22 @@ fn false_end_vote_does_not_block_change<P: EpochProtocol>() {
 fn end_votes_of_non_members_and_far_epochs_are_ignored<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 3);
     cluster.serves(1, 1);
-    let new = Membership::of(ids(&[5]));
+    let new = Membership::from_voters(node_ids(&[5]));
     for (by, epoch) in [(5, 1), (4, 1), (4, 2), (4, MAX_EPOCH), (4, u64::MAX)] {
         let checkpoint = checkpoint(&new);
         let domain = domain::<P>(epoch);
-        let signature = sign(n(by), &proof::statement(&checkpoint, &domain));
+        let signature = sign(node_id(by), &proof::statement(&checkpoint, &domain));
         for to in 1..=3 {
             send(&mut cluster, by, to, Message::EndVote(Box::new(EndVote { epoch, checkpoint, signature })));
             send(&mut cluster, by, to, Message::Here { epoch });
             let nested = P::in_later_epoch(epoch, P::in_later_epoch(epoch, P::epoch_control(Message::Here { epoch })));
-            cluster.post(n(by), n(to), nested);
+            cluster.inject_message(node_id(by), node_id(to), nested);
         }
     }
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     assert!((1..=5).all(|node| cluster.epoch(node) == 0));
     cluster.serves(1, 2);
-    cluster.change_to(0, swap(&[5], &[4]));
+    cluster.change_to(0, voter_change(&[5], &[4]));
     cluster.serves(1, 3);
 }
 

@@ -9,7 +9,7 @@ fn replica_missing_several_epochs_catches_up<P: EpochProtocol>() {
         let mut cluster = cluster::<P>(3, seed);
         cluster.serves(1, 1);
         cluster.crash(4);
-        for (epoch, change) in (0..).zip([swap(&[5], &[]), swap(&[6], &[]), swap(&[7], &[]), swap(&[], &[1])]) {
+        for (epoch, change) in (0..).zip([voter_change(&[5], &[]), voter_change(&[6], &[]), voter_change(&[7], &[]), voter_change(&[], &[1])]) {
             cluster.change_to(epoch, change);
             cluster.serves(1, 2 + epoch);
         }
@@ -25,12 +25,12 @@ fn long_proof_chain_spans_several_messages<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(2, 3);
     cluster.crash(6);
     for epoch in 0..20 {
-        let change = if epoch % 2 == 0 { swap(&[5], &[4]) } else { swap(&[4], &[5]) };
+        let change = if epoch % 2 == 0 { voter_change(&[5], &[4]) } else { voter_change(&[4], &[5]) };
         cluster.change_to(epoch, change);
     }
     cluster.serves(1, 1);
     cluster.restart(6);
-    cluster.change_to(20, swap(&[6], &[1]));
+    cluster.change_to(20, voter_change(&[6], &[1]));
     assert_eq!(cluster.replica(6).proofs().len(), 21);
     cluster.serves(1, 2);
     cluster.assert_one_state();
@@ -43,12 +43,12 @@ fn new_voter_fetches_state_and_votes<P: EpochProtocol>() {
         cluster.serves(1, number);
     }
     cluster.crash(5);
-    cluster.reconfigure(0, swap(&[5], &[4]));
+    cluster.reconfigure(0, voter_change(&[5], &[4]));
     cluster.wait_for(10_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1));
     cluster.serves(1, 21);
     cluster.restart(5);
     cluster.assert_one_state();
-    assert!(cluster.epoch_events(5, |event| matches!(event, Event::Begun { with_state: false, votes: true, .. })) > 0);
+    assert!(cluster.count_epoch_events(5, |event| matches!(event, Event::Begun { with_state: false, votes: true, .. })) > 0);
     cluster.crash(1);
     cluster.serves(1, 22);
 }
@@ -57,10 +57,10 @@ fn new_voter_fetches_state_and_votes<P: EpochProtocol>() {
 fn removed_replica_stops_voting_and_appending<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 5);
     cluster.serves(1, 1);
-    cluster.change_to(0, swap(&[5], &[1]));
-    cluster.run(3_000);
+    cluster.change_to(0, voter_change(&[5], &[1]));
+    cluster.run_millis(3_000);
     let before = cluster.replica(1).instance().last_index();
-    let vote_count = |cluster: &Cluster<P>| cluster.promised.keys().filter(|(node, _)| *node == n(1)).count();
+    let vote_count = |cluster: &Cluster<P>| cluster.promised.keys().filter(|(node, _)| *node == node_id(1)).count();
     let votes = vote_count(&cluster);
     for number in 2..=6 {
         cluster.serves(1, number);
@@ -68,7 +68,7 @@ fn removed_replica_stops_voting_and_appending<P: EpochProtocol>() {
     assert_eq!(cluster.replica(1).instance().last_index(), before);
     assert_eq!(vote_count(&cluster), votes);
     cluster.restart(1);
-    cluster.run(3_000);
+    cluster.run_millis(3_000);
     assert_eq!(cluster.epoch(1), 1, "also after a restart");
     assert_eq!(vote_count(&cluster), votes);
 }
@@ -77,9 +77,9 @@ fn removed_replica_stops_voting_and_appending<P: EpochProtocol>() {
 fn removed_replica_can_rejoin_as_voter<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 6);
     cluster.serves(1, 1);
-    cluster.change_to(0, swap(&[5], &[2]));
+    cluster.change_to(0, voter_change(&[5], &[2]));
     cluster.serves(1, 2);
-    cluster.change_to(1, swap(&[2], &[3]));
+    cluster.change_to(1, voter_change(&[2], &[3]));
     cluster.serves(1, 3);
     cluster.assert_one_state();
     cluster.crash(1);
@@ -90,8 +90,8 @@ fn removed_replica_can_rejoin_as_voter<P: EpochProtocol>() {
 fn partitioned_voter_catches_up_by_epoch_proof<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 7);
     cluster.serves(1, 1);
-    cluster.cut_off(&[3]);
-    cluster.reconfigure(0, swap(&[5], &[4]));
+    cluster.isolate(&[3]);
+    cluster.reconfigure(0, voter_change(&[5], &[4]));
     cluster.wait_for(10_000, |cluster| [1, 2, 5].into_iter().all(|node| cluster.epoch(node) == 1));
     cluster.serves(1, 2);
     assert_eq!(cluster.epoch(3), 0);
@@ -102,9 +102,9 @@ fn partitioned_voter_catches_up_by_epoch_proof<P: EpochProtocol>() {
 
 fn lost_end_votes_are_retransmitted<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 1);
-    cluster.lose(|_, _, message| matches!(message.classify_ref(), ClassifiedRef::Epoch(Message::EndVote(_))));
-    cluster.reconfigure(0, swap(&[5], &[4]));
-    cluster.run(3_000);
+    cluster.drop_messages(|_, _, message| matches!(message.classify_ref(), ClassifiedRef::Epoch(Message::EndVote(_))));
+    cluster.reconfigure(0, voter_change(&[5], &[4]));
+    cluster.run_millis(3_000);
     assert_eq!(cluster.newest_epoch(), 0);
     cluster.tamper = None;
     cluster.wait_for(10_000, has_replaced_4_by_5);

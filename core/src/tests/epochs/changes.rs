@@ -8,9 +8,9 @@ fn replacement_voter_counts_toward_quorum<P: EpochProtocol>() {
     for number in 1..=6 {
         cluster.serves(1, number);
     }
-    cluster.change_to(0, swap(&[5], &[2]));
+    cluster.change_to(0, voter_change(&[5], &[2]));
     assert_eq!(cluster.epoch(2), 1, "the removed replica knows the new epoch");
-    assert!(!cluster.replica(2).members().is_voter(n(2)));
+    assert!(!cluster.replica(2).members().is_voter(node_id(2)));
     cluster.assert_one_state();
     cluster.crash(1);
     for number in 7..=12 {
@@ -31,19 +31,19 @@ fn cluster_grows_to_seven_and_shrinks<P: EpochProtocol>() {
     };
     serve_next(&mut cluster);
     for (epoch, node) in (0..).zip(5..=7) {
-        cluster.change_to(epoch, swap(&[node], &[]));
+        cluster.change_to(epoch, voter_change(&[node], &[]));
         serve_next(&mut cluster);
     }
-    assert_eq!(cluster.voters(), ids(&[1, 2, 3, 4, 5, 6, 7]));
+    assert_eq!(cluster.voters(), node_ids(&[1, 2, 3, 4, 5, 6, 7]));
     cluster.crash(1);
     cluster.crash(2);
     serve_next(&mut cluster);
     cluster.restart(1);
     cluster.restart(2);
-    cluster.change_to(3, swap(&[], &[1, 2]));
+    cluster.change_to(3, voter_change(&[], &[1, 2]));
     serve_next(&mut cluster);
-    cluster.change_to(4, swap(&[], &[3]));
-    assert_eq!(cluster.voters(), ids(&[4, 5, 6, 7]));
+    cluster.change_to(4, voter_change(&[], &[3]));
+    assert_eq!(cluster.voters(), node_ids(&[4, 5, 6, 7]));
     serve_next(&mut cluster);
     cluster.crash(7);
     serve_next(&mut cluster);
@@ -57,7 +57,7 @@ fn all_voters_are_replaced_at_once<P: EpochProtocol>() {
         cluster.serves(1, number);
     }
     let before = cluster.node(1).applied();
-    cluster.change_to(0, swap(&[5, 6, 7, 8], &[1, 2, 3, 4]));
+    cluster.change_to(0, voter_change(&[5, 6, 7, 8], &[1, 2, 3, 4]));
     cluster.wait_for(5_000, |cluster| cluster.node(5).applied() > before);
     for number in 6..=9 {
         cluster.serves(1, number);
@@ -79,7 +79,7 @@ fn requests_concurrent_with_change_execute_once<P: EpochProtocol>() {
         for client in 2..=6 {
             cluster.submit_at(&voters, client, &[1, 2]);
         }
-        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.reconfigure(0, voter_change(&[5], &[4]));
         for client in 7..=11 {
             cluster.submit_at(&voters, client, &[1, 2]);
         }
@@ -95,19 +95,19 @@ fn one_of_two_concurrent_changes_wins<P: EpochProtocol>() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(2, seed);
         cluster.serves(1, 1);
-        let one = change(0, swap(&[5], &[1]));
-        let other = change(0, swap(&[6], &[2]));
+        let one = change(0, voter_change(&[5], &[1]));
+        let other = change(0, voter_change(&[6], &[2]));
         for (first, second, to) in [(&one, &other, 1), (&other, &one, 2), (&one, &other, 3), (&other, &one, 4)] {
-            cluster.request(n(to), first);
-            cluster.request(n(to), second);
+            cluster.request(node_id(to), first);
+            cluster.request(node_id(to), second);
         }
         assert!(cluster.run_until(20_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1)), "seed {seed}");
-        cluster.run(3_000);
+        cluster.run_millis(3_000);
         let members: std::collections::BTreeSet<_> =
             (1..=4).map(|node| cluster.replica(node).members().voters.clone()).collect();
         assert_eq!(members.len(), 1);
         let voters = members.into_iter().next().expect("one");
-        assert!(voters == ids(&[2, 3, 4, 5]) || voters == ids(&[1, 3, 4, 6]), "{voters:?}");
+        assert!(voters == node_ids(&[2, 3, 4, 5]) || voters == node_ids(&[1, 3, 4, 6]), "{voters:?}");
         assert!((1..=4).all(|node| cluster.epoch(node) == 1));
         cluster.serves(1, 2);
         cluster.assert_one_state();
@@ -116,23 +116,23 @@ fn one_of_two_concurrent_changes_wins<P: EpochProtocol>() {
 
 fn change_for_old_epoch_is_void<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(2, 4);
-    cluster.change_to(0, swap(&[5], &[1]));
-    cluster.reconfigure(0, swap(&[6], &[2]));
+    cluster.change_to(0, voter_change(&[5], &[1]));
+    cluster.reconfigure(0, voter_change(&[6], &[2]));
     cluster.serves(1, 1);
-    cluster.run(3_000);
+    cluster.run_millis(3_000);
     assert_eq!((cluster.epoch(3), cluster.epoch(6)), (1, 0));
-    assert!(cluster.epoch_events(3, |event| matches!(event, Event::ChangeVoid { .. })) > 0);
-    cluster.change_to(1, swap(&[6], &[2]));
+    assert!(cluster.count_epoch_events(3, |event| matches!(event, Event::ChangeVoid { .. })) > 0);
+    cluster.change_to(1, voter_change(&[6], &[2]));
     cluster.serves(1, 2);
 }
 
 fn invalid_membership_change_is_void<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 5);
-    for invalid_change in [swap(&[4], &[]), swap(&[], &[5]), swap(&[], &[1, 2, 3, 4]), swap(&[], &[])] {
+    for invalid_change in [voter_change(&[4], &[]), voter_change(&[], &[5]), voter_change(&[], &[1, 2, 3, 4]), voter_change(&[], &[])] {
         cluster.reconfigure(0, invalid_change);
         cluster.serves(1, 1);
     }
-    cluster.run(2_000);
+    cluster.run_millis(2_000);
     assert!((1..=4).all(|node| cluster.epoch(node) == 0));
 }
 
@@ -140,23 +140,23 @@ fn invalid_membership_change_is_void<P: EpochProtocol>() {
 /// effect.
 fn only_operator_can_change_membership<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 6);
-    for client in [ClientId(7), crate::replica::request::client_of(n(3))] {
+    for client in [ClientId(7), crate::replica::request::client_of(node_id(3))] {
         let signer = match client {
             ClientId(7) => TestSigner(Identity::Client(client)),
-            _ => TestSigner(Identity::Node(n(3))),
+            _ => TestSigner(Identity::Node(node_id(3))),
         };
-        let request = ChangeRequest { epoch: 0, change: swap(&[5], &[1]) };
+        let request = ChangeRequest { epoch: 0, change: voter_change(&[5], &[1]) };
         let bundle = Arc::new(request.signed_as(client, CLUSTER, RequestNumber(1), &signer));
         cluster.deliver_to_all(&bundle);
-        cluster.run(500);
+        cluster.run_millis(500);
         cluster.serves(1, 1);
     }
     assert!((1..=5).all(|node| cluster.epoch(node) == 0));
-    assert!(cluster.epoch_events(1, |event| *event == Event::ChangeRejected) > 0);
-    let forged = ChangeRequest { epoch: 0, change: swap(&[5], &[1]) };
-    let forged = forged.signed(CLUSTER, RequestNumber(1), &TestSigner(Identity::Node(n(3))));
+    assert!(cluster.count_epoch_events(1, |event| *event == Event::ChangeRejected) > 0);
+    let forged = ChangeRequest { epoch: 0, change: voter_change(&[5], &[1]) };
+    let forged = forged.signed(CLUSTER, RequestNumber(1), &TestSigner(Identity::Node(node_id(3))));
     cluster.deliver_to_all(&Arc::new(forged));
-    cluster.run(2_000);
+    cluster.run_millis(2_000);
     assert!((1..=5).all(|node| cluster.epoch(node) == 0), "the operator did not sign it");
 }
 

@@ -14,9 +14,9 @@ mod under_threat;
 use std::sync::Arc;
 
 use quorumscope_testing::adapters::EpochProtocol;
-use quorumscope_testing::cluster::{self, n, settings};
-use quorumscope_testing::epochs::{change_by, ids, swap};
-use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds, sample, sign, sweep};
+use quorumscope_testing::cluster::{self, node_id, settings};
+use quorumscope_testing::epochs::{signed_change, node_ids, voter_change};
+use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds, sample_cases, sign, sweep};
 
 use crate::crypto::{Domain, Hash256, Identity};
 use crate::membership::{Membership, MembershipChange};
@@ -39,11 +39,11 @@ fn domain<P: EpochProtocol>(epoch: u64) -> Domain {
 
 /// Builds the operator's signed request for a membership change in `epoch`.
 fn change(epoch: u64, change: MembershipChange) -> Arc<Bundle> {
-    change_by(OPERATOR, epoch, epoch + 1, change)
+    signed_change(OPERATOR, epoch, epoch + 1, change)
 }
 
 fn has_replaced_4_by_5<P: EpochProtocol>(cluster: &Cluster<P>) -> bool {
-    cluster.is_in(1) && cluster.voters() == ids(&[1, 2, 3, 5])
+    cluster.is_in_epoch(1) && cluster.voters() == node_ids(&[1, 2, 3, 5])
 }
 
 #[easy_ext::ext(EpochCluster)]
@@ -63,9 +63,9 @@ impl<P: EpochProtocol> Cluster<P> {
     #[track_caller]
     fn change_to(&mut self, epoch: u64, next: MembershipChange) {
         let expected =
-            crate::replica::epoch::change::after(&Membership::of(self.voters()), &next).expect("a valid change");
+            crate::replica::epoch::change::apply_change(&Membership::from_voters(self.voters()), &next).expect("a valid change");
         self.reconfigure(epoch, next);
-        self.wait_for(20_000, |cluster| cluster.is_in(epoch + 1));
+        self.wait_for(20_000, |cluster| cluster.is_in_epoch(epoch + 1));
         assert_eq!(self.voters(), expected.voters);
     }
 
@@ -73,10 +73,10 @@ impl<P: EpochProtocol> Cluster<P> {
     fn replace_any(&mut self, leaving: &[NodeId]) {
         let voters = self.voters();
         let spares: Vec<_> = self.nodes.keys().copied().filter(|node| !voters.contains(node)).collect();
-        let to = self.any_of(&voters);
-        let promote = self.any_of(&spares);
-        let remove = self.any_of(leaving);
-        self.request(to, &change(self.newest_epoch(), swap(&[promote.0], &[remove.0])));
+        let to = self.choose_node(&voters);
+        let promote = self.choose_node(&spares);
+        let remove = self.choose_node(leaving);
+        self.request(to, &change(self.newest_epoch(), voter_change(&[promote.0], &[remove.0])));
     }
 
     /// Sends a client request to all voters, and asserts that all requests so far complete.
@@ -88,13 +88,13 @@ impl<P: EpochProtocol> Cluster<P> {
 
     #[track_caller]
     fn assert_one_state(&mut self) {
-        self.wait_for(8_000, Self::has_one_state);
+        self.wait_for(8_000, Self::have_equal_states);
     }
 
     /// Waits until all voters are in the newest epoch.
     #[track_caller]
     fn await_newest_epoch(&mut self, millis: u64) {
-        self.wait_for(millis, |cluster| cluster.is_in(cluster.newest_epoch()));
+        self.wait_for(millis, |cluster| cluster.is_in_epoch(cluster.newest_epoch()));
     }
 }
 

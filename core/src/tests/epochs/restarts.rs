@@ -6,17 +6,17 @@ use super::*;
 /// one epoch, and follows the others.
 fn change_survives_one_crash_at_any_step<P: EpochProtocol>() {
     for victim in [1, 3, 4, 5] {
-        for point in sample(0..40u64) {
+        for point in sample_cases(0..40u64) {
             let mut cluster = cluster::<P>(1, point);
             cluster.serves(1, 1);
-            cluster.reconfigure(0, swap(&[5], &[4]));
-            cluster.tick(point * 4);
+            cluster.reconfigure(0, voter_change(&[5], &[4]));
+            cluster.process_events(point * 4);
             if point % 2 == 0 {
-                cluster.crash_and_lose(victim);
+                cluster.crash_losing_unsynced(victim);
             } else {
                 cluster.crash(victim);
             }
-            cluster.run(point * 7 % 90);
+            cluster.run_millis(point * 7 % 90);
             cluster.restart(victim);
             let has_changed_epoch = cluster.run_until(20_000, |cluster| (1..=5).all(|node| cluster.epoch(node) == 1));
             assert!(has_changed_epoch, "n{victim} crashed after {point}");
@@ -28,20 +28,20 @@ fn change_survives_one_crash_at_any_step<P: EpochProtocol>() {
 
 /// All replicas crash simultaneously and lose their unsynced writes.
 fn change_survives_full_cluster_crash<P: EpochProtocol>() {
-    for point in sample(0..60u64) {
+    for point in sample_cases(0..60u64) {
         let mut cluster = cluster::<P>(1, 100 + point);
         cluster.serves(1, 1);
-        cluster.reconfigure(0, swap(&[5], &[4]));
-        cluster.tick(point * 3);
+        cluster.reconfigure(0, voter_change(&[5], &[4]));
+        cluster.process_events(point * 3);
         for node in 1..=5 {
-            cluster.crash_and_lose(node);
+            cluster.crash_losing_unsynced(node);
         }
         for node in 1..=5 {
             cluster.restart(node);
         }
-        cluster.run(1_000);
+        cluster.run_millis(1_000);
         // The crash may have lost the request, so the operator retries it.
-        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.reconfigure(0, voter_change(&[5], &[4]));
         let has_changed_epoch = cluster.run_until(20_000, |cluster| (1..=5).all(|node| cluster.epoch(node) == 1));
         assert!(has_changed_epoch, "all crashed after {point}");
         cluster.serves(1, 2);
@@ -54,12 +54,12 @@ fn full_restart_resumes_latest_epoch<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(2, 3);
     for epoch in 0..3 {
         cluster.serves(1, 1 + epoch);
-        cluster.change_to(epoch, if epoch % 2 == 0 { swap(&[5], &[1]) } else { swap(&[1], &[5]) });
+        cluster.change_to(epoch, if epoch % 2 == 0 { voter_change(&[5], &[1]) } else { voter_change(&[1], &[5]) });
     }
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     let proofs = cluster.replica(2).proofs().to_vec();
     for node in 1..=6 {
-        cluster.crash_and_lose(node);
+        cluster.crash_losing_unsynced(node);
         cluster.restart(node);
     }
     assert!((1..=5).filter(|node| *node != 1).all(|node| cluster.epoch(node) == 3));

@@ -16,20 +16,20 @@ type Replica = Hybrid<Switches>;
 fn with_long_threat_window(seed: u64) -> Cluster<Replica> {
     let window = TimeDelta::from_secs(10);
     let threat = threat::Settings { window, dwell: window, longest_dwell: window };
-    Cluster::of(4, seed, hybrid_config(settings(4), threat, Switches::all_on())).with_new_nodes(1)
+    Cluster::with_config(4, seed, hybrid_config(settings(4), threat, Switches::all_on())).with_new_nodes(1)
 }
 
 /// Delivers `count` forged messages from another voter to `node`.
 fn deliver_forgeries(cluster: &mut Cluster<Replica>, node: u32, count: u32) {
     let voters = cluster.voters();
-    let from = voters.iter().rev().find(|voter| **voter != n(node)).expect("another voter");
+    let from = voters.iter().rev().find(|voter| **voter != node_id(node)).expect("another voter");
     for _ in 0..count {
-        cluster.step(n(node), Input::Forged { from: *from });
+        cluster.step(node_id(node), Input::Forged { from: *from });
     }
 }
 
 fn phases(cluster: &Cluster<Replica>) -> Vec<Phase> {
-    cluster.honest().map(|node| node.protocol().instance().phase()).collect()
+    cluster.honest_replicas().map(|node| node.protocol().instance().phase()).collect()
 }
 
 fn all_in(cluster: &Cluster<Replica>, phase: Phase) -> bool {
@@ -61,24 +61,24 @@ fn change_is_immediate_at_medium_threat() {
     for node in 1..=4 {
         deliver_forgeries(&mut cluster, node, 5);
     }
-    cluster.reconfigure(0, swap(&[5], &[4]));
+    cluster.reconfigure(0, voter_change(&[5], &[4]));
     cluster.wait_for(400, has_replaced_4_by_5);
 }
 
 /// The change takes effect long before the dwell time ends, also if replicas restart at any point of it.
 #[test]
 fn change_ordered_by_pbft_ends_epoch() {
-    for events in sample((0..120).step_by(3)) {
+    for events in sample_cases((0..120).step_by(3)) {
         let mut cluster = with_long_threat_window(events);
         cluster.serves(1, 1);
         switch(&mut cluster);
-        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.reconfigure(0, voter_change(&[5], &[4]));
         cluster.submit_to_all(1, 2);
-        cluster.tick(events);
-        for node in 1..=cluster.any_node().0 {
+        cluster.process_events(events);
+        for node in 1..=cluster.random_node().0 {
             cluster.restart(node);
         }
-        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.reconfigure(0, voter_change(&[5], &[4]));
         cluster.wait_for(3_000, has_replaced_4_by_5);
         assert!(all_in(&cluster, Phase::Rounds));
         assert!(
@@ -88,7 +88,7 @@ fn change_ordered_by_pbft_ends_epoch() {
         cluster.crash(1);
         cluster.serves(1, 3);
         cluster.assert_one_state();
-        cluster.assert_terms_rise();
+        cluster.assert_terms_never_decrease();
     }
 }
 
@@ -99,9 +99,9 @@ fn change_takes_precedence_over_leaving_pbft() {
     cluster.serves(1, 1);
     switch(&mut cluster);
     cluster.tamper = Some(Box::new(|_, to, message| match message {
-        hybrid::Message::Calm(_) if to == n(1) => vec![],
+        hybrid::Message::Calm(_) if to == node_id(1) => vec![],
         hybrid::Message::Bft(pbft::Message::Requests(mut relayed)) => {
-            relayed.bundles.push(change(0, swap(&[5], &[4])));
+            relayed.bundles.push(change(0, voter_change(&[5], &[4])));
             vec![hybrid::Message::Bft(pbft::Message::Requests(relayed))]
         }
         message => vec![message],
@@ -116,14 +116,14 @@ fn change_takes_precedence_over_leaving_pbft() {
 fn change_in_stopped_history_ends_epoch_on_conclusion() {
     let mut concluded = 0;
     let mut waited = 0;
-    for ticks in sample((0..160).step_by(2)) {
+    for ticks in sample_cases((0..160).step_by(2)) {
         let mut cluster = cluster::<Replica>(1, 7);
         cluster.serves(1, 1);
         let voters = cluster.voters();
         cluster.submit_at(&voters, 2, &[1, 2]);
-        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.reconfigure(0, voter_change(&[5], &[4]));
         cluster.submit_at(&voters, 3, &[1, 2]);
-        cluster.tick(ticks);
+        cluster.process_events(ticks);
         let before = cluster.accepted_replies();
         for node in [2, 3] {
             deliver_forgeries(&mut cluster, node, 6);
@@ -134,7 +134,7 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
         cluster.serves(1, 2);
         cluster.assert_one_state();
         cluster.assert_acks_retained(&before);
-        cluster.assert_terms_rise();
+        cluster.assert_terms_never_decrease();
         let events = events(&cluster, 2);
         let index = |wanted: fn(&AnyEvent) -> bool| events.iter().position(wanted);
         let ended = index(|event| matches!(event, AnyEvent::Epoch(Event::Ended { .. })));
@@ -152,7 +152,7 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
             waited += 1;
         }
     }
-    assert!((concluded > 3 && waited > 3) || !sweep::is_whole(), "{concluded} concluded, {waited} waited");
+    assert!((concluded > 3 && waited > 3) || !sweep::is_full_tier(), "{concluded} concluded, {waited} waited");
 }
 
 /// A node becomes a voter while it is down. The others then switch to PBFT in the new epoch, and optionally switch
@@ -165,7 +165,7 @@ fn new_voter_catches_up_in_any_phase() {
             cluster.serves(1, number);
         }
         cluster.crash(5);
-        cluster.reconfigure(0, swap(&[5], &[4]));
+        cluster.reconfigure(0, voter_change(&[5], &[4]));
         cluster.wait_for(10_000, |cluster| (1..=4).all(|node| cluster.epoch(node) == 1));
         cluster.serves(1, 7);
         switch(&mut cluster);
@@ -179,10 +179,10 @@ fn new_voter_catches_up_in_any_phase() {
         cluster.restart(5);
         cluster.assert_one_state();
         assert_eq!(cluster.epoch(5), 1);
-        cluster.run(4_000);
+        cluster.run_millis(4_000);
         cluster.crash(1);
         cluster.serves(1, 22);
-        cluster.assert_terms_rise();
+        cluster.assert_terms_never_decrease();
     }
 }
 
@@ -192,14 +192,14 @@ fn membership_changes_do_not_extend_dwell_time() {
     let mut cluster = cluster::<Replica>(1, 5);
     cluster.serves(1, 1);
     for epoch in 0..8 {
-        cluster.change_to(epoch, if epoch % 2 == 0 { swap(&[5], &[4]) } else { swap(&[4], &[5]) });
+        cluster.change_to(epoch, if epoch % 2 == 0 { voter_change(&[5], &[4]) } else { voter_change(&[4], &[5]) });
     }
     cluster.serves(1, 2);
     switch(&mut cluster);
     let has_returned = cluster.run_until(2_500, |cluster| all_in(cluster, Phase::Rounds));
     assert!(has_returned, "after the first dwell time: {:?}", phases(&cluster));
     cluster.serves(1, 3);
-    cluster.assert_terms_rise();
+    cluster.assert_terms_never_decrease();
 }
 
 /// Forged messages from a non-voter do not raise the threat level.
@@ -207,13 +207,13 @@ fn membership_changes_do_not_extend_dwell_time() {
 fn forgeries_from_non_voter_raise_no_threat() {
     let mut cluster = cluster::<Replica>(1, 6);
     cluster.serves(1, 1);
-    cluster.change_to(0, swap(&[5], &[4]));
+    cluster.change_to(0, voter_change(&[5], &[4]));
     for node in [1, 2, 3, 5] {
         for _ in 0..9 {
-            cluster.step(n(node), Input::Forged { from: n(4) });
+            cluster.step(node_id(node), Input::Forged { from: node_id(4) });
         }
     }
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     assert!(all_in(&cluster, Phase::Rounds));
     switch(&mut cluster);
 }
@@ -227,18 +227,18 @@ fn commits_survive_epochs_switches_and_returns() {
     for seed in costly_seeds(0..150) {
         let mut cluster = cluster::<Replica>(2, seed);
         if seed % 2 == 1 {
-            cluster.byzantine.insert(n(1));
+            cluster.byzantine.insert(node_id(1));
             let mut rng = crate::rng::Rng::new(seed, 11);
             cluster.tamper = Some(Box::new(
                 move |from, _, message| {
-                    if from == n(1) { noise(&mut rng, message) } else { vec![message] }
+                    if from == node_id(1) { noise(&mut rng, message) } else { vec![message] }
                 },
             ));
         }
         let mut acknowledged = Vec::new();
         for number in 1..=24 {
             let voters = cluster.voters();
-            cluster.submit_any(number);
+            cluster.submit_to_random_voter(number);
             cluster.network = if cluster.rng.below(3) == 0 { cluster::FAULTY } else { cluster::FAULT_FREE };
             match cluster.rng.below(10) {
                 0 => {
@@ -246,9 +246,9 @@ fn commits_survive_epochs_switches_and_returns() {
                         deliver_forgeries(&mut cluster, node.0, 6);
                     }
                 }
-                1 | 2 => cluster.crash_any(2_500),
+                1 | 2 => cluster.crash_random_node(2_500),
                 3 => {
-                    let link = (cluster.any_of(&voters), cluster.any_of(&voters));
+                    let link = (cluster.choose_node(&voters), cluster.choose_node(&voters));
                     cluster.cut.insert(link);
                 }
                 4 => cluster.cut.clear(),
@@ -259,21 +259,21 @@ fn commits_survive_epochs_switches_and_returns() {
             if number % 8 == 0 {
                 acknowledged.extend(cluster.accepted_replies());
             }
-            cluster.pause(700);
+            cluster.run_random_duration(700);
         }
         acknowledged.extend(cluster.accepted_replies());
         cluster.heal();
         cluster.await_newest_epoch(40_000);
         cluster.wait_for(40_000, Cluster::all_done);
-        cluster.wait_for(20_000, |cluster| cluster.is_in(cluster.newest_epoch()) && cluster.has_converged());
+        cluster.wait_for(20_000, |cluster| cluster.is_in_epoch(cluster.newest_epoch()) && cluster.has_converged());
         cluster.assert_acks_retained(&acknowledged);
-        cluster.assert_terms_rise();
+        cluster.assert_terms_never_decrease();
         changes += cluster.newest_epoch();
         if (1..=6).any(|node| has_switched(&cluster, node)) {
             switches += 1;
         }
     }
-    assert!((changes > 100 && switches > 60) || !sweep::is_whole(), "{changes} changes, {switches} runs with a switch");
+    assert!((changes > 100 && switches > 60) || !sweep::is_full_tier(), "{changes} changes, {switches} runs with a switch");
 }
 
 /// Randomly drops a message, duplicates it, replays it in another epoch, or leaves it unchanged.

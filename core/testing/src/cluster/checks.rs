@@ -41,57 +41,57 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// Whether honest replicas have applied the same entries and never equivocated, and no replica has halted.
-    pub fn agrees(&self) -> bool {
+    pub fn has_agreement(&self) -> bool {
         self.contradictions.is_empty() && self.nodes.values().all(|node| node.stop_reason().is_none())
     }
 
     #[track_caller]
     pub fn assert_agreement(&self) {
         let halted: Vec<_> = self.nodes.iter().filter_map(|(id, node)| Some((id, node.stop_reason()?))).collect();
-        assert!(self.agrees(), "seed {}: {:?}, stopped: {halted:?}", self.seed, self.contradictions);
+        assert!(self.has_agreement(), "seed {}: {:?}, stopped: {halted:?}", self.seed, self.contradictions);
     }
 
     /// Whether all honest voters that are up have the same state.
-    pub fn has_one_state(&self) -> bool {
-        let digests: BTreeSet<_> = self.honest().map(|node| node.machine().digest()).collect();
+    pub fn have_equal_states(&self) -> bool {
+        let digests: BTreeSet<_> = self.honest_replicas().map(|node| node.machine().digest()).collect();
         digests.len() == 1
     }
 
-    /// Like `has_one_state`, but also compares applied indexes, because a request without a session leaves the state
-    /// unchanged.
+    /// Like `have_equal_states`, but also compares applied indexes, because a request without a session leaves the
+    /// state unchanged.
     pub fn has_converged(&self) -> bool {
-        let applied_indexes: BTreeSet<_> = self.honest().map(|node| node.applied()).collect();
-        applied_indexes.len() == 1 && self.has_one_state()
+        let applied_indexes: BTreeSet<_> = self.honest_replicas().map(|node| node.applied()).collect();
+        applied_indexes.len() == 1 && self.have_equal_states()
     }
 
     /// Runs for `millis` milliseconds, then asserts that the replicas agree and have identical state.
     #[track_caller]
     pub fn settle(&mut self, millis: u64) {
-        self.run(millis);
-        self.wait_for(0, Self::has_one_state);
+        self.run_millis(millis);
+        self.wait_for(0, Self::have_equal_states);
     }
 
-    /// Asserts that `done` holds within `millis` milliseconds, and that the replicas agree.
+    /// Asserts that `is_done` holds within `millis` milliseconds, and that the replicas agree.
     #[track_caller]
-    pub fn wait_for(&mut self, millis: u64, done: impl Fn(&Self) -> bool) {
-        let is_done = self.run_until(millis, done);
+    pub fn wait_for(&mut self, millis: u64, is_done: impl Fn(&Self) -> bool) {
+        let is_in_time = self.run_until(millis, is_done);
         self.assert_agreement();
         let status = self.nodes.iter().map(|(id, node)| format!("\n{id}: {:?}", node.protocol().status()));
-        assert!(is_done, "seed {}: timed out after {millis} ms{}", self.seed, status.collect::<String>());
+        assert!(is_in_time, "seed {}: timed out after {millis} ms{}", self.seed, status.collect::<String>());
     }
 
     /// The liveness bound for a fault-free cluster, in milliseconds: 2f+3 maximum request timeouts, plus one second for
     /// the client's retry.
-    pub(super) fn liveness_timeout(&self) -> u64 {
-        let faulty = (self.voters().len() as u64 - 1) / 3;
+    pub(super) fn liveness_timeout_ms(&self) -> u64 {
+        let max_faulty = (self.voters().len() as u64 - 1) / 3;
         let (_, max_timeout) = self.settings.request_timeout;
-        (2 * faulty + 3) * max_timeout.0 / 1_000 + 1_000
+        (2 * max_faulty + 3) * max_timeout.0 / 1_000 + 1_000
     }
 
-    /// Asserts that all requests complete within the liveness bound (see `liveness_timeout`).
+    /// Asserts that all requests complete within the liveness bound (see `liveness_timeout_ms`).
     #[track_caller]
     pub fn complete_all(&mut self) {
-        self.wait_for(self.liveness_timeout(), Self::all_done);
+        self.wait_for(self.liveness_timeout_ms(), Self::all_done);
     }
 
     /// Asserts that each acknowledged request is still at its log index on every honest voter.
@@ -100,25 +100,26 @@ impl<S: TestProtocol> Cluster<S> {
         for reply in accepted {
             let applied_request = self.applied.get(&reply.index).map(|entry| (entry.client, entry.number));
             assert_eq!(applied_request, Some((reply.client, reply.number)), "seed {}: {reply:?}", self.seed);
-            assert!(self.honest().all(|node| node.log().last_index() >= reply.index), "seed {}", self.seed);
+            assert!(self.honest_replicas().all(|node| node.log().last_index() >= reply.index), "seed {}", self.seed);
         }
     }
 
     #[track_caller]
-    pub fn assert_terms_rise(&self) {
+    pub fn assert_terms_never_decrease(&self) {
         let terms: Vec<_> = self.applied.values().map(|entry| entry.term).collect();
         assert!(terms.is_sorted(), "seed {}: {terms:?}", self.seed);
     }
 
     /// The variant names of all events emitted so far, including those before restarts.
-    pub fn kinds_of_events(&self) -> BTreeSet<String> {
-        let name = |event: &S::Event| {
+    pub fn event_kinds(&self) -> BTreeSet<String> {
+        let variant_name = |event: &S::Event| {
             let text = match event {
                 ReplicaEvent::Own(event) => format!("{event:?}"),
                 event => format!("{event:?}"),
             };
             text.trim_start_matches("Kernel(").split([' ', '{']).next().unwrap_or_default().to_owned()
         };
-        self.nodes.values().flat_map(|node| &node.hook.events).chain(&self.past_events).map(name).collect()
+        let current_events = self.nodes.values().flat_map(|node| &node.hook.events);
+        current_events.chain(&self.past_events).map(variant_name).collect()
     }
 }

@@ -15,6 +15,9 @@ use quorumscope_machine::machine::session::Payload;
 use super::{Cluster, SimEvent, TestProtocol};
 use crate::CLUSTER;
 
+/// The number of keys that clients write. It is small, so that the order of the writes affects the state.
+const KEY_COUNT: u64 = 5;
+
 /// A bundle of requests and the replies to it, by request number.
 pub(super) struct SubmittedBundle {
     bundle: Arc<Bundle>,
@@ -34,7 +37,7 @@ impl SubmittedBundle {
 
 impl<S: TestProtocol> Cluster<S> {
     /// Submits one bundle to the first voter.
-    pub fn submit_one(&mut self, client: u64, numbers: &[u64]) {
+    pub fn submit_to_first_voter(&mut self, client: u64, numbers: &[u64]) {
         self.submit_at(&self.voters()[..1], client, numbers);
     }
 
@@ -96,7 +99,7 @@ impl<S: TestProtocol> Cluster<S> {
     /// Request 1 opens the client's session, and the others set keys.
     pub fn bundle(&self, client: u64, numbers: &[u64]) -> Arc<Bundle> {
         let proposal = |number: &u64| {
-            let key = format!("k{}", number % 5);
+            let key = format!("k{}", number % KEY_COUNT);
             let command = Operation::Set { key, value: format!("{client}.{number}") }.encode();
             let payload = match number {
                 1 => Payload::Open.encode(),
@@ -119,7 +122,7 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// The number of bundles that have not completed.
-    pub fn incomplete(&self) -> usize {
+    pub fn incomplete_count(&self) -> usize {
         self.submitted.values().filter(|submitted| !submitted.is_done()).count()
     }
 
@@ -131,10 +134,13 @@ impl<S: TestProtocol> Cluster<S> {
     pub(super) fn on_response(&mut self, outcome: Outcome) {
         let Outcome::Replied(reply) = outcome else { return };
         self.verifier.verify(&[reply.claim(CLUSTER)]).expect("replicas sign their replies");
-        let first_batch = *self.batches.entry(reply.index).or_insert(reply.batch);
-        if first_batch != reply.batch {
+
+        let first_reported_batch = *self.batches.entry(reply.index).or_insert(reply.batch);
+        if first_reported_batch != reply.batch {
             self.contradictions.push(format!("{} reports a different batch for entry {}", reply.by, reply.index));
         }
+
+        // Count the reply for the latest bundle that contains its request.
         let needed = one_honest(self.voters().len() as u32);
         let client = reply.client.0;
         let number = reply.number.0;

@@ -3,10 +3,13 @@
 use quorumscope_base::rng::Rng;
 use quorumscope_base::types::NodeId;
 
-use super::{Cluster, FAULT_FREE, FAULTY, SimEvent, TestProtocol, n};
+use super::{Cluster, FAULT_FREE, FAULTY, SimEvent, TestProtocol, node_id};
 
 /// The number of messages that Byzantine nodes keep to replay them.
 const MAX_REPLAYABLE_MESSAGES: usize = 200;
+
+/// The random stream of the Byzantine nodes. It is separate, so that attacks do not change the network's choices.
+const ATTACK_RNG_STREAM: u64 = 99;
 
 /// A protocol whose messages the tests can falsify.
 pub trait Falsifiable: TestProtocol<Message: 'static> {
@@ -23,7 +26,7 @@ pub trait Falsifiable: TestProtocol<Message: 'static> {
 pub fn pick_byzantine(nodes: u32, seed: u64) -> Vec<NodeId> {
     let first = seed % u64::from(nodes);
     let second = first + 1 + seed / 7 % 5;
-    let candidates = [first, second].map(|index| n(1 + index as u32 % nodes));
+    let candidates = [first, second].map(|index| node_id(1 + index as u32 % nodes));
     let max_faulty = (nodes as usize - 1) / 3;
     candidates[..max_faulty].to_vec()
 }
@@ -32,7 +35,7 @@ impl<S: Falsifiable + 'static> Cluster<S> {
     /// Makes `byzantine_nodes` Byzantine: they drop, falsify and replay messages at random.
     pub fn with_byzantine(mut self, byzantine_nodes: Vec<NodeId>) -> Self {
         self.byzantine.extend(&byzantine_nodes);
-        let mut rng = Rng::new(self.seed, 99);
+        let mut rng = Rng::new(self.seed, ATTACK_RNG_STREAM);
         let mut history = Vec::new();
         self.tamper = Some(Box::new(move |from, _, message| {
             if !byzantine_nodes.contains(&from) {
@@ -41,6 +44,8 @@ impl<S: Falsifiable + 'static> Cluster<S> {
             if history.len() < MAX_REPLAYABLE_MESSAGES {
                 history.push(message.clone());
             }
+
+            // Of ten messages, three are dropped, three falsified, and one is followed by a replay.
             let attack = rng.below(10);
             if S::is_rare(&message) {
                 return S::falsify(&mut rng, from, message);
@@ -48,7 +53,10 @@ impl<S: Falsifiable + 'static> Cluster<S> {
             match attack {
                 0..=2 => vec![],
                 3..=5 => S::falsify(&mut rng, from, message),
-                6 => vec![message, history[rng.below(history.len() as u64) as usize].clone()],
+                6 => {
+                    let replayed = history[rng.below(history.len() as u64) as usize].clone();
+                    vec![message, replayed]
+                }
                 _ => vec![message],
             }
         }));
@@ -65,17 +73,17 @@ impl<S: Falsifiable + 'static> Cluster<S> {
 impl<S: TestProtocol> Cluster<S> {
     /// Crashes a node. A random prefix of its unsynced writes survives.
     pub fn crash(&mut self, node: u32) {
-        let unsynced = self.node(node).outbox.writes.len() as u64;
-        let survivors = self.rng.below(unsynced + 1);
-        for _ in 0..survivors {
-            self.node_mut(n(node)).sync();
+        let unsynced_count = self.node(node).outbox.writes.len() as u64;
+        let survivor_count = self.rng.below(unsynced_count + 1);
+        for _ in 0..survivor_count {
+            self.node_mut(node_id(node)).sync();
         }
-        self.crash_and_lose(node);
+        self.crash_losing_unsynced(node);
     }
 
     /// Crashes a node. It loses all unsynced writes.
-    pub fn crash_and_lose(&mut self, node: u32) {
-        let node = self.node_mut(n(node));
+    pub fn crash_losing_unsynced(&mut self, node: u32) {
+        let node = self.node_mut(node_id(node));
         node.outbox.writes.clear();
         node.is_down = true;
     }
@@ -83,25 +91,25 @@ impl<S: TestProtocol> Cluster<S> {
     /// Crashes a node if it is up, and starts it from its disk.
     pub fn restart(&mut self, node: u32) {
         self.crash(node);
-        self.start(n(node), self.node(node).disk().clone());
+        self.start(node_id(node), self.node(node).disk().clone());
     }
 
-    pub(super) fn restart_later(&mut self, node: u32, delay: u64) {
+    pub(super) fn restart_later(&mut self, node: u32, delay_us: u64) {
         self.crash(node);
-        self.schedule(delay, SimEvent::Restart(n(node)));
+        self.schedule(delay_us, SimEvent::Restart(node_id(node)));
     }
 
     /// The nodes that are down.
-    pub fn down(&self) -> Vec<NodeId> {
+    pub fn down_nodes(&self) -> Vec<NodeId> {
         self.nodes.iter().filter(|(_, node)| node.is_down).map(|(id, _)| *id).collect()
     }
 
     /// Partitions `group` from the other nodes.
-    pub fn cut_off(&mut self, group: &[u32]) {
-        for other in self.nodes.keys().filter(|other| !group.contains(&other.0)) {
+    pub fn isolate(&mut self, group: &[u32]) {
+        for outsider in self.nodes.keys().filter(|outsider| !group.contains(&outsider.0)) {
             for node in group {
-                self.cut.insert((n(*node), *other));
-                self.cut.insert((*other, n(*node)));
+                self.cut.insert((node_id(*node), *outsider));
+                self.cut.insert((*outsider, node_id(*node)));
             }
         }
     }
@@ -112,42 +120,42 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// Drops every message for which `is_lost(from, to, message)` is true.
-    pub fn lose(&mut self, is_lost: impl Fn(NodeId, NodeId, &S::Message) -> bool + 'static) {
+    pub fn drop_messages(&mut self, is_lost: impl Fn(NodeId, NodeId, &S::Message) -> bool + 'static) {
         let tamper = move |from, to, message| if is_lost(from, to, &message) { vec![] } else { vec![message] };
         self.tamper = Some(Box::new(tamper));
     }
 
-    pub fn any_of(&mut self, nodes: &[NodeId]) -> NodeId {
+    pub fn choose_node(&mut self, nodes: &[NodeId]) -> NodeId {
         nodes[self.rng.below(nodes.len() as u64) as usize]
     }
 
-    pub fn any_node(&mut self) -> NodeId {
-        n(1 + self.rng.below(self.nodes.len() as u64) as u32)
+    pub fn random_node(&mut self) -> NodeId {
+        node_id(1 + self.rng.below(self.nodes.len() as u64) as u32)
     }
 
     /// Submits a bundle of two requests to a random voter.
-    pub fn submit_any(&mut self, number: u64) {
-        let to = self.any_of(&self.voters());
+    pub fn submit_to_random_voter(&mut self, number: u64) {
+        let to = self.choose_node(&self.voters());
         self.submit_at(&[to], 1 + number % 3, &[number, number + 1_000]);
     }
 
     /// Crashes a random node, and restarts it after a random delay of less than `millis` milliseconds.
-    pub fn crash_any(&mut self, millis: u64) {
-        let node = self.any_node();
-        let delay = self.rng.below(millis * 1_000);
+    pub fn crash_random_node(&mut self, millis: u64) {
+        let node = self.random_node();
+        let delay_us = self.rng.below(millis * 1_000);
         if !self.nodes[&node].is_down {
-            self.restart_later(node.0, delay);
+            self.restart_later(node.0, delay_us);
         }
     }
 
     /// Cuts a random link.
-    pub fn cut_any(&mut self) {
-        let link = (self.any_node(), self.any_node());
+    pub fn cut_random_link(&mut self) {
+        let link = (self.random_node(), self.random_node());
         self.cut.insert(link);
     }
 
     /// Runs for a random duration of less than `millis` milliseconds.
-    pub fn pause(&mut self, millis: u64) {
+    pub fn run_random_duration(&mut self, millis: u64) {
         let micros = self.rng.below(millis * 1_000);
         self.run_micros(micros);
     }
@@ -158,13 +166,13 @@ impl<S: TestProtocol> Cluster<S> {
         self.network = FAULTY;
         for number in 1..=rounds {
             match self.rng.below(10) {
-                0..=4 => self.submit_any(number),
-                5 => self.crash_any(1_500),
-                6 => self.cut_any(),
+                0..=4 => self.submit_to_random_voter(number),
+                5 => self.crash_random_node(1_500),
+                6 => self.cut_random_link(),
                 7 => self.cut.clear(),
                 _ => {}
             }
-            self.pause(300);
+            self.run_random_duration(300);
         }
         self.heal_and_check();
     }
@@ -173,7 +181,7 @@ impl<S: TestProtocol> Cluster<S> {
     pub fn heal(&mut self) {
         self.network = FAULT_FREE;
         self.cut.clear();
-        for node in self.down() {
+        for node in self.down_nodes() {
             self.restart(node.0);
         }
     }
@@ -185,7 +193,7 @@ impl<S: TestProtocol> Cluster<S> {
         self.complete_all();
         // Replicas may order their own requests after the last client reply. An idle replica learns of them from status
         // reports.
-        self.run(1_500);
-        self.wait_for(self.liveness_timeout(), Self::has_one_state);
+        self.run_millis(1_500);
+        self.wait_for(self.liveness_timeout_ms(), Self::have_equal_states);
     }
 }

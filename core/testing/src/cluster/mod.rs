@@ -35,6 +35,15 @@ use crate::executor::TestNode;
 /// A node's wall clock is less than this far ahead of the cluster's time.
 const MAX_SKEW_US: u64 = 50_000;
 
+/// The virtual time at which a run starts.
+const START_TIME_US: u64 = 1_000_000;
+
+/// The random stream of the network, the disks and the injected faults.
+const CLUSTER_RNG_STREAM: u64 = 7;
+
+/// The seed that every replica starts with. Runs differ through the cluster's seed.
+const REPLICA_SEED: u64 = 7;
+
 /// Replaces a message from one node to another with any number of messages.
 pub type Tamper<M> = Box<dyn FnMut(NodeId, NodeId, M) -> Vec<M>>;
 
@@ -43,11 +52,11 @@ pub struct TestReplica<S: TestProtocol> {
     executor: TestNode<S, Sessions<KeyValue>>,
     pub is_down: bool,
     /// How far the node's wall clock is ahead of the cluster's time, in microseconds.
-    skew: u64,
+    skew_us: u64,
     /// The deadline for which a wake-up is queued.
     wake_at: Option<MonoTime>,
     /// The number of writes whose completion is queued.
-    syncing: usize,
+    syncing_count: usize,
     /// The delivery time of the last queued executor report, used to keep reports in order.
     pub(super) reported_at: u64,
 }
@@ -90,7 +99,7 @@ pub struct Cluster<S: TestProtocol> {
     pub now: u64,
     /// Scheduled events, ordered by time and then by insertion order.
     queue: BTreeMap<(u64, u64), SimEvent<S::Message>>,
-    scheduled: u64,
+    scheduled_count: u64,
 
     pub network: Network,
     /// Directed links `(from, to)` that drop all messages.
@@ -131,13 +140,13 @@ pub struct Cluster<S: TestProtocol> {
     pub contradictions: Vec<String>,
 }
 
-pub fn n(number: u32) -> NodeId {
+pub fn node_id(number: u32) -> NodeId {
     NodeId(number)
 }
 
-/// Enables all rules, except that `rule` is disabled if `on` is false.
-pub fn switched(rule: Rule, on: bool) -> Switches {
-    if on { Switches::all_on() } else { Switches::all_on().without(rule) }
+/// Enables all rules, except that `rule` is disabled if `is_on` is false.
+pub fn rules_with(rule: Rule, is_on: bool) -> Switches {
+    if is_on { Switches::all_on() } else { Switches::all_on().without(rule) }
 }
 
 /// The state machine accepts any session ID, because test clients open a session and use it in the same bundle, before
@@ -147,30 +156,30 @@ fn blank_machine() -> Sessions<KeyValue> {
 }
 
 impl<S: TestProtocol> Cluster<S> {
-    pub fn new(nodes: u32, seed: u64) -> Self {
-        Self::with(nodes, seed, Switches::all_on())
+    pub fn new(node_count: u32, seed: u64) -> Self {
+        Self::with_rules(node_count, seed, Switches::all_on())
     }
 
-    pub fn without(nodes: u32, seed: u64, rule: Rule) -> Self {
-        Self::with(nodes, seed, switched(rule, false))
+    pub fn without_rule(node_count: u32, seed: u64, rule: Rule) -> Self {
+        Self::with_rules(node_count, seed, rules_with(rule, false))
     }
 
-    pub fn with(nodes: u32, seed: u64, rules: Switches) -> Self {
-        Self::of(nodes, seed, S::config(settings(nodes), rules))
+    pub fn with_rules(node_count: u32, seed: u64, rules: Switches) -> Self {
+        Self::with_config(node_count, seed, S::config(settings(node_count), rules))
     }
 
-    pub fn of(nodes: u32, seed: u64, config: S::Config) -> Self {
+    pub fn with_config(node_count: u32, seed: u64, config: S::Config) -> Self {
         let cluster = Self {
             nodes: BTreeMap::new(),
             config,
-            settings: settings(nodes),
+            settings: settings(node_count),
             verifier: Arc::new(TestRing),
             client_key: |identity| Arc::new(TestSigner(identity)),
             seed,
-            rng: Rng::new(seed, 7),
-            now: 1_000_000,
+            rng: Rng::new(seed, CLUSTER_RNG_STREAM),
+            now: START_TIME_US,
             queue: BTreeMap::new(),
-            scheduled: 0,
+            scheduled_count: 0,
             network: FAULT_FREE,
             cut: BTreeSet::new(),
             delays: BTreeMap::new(),
@@ -192,14 +201,17 @@ impl<S: TestProtocol> Cluster<S> {
             past_events: Vec::new(),
             contradictions: Vec::new(),
         };
-        cluster.with_new_nodes(nodes)
+        cluster.with_new_nodes(node_count)
     }
 
     /// Starts `count` more nodes with empty disks. Nodes beyond the initial voters are spares.
     pub fn with_new_nodes(mut self, count: u32) -> Self {
         let first = self.nodes.len() as u32 + 1;
-        for node in (first..first + count).map(n) {
-            self.start(node, DiskImage::formatted(CLUSTER, node, Membership::of(self.settings.voters.clone())));
+        for node in (first..first + count).map(node_id) {
+            self.start(
+                node,
+                DiskImage::formatted(CLUSTER, node, Membership::from_voters(self.settings.voters.clone())),
+            );
         }
         self
     }
@@ -215,12 +227,14 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Starts a node from this disk.
     pub fn start(&mut self, node: NodeId, disk: DiskImage<S::Hard>) {
-        let skew = self.rng.below(MAX_SKEW_US);
-        let mut executor = TestNode::start(&self.config, node, disk, blank_machine(), 7, self.clock(skew));
+        let skew_us = self.rng.below(MAX_SKEW_US);
+        let mut executor =
+            TestNode::start(&self.config, node, disk, blank_machine(), REPLICA_SEED, self.clock(skew_us));
         executor.hook.written = Some(executor.disk().clone());
-        // With a rule disabled, a replica may violate an invariant and halt. `agrees` reports that.
+        // With a rule disabled, a replica may violate an invariant and halt. `has_agreement` reports that.
         executor.hook.may_halt = true;
-        let replica = TestReplica { executor, is_down: false, skew, wake_at: None, syncing: 0, reported_at: 0 };
+        let replica =
+            TestReplica { executor, is_down: false, skew_us, wake_at: None, syncing_count: 0, reported_at: 0 };
         if let Some(mut previous) = self.nodes.insert(node, replica) {
             if let Some(reason) = previous.stop_reason() {
                 self.contradictions.push(format!("{node} halted: {reason}"));
@@ -230,13 +244,13 @@ impl<S: TestProtocol> Cluster<S> {
         self.dispatch(node);
     }
 
-    /// The current time on a node whose wall clock is `skew` microseconds ahead.
-    pub fn clock(&self, skew: u64) -> Now {
-        Now { mono: MonoTime(self.now), wall: WallTime(self.now + skew) }
+    /// The current time on a node whose wall clock is `skew_us` microseconds ahead.
+    pub fn clock(&self, skew_us: u64) -> Now {
+        Now { mono: MonoTime(self.now), wall: WallTime(self.now + skew_us) }
     }
 
     pub fn node(&self, node: u32) -> &TestReplica<S> {
-        &self.nodes[&n(node)]
+        &self.nodes[&node_id(node)]
     }
 
     pub fn node_mut(&mut self, node: NodeId) -> &mut TestReplica<S> {
@@ -257,7 +271,7 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// The honest voters that are running.
-    pub fn honest(&self) -> impl Iterator<Item = &TestReplica<S>> {
+    pub fn honest_replicas(&self) -> impl Iterator<Item = &TestReplica<S>> {
         let voters = self.voters().into_iter().filter(|voter| !self.byzantine.contains(voter));
         voters.filter_map(|voter| self.nodes.get(&voter)).filter(|node| !node.is_down)
     }

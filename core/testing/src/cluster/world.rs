@@ -33,13 +33,13 @@ pub(super) enum SimEvent<M> {
 
 impl<S: TestProtocol> Cluster<S> {
     /// Runs for `millis` milliseconds of virtual time.
-    pub fn run(&mut self, millis: u64) {
+    pub fn run_millis(&mut self, millis: u64) {
         self.run_for(TimeDelta::from_millis(millis), |_| false);
     }
 
-    /// Runs until `done` holds, for at most `millis` milliseconds. Returns whether it holds.
-    pub fn run_until(&mut self, millis: u64, done: impl Fn(&Self) -> bool) -> bool {
-        self.run_for(TimeDelta::from_millis(millis), done)
+    /// Runs until `is_done` holds, for at most `millis` milliseconds. Returns whether it holds.
+    pub fn run_until(&mut self, millis: u64, is_done: impl Fn(&Self) -> bool) -> bool {
+        self.run_for(TimeDelta::from_millis(millis), is_done)
     }
 
     /// Runs for `micros` microseconds of virtual time.
@@ -47,38 +47,40 @@ impl<S: TestProtocol> Cluster<S> {
         self.run_for(TimeDelta(micros), |_| false);
     }
 
-    fn run_for(&mut self, duration: TimeDelta, done: impl Fn(&Self) -> bool) -> bool {
+    fn run_for(&mut self, duration: TimeDelta, is_done: impl Fn(&Self) -> bool) -> bool {
         let end = self.now + duration.0;
         while self.queue.first_key_value().is_some_and(|((time, _), _)| *time <= end) {
-            if done(self) {
+            if is_done(self) {
                 return true;
             }
-            self.tick(1);
+            self.process_events(1);
         }
         self.now = end;
-        done(self)
+        is_done(self)
     }
 
     /// Handles the next `count` events of the queue.
-    pub fn tick(&mut self, count: u64) {
+    pub fn process_events(&mut self, count: u64) {
         for _ in 0..count {
             let Some(((time, _), event)) = self.queue.pop_first() else { return };
             self.now = self.now.max(time);
-            self.handle(event);
+            self.handle_event(event);
         }
     }
 
-    fn handle(&mut self, event: SimEvent<S::Message>) {
-        let is_alive = |node, incarnation| self.nodes[node].disk().incarnation == incarnation;
+    fn handle_event(&mut self, event: SimEvent<S::Message>) {
+        let is_current_incarnation = |node, incarnation| self.nodes[node].disk().incarnation == incarnation;
         match event {
             SimEvent::Message { from, to, message } => self.deliver(from, to, message),
             SimEvent::Request { to, bundle } => self.request(to, &bundle),
-            SimEvent::Synced { node, incarnation } if is_alive(&node, incarnation) => {
+            SimEvent::Synced { node, incarnation } if is_current_incarnation(&node, incarnation) => {
                 let Some(write_id) = self.node_mut(node).sync() else { return };
-                self.node_mut(node).syncing -= 1;
+                self.node_mut(node).syncing_count -= 1;
                 self.step(node, Input::Written(write_id));
             }
-            SimEvent::Report { node, incarnation, input } if is_alive(&node, incarnation) => self.step(node, *input),
+            SimEvent::Report { node, incarnation, input } if is_current_incarnation(&node, incarnation) => {
+                self.step(node, *input)
+            }
             SimEvent::Wake { node, deadline } if self.nodes[&node].wake_at == Some(deadline) => {
                 self.node_mut(node).wake_at = None;
                 self.step(node, Input::DeadlineReached);
@@ -89,23 +91,24 @@ impl<S: TestProtocol> Cluster<S> {
         }
     }
 
-    pub(super) fn schedule(&mut self, delay: u64, event: SimEvent<S::Message>) {
-        self.scheduled += 1;
-        self.queue.insert((self.now + delay, self.scheduled), event);
+    pub(super) fn schedule(&mut self, delay_us: u64, event: SimEvent<S::Message>) {
+        self.scheduled_count += 1;
+        self.queue.insert((self.now + delay_us, self.scheduled_count), event);
     }
 
-    pub(super) fn sample(&mut self, (low, high): (u64, u64)) -> u64 {
+    pub(super) fn random_in_range(&mut self, (low, high): (u64, u64)) -> u64 {
         low + self.rng.below(high - low)
     }
 
     /// Passes an input to a replica, if it is up.
     pub fn step(&mut self, node: NodeId, input: Input<S::Message>) {
-        let now = self.clock(self.nodes[&node].skew);
+        let now = self.clock(self.nodes[&node].skew_us);
         if self.nodes[&node].is_down {
             return;
         }
         self.node_mut(node).step_once(now, input);
         self.dispatch(node);
+
         if let Some((victim, steps_left)) = self.crash_after
             && victim == node
         {
@@ -120,7 +123,7 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Calls a replica directly, if it is up, and executes the effects.
     pub fn act(&mut self, node: NodeId, action: impl FnOnce(&mut S, Now, &mut EffectsOf<S>)) {
-        let now = self.clock(self.nodes[&node].skew);
+        let now = self.clock(self.nodes[&node].skew_us);
         if !self.nodes[&node].is_down {
             self.node_mut(node).act(|replica, effects| action(replica, now, effects));
             self.dispatch(node);
@@ -182,11 +185,11 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     fn schedule_syncs(&mut self, node: NodeId) {
-        while let Some(write) = self.nodes[&node].outbox.writes.get(self.nodes[&node].syncing) {
+        while let Some(write) = self.nodes[&node].outbox.writes.get(self.nodes[&node].syncing_count) {
             let is_exempt = self.slow_after_first_write && write.write_id.sequence == 1;
             let is_slow = self.slow.contains(&node) && !is_exempt;
-            let delay = if is_slow { SLOW_SYNC_US } else { self.sample(self.network.sync) };
-            self.node_mut(node).syncing += 1;
+            let delay = if is_slow { SLOW_SYNC_US } else { self.random_in_range(self.network.sync) };
+            self.node_mut(node).syncing_count += 1;
             self.schedule(delay, SimEvent::Synced { node, incarnation: self.nodes[&node].disk().incarnation });
         }
     }
@@ -197,7 +200,8 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     fn schedule_report(&mut self, node: NodeId, input: Input<S::Message>) {
-        let time = (self.now + self.sample(REPORT_DELAY_US)).max(self.nodes[&node].reported_at + 1);
+        let ready_at = self.now + self.random_in_range(REPORT_DELAY_US);
+        let time = ready_at.max(self.nodes[&node].reported_at + 1);
         self.node_mut(node).reported_at = time;
         let incarnation = self.nodes[&node].disk().incarnation;
         self.schedule(time - self.now, SimEvent::Report { node, incarnation, input: Box::new(input) });
@@ -211,12 +215,12 @@ impl<S: TestProtocol> Cluster<S> {
         };
         for message in messages {
             self.sent.push((from, to, message.clone()));
-            self.post(from, to, message);
+            self.inject_message(from, to, message);
         }
     }
 
     /// Puts a message on the network.
-    pub fn post(&mut self, from: NodeId, to: NodeId, message: S::Message) {
+    pub fn inject_message(&mut self, from: NodeId, to: NodeId, message: S::Message) {
         let is_duplicated = self.rng.chance_ppm(self.network.duplicate_ppm);
         let copies = if is_duplicated { 2 } else { 1 };
         for message in std::iter::repeat_n(message, copies) {
@@ -231,7 +235,7 @@ impl<S: TestProtocol> Cluster<S> {
         if self.rng.chance_ppm(self.network.loss_ppm) {
             return;
         }
-        let mut delay = self.sample(self.network.delay);
+        let mut delay = self.random_in_range(self.network.delay);
         if let SimEvent::Message { from, to, .. } = &event
             && let Some(link_delay) = self.delays.get(&(*from, *to))
         {

@@ -58,7 +58,7 @@ mod tests {
         let mut group = DataGroup::default();
         let (index, term, log_time, digest, subscription) = Default::default();
         let meta =
-            SnapshotMeta { index, term, log_time, membership: Membership::of(vec![NodeId(1)]), digest, subscription };
+            SnapshotMeta { index, term, log_time, membership: Membership::from_voters(vec![NodeId(1)]), digest, subscription };
         group.restore(&Snapshot { meta, data: stored(data) }).expect("a state of the data group");
         group
     }

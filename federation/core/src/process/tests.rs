@@ -106,7 +106,7 @@ struct TestNode {
 impl TestNode {
     fn start(level: Level) -> Self {
         fn replica<M: LogApplier>(machine: M, now: Now) -> Executor<Raft, M> {
-            let image = DiskImage::formatted(1, VOTER, Membership::of(vec![VOTER]));
+            let image = DiskImage::formatted(1, VOTER, Membership::from_voters(vec![VOTER]));
             Executor::recover(&raft::Config::new(vec![VOTER], AllOn), VOTER, image, machine, 1, now)
         }
         let founder = |node| {
@@ -285,7 +285,7 @@ fn leader_verifies_announced_voters_against_log() {
     assert!(node.accepts_announcement(VOTER));
     node.run_for_a_second();
     assert!(node.process.node.voters().index < LogIndex(1_000));
-    assert_eq!(*node.replicas.data.protocol().membership(), Membership::of(vec![VOTER]));
+    assert_eq!(*node.replicas.data.protocol().membership(), Membership::from_voters(vec![VOTER]));
 }
 
 #[test]

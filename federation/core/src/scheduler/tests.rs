@@ -112,7 +112,7 @@ fn indexed_choice_matches_explanation_ranking() {
             }
         }
     }
-    if sweep::is_whole() {
+    if sweep::is_full_tier() {
         assert!(placed > 1_000 && pending > 100, "{placed} placed, {pending} pending");
     }
 }

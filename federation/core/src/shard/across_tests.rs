@@ -84,7 +84,7 @@ impl TestNode {
         let index = LogIndex(1);
         let term = Term(1);
         let log_time = WallTime(0);
-        let membership = Membership::of(Vec::new());
+        let membership = Membership::from_voters(Vec::new());
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         self.groups[group_index] = Group::new(IDS[group_index], settings());
         self.groups[group_index].restore(&Snapshot { meta, data: stored(data) }).unwrap();

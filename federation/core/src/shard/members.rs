@@ -108,7 +108,7 @@ impl MemberChange {
         }
 
         let change = MembershipChange { add, remove, ..MembershipChange::default() };
-        members.after(&change)?;
+        members.with_change(&change)?;
         for GroupMembership { group, members, .. } in groups {
             if let Some(node) = change.add.iter().find(|node| members.contains(**node)) {
                 return Err(MemberChangeError::Leaving(*node, *group));
@@ -223,7 +223,7 @@ mod tests {
         for (target_voters, up) in
             (1..32).flat_map(|target_voters| (1..32).map(move |up| (nodes(target_voters), nodes(up))))
         {
-            let mut members = Membership::of(nodes(0b111));
+            let mut members = Membership::from_voters(nodes(0b111));
             let is_up = |node| up.contains(&node);
             let has_majority = |members: &Membership| {
                 2 * members.voters.iter().filter(|voter| is_up(**voter)).count() > members.voters.len()
@@ -232,18 +232,18 @@ mod tests {
                 continue;
             }
             while let Some(change) = next_changes(&members, &target_voters, is_up).first() {
-                members = members.after(change).unwrap();
+                members = members.with_change(change).unwrap();
                 assert!(has_majority(&members), "{members:?} with {up:?}");
             }
             if target_voters.iter().all(|node| is_up(*node)) {
-                assert_eq!(members, Membership::of(target_voters));
+                assert_eq!(members, Membership::from_voters(target_voters));
             }
         }
     }
 
     /// Returns the next step when the global group has these members, g1 has n1 to n3, and n3 is down.
     fn step(change: &MemberChange, global: &Membership) -> Result<ChangeStep, MemberChangeError> {
-        let shard = Membership::of(nodes(0b111));
+        let shard = Membership::from_voters(nodes(0b111));
         let membership =
             |(group, members)| GroupMembership { group, members, is_settled: !Membership::is_joint(members) };
         change.step(&[(GroupId::Global, global), (GroupId::Shard(1), &shard)].map(membership), NodeId(4), |node| {
@@ -254,9 +254,9 @@ mod tests {
     #[test]
     fn removal_is_idempotent_at_each_step() {
         let change = MemberChange { remove: nodes(0b100), ..MemberChange::default() };
-        let before = Membership::of(nodes(0b111));
+        let before = Membership::from_voters(nodes(0b111));
         let Ok(ChangeStep::Propose(proposed)) = step(&change, &before) else { panic!("the removal is not proposed") };
-        let after = before.after(&proposed).unwrap();
+        let after = before.with_change(&proposed).unwrap();
         assert_eq!(step(&change, &Membership { outgoing: before.voters, ..after.clone() }), Ok(ChangeStep::Wait));
         assert_eq!(step(&change, &after), Ok(ChangeStep::Pending(vec![GroupId::Shard(1)])));
     }
@@ -266,9 +266,9 @@ mod tests {
         let add = |bits| MemberChange { add: nodes(bits), ..MemberChange::default() };
         let remove = |bits| MemberChange { remove: nodes(bits), ..MemberChange::default() };
         let shard = GroupId::Shard(1);
-        let four = Membership::of(nodes(0b1111));
+        let four = Membership::from_voters(nodes(0b1111));
         assert_eq!(step(&remove(0b1), &four), Err(MemberChangeError::NoMajority(shard)), "n4 does not vote there yet");
-        assert_eq!(step(&add(0b10), &Membership::of(nodes(0b1))), Err(MemberChangeError::Leaving(NodeId(2), shard)));
+        assert_eq!(step(&add(0b10), &Membership::from_voters(nodes(0b1))), Err(MemberChangeError::Leaving(NodeId(2), shard)));
         assert_eq!(step(&add(0b100), &four), Err(MemberChangeError::NotConnected(NodeId(3))));
         assert_eq!(step(&remove(0b10000), &four), Err(InvalidMembershipChange::IsNoMember(NodeId(5)).into()));
         assert_eq!(step(&MemberChange::default(), &four), Err(InvalidMembershipChange::Nothing.into()));

@@ -73,7 +73,7 @@ pub struct SimHost {
 impl SimHost {
     pub fn new(config: Config, rate_ppm: u32, drive: Drive) -> Self {
         // Wall clocks start high enough to be able to jump back.
-        let host = ReplicaHost::new(config.id, Clock::of(TimeDelta(0), rate_ppm), 1 << 40, drive);
+        let host = ReplicaHost::new(config.id, Clock::new(TimeDelta(0), rate_ppm), 1 << 40, drive);
         let installed = HostRuntime::new(config.runtime.clone());
         Self {
             config,

@@ -52,7 +52,7 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
         lines += &golden::line(&name, &report);
     }
     golden::check("federation", &lines);
-    assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
+    assert!(!sweep::is_full_tier() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
 /// A migration survives a crash of the source or the target at each step, and of both at each pair of steps.
@@ -65,7 +65,7 @@ fn migration_survives_crashes_at_every_step() {
         assert!(case_coverage.faults_at_steps > 0, "case {case} killed no node at its step");
         coverage.add(&case_coverage);
     }
-    if sweep::is_whole() {
+    if sweep::is_full_tier() {
         assert!(coverage.moves_done > 0 && coverage.moves_aborted > 0 && coverage.promotions > 0, "{coverage:?}");
     }
 }

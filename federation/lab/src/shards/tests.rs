@@ -54,7 +54,7 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
         lines += &golden::line(&format!("heavy-{seed}"), &report);
     }
     golden::check("shards", &lines);
-    assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
+    assert!(!sweep::is_full_tier() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
 #[test]

@@ -159,7 +159,7 @@ impl<G: Copy + Ord> ReplicaHost<G> {
         initial_state: Observed,
         seed: u64,
     ) {
-        let formatted = || DiskImage::formatted(cluster, self.id, Membership::of(config.voters.clone()));
+        let formatted = || DiskImage::formatted(cluster, self.id, Membership::from_voters(config.voters.clone()));
         let mut store = self.stores.remove(&group).unwrap_or_else(formatted);
         store.incarnation = self.starts;
         let unobserved_state = initial_state.clone();

@@ -96,7 +96,7 @@ impl LocalNode<'_> {
         }
         NodeStats {
             readings,
-            voters: Membership::of(self.member.process.voters().to_vec()),
+            voters: Membership::from_voters(self.member.process.voters().to_vec()),
             lease: self.node().lease_end().max(now) - now,
             phi: self.node().detector().levels(now).map(|(_, phi)| phi).max().unwrap_or_default(),
             copies: self.node().copies().count(),

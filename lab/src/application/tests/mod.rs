@@ -66,7 +66,7 @@ fn assert_applied(report: &TestReport, commands: u32) {
 /// Commands are applied although nodes crash and restore, and although retries reach the log.
 #[test]
 fn correct_bank_passes_under_every_protocol() {
-    let commands = if sweep::is_whole() { 200 } else { 50 };
+    let commands = if sweep::is_full_tier() { 200 } else { 50 };
     for protocol in ProtocolName::ALL {
         let report = passes(&test::<Bank>().protocol(protocol).commands(commands).seeds(sweep::seeds(0..10)));
         assert_applied(&report, commands);

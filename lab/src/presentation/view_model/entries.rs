@@ -98,12 +98,12 @@ fn command(entry: EntryRef<'_>) -> EntryDisplay {
         label: text!("{count} B", count),
         text: text!("{count} bytes from {client} that are not a known operation", count, client),
     };
-    if change::is_marked(entry.payload) {
+    if change::is_change(entry.payload) {
         let text =
             text!("a membership change (request {number} of {client})", client, number = entry.number.to_string());
         return EntryDisplay { class: EntryClass::Configuration, label: "members".into(), text };
     }
-    if submission::is_marked(entry.payload) {
+    if submission::is_evidence(entry.payload) {
         let text = "evidence against a replica: it leads to a conviction if it is valid".into();
         return EntryDisplay { class: EntryClass::Command, label: "evidence".into(), text };
     }

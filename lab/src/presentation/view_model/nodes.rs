@@ -233,7 +233,7 @@ pub struct ByzantineVoters {
 /// The Byzantine voters in this run; `None` if there are none.
 #[must_use]
 pub fn byzantine_voters(view: &View) -> Option<ByzantineVoters> {
-    let quorum = ByzantineQuorum::of(&view.voters, false);
+    let quorum = ByzantineQuorum::new(&view.voters, false);
     let byzantine = view.nodes.iter().filter(|(id, node)| node.is_byzantine && quorum.is_voter(**id));
     let nodes: Vec<NodeId> = byzantine.map(|(id, _)| *id).collect();
     if nodes.is_empty() {

@@ -51,7 +51,7 @@ pub(super) fn fork_after_timeouts(view: Term, attacker: &mut Attacker<'_, Replic
     }
     let needed = plan.quorum.needed();
     let signatures = signatures.get(..needed as usize)?;
-    let certificate = Certificate::of(signatures.iter().map(|(voter, _, signature)| (*voter, *signature)), needed);
+    let certificate = Certificate::from_signatures(signatures.iter().map(|(voter, _, signature)| (*voter, *signature)), needed);
     let timeout_certificate =
         TimeoutCertificate { view, highs: signatures.iter().map(|(_, high, _)| *high).collect(), certificate };
 

@@ -129,7 +129,7 @@ fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Repl
         index: LogIndex::ZERO,
         term: Term(0),
         log_time: WallTime::default(),
-        membership: Checkpoint::membership_hash(&Membership::of(attacker.plan.quorum.voters().to_vec())),
+        membership: Checkpoint::membership_hash(&Membership::from_voters(attacker.plan.quorum.voters().to_vec())),
         digest: Digest(0),
         bytes: 0,
         snapshot: Hash256::ZERO,

@@ -208,7 +208,7 @@ mod tests {
                 number: RequestNumber(value),
                 class: DurabilityClass::Critical,
                 tags: Tags::new(),
-                payload: Membership::of(vec![NodeId(4)]).encode(),
+                payload: Membership::from_voters(vec![NodeId(4)]).encode(),
             });
             let ballot = Ballot { round: Term(round), node: NodeId(1) };
             checks.record_vote(Time(0), NodeId(node), &Vote { ballot, value });

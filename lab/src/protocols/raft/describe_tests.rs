@@ -30,7 +30,7 @@ fn vote(rejection: Option<VoteRejection>, candidate_last: (u64, u64), own_last: 
 }
 
 fn membership_with_observer(observer: NodeId) -> Membership {
-    Membership { observers: vec![observer], ..Membership::of(vec![NodeId(1), NodeId(2)]) }
+    Membership { observers: vec![observer], ..Membership::from_voters(vec![NodeId(1), NodeId(2)]) }
 }
 
 fn one_of_each() -> Vec<Event> {
@@ -76,7 +76,7 @@ fn one_of_each() -> Vec<Event> {
         Event::TransferAborted { to: NodeId(1) },
         Event::TransferOver { to: NodeId(1), leader: NodeId(1) },
         Event::TransferOver { to: NodeId(1), leader: NodeId(2) },
-        Event::ChangeAccepted { index: LogIndex(3), members: Membership::of(vec![NODE]).into() },
+        Event::ChangeAccepted { index: LogIndex(3), members: Membership::from_voters(vec![NODE]).into() },
         Event::ChangeOver { index: LogIndex(3), fate: ChangeOutcome::Committed },
         Event::ChangeOver { index: LogIndex(3), fate: ChangeOutcome::RolledBack },
         Event::ChangeOver { index: LogIndex(3), fate: ChangeOutcome::Unknown },

@@ -45,7 +45,7 @@ fn count_copies(view: &View, index: LogIndex, term: Term, out: &mut Description)
             (false, None) => {}
         }
     }
-    copies.is_quorum = Majority::of(&members, false).is_quorum(|voter| copies.durable.contains(&voter));
+    copies.is_quorum = Majority::new(&members, false).is_quorum(|voter| copies.durable.contains(&voter));
     let tally = |half: &[NodeId]| {
         let have = half.iter().filter(|voter| copies.durable.contains(voter)).count();
         (have, half.len(), majority(u32::try_from(half.len()).unwrap_or(u32::MAX)))

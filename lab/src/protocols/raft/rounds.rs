@@ -49,7 +49,7 @@ pub(super) fn rounds<'a>(
         }
     }
 
-    let quorum = Majority::of(&view.members_at(node), false);
+    let quorum = Majority::new(&view.members_at(node), false);
     let has_acked = |voter: NodeId, round: u64| {
         voter == leader || replies.iter().any(|(node, acked_round, _)| *node == voter && *acked_round >= round)
     };

@@ -118,7 +118,7 @@ fn non_voter_copies_are_listed_separately() {
 #[test]
 fn non_members_are_not_listed_as_missing() {
     let mut view = view([(&[1, 1], 2), (&[1], 1), (&[1], 1), (&[1], 1), (&[1, 1], 2)]);
-    set_membership(&mut view, &Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]));
+    set_membership(&mut view, &Membership::from_voters(vec![NodeId(1), NodeId(2), NodeId(3)]));
     assert_eq!(
         sentence(&view, 1, 2),
         "Entry 2 of term 1 is not committed: 1 of the 2 required voters hold it on disk (n1). Missing on: n2, n3."

@@ -18,7 +18,7 @@ type Content<'a> = &'a dyn Fn(&NodeView, &Detail, &ByzantineQuorum) -> Option<(S
 
 /// Builds one grid per replica. The grid of a replica that is down is empty.
 pub(crate) fn grids(view: &View, content: Content<'_>) -> Board {
-    let quorum = ByzantineQuorum::of(&view.voters, false);
+    let quorum = ByzantineQuorum::new(&view.voters, false);
     let mut grids: Vec<Grid> = view.nodes.iter().map(|(id, node)| grid(view, *id, node, &quorum, content)).collect();
     label_batches(&mut grids);
     Board::Grids(grids)

@@ -88,7 +88,7 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .because(CERTIFICATE)
             .step(&EPOCH, Term(0), *epoch, 1),
         Event::Begun { epoch, sequence, voters, by, with_state, votes: is_voter } => {
-            let max_faulty = ByzantineQuorum::of(voters, false).max_faulty();
+            let max_faulty = ByzantineQuorum::new(voters, false).max_faulty();
             let tolerance =
                 if max_faulty == 0 { "no Byzantine fault is tolerated" } else { "up to {max_faulty} may be faulty" };
             with!(out, epoch, sequence, voters, max_faulty)

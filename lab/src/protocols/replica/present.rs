@@ -56,7 +56,7 @@ fn support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term) -> C
 
 fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term, out: &mut Description) {
     let of = view.voters.len();
-    let needed = ByzantineQuorum::of(&view.voters, false).needed();
+    let needed = ByzantineQuorum::new(&view.voters, false).needed();
     with!(out, of, needed).shows("quorum", &text!("{needed} of {of}", needed, of));
     match find_commit_proof(records, Some(out.node), index) {
         Some((Record { body: Body::Event(event), .. }, template)) => {

@@ -43,7 +43,7 @@ pub(super) fn add_client(scenario: &mut Scenario, plan: &FaultPlan, seed: u64) {
 
 /// Generates the steps that turn nodes Byzantine. They fall into the first half of the time before `fault_free_at`.
 pub(super) fn generate(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_free_at: Time) -> Vec<Step> {
-    let quorum = ByzantineQuorum::of(&scenario.voters, false);
+    let quorum = ByzantineQuorum::new(&scenario.voters, false);
     let tolerated = u64::from(quorum.max_faulty());
     let mut rng = Rng::new(seed, RNG_STREAM);
     let count = match plan.byzantine {

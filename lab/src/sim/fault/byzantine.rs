@@ -63,7 +63,7 @@ impl<P: SimProtocol> World<P> {
             [] => AttackPlan::victims(&honest_voters, &clients, &mut Rng::new(self.setup.seed, rng_stream::BYZANTINE)),
             victims => victims.to_vec(),
         };
-        let quorum = ByzantineQuorum::of(voters, false);
+        let quorum = ByzantineQuorum::new(voters, false);
         let plan = Arc::new(AttackPlan { byzantine, attacks, delays, against, quorum, signers });
         for node in &plan.byzantine {
             self.make_node_byzantine(*node, &plan, attack_names);

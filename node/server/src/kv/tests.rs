@@ -207,7 +207,7 @@ const FULL: LogGap = LogGap { expected: LogIndex(3), found: LogIndex(9) };
 #[tokio::test]
 async fn store_failure_fails_pending_requests_immediately() {
     let (resume_sender, resume_receiver) = std::sync::mpsc::channel();
-    let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
+    let image = DiskImage::formatted(9, N1, Membership::from_voters(vec![N1]));
     // Three writes succeed: the term and vote, the leader's first entry, and the session.
     let store = FailingStore { image, writes_left: 3, resume: resume_receiver };
     let node = Node::start(settings(1), store).expect("a formatted store");

@@ -140,7 +140,7 @@ impl<P: NativeProtocol> Replica<P> {
 
         let (cluster, signer) = self.signer.clone()?;
         let (meta, state) = self.executor.freeze_at(index)?;
-        let meta = SnapshotMeta { membership: Membership::of(members.voters.clone()), ..meta };
+        let meta = SnapshotMeta { membership: Membership::from_voters(members.voters.clone()), ..meta };
         let state = StateCopy { meta, state, blank: self.executor.machine().blank() };
         Some(Job { protocol: self.byzantine.as_ref()?.protocol, cluster, epoch, state, signer })
     }
@@ -216,7 +216,7 @@ impl Round {
         let protocol = job.protocol;
         let cluster = job.cluster;
         let start = Instant::now();
-        let quorum = ByzantineQuorum::of(&epoch.members.voters, false);
+        let quorum = ByzantineQuorum::new(&epoch.members.voters, false);
         let (snapshot, statement, own_signature) = tokio::task::spawn_blocking(move || job.run()).await.ok()??;
         let deadline = Instant::now() + ROUND_BASE_TIMEOUT + ROUND_TIMEOUT_FACTOR * start.elapsed();
 
@@ -234,7 +234,7 @@ impl Round {
                 Err(_) => tracing::warn!(peer = %voter, "a replica signed a different state for a backup"),
             }
         }
-        let certificate = Certificate::of(signatures.into_iter(), quorum.needed());
+        let certificate = Certificate::from_signatures(signatures.into_iter(), quorum.needed());
         let signatures = Signatures { cluster, proofs: epoch.proofs, certificate };
         tokio::task::spawn_blocking(move || signatures.seal(protocol, &snapshot)).await.ok()
     }

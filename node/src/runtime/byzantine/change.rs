@@ -102,7 +102,7 @@ impl Handle {
             return Err(AdminError::NotYet("this replica has not reached that epoch; try again".into()));
         }
 
-        let initial = Membership::of(config.cluster.with_role(Role::Voter));
+        let initial = Membership::from_voters(config.cluster.with_role(Role::Voter));
         let mut history = membership_history(&initial, &current);
         history.truncate(epoch as usize + 1);
         let next = epoch::change::validate(&change.request(), epoch, history.last().unwrap_or(&initial));

@@ -129,7 +129,7 @@ impl<P: NativeProtocol> Replica<P> {
     fn deliver_or_keep(&mut self, digest: Hash256, collector: ReceiptCollector, response: oneshot::Sender<Receipt>) {
         let Some((proofs, members)) = self.executor.protocol().epochs() else { return };
         let Some(state) = &mut self.byzantine else { return };
-        match collector.receipt(&ByzantineQuorum::of(&members.voters, false)) {
+        match collector.receipt(&ByzantineQuorum::new(&members.voters, false)) {
             Some(signatures) => {
                 let certificates = state.keyring.certificates();
                 drop(response.send(Receipt { signatures, proofs: proofs.to_vec(), certificates }));

@@ -97,7 +97,7 @@ impl Fixture {
             config.node.listen_peer.set_port(0);
             config.node.segment_bytes = Some(64 << 10);
             config.consensus.snapshot_threshold = Some(8);
-            let members = Membership::of(settings::raft(config).unwrap().voters);
+            let members = Membership::from_voters(settings::raft(config).unwrap().voters);
             let image = DiskImage::<raft::HardState>::formatted(config.cluster.id, config.node.id, members);
             for id in GROUPS {
                 DiskStore::init(&disk_settings(config, &id.0.to_string()), &image).unwrap();

@@ -57,7 +57,7 @@ fn format_as<P: Instance<Hard: StorableState>>(
         subscription: None,
     };
     let empty_state = Snapshot { meta: empty_meta, data: Default::default() };
-    let checkpoint = Checkpoint::of(Sequence(1), state.as_deref().unwrap_or(&empty_state));
+    let checkpoint = Checkpoint::of_snapshot(Sequence(1), state.as_deref().unwrap_or(&empty_state));
     let proof = EpochProof { epoch: 1, checkpoint, members: members.clone(), certificate: Certificate::default() };
 
     let blank = DiskImage::formatted(config.cluster.id, node, members);

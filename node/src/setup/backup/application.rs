@@ -169,7 +169,7 @@ impl OpenBackup {
         let (Header { machine, cluster, meta }, state) = postcard::take_from_bytes(rest).map_err(|_| corrupt())?;
         let state = FileSource { start: first.len() - state.len(), ..content };
         let backup = Backup::new(&checksum, meta.index);
-        let data = Blob::of(state.end - state.start, Arc::new(state));
+        let data = Blob::from_source(state.end - state.start, Arc::new(state));
         Ok(Self { backup, machine, cluster, snapshot: Snapshot { meta, data } })
     }
 }

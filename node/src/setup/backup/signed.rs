@@ -96,7 +96,7 @@ impl Signatures {
         // A restored cluster starts in epoch 1 with its initial voters. That epoch has no signed proof.
         let unsigned_proofs = if cluster.backup.is_some() { 1 } else { 0 };
         for (epoch, proof) in (0..).zip(&self.proofs).skip(unsigned_proofs) {
-            if !proof.follows(epoch, &ByzantineQuorum::of(&voters, false), true) {
+            if !proof.follows(epoch, &ByzantineQuorum::new(&voters, false), true) {
                 return Err(BackupError::Forged);
             }
             proof.claims(&domain(protocol, cluster.id, proof.epoch), &mut claims);
@@ -104,8 +104,8 @@ impl Signatures {
         }
 
         let is_whole =
-            snapshot.meta.subscription.is_none() && snapshot.meta.membership == Membership::of(voters.clone());
-        let has_quorum = self.certificate.is_quorum(&ByzantineQuorum::of(&voters, false));
+            snapshot.meta.subscription.is_none() && snapshot.meta.membership == Membership::from_voters(voters.clone());
+        let has_quorum = self.certificate.is_quorum(&ByzantineQuorum::new(&voters, false));
         if protocol != cluster.protocol || !is_whole || !has_quorum {
             return Err(BackupError::Forged);
         }

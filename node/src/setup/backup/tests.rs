@@ -22,7 +22,7 @@ fn snapshot(voters: &[u32]) -> Snapshot {
         index: LogIndex(9),
         term: Term(2),
         log_time: WallTime(5),
-        membership: Membership::of(ids(voters)),
+        membership: Membership::from_voters(ids(voters)),
         digest: Digest(7),
         subscription: None,
     };
@@ -50,15 +50,15 @@ impl Keys {
             let key = SecretKey::read(&self.dir.path().join(format!("{node}/node.key"))).unwrap();
             (node, Ed25519Signer::new(Identity::Node(node), key.bytes()).sign(statement))
         };
-        Certificate::of(ids(signers).into_iter().map(sign), signers.len() as u32)
+        Certificate::from_signatures(ids(signers).into_iter().map(sign), signers.len() as u32)
     }
 
     fn proof(&self, epoch: u64, voters: &[u32], signers: &[u32]) -> Arc<EpochProof> {
-        let checkpoint = Checkpoint::of(Sequence(epoch), &snapshot(voters));
+        let checkpoint = Checkpoint::of_snapshot(Sequence(epoch), &snapshot(voters));
         let domain =
             Domain { cluster: self.trust.cluster.id, configuration: epoch, instance: epoch, family: Family::Pbft };
         let certificate = self.sign(signers, &proof::statement(&checkpoint, &domain));
-        Arc::new(EpochProof { epoch, checkpoint, members: Membership::of(ids(voters)), certificate })
+        Arc::new(EpochProof { epoch, checkpoint, members: Membership::from_voters(ids(voters)), certificate })
     }
 
     fn signatures(&self, proofs: &[Arc<EpochProof>], voters: &[u32], signers: &[u32]) -> Signatures {
@@ -148,7 +148,7 @@ fn verify_rejects_tampering_despite_valid_checksum() {
         |snapshot| snapshot.meta.term = Term(1),
         |snapshot| snapshot.meta.log_time = WallTime(1),
         |snapshot| snapshot.meta.digest = Digest(1),
-        |snapshot| snapshot.meta.membership = Membership::of(ids(&[1, 2, 3])),
+        |snapshot| snapshot.meta.membership = Membership::from_voters(ids(&[1, 2, 3])),
         |snapshot| snapshot.meta.subscription = Some(Digest(1)),
     ];
     for change in changes {

@@ -275,7 +275,7 @@ impl Files {
         let (file, checksums) = self.write_snapshot(length, write, false)?;
         let stored = StoredSnapshot::open(self, name(SNAPSHOT, file.number), checksums);
         self.add_staged(index, digest, file);
-        Ok(Blob::of(length as usize, stored?))
+        Ok(Blob::from_source(length as usize, stored?))
     }
 
     /// Stages a snapshot from memory, compressed if the format allows it. While the file does not fit, calls `wait`,

@@ -310,7 +310,7 @@ fn verify_snapshot(
         let Some(stored) = StoredSnapshot::verify(file, name.to_owned(), length, expected.checksum)? else {
             return Ok(None);
         };
-        return Ok(Some((Blob::of(length, stored.clone()), Some(stored))));
+        return Ok(Some((Blob::from_source(length, stored.clone()), Some(stored))));
     }
     let mut bytes = vec![0; length];
     file.read(0, &mut bytes)?;

@@ -155,7 +155,7 @@ impl SharedLog {
             }
             Err(StoreError::NotFormatted) => {
                 let Identity { cluster, node, .. } = log.settings.identity;
-                log.format(&DiskImage::formatted(cluster, node, Membership::of(vec![node])), secret)?;
+                log.format(&DiskImage::formatted(cluster, node, Membership::from_voters(vec![node])), secret)?;
                 log.start(|_| Ok(()))?
             }
             image => image?,
@@ -214,7 +214,7 @@ fn merge_records<'a>(
         {
             recovered.rewrite_from = recovered.rewrite_from.min(first.index);
             let write_id = WriteId { incarnation: Incarnation(0), sequence: 0 };
-            storage::change_log(&mut image.base, &mut image.log, &append(write_id, entries.clone()))?;
+            storage::apply_to_log(&mut image.base, &mut image.log, &append(write_id, entries.clone()))?;
         }
     }
     Ok(())

@@ -174,7 +174,7 @@ impl Transfers {
         if let Some(files) = self.disk.files() {
             stored.attach(&files);
         }
-        Ok(Snapshot { meta, data: Blob::of(length, stored) })
+        Ok(Snapshot { meta, data: Blob::from_source(length, stored) })
     }
 }
 

@@ -44,7 +44,7 @@ impl LeaderHarness {
     fn new(observers: u32, reply_interval: usize) -> Result<Self> {
         let voters: Vec<_> = (1..=VOTERS).map(NodeId).collect();
         let config = Config { max_entries_per_append: 512, ..Config::new(voters, AllOn) };
-        let image = DiskImage::formatted(1, NodeId(1), Membership::of(config.voters.clone()));
+        let image = DiskImage::formatted(1, NodeId(1), Membership::from_voters(config.voters.clone()));
         let start = Now { mono: MonoTime(0), wall: WallTime(0) };
         let now = Now { mono: start.mono + TimeDelta::from_millis(400), ..start };
         config.validate()?;

@@ -72,7 +72,7 @@ pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
     let available = |voters: &[NodeId]| voters.iter().filter(can_vote).count() as u32;
     let needed = |voters: &[NodeId], weakened: bool| {
         if view.is_bft() {
-            ByzantineQuorum::of(voters, weakened).needed()
+            ByzantineQuorum::new(voters, weakened).needed()
         } else {
             let size = majority(voters.len() as u32);
             if weakened { (size - 1).max(1) } else { size }

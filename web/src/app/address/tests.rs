@@ -501,5 +501,5 @@ fn laboratory_survives_generated_excursions() {
         }
     }
     let counts = [returns_by_back, excursions_with_pair, excursions_with_trace, undo_steps];
-    assert!(!sweep::is_whole() || counts.iter().all(|count| *count >= 100), "{counts:?}");
+    assert!(!sweep::is_full_tier() || counts.iter().all(|count| *count >= 100), "{counts:?}");
 }

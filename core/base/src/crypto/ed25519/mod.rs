@@ -98,12 +98,14 @@ impl Ed25519Ring {
         if point.is_small_order() {
             return Err(KeyError::SmallOrder(identity));
         }
+
         if let Some((owner, _)) = self.keys.iter().find(|(_, registered)| registered.as_ref() == key.0) {
             return if *owner == identity { Ok(()) } else { Err(KeyError::Shared(identity, *owner)) };
         }
         if self.keys.contains_key(&identity) {
             return Err(KeyError::Changed(identity));
         }
+
         let decoded = VerificationKey::try_from(key.0).map_err(|_| KeyError::Malformed(identity))?;
         self.keys.insert(identity, decoded);
         Ok(())

@@ -19,7 +19,7 @@ fn signer(identity: Identity) -> Ed25519Signer {
     Ed25519Signer::new(identity, Hash256::of(&identity.bytes()).0)
 }
 
-fn ring(nodes: u32) -> Ed25519Ring {
+fn ring_of_nodes(nodes: u32) -> Ed25519Ring {
     let mut ring = Ed25519Ring::default();
     for number in 1..=nodes {
         ring.register(node(number), signer(node(number)).public_key()).unwrap();
@@ -27,7 +27,7 @@ fn ring(nodes: u32) -> Ed25519Ring {
     ring
 }
 
-fn bytes<const N: usize>(text: &str) -> [u8; N] {
+fn from_hex<const N: usize>(text: &str) -> [u8; N] {
     assert_eq!(text.len(), 2 * N);
     core::array::from_fn(|index| u8::from_str_radix(&text[2 * index..2 * index + 2], 16).unwrap())
 }
@@ -55,22 +55,24 @@ fn signatures_match_rfc_8032_vectors() {
             "6291d657deec24024827e69c3abe01a30ce548a284743a445e3680d7db5ac3ac18ff9b538d16f290ae67f760984dc6594a7c15e9716ed28dc027beceea1ec40a",
         ),
     ] {
-        let signer = Ed25519Signer::new(node(1), bytes(secret));
-        assert_eq!(signer.public_key(), PublicKey(bytes(public)));
-        let signed = signer.sign_bytes(message);
-        assert_eq!(signed, Signature(bytes(signature)));
+        let signer = Ed25519Signer::new(node(1), from_hex(secret));
+        assert_eq!(signer.public_key(), PublicKey(from_hex(public)));
+        let actual_signature = signer.sign_bytes(message);
+        assert_eq!(actual_signature, Signature(from_hex(signature)));
+
         let key = VerificationKey::try_from(signer.public_key().0).unwrap();
-        let signed = SignedMessage { key: &key, message, signature: &signed };
+        let signed = SignedMessage { key: &key, message, signature: &actual_signature };
         assert!(signed.verify() && verify_batch(&[signed, signed]));
     }
 }
 
 #[test]
 fn signature_is_bound_to_domain_and_kind() {
-    let ring = ring(1);
+    let ring = ring_of_nodes(1);
     let statement_in = |domain: &Domain, kind| Statement::new(domain, kind).number(7);
     let claim = SignatureCheck::new(&signer(node(1)), statement_in(&DOMAIN, 1));
     assert_eq!(ring.verify(core::slice::from_ref(&claim)), Ok(()));
+
     let other_statements = [
         statement_in(&Domain { cluster: 9, ..DOMAIN }, 1),
         statement_in(&Domain { configuration: 9, ..DOMAIN }, 1),
@@ -113,7 +115,7 @@ fn register_rejects_malformed_keys() {
 
 #[test]
 fn register_rejects_changed_or_shared_key() {
-    let mut ring = ring(2);
+    let mut ring = ring_of_nodes(2);
     let key = |number| signer(node(number)).public_key();
     assert_eq!(ring.register(node(1), key(1)), Ok(()));
     assert_eq!(ring.register(node(1), key(3)), Err(KeyError::Changed(node(1))));
@@ -126,12 +128,12 @@ fn register_rejects_changed_or_shared_key() {
 
 #[test]
 fn verify_rejects_wrong_or_unknown_signer() {
-    let ring = ring(2);
+    let ring = ring_of_nodes(2);
     let claim = SignatureCheck::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
     for by in [node(2), node(3), Identity::Client(ClientId(1))] {
-        let stolen = SignatureCheck { by, ..claim.clone() };
-        assert_eq!(ring.verify(core::slice::from_ref(&stolen)), Err(InvalidSignature { by }));
-        assert_eq!(ring.verify(&[claim.clone(), stolen, claim.clone()]), Err(InvalidSignature { by }));
+        let misattributed = SignatureCheck { by, ..claim.clone() };
+        assert_eq!(ring.verify(core::slice::from_ref(&misattributed)), Err(InvalidSignature { by }));
+        assert_eq!(ring.verify(&[claim.clone(), misattributed, claim.clone()]), Err(InvalidSignature { by }));
     }
     let forged = InvalidSignature { by: node(3) };
     assert_eq!(forged.to_string(), "invalid signature for n3");
@@ -141,11 +143,11 @@ fn verify_rejects_wrong_or_unknown_signer() {
 fn mixed_order_key_registers_and_forgery_fails() {
     let secret = Scalar::from(5u64);
     let key = EdwardsPoint::mul_base(&secret) + EIGHT_TORSION[1];
-    let mut ring = ring(1);
+    let mut ring = ring_of_nodes(1);
     assert_eq!(ring.register(node(2), PublicKey(key.compress().0)), Ok(()));
     let claim = SignatureCheck::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
-    let stolen = SignatureCheck { by: node(2), ..claim.clone() };
-    assert_eq!(ring.verify(&[claim, stolen]), Err(InvalidSignature { by: node(2) }));
+    let misattributed = SignatureCheck { by: node(2), ..claim.clone() };
+    assert_eq!(ring.verify(&[claim, misattributed]), Err(InvalidSignature { by: node(2) }));
 }
 
 #[test]
@@ -159,16 +161,16 @@ fn debug_output_omits_secret_key() {
 /// A mutation of a valid claim.
 #[derive(Clone, Copy, Debug)]
 enum Mutation {
-    Nothing,
-    Flip(u16),
+    Unchanged,
+    FlipBit(u16),
     SignedBy(u32),
     Content(u64),
 }
 
-fn mutation() -> impl Strategy<Value = Mutation> {
+fn any_mutation() -> impl Strategy<Value = Mutation> {
     prop_oneof![
-        12 => Just(Mutation::Nothing),
-        1 => (0..512u16).prop_map(Mutation::Flip),
+        12 => Just(Mutation::Unchanged),
+        1 => (0..512u16).prop_map(Mutation::FlipBit),
         1 => (1..7u32).prop_map(Mutation::SignedBy),
         1 => (0..3u64).prop_map(Mutation::Content),
     ]
@@ -179,20 +181,21 @@ proptest! {
 
     #[test]
     fn batch_verify_reports_first_forged_signature(
-        recipes in proptest::collection::vec((1..6u32, 0..3u64, mutation()), 0..20),
+        cases in proptest::collection::vec((1..6u32, 0..3u64, any_mutation()), 0..20),
     ) {
-        let ring = ring(5);
+        let ring = ring_of_nodes(5);
         let statement = |number| Statement::new(&DOMAIN, 1).number(number);
-        let claims: Vec<_> = recipes.iter().map(|(number, content, mutation)| {
+        let claims: Vec<_> = cases.iter().map(|(number, content, mutation)| {
             let mut claim = SignatureCheck::new(&signer(node(*number)), statement(*content));
             match mutation {
-                Mutation::Nothing => {}
-                Mutation::Flip(bit) => claim.signature.0[usize::from(bit / 8)] ^= 1 << (bit % 8),
-                Mutation::SignedBy(other) => claim.by = node(*other),
-                Mutation::Content(other) => claim.statement = statement(*other),
+                Mutation::Unchanged => {}
+                Mutation::FlipBit(bit) => claim.signature.0[usize::from(bit / 8)] ^= 1 << (bit % 8),
+                Mutation::SignedBy(other_node) => claim.by = node(*other_node),
+                Mutation::Content(other_content) => claim.statement = statement(*other_content),
             }
             claim
         }).collect();
+
         let first_error = claims.iter().find_map(|claim| ring.verify(core::slice::from_ref(claim)).err());
         prop_assert_eq!(ring.verify(&claims).err(), first_error);
     }

@@ -125,10 +125,10 @@ impl Falsifiable for Rounds<Switches> {
 #[test]
 fn tolerates_one_byzantine_replica_of_four() {
     let kinds = ["LinkRejected", "Forged", "Ignored", "InvalidChunk", "TermEntered"];
-    properties::survives_random_faults(300, 25, |seed| Cluster::new(4, seed).with_f_byzantine(), &kinds);
+    properties::assert_survives_random_faults(300, 25, |seed| Cluster::new(4, seed).with_f_byzantine(), &kinds);
 }
 
 #[test]
 fn tolerates_two_byzantine_replicas_of_seven() {
-    properties::survives_random_faults(80, 25, |seed| Cluster::new(7, seed).with_f_byzantine(), &[]);
+    properties::assert_survives_random_faults(80, 25, |seed| Cluster::new(7, seed).with_f_byzantine(), &[]);
 }

@@ -6,7 +6,7 @@ use quorumscope_base::rules::Switches;
 use quorumscope_base::types::{Sequence, Term};
 use quorumscope_bft::Batch;
 use quorumscope_testing::adapters::TestProtocol as _;
-use quorumscope_testing::cluster::{n, settings};
+use quorumscope_testing::cluster::{node_id, settings};
 use quorumscope_testing::{bundle, sign};
 
 use super::Cluster;
@@ -21,17 +21,17 @@ fn after_links_from(first: u64) -> Cluster {
     config.settings.pipeline = 2;
     config.settings.max_batch_bytes = 600;
     config.settings.checkpoint_bytes = 500;
-    let mut cluster = Cluster::of(4, 1, config);
+    let mut cluster = Cluster::with_config(4, 1, config);
     let mut previous = cluster.replica(2).chain.tip();
     for sequence in (first..=7).map(Sequence) {
         let batch = Batch::new(Some(cluster.clock(0).wall), vec![bundle(1, &[sequence.0], 1_000)]);
         let link = Arc::new(ChainLink::new(Term(0), sequence, previous, batch));
         previous = link.hash();
         let mark = Mark { term: Term(0), sequence, hash: link.hash() };
-        let signature = sign(n(1), &mark.acknowledge(&cluster.replica(2).kernel.domain, None));
+        let signature = sign(node_id(1), &mark.acknowledge(&cluster.replica(2).kernel.domain, None));
         let ack = Ack { mark, named: None, signature };
         let append = Append { ack, links: vec![link], prepared: None, committed: None };
-        cluster.deliver(n(1), n(2), Message::Append(Box::new(append)));
+        cluster.deliver(node_id(1), node_id(2), Message::Append(Box::new(append)));
     }
     cluster
 }

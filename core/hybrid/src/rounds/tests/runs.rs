@@ -1,6 +1,6 @@
 //! Replicas agree despite network, disk and process faults, and make progress once the faults end.
 
-use quorumscope_testing::cluster::n;
+use quorumscope_testing::cluster::node_id;
 use quorumscope_testing::properties;
 
 use super::{Cluster, Message, Rounds};
@@ -9,7 +9,7 @@ use super::{Cluster, Message, Rounds};
 fn fault_free_requests_commit_in_first_term() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=10 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
     }
     cluster.wait_for(100, Cluster::all_done);
     cluster.settle(50);
@@ -20,10 +20,10 @@ fn fault_free_requests_commit_in_first_term() {
 #[test]
 fn silent_leader_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.submit_one(1, &[1]);
+    cluster.submit_to_first_voter(1, &[1]);
     cluster.wait_for(100, Cluster::all_done);
     cluster.crash(1);
-    cluster.submit_at(&[n(2), n(3)], 1, &[2]);
+    cluster.submit_at(&[node_id(2), node_id(3)], 1, &[2]);
     cluster.wait_for(2_000, Cluster::all_done);
     assert!((2..=4).all(|node| cluster.replica(node).term().0 == 1));
     cluster.restart(1);
@@ -46,37 +46,37 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "TransferBegan",
         "Transferred",
     ];
-    properties::survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
+    properties::assert_survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
 }
 
 #[test]
 fn seven_replicas_are_safe_and_live_under_faults() {
-    properties::survives_random_faults(80, 30, |seed| Cluster::new(7, seed), &[]);
+    properties::assert_survives_random_faults(80, 30, |seed| Cluster::new(7, seed), &[]);
 }
 
 #[test]
 fn follower_crash_at_any_step_is_safe() {
-    properties::a_crash_at_any_point_loses_nothing::<Rounds<_>>(3, 300);
+    properties::assert_crash_at_any_point_loses_nothing::<Rounds<_>>(3, 300);
 }
 
 #[test]
 fn leader_crash_at_any_step_is_safe() {
-    properties::a_crash_at_any_point_loses_nothing::<Rounds<_>>(1, 300);
+    properties::assert_crash_at_any_point_loses_nothing::<Rounds<_>>(1, 300);
 }
 
 #[test]
 fn new_leader_crash_at_any_step_is_safe() {
-    properties::a_crash_of_the_next_leader_loses_nothing::<Rounds<_>>(500);
+    properties::assert_next_leader_crash_loses_nothing::<Rounds<_>>(500);
 }
 
 #[test]
 fn replica_without_store_is_silent() {
-    properties::a_replica_without_its_store_is_silent::<Rounds<_>>();
+    properties::assert_replica_without_store_is_silent::<Rounds<_>>();
 }
 
 #[test]
 fn restart_behind_checkpoint_replies_with_original_batch() {
-    properties::a_restart_behind_a_stable_checkpoint_keeps_the_batches::<Rounds<_>>();
+    properties::assert_restart_behind_checkpoint_keeps_batches::<Rounds<_>>();
 }
 
 #[test]

@@ -9,8 +9,8 @@ use quorumscope_base::rules::{Rule, Switches};
 use quorumscope_base::types::{ClientId, NodeId, Sequence, Term, WallTime};
 use quorumscope_bft::Batch;
 use quorumscope_testing::adapters::{TestProtocol as _, settings};
-use quorumscope_testing::cluster::{Tamper, n};
-use quorumscope_testing::properties::{breaks_without, stops_without};
+use quorumscope_testing::cluster::{Tamper, node_id};
+use quorumscope_testing::properties::{assert_unsafe_without, assert_stalls_without};
 use quorumscope_testing::sign;
 
 use super::{Cluster, Message, Rounds};
@@ -21,12 +21,12 @@ pub(super) fn domain() -> Domain {
 }
 
 fn ack(by: u32, mark: Mark, named: Option<Mark>) -> Ack {
-    Ack { mark, named, signature: sign(n(by), &mark.acknowledge(&domain(), named)) }
+    Ack { mark, named, signature: sign(node_id(by), &mark.acknowledge(&domain(), named)) }
 }
 
 fn vote(by: u32, term: u64, prepared: Option<Arc<Prepared>>) -> Arc<Vote> {
-    let mut vote = Vote { term: Term(term), by: n(by), prepared, signature: Signature([0; 64]) };
-    vote.signature = sign(n(by), &vote.statement(&domain()));
+    let mut vote = Vote { term: Term(term), by: node_id(by), prepared, signature: Signature([0; 64]) };
+    vote.signature = sign(node_id(by), &vote.statement(&domain()));
     Arc::new(vote)
 }
 
@@ -52,7 +52,7 @@ impl Cluster {
     /// its name.
     fn impersonate(&mut self, byzantine: u32) {
         self.crash(byzantine);
-        self.byzantine.insert(n(byzantine));
+        self.byzantine.insert(node_id(byzantine));
     }
 
     /// The messages sent to the impersonated replica.
@@ -69,7 +69,7 @@ impl Cluster {
 
     /// The Byzantine node's own acknowledgement, plus the first matching one from each other replica.
     fn acks(&self, byzantine: u32, own: Ack, matches: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
-        let mut acks = BTreeMap::from([(n(byzantine), own)]);
+        let mut acks = BTreeMap::from([(node_id(byzantine), own)]);
         for (from, message) in self.received() {
             if let Message::Ack(ack) = message
                 && matches(ack)
@@ -94,9 +94,9 @@ impl Cluster {
     /// Sends a message from `byzantine` to the replicas in `to`, and waits for their responses.
     fn inject(&mut self, byzantine: u32, to: &[u32], message: Message) {
         for recipient in to {
-            self.post(n(byzantine), n(*recipient), message.clone());
+            self.inject_message(node_id(byzantine), node_id(*recipient), message.clone());
         }
-        self.run(10);
+        self.run_millis(10);
     }
 
     fn send_append(&mut self, byzantine: u32, to: &[u32], append: Append) {
@@ -107,10 +107,10 @@ impl Cluster {
 /// Any two quorums share an honest replica; two halves do not.
 #[test]
 fn partitioned_halves_cannot_form_quorums() {
-    breaks_without(Rule::HybridQuorum, |cluster: &mut Cluster| {
-        cluster.cut_off(&[1, 2]);
-        cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
-        cluster.run(5_000);
+    assert_unsafe_without(Rule::HybridQuorum, |cluster: &mut Cluster| {
+        cluster.isolate(&[1, 2]);
+        cluster.submit_at(&[1, 2, 3, 4].map(node_id), 1, &[1]);
+        cluster.run_millis(5_000);
     });
 }
 
@@ -118,7 +118,7 @@ fn partitioned_halves_cannot_form_quorums() {
 /// certificate to only one replica, so the votes of the other three do not contain it.
 #[test]
 fn commit_requires_two_ack_rounds() {
-    breaks_without(Rule::HybridTwoRounds, |cluster: &mut Cluster| {
+    assert_unsafe_without(Rule::HybridTwoRounds, |cluster: &mut Cluster| {
         cluster.impersonate(1);
         let first = link(cluster, 0, None, 1);
         let tip = mark(0, &first);
@@ -126,23 +126,23 @@ fn commit_requires_two_ack_rounds() {
         let prepared = cluster.prepared(1, tip);
         assert_eq!(prepared.acks.len(), 3);
         cluster.send_append(1, &[2], Append { prepared: Some(prepared), ..append(1, tip, &[]) });
-        cluster.cut_off(&[2]);
-        cluster.submit_at(&[3, 4].map(n), 1, &[1]);
+        cluster.isolate(&[2]);
+        cluster.submit_at(&[3, 4].map(node_id), 1, &[1]);
         cluster.run_until(4_000, |cluster| cluster.replica(3).term() == Term(2));
-        cluster.post(n(1), n(3), Message::Vote(vote(1, 2, None)));
-        cluster.run(20);
-        let second = cluster.received_appends().find(|(from, append)| *from == n(3) && !append.links.is_empty());
+        cluster.inject_message(node_id(1), node_id(3), Message::Vote(vote(1, 2, None)));
+        cluster.run_millis(20);
+        let second = cluster.received_appends().find(|(from, append)| *from == node_id(3) && !append.links.is_empty());
         let (_, second) = second.expect("replica 3 leads, and knows nothing of the first link");
         let second = second.ack.mark;
-        cluster.post(n(1), n(3), Message::Ack(Box::new(ack(1, second, None))));
-        cluster.run(50);
+        cluster.inject_message(node_id(1), node_id(3), Message::Ack(Box::new(ack(1, second, None))));
+        cluster.run_millis(50);
     });
 }
 
 /// A Byzantine leader sends one follower two conflicting histories, one after the other.
 #[test]
 fn follower_accepts_one_history_per_term() {
-    breaks_without(Rule::HybridOneHashPerIndex, |cluster: &mut Cluster| {
+    assert_unsafe_without(Rule::HybridOneHashPerIndex, |cluster: &mut Cluster| {
         cluster.impersonate(1);
         let first = link(cluster, 0, None, 1);
         let rival = link(cluster, 0, None, 2);
@@ -162,25 +162,25 @@ fn follower_accepts_one_history_per_term() {
 /// conflicting history.
 #[test]
 fn older_term_certificate_does_not_commit_directly() {
-    breaks_without(Rule::HybridCommitOwnTerm, |cluster: &mut Cluster| {
+    assert_unsafe_without(Rule::HybridCommitOwnTerm, |cluster: &mut Cluster| {
         cluster.impersonate(2);
         cluster.tamper = Some(Box::new(|from, to, message| match message {
-            Message::Append(mut append) if from == n(1) && to == n(3) => {
+            Message::Append(mut append) if from == node_id(1) && to == node_id(3) => {
                 append.prepared = None;
                 vec![Message::Append(append)]
             }
-            Message::Append(_) if from == n(1) && to == n(4) => vec![],
+            Message::Append(_) if from == node_id(1) && to == node_id(4) => vec![],
             message => vec![message],
         }));
-        cluster.submit_one(1, &[1]);
-        cluster.run(10);
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(10);
         let first = cluster.received_appends().find_map(|(_, append)| append.links.first().cloned());
         let first = first.expect("the leader's link");
         cluster.inject(2, &[1], Message::Ack(Box::new(ack(2, mark(0, &first), None))));
         let hidden = cluster.received_appends().find_map(|(_, append)| append.prepared.clone());
         let hidden = hidden.expect("the certificate of term 0");
-        cluster.cut_off(&[1]);
-        cluster.submit_at(&[3, 4].map(n), 2, &[1]);
+        cluster.isolate(&[1]);
+        cluster.submit_at(&[3, 4].map(node_id), 2, &[1]);
         let is_vote = |message: &Message| matches!(message, Message::Vote(vote) if vote.term == Term(1));
         cluster.run_until(2_000, |cluster| cluster.received().filter(|(_, message)| is_vote(message)).count() >= 2);
         let second = link(cluster, 1, None, 5_000);
@@ -191,7 +191,7 @@ fn older_term_certificate_does_not_commit_directly() {
         let old = cluster.committed(2, tip, hidden.mark);
         cluster.cut.clear();
         cluster.inject(2, &[1], Message::Decided(Box::new(Decided { links: vec![first], committed: old })));
-        cluster.cut_off(&[1]);
+        cluster.isolate(&[1]);
         cluster.send_append(2, &[3, 4], Append { prepared: Some(cluster.prepared(2, tip)), ..append(2, tip, &[]) });
         let committed = Some(cluster.committed(2, tip, tip));
         cluster.send_append(2, &[3, 4], Append { committed, ..append(2, tip, &[]) });
@@ -201,11 +201,11 @@ fn older_term_certificate_does_not_commit_directly() {
 /// The leader withholds its commit certificates, and sends no `Append` at all to the replicas in `hides_from`.
 fn hides_commits(hides_from: &'static [u32]) -> Tamper<Message> {
     Box::new(move |from, to, message| match message {
-        Message::Append(mut append) if from == n(1) => {
+        Message::Append(mut append) if from == node_id(1) => {
             append.committed = None;
             if hides_from.contains(&to.0) { vec![] } else { vec![Message::Append(append)] }
         }
-        Message::Decided(_) if from == n(1) => vec![],
+        Message::Decided(_) if from == node_id(1) => vec![],
         message => vec![message],
     })
 }
@@ -214,37 +214,37 @@ fn hides_commits(hides_from: &'static [u32]) -> Tamper<Message> {
 /// from the votes.
 fn partition_leader_after_hidden_commit(cluster: &mut Cluster) {
     cluster.tamper = Some(hides_commits(&[]));
-    cluster.submit_one(1, &[1]);
-    cluster.run(60);
-    cluster.cut_off(&[1]);
-    cluster.run(3_000);
+    cluster.submit_to_first_voter(1, &[1]);
+    cluster.run_millis(60);
+    cluster.isolate(&[1]);
+    cluster.run_millis(3_000);
 }
 
 #[test]
 fn votes_must_carry_certificates() {
-    breaks_without(Rule::HybridVoteShowsCertificate, partition_leader_after_hidden_commit);
+    assert_unsafe_without(Rule::HybridVoteShowsCertificate, partition_leader_after_hidden_commit);
 }
 
 #[test]
 fn new_term_must_extend_highest_certificate() {
-    breaks_without(Rule::HybridGoesOnFromHighest, partition_leader_after_hidden_commit);
+    assert_unsafe_without(Rule::HybridGoesOnFromHighest, partition_leader_after_hidden_commit);
 }
 
 /// Two followers acknowledge a link, crash, and lose it.
 #[test]
 fn ack_is_sent_after_link_is_durable() {
-    breaks_without(Rule::HybridPersistBeforeAck, |cluster: &mut Cluster| {
+    assert_unsafe_without(Rule::HybridPersistBeforeAck, |cluster: &mut Cluster| {
         cluster.tamper = Some(hides_commits(&[4]));
-        cluster.slow = [2, 3].map(n).into();
-        cluster.submit_one(1, &[1]);
-        cluster.run(40);
+        cluster.slow = [2, 3].map(node_id).into();
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(40);
         cluster.slow.clear();
         for node in [2, 3] {
-            cluster.crash_and_lose(node);
+            cluster.crash_losing_unsynced(node);
             cluster.restart(node);
         }
-        cluster.cut_off(&[1]);
-        cluster.run(3_000);
+        cluster.isolate(&[1]);
+        cluster.run_millis(3_000);
     });
 }
 
@@ -252,42 +252,42 @@ fn ack_is_sent_after_link_is_durable() {
 #[test]
 fn leader_counts_own_ack_only_when_durable() {
     let committed_before_the_disk = |mut cluster: Cluster| {
-        cluster.slow = [n(1)].into();
-        cluster.submit_one(1, &[1]);
-        cluster.run(40);
+        cluster.slow = [node_id(1)].into();
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(40);
         let committed = cluster.replica(1).committed();
         cluster.slow.clear();
-        cluster.run(20_000);
+        cluster.run_millis(20_000);
         assert!(cluster.all_done(), "the disk has it in the end");
         committed
     };
     assert_eq!(committed_before_the_disk(Cluster::new(1, 1)), Sequence(0));
     let rule = Rule::HybridPersistBeforeAck;
-    assert_eq!(committed_before_the_disk(Cluster::without(1, 1, rule)), Sequence(1));
+    assert_eq!(committed_before_the_disk(Cluster::without_rule(1, 1, rule)), Sequence(1));
 }
 
 /// Two replicas vote, crash, forget the vote, and acknowledge in the term that they had left.
 #[test]
 fn vote_is_sent_after_state_is_durable() {
-    breaks_without(Rule::HybridPersistBeforeVote, |cluster: &mut Cluster| {
+    assert_unsafe_without(Rule::HybridPersistBeforeVote, |cluster: &mut Cluster| {
         cluster.tamper = Some(hides_commits(&[]));
-        cluster.cut_off(&[1]);
-        cluster.cut.extend([(n(2), n(3)), (n(2), n(4))]);
-        cluster.slow = [3, 4].map(n).into();
-        cluster.submit_at(&[3, 4].map(n), 1, &[1]);
+        cluster.isolate(&[1]);
+        cluster.cut.extend([(node_id(2), node_id(3)), (node_id(2), node_id(4))]);
+        cluster.slow = [3, 4].map(node_id).into();
+        cluster.submit_at(&[3, 4].map(node_id), 1, &[1]);
         cluster.run_until(600, |cluster| cluster.replica(2).term() == Term(1));
-        cluster.run(20);
+        cluster.run_millis(20);
         cluster.slow.clear();
         for node in [3, 4] {
-            cluster.crash_and_lose(node);
+            cluster.crash_losing_unsynced(node);
             cluster.restart(node);
         }
         cluster.cut.clear();
-        cluster.cut_off(&[2]);
-        cluster.run(260);
+        cluster.isolate(&[2]);
+        cluster.run_millis(260);
         cluster.cut.clear();
-        cluster.cut_off(&[1]);
-        cluster.run(4_000);
+        cluster.isolate(&[1]);
+        cluster.run_millis(4_000);
     });
 }
 
@@ -295,13 +295,13 @@ fn vote_is_sent_after_state_is_durable() {
 /// link's contents.
 #[test]
 fn truncated_acked_links_are_kept_for_later_certificate() {
-    stops_without(Rule::HybridKeepTruncated, |cluster: &mut Cluster| {
-        cluster.byzantine.insert(n(1));
+    assert_stalls_without(Rule::HybridKeepTruncated, |cluster: &mut Cluster| {
+        cluster.byzantine.insert(node_id(1));
         cluster.tamper = Some(Box::new(|from, to, message| match message {
-            Message::Vote(vote) if from == n(4) && vote.term == Term(2) => vec![],
-            Message::Append(append) if from == n(2) && append.ack.mark.term == Term(1) => vec![],
-            message if from != n(1) => vec![message],
-            Message::Append(mut append) if to != n(4) => {
+            Message::Vote(vote) if from == node_id(4) && vote.term == Term(2) => vec![],
+            Message::Append(append) if from == node_id(2) && append.ack.mark.term == Term(1) => vec![],
+            message if from != node_id(1) => vec![message],
+            Message::Append(mut append) if to != node_id(4) => {
                 append.prepared = None;
                 append.ack = ack(1, append.ack.mark, None);
                 vec![Message::Append(append)]
@@ -310,8 +310,8 @@ fn truncated_acked_links_are_kept_for_later_certificate() {
             Message::Wishes(wishes) => vec![Message::Wishes(wishes)],
             _ => vec![],
         }));
-        cluster.dropped_client = Some((n(4), ClientId(9)));
-        cluster.submit_one(1, &[1]);
+        cluster.dropped_client = Some((node_id(4), ClientId(9)));
+        cluster.submit_to_first_voter(1, &[1]);
         cluster.run_until(12_000, Cluster::all_done);
     });
 }
@@ -319,15 +319,15 @@ fn truncated_acked_links_are_kept_for_later_certificate() {
 /// A single Byzantine node sends wishes for ever higher terms.
 #[test]
 fn wishes_of_one_byzantine_replica_are_ignored() {
-    stops_without(Rule::HybridWishesOfSeveral, |cluster: &mut Cluster| {
+    assert_stalls_without(Rule::HybridWishesOfSeveral, |cluster: &mut Cluster| {
         cluster.impersonate(4);
-        cluster.submit_at(&[1, 2, 3].map(n), 1, &[1]);
+        cluster.submit_at(&[1, 2, 3].map(node_id), 1, &[1]);
         for term in 1..1_000 {
-            let wish = Wish { term: Term(term), signature: sign(n(4), &Wish::statement(&domain(), Term(term))) };
+            let wish = Wish { term: Term(term), signature: sign(node_id(4), &Wish::statement(&domain(), Term(term))) };
             for to in [1, 2, 3] {
-                cluster.post(n(4), n(to), Message::Wishes(vec![(n(4), wish)]));
+                cluster.inject_message(node_id(4), node_id(to), Message::Wishes(vec![(node_id(4), wish)]));
             }
-            cluster.run(1);
+            cluster.run_millis(1);
         }
     });
 }
@@ -335,20 +335,20 @@ fn wishes_of_one_byzantine_replica_are_ignored() {
 /// The replicas replace a leader that serves one client but starves another.
 #[test]
 fn only_executing_oldest_request_resets_timer() {
-    stops_without(Rule::HybridTimerOfOneRequest, |cluster: &mut Cluster| {
-        cluster.byzantine.insert(n(1));
-        cluster.dropped_client = Some((n(1), ClientId(1)));
+    assert_stalls_without(Rule::HybridTimerOfOneRequest, |cluster: &mut Cluster| {
+        cluster.byzantine.insert(node_id(1));
+        cluster.dropped_client = Some((node_id(1), ClientId(1)));
         cluster.tamper = Some(Box::new(|_, to, message| match message {
-            Message::Requests(mut bundles, committed) if to == n(1) => {
+            Message::Requests(mut bundles, committed) if to == node_id(1) => {
                 bundles.retain(|bundle| bundle.client() != ClientId(1));
                 vec![Message::Requests(bundles, committed)]
             }
             message => vec![message],
         }));
-        cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[2, 3, 4].map(node_id), 1, &[1]);
         for number in 1..=60 {
-            cluster.submit_at(&[1, 2, 3, 4].map(n), 2, &[number]);
-            cluster.run(50);
+            cluster.submit_at(&[1, 2, 3, 4].map(node_id), 2, &[number]);
+            cluster.run_millis(50);
         }
     });
 }
@@ -361,20 +361,20 @@ fn message_flood_uses_bounded_memory() {
     for number in 1..3_000u64 {
         let empty_history = Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO };
         let named = Mark { term: Term(0), sequence: Sequence(number), hash: Hash256([7; 32]) };
-        let wish = Wish { term: Term(number), signature: sign(n(4), &Wish::statement(&domain(), Term(number))) };
+        let wish = Wish { term: Term(number), signature: sign(node_id(4), &Wish::statement(&domain(), Term(number))) };
         for message in [
             Message::Ack(Box::new(ack(4, empty_history, Some(named)))),
-            Message::Wishes(vec![(n(4), wish)]),
+            Message::Wishes(vec![(node_id(4), wish)]),
             Message::Vote(vote(4, number, None)),
         ] {
-            cluster.post(n(4), n(1), message);
+            cluster.inject_message(node_id(4), node_id(1), message);
         }
-        cluster.run(1);
+        cluster.run_millis(1);
     }
     let replica = cluster.replica(1);
     assert!(replica.tally.len() <= 4 * 12);
     assert!(replica.ballots.len() <= 8);
     assert_eq!(replica.chain.stored_links(), 0);
-    cluster.submit_one(1, &[1]);
+    cluster.submit_to_first_voter(1, &[1]);
     cluster.wait_for(100, Cluster::all_done);
 }

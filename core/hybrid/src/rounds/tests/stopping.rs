@@ -7,7 +7,7 @@ use quorumscope_base::crypto::Hash256;
 use quorumscope_base::quorum::ByzantineQuorum;
 use quorumscope_base::rules::Rule;
 use quorumscope_base::types::{NodeId, Sequence};
-use quorumscope_testing::cluster::{FAULTY, n};
+use quorumscope_testing::cluster::{FAULTY, node_id};
 use quorumscope_testing::{costly_seeds, sign, sweep};
 
 use super::Cluster;
@@ -44,7 +44,7 @@ fn stop(cluster: &mut Cluster, node: NodeId) -> Option<Arc<Stop>> {
 
 /// The last link that each honest replica has executed. Each has a commit certificate.
 fn executed(cluster: &Cluster) -> Vec<(Sequence, Hash256)> {
-    let replicas = cluster.honest().map(|node| node.protocol()).filter(|replica| replica.committed > Sequence(0));
+    let replicas = cluster.honest_replicas().map(|node| node.protocol()).filter(|replica| replica.committed > Sequence(0));
     replicas.filter_map(|replica| Some((replica.committed, replica.chain.hash_at(replica.committed)?))).collect()
 }
 
@@ -71,16 +71,16 @@ fn without_certificates(signer: NodeId, mut stop: Stop) -> Arc<Stop> {
 /// A random run with one Byzantine node, in which each replica stops at a different time. Returns the number of
 /// committed links.
 fn stopped_run(nodes: u32, seed: u64) -> u64 {
-    let byzantine = n(1 + (seed % u64::from(nodes)) as u32);
+    let byzantine = node_id(1 + (seed % u64::from(nodes)) as u32);
     let mut cluster = Cluster::new(nodes, seed).with_byzantine(vec![byzantine]);
     cluster.network = FAULTY;
     for number in 1..=12 {
-        let to = cluster.any_node();
+        let to = cluster.random_node();
         cluster.submit_at(&[to], 1 + number % 3, &[number]);
-        cluster.pause(120);
+        cluster.run_random_duration(120);
     }
     let mut stops = Vec::new();
-    for node in (1..=nodes).map(n) {
+    for node in (1..=nodes).map(node_id) {
         if let Some(statement) = stop(&mut cluster, node) {
             stops.push(if statement.replica == byzantine {
                 without_certificates(byzantine, (*statement).clone())
@@ -88,13 +88,13 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
                 statement
             });
         }
-        cluster.pause(60);
+        cluster.run_random_duration(60);
     }
     // Deliver the messages in flight; they must not affect the result.
-    cluster.run(1_000);
+    cluster.run_millis(1_000);
     cluster.assert_agreement();
 
-    let quorum = ByzantineQuorum::of(&cluster.voters(), false);
+    let quorum = ByzantineQuorum::new(&cluster.voters(), false);
     let links = links(&cluster);
     let executed = executed(&cluster);
     for set in subsets(&stops, quorum.needed() as usize) {
@@ -115,7 +115,7 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
 fn any_stop_quorum_covers_all_committed_entries() {
     for (nodes, seeds, minimum) in [(4, 0..300, 1_000), (7, 0..40, 100)] {
         let committed: u64 = costly_seeds(seeds).map(|seed| stopped_run(nodes, seed)).sum();
-        assert!(committed > minimum || !sweep::is_whole(), "{nodes} replicas have committed {committed} links");
+        assert!(committed > minimum || !sweep::is_full_tier(), "{nodes} replicas have committed {committed} links");
     }
 }
 
@@ -123,14 +123,14 @@ fn any_stop_quorum_covers_all_committed_entries() {
 #[test]
 fn stopped_replica_sends_no_acks() {
     let run = |mut cluster: Cluster| {
-        let stops: Vec<Arc<Stop>> = [2, 3, 4].map(n).into_iter().filter_map(|node| stop(&mut cluster, node)).collect();
-        cluster.submit_one(1, &[1]);
-        cluster.run(200);
+        let stops: Vec<Arc<Stop>> = [2, 3, 4].map(node_id).into_iter().filter_map(|node| stop(&mut cluster, node)).collect();
+        cluster.submit_to_first_voter(1, &[1]);
+        cluster.run_millis(200);
         let links = links(&cluster);
         executed(&cluster).iter().all(|link| history_contains(&links, begin(&stops).end(), *link))
     };
     assert!(run(Cluster::new(4, 1)));
-    assert!(!run(Cluster::without(4, 1, Rule::HybridStopEndsAcks)));
+    assert!(!run(Cluster::without_rule(4, 1, Rule::HybridStopEndsAcks)));
 }
 
 /// docs/reference/hybrid.md, section 4: a stopped replica sends no further acknowledgements in that instance, even
@@ -138,18 +138,18 @@ fn stopped_replica_sends_no_acks() {
 #[test]
 fn stopped_replica_sends_no_acks_after_restart() {
     let mut cluster = Cluster::new(4, 1);
-    for node in [2, 3, 4].map(n) {
+    for node in [2, 3, 4].map(node_id) {
         stop(&mut cluster, node);
     }
-    cluster.run(50);
+    cluster.run_millis(50);
     for node in [2, 3, 4] {
         cluster.restart(node);
     }
-    cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
-    cluster.run(5_000);
+    cluster.submit_at(&[1, 2, 3, 4].map(node_id), 1, &[1]);
+    cluster.run_millis(5_000);
     assert!((1..=4).all(|node| cluster.replica(node).committed() == Sequence(0)));
     assert!((2..=4).all(|node| cluster.replica(node).has_stopped()));
-    let acknowledged = |from: u32| cluster.promised.keys().any(|(node, about)| *node == n(from) && about[0] < 3);
+    let acknowledged = |from: u32| cluster.promised.keys().any(|(node, about)| *node == node_id(from) && about[0] < 3);
     assert!((2..=4).all(|node| !acknowledged(node)));
 }
 
@@ -158,11 +158,11 @@ fn stopped_replica_sends_no_acks_after_restart() {
 fn stop_set_requires_quorum_and_valid_certificates() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=5 {
-        cluster.submit_one(1, &[number]);
+        cluster.submit_to_first_voter(1, &[number]);
     }
-    cluster.run(300);
-    let stops: Vec<Arc<Stop>> = (1..=4).map(n).filter_map(|node| stop(&mut cluster, node)).collect();
-    let quorum = ByzantineQuorum::of(&cluster.voters(), false);
+    cluster.run_millis(300);
+    let stops: Vec<Arc<Stop>> = (1..=4).map(node_id).filter_map(|node| stop(&mut cluster, node)).collect();
+    let quorum = ByzantineQuorum::new(&cluster.voters(), false);
     assert!(is_quorum(&stops, &quorum, None));
     assert!(is_quorum(&stops[..3], &quorum, None));
     assert!(!is_quorum(&stops[..2], &quorum, None));

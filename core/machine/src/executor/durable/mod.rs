@@ -140,7 +140,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             format: image.format.clone(),
             incarnation: image.incarnation,
             hard: image.hard.clone(),
-            log: Log::after(image.base, &image.log),
+            log: Log::with_base(image.base, &image.log),
             snapshot: image.snapshot.clone(),
             pending_writes: VecDeque::new(),
             last_durable_write: None,
@@ -155,7 +155,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             apply_requested: LogIndex::ZERO,
             applied: LogIndex::ZERO,
             applied_time: WallTime(0),
-            members: image.initial_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
+            members: image.initial_members().cloned().unwrap_or_else(|| Membership::from_voters(Vec::new())),
             unreported_results: None,
             unreported_projection: None,
             // The initial state may already contain something that expires.

@@ -55,7 +55,7 @@ impl Replica {
             index: LogIndex(self.index),
             term: Term(1),
             log_time: WallTime(0),
-            membership: Membership::of(Vec::new()),
+            membership: Membership::from_voters(Vec::new()),
             digest: Digest(0),
             subscription: None,
         };
@@ -280,7 +280,7 @@ fn restore_rewinds_keys_and_sessions() {
     state.apply(LogIndex(1), log_time, ClientId(1), RequestNumber(1), &Payload::Open.encode());
     let lease = Operation::SetFor { key: "x".into(), value: "1".into(), ttl: TimeDelta(5) };
     state.machine_mut().apply(index, log_time, &lease.encode());
-    let membership = Membership::of(Vec::new());
+    let membership = Membership::from_voters(Vec::new());
     let meta = SnapshotMeta { index, term: Term(1), log_time, membership, digest: Digest(0), subscription: None };
     let backup = Snapshot { meta, data: state.snapshot().into() };
 

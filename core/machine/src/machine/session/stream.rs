@@ -41,7 +41,7 @@ mod tests {
 
     /// A blob that claims to have `length` bytes, and reads them from a [`TestFile`].
     fn file_blob(length: usize, bytes: Bytes, part_bytes: usize) -> Blob {
-        Blob::of(length, Arc::new(TestFile { bytes, part_bytes }))
+        Blob::from_source(length, Arc::new(TestFile { bytes, part_bytes }))
     }
 
     impl Source for TestFile {

@@ -22,7 +22,7 @@ fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
         let signature = TestSigner(Identity::Node(NodeId(culprit))).sign(&attestation.statement(&domain));
         SignedAttestation { attestation, signature }
     });
-    Evidence::of(NodeId(culprit), &domain, first, Some(second)).expect("a contradiction")
+    Evidence::from_attestations(NodeId(culprit), &domain, first, Some(second)).expect("a contradiction")
 }
 
 fn apply_at<S: RawStateMachine>(
@@ -61,7 +61,7 @@ fn restored_cluster_drops_convictions() {
     apply_at(&mut sessions, 1, node_client(2), &submission::payload(&two_commits(1, [1, 2])));
     assert_eq!(sessions.convicted().len(), 1);
     let index = LogIndex(1);
-    let membership = Membership::of(vec![NodeId(1)]);
+    let membership = Membership::from_voters(vec![NodeId(1)]);
     let term = Term(1);
     let log_time = WallTime(1);
     let digest = sessions.snapshot_digest();
@@ -125,7 +125,7 @@ fn conviction_quarantines_and_slashes_node() {
     apply_at(&mut sessions, 1, node_client(2), &submission::payload(&two_commits(2, [1, 2])));
     let node = sessions.machine().lookup("node/n1");
     assert_eq!(node, Some(format!("zone-a 0/8 slashed {SLASHED} quarantined two-values")));
-    let name = evidence.verified().expect("a verdict").name();
+    let name = evidence.to_conviction().expect("a verdict").name();
     assert_eq!(sessions.machine().lookup(&format!("evidence/{name}")), Some(format!("n1 {SLASHED}")));
     assert_eq!(sessions.machine().lookup("node/n2"), None, "n2 is not registered");
     assert_eq!(sessions.convicted().len(), 2);

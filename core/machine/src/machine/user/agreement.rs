@@ -185,7 +185,7 @@ pub struct Agreement {
 
 impl Agreement {
     pub(super) fn new(replica: &ReplicaInfo, version: Option<u32>) -> Self {
-        let members = Membership::of(replica.voters.clone());
+        let members = Membership::from_voters(replica.voters.clone());
         Self {
             cluster: replica.cluster,
             is_byzantine: replica.is_byzantine,
@@ -410,9 +410,9 @@ impl Agreement {
 
     fn is_quorum(&self, includes: impl Fn(NodeId) -> bool) -> bool {
         if self.is_byzantine {
-            ByzantineQuorum::of(&self.members.voters, false).is_quorum(self.voters().filter(|voter| includes(*voter)))
+            ByzantineQuorum::new(&self.members.voters, false).is_quorum(self.voters().filter(|voter| includes(*voter)))
         } else {
-            Majority::of(&self.members, false).is_quorum(includes)
+            Majority::new(&self.members, false).is_quorum(includes)
         }
     }
 }

@@ -121,7 +121,7 @@ fn evaluations_agree_with_messages_and_writes() {
     for seed in sweep::seeds(0..40) {
         harness.run(&Scenario { seed, ..colluding.clone() }, judge::judge);
     }
-    if sweep::is_whole() {
+    if sweep::is_full_tier() {
         // `match.digest` is reported only for a vote that differs. The next test covers the other three.
         let unreached = ["filter.limits failed", "filter.sender failed", "match.digest passed", "request.pool failed"];
         assert_eq!(harness.unreached(), unreached);
@@ -132,7 +132,7 @@ fn evaluations_agree_with_messages_and_writes() {
 #[test]
 fn inputs_beyond_limits_report_their_rule() {
     let voters = [1, 2, 3, 4].map(NodeId).to_vec();
-    let disk = DiskImage::formatted(CLUSTER, NodeId(2), Membership::of(voters.clone()));
+    let disk = DiskImage::formatted(CLUSTER, NodeId(2), Membership::from_voters(voters.clone()));
     let mut settings = Settings::new(CLUSTER, voters);
     settings.limits.request_bytes = 10;
     let config = Config::new(settings, Switches::all_on(), Arc::new(TestKeys)).expect("valid settings");

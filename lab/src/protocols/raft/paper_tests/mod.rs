@@ -65,7 +65,7 @@ fn verdicts_agree_with_generated_runs() {
         });
     }
     check_unsimulated_exits(&mut harness);
-    if sweep::is_whole() {
+    if sweep::is_full_tier() {
         assert_eq!(harness.unreached(), [""; 0]);
     }
 }
@@ -122,7 +122,7 @@ fn rare_cases() -> [Scenario; 4] {
 /// Gives a node the inputs that generated runs lack.
 fn check_unsimulated_exits(harness: &mut Harness) {
     let voters = vec![NodeId(1), NodeId(2)];
-    let membership = Membership::of(voters.clone());
+    let membership = Membership::from_voters(voters.clone());
     let meta = SnapshotMeta {
         index: LogIndex(1),
         term: Term(1),

@@ -65,7 +65,7 @@ fn change_natives(
     change: &MembershipChange,
 ) -> Option<Result<(), Problem>> {
     let members = host.members()?.clone();
-    let new_members = members.after(change);
+    let new_members = members.with_change(change);
     let voters = new_members.iter().flat_map(|members| &members.voters);
     let (tabs, natives): (Vec<NodeId>, Vec<NodeId>) = voters.partition(|node| host.has_tab(**node));
     if !is_class && tabs.len() > max_voting_tabs(host.params().protocol, natives.len()) {

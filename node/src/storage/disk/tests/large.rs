@@ -46,7 +46,7 @@ fn staged_snapshot(store: &DiskStore<HardState>, index: u64) -> (Write<HardState
 fn transfer(data: &Blob, chunk_bytes: u32) -> Vec<u8> {
     let mut bytes = Vec::new();
     while bytes.len() < data.len() {
-        match data.part(bytes.len() as u64, chunk_bytes) {
+        match data.try_read_chunk(bytes.len() as u64, chunk_bytes) {
             Some(part) => bytes.extend_from_slice(&part),
             None => std::thread::yield_now(),
         }

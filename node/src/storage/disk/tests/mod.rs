@@ -46,7 +46,7 @@ fn settings(dir: impl Into<std::path::PathBuf>) -> DiskSettings {
 }
 
 fn formatted<H: Hard>(node: u32) -> DiskImage<H> {
-    DiskImage::formatted(CLUSTER, NodeId(node), Membership::of([1, 2, 3].map(NodeId).to_vec()))
+    DiskImage::formatted(CLUSTER, NodeId(node), Membership::from_voters([1, 2, 3].map(NodeId).to_vec()))
 }
 
 /// The image without its incarnation.
@@ -114,7 +114,7 @@ fn append<H>(image: &DiskImage<H>, payload: Vec<u8>) -> Write<H> {
 
 /// A write of a snapshot at `at`, which compacts the log up to `base`.
 fn compact<H>(at: LogBase, base: LogBase, data: Vec<u8>) -> Write<H> {
-    let membership = Membership::of(vec![NodeId(1)]);
+    let membership = Membership::from_voters(vec![NodeId(1)]);
     let digest = Digest(crc32c::crc32c(&data).into());
     let meta =
         SnapshotMeta { index: at.index, term: at.term, log_time: WallTime(0), membership, digest, subscription: None };

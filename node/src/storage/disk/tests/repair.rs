@@ -138,7 +138,7 @@ impl Run {
         config.max_entries_per_append = 1 + 7 * rng.below(2) as u32;
         config.snapshots.retained_entries = 0;
         let start = |node| {
-            let image = DiskImage::formatted(CLUSTER, id(node), Membership::of(voters.clone()));
+            let image = DiskImage::formatted(CLUSTER, id(node), Membership::from_voters(voters.clone()));
             let executor = Executor::recover(&config, id(node), image, Stateless, rng.bits(), Now::default());
             Node { executor, state: State::Up, hole: None }
         };

@@ -202,7 +202,7 @@ impl<P: BenchProtocol> Cluster<P> {
         let config = P::config(&setup, Arc::clone(&keys));
         let now = Now { mono: MonoTime(1_000_000), wall: WallTime(1_000_000) };
         let start = |node: NodeId| {
-            let image = DiskImage::formatted(CLUSTER, node, Membership::of(voters(&setup)));
+            let image = DiskImage::formatted(CLUSTER, node, Membership::from_voters(voters(&setup)));
             let needed = (2 * IN_FLIGHT * setup.batch) as usize;
             let cache_size =
                 if P::REPEATS_SIGNATURES && setup.scheme == Scheme::Real { needed.max(MIN_CACHE_SIZE) } else { 0 };

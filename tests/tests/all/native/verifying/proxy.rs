@@ -158,7 +158,7 @@ impl Proxy {
         let mut response = BatchResponse { executions, receipt: Receipt::default() };
         let statement = receipt::statement(self.n1.cluster.id, &response.digest(&batch.hashes()));
         let signature = Ed25519Signer::new(Identity::Node(NodeId(1)), self.n1.secret()).sign(&statement);
-        response.receipt.signatures = Certificate::of(signers.iter().map(|node| (NodeId(*node), signature)), 2);
+        response.receipt.signatures = Certificate::from_signatures(signers.iter().map(|node| (NodeId(*node), signature)), 2);
         (200, response.encode().into())
     }
 }
