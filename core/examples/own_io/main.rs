@@ -83,7 +83,7 @@ impl Cluster {
             is_stopping: Arc::default(),
         };
         for id in VOTERS {
-            let image = DiskImage::formatted(CLUSTER_ID, id, Membership::of(VOTERS.to_vec()));
+            let image = DiskImage::formatted(CLUSTER_ID, id, Membership::from_voters(VOTERS.to_vec()));
             Storage::create(&cluster.log_path(id), &image)?;
 
             let socket = UdpSocket::bind("127.0.0.1:0")?;

@@ -107,7 +107,7 @@ fn leader_and_driver(family: ProtocolFamily, stored_indexes: &[u64]) -> (Leader,
     let leader = Leader {
         now: MonoTime(0),
         status: NodeStatus { role: Role::Leader, leader: Some(N1), commit, durable: commit, ..NodeStatus::default() },
-        log: Log::after(LogBase::NONE, &[]),
+        log: Log::with_base(LogBase::NONE, &[]),
         voters: (1..).take(stored_indexes.len() + 1).map(NodeId).collect(),
         connected: (2..=5).map(NodeId).collect(),
         pressure: DiskPressure::new(N1),

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use quorumscope_testing::adapters::EpochProtocol;
 use quorumscope_testing::adapters::{TestProtocol, TestSettings};
-use quorumscope_testing::cluster::{Cluster, MachineFaults, n, settings};
-use quorumscope_testing::epochs::{change_by, swap};
+use quorumscope_testing::cluster::{Cluster, MachineFaults, node_id, settings};
+use quorumscope_testing::epochs::{signed_change, voter_change};
 use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds};
 
 use crate::crypto::Identity;
@@ -136,8 +136,8 @@ fn cluster_with_machines<P: WindowedProtocol>(
     settings: TestSettings,
     machines: [MachineFaults; 4],
 ) -> Cluster<Epochs<P>> {
-    let mut cluster = Cluster::of(4, 1, P::small_window_config(settings));
-    cluster.machines = (1..).map(n).zip(machines).collect();
+    let mut cluster = Cluster::with_config(4, 1, P::small_window_config(settings));
+    cluster.machines = (1..).map(node_id).zip(machines).collect();
     cluster.submit_to_all(1, 1);
     cluster.complete_all();
     cluster
@@ -147,13 +147,13 @@ fn cluster_with_machines<P: WindowedProtocol>(
 fn submit_paced<S: TestProtocol>(cluster: &mut Cluster<S>, numbers: Range<u64>, pause_ms: u64) {
     for number in numbers {
         cluster.submit_at(&cluster.voters(), 1, &[number]);
-        cluster.run(pause_ms);
+        cluster.run_millis(pause_ms);
     }
 }
 
 /// Asks the voters to end the first epoch by adding n5.
 fn end_epoch<S: TestProtocol>(cluster: &mut Cluster<S>) {
-    let change = change_by(OPERATOR, 0, 1, swap(&[5], &[]));
+    let change = signed_change(OPERATOR, 0, 1, voter_change(&[5], &[]));
     for voter in cluster.voters() {
         cluster.request(voter, &change);
     }
@@ -162,12 +162,12 @@ fn end_epoch<S: TestProtocol>(cluster: &mut Cluster<S>) {
 /// Makes the hybrid switch to PBFT, from which it returns after about two seconds.
 fn end_era(cluster: &mut Cluster<Epochs<Hybrid<Switches>>>) {
     for node in [2, 3].repeat(6) {
-        cluster.step(n(node), Input::Forged { from: n(4) });
+        cluster.step(node_id(node), Input::Forged { from: node_id(4) });
     }
 }
 
 fn is_in_second_era(cluster: &Cluster<Epochs<Hybrid<Switches>>>) -> bool {
-    cluster.honest().all(|node| node.protocol().instance().instance() == 3)
+    cluster.honest_replicas().all(|node| node.protocol().instance().instance() == 3)
 }
 
 #[track_caller]
@@ -219,7 +219,7 @@ fn fill_state<S: TestProtocol>(mut cluster: Cluster<S>) -> Cluster<S> {
 
 /// The bytes of state that `node` has sent.
 fn state_bytes_sent_by<S: TransferProtocol>(cluster: &mut Cluster<S>, node: u32) -> usize {
-    let sent = cluster.sent.iter_mut().filter(|(from, ..)| *from == n(node));
+    let sent = cluster.sent.iter_mut().filter(|(from, ..)| *from == node_id(node));
     sent.filter_map(|(.., message)| S::as_chunk(message)).map(|chunk| chunk.data.len()).sum()
 }
 
@@ -260,7 +260,7 @@ fn transfer_completes_despite_forging_peer<S: TransferProtocol>() {
     cluster.crash(4);
     let mut cluster = fill_state(cluster);
     cluster.tamper = Some(Box::new(|from, _, mut message| {
-        if from == n(1)
+        if from == node_id(1)
             && let Some(chunk) = S::as_chunk(&mut message)
         {
             chunk.data = chunk.data.iter().map(|byte| byte ^ 1).collect();
@@ -278,7 +278,7 @@ fn transfer_completes_despite_forging_peer<S: TransferProtocol>() {
 
 /// A cluster that stores a stable checkpoint only if the log takes `snapshot_log_bytes` and has outgrown the state.
 fn cluster_with_deferred_snapshots<S: TestProtocol>(seed: u64, snapshot_log_bytes: u32) -> Cluster<S> {
-    Cluster::of(4, seed, S::config(TestSettings { snapshot_log_bytes, ..settings(4) }, Switches::all_on()))
+    Cluster::with_config(4, seed, S::config(TestSettings { snapshot_log_bytes, ..settings(4) }, Switches::all_on()))
 }
 
 fn stored_snapshot_index<S: TestProtocol>(cluster: &Cluster<S>) -> LogIndex {
@@ -303,7 +303,7 @@ fn restarted_replicas_serve_checkpoint_that_was_not_stored<S: TransferProtocol>(
     let mut cluster = cluster_with_deferred_snapshots::<S>(1, u32::MAX);
     cluster.crash(4);
     let mut cluster = fill_state(cluster);
-    cluster.run(100);
+    cluster.run_millis(100);
     assert_eq!(stored_snapshot_index(&cluster), LogIndex::ZERO);
     for node in 1..=4 {
         cluster.restart(node);
@@ -319,13 +319,13 @@ fn snapshot_that_does_not_fit_blocks_no_checkpoint<S: TransferProtocol>() {
     let applied_when_full = cluster.node(1).applied();
     cluster.are_disks_full = true;
     for node in 1..=4 {
-        cluster.step(n(node), Input::TakeSnapshot);
+        cluster.step(node_id(node), Input::TakeSnapshot);
     }
     // This is more than the window.
     write_keys(&mut cluster, 1_000..1_020);
     assert_eq!(stored_snapshot_index(&cluster), LogIndex::ZERO);
     cluster.are_disks_full = false;
-    cluster.run(10);
+    cluster.run_millis(10);
     assert!(stored_snapshot_index(&cluster) > applied_when_full, "a later checkpoint is stored");
 }
 
@@ -345,9 +345,9 @@ fn snapshot_that_does_not_fit_blocks_no_switch() {
     write_keys(&mut cluster, 2..11);
     cluster.are_disks_full = true;
     for node in [2, 3].repeat(6) {
-        cluster.step(n(node), Input::Forged { from: n(4) });
+        cluster.step(node_id(node), Input::Forged { from: node_id(4) });
     }
-    cluster.wait_for(1_000, |cluster| cluster.honest().all(|node| node.protocol().phase() == hybrid::Phase::Bft));
+    cluster.wait_for(1_000, |cluster| cluster.honest_replicas().all(|node| node.protocol().phase() == hybrid::Phase::Bft));
     write_keys(&mut cluster, 11..12);
     assert_eq!(stored_snapshot_index(&cluster), LogIndex::ZERO);
     for node in 1..=2 {

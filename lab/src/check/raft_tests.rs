@@ -45,7 +45,7 @@ pub(in crate::check) fn indexed_terms(terms: &[u64]) -> Vec<(LogIndex, Term)> {
 }
 
 fn members() -> Membership {
-    Membership::of(VOTERS.to_vec())
+    Membership::from_voters(VOTERS.to_vec())
 }
 
 fn follower_step<'a>(node: NodeId, term: Term, log: &'a Log, members: &'a Membership) -> AfterStep<'a> {

@@ -234,7 +234,7 @@ mod tests {
                 }
                 for name in profile.required_counters(protocol) {
                     let count = coverage.iter().find(|(counter, _)| *counter == name).map(|(_, count)| count);
-                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_whole()), "{run_name}: {name}");
+                    assert!(count.is_some_and(|count| count > 0 || !sweep::is_full_tier()), "{run_name}: {name}");
                 }
             }
         }

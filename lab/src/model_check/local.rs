@@ -128,7 +128,7 @@ pub(super) struct Outcome {
 impl LocalState {
     /// A node with a freshly bootstrapped disk.
     pub(super) fn bootstrapped(config: &Config<Switches>, node: NodeId) -> Self {
-        let image = DiskImage::formatted(1, node, Membership::of(config.voters.clone()));
+        let image = DiskImage::formatted(1, node, Membership::from_voters(config.voters.clone()));
         Self::recover(config, node, image, MonoTime(0))
     }
 

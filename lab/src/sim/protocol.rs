@@ -186,7 +186,7 @@ impl<P: Replica> SimProtocol for Epochs<P> {
 
     fn serves_state(message: &Self::Message) -> bool {
         match P::classify_ref(message) {
-            ClassifiedRef::Own(inner) | ClassifiedRef::Later(_, inner) => P::is_chunk(inner),
+            ClassifiedRef::Unwrapped(inner) | ClassifiedRef::Later(_, inner) => P::is_chunk(inner),
             ClassifiedRef::Epoch(_) => false,
         }
     }

@@ -111,13 +111,13 @@ impl<P: SimProtocol> World<P> {
         }
         let promotes_healthy = change.promote.iter().all(|id| healthy.iter().any(|node| node.id == *id));
         promotes_healthy
-            && old_members.after(change).is_ok_and(|new_members| self.can_commit(&new_members.voters, healthy))
+            && old_members.with_change(change).is_ok_and(|new_members| self.can_commit(&new_members.voters, healthy))
     }
 
     /// Whether all healthy voters must send votes. A stable Byzantine leader can exclude f of them indefinitely.
     fn expects_votes(&self, healthy: &[&SimNode<P>]) -> bool {
         let settings = self.setup.settings.for_protocol(self.setup.protocol);
-        let quorum = ByzantineQuorum::of(self.voters(), false);
+        let quorum = ByzantineQuorum::new(self.voters(), false);
         let mut leaders = healthy.iter().filter_map(|node| quorum.primary_of(node.term.within_instance()));
         let attacker_leads = !settings.rotates_leaders() && leaders.any(|leader| self.is_attacker(leader));
         self.members.voters.len() > 1 && settings.keeps_voting() && !attacker_leads

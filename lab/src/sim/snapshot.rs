@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use quorumscope_core::internal::small_sort;
 use quorumscope_core::record::AnyMessage;
-use quorumscope_core::sim::lowest_changed;
+use quorumscope_core::sim::lowest_changed_index;
 use quorumscope_core::types::{LogIndex, NodeId, RequestNumber};
 
 use super::NodeRef;
@@ -95,7 +95,7 @@ fn message_view<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView 
 
 fn node_view<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
     let disk = &node.disk;
-    let writing = disk.pending.iter().map(|pending| pending.write.recorded());
+    let writing = disk.pending.iter().map(|pending| pending.write.without_snapshot_data());
     let (base, log) = match node.protocol() {
         Some(protocol) => (protocol.log().base(), protocol.log().shared()),
         None => (disk.image.base, disk.image.log.clone()),
@@ -106,7 +106,7 @@ fn node_view<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
     let pending_snapshot = disk.pending.iter().rev().find_map(|pending| pending.write.snapshot.as_ref());
     let snapshot = pending_snapshot.map(|snapshot| snapshot.meta.clone()).or(stored_snapshot.clone());
 
-    let first_unsynced = disk.pending.iter().filter_map(|pending| lowest_changed(&pending.write)).min();
+    let first_unsynced = disk.pending.iter().filter_map(|pending| lowest_changed_index(&pending.write)).min();
     let last_synced = first_unsynced.map_or(LogIndex(u64::MAX), LogIndex::previous);
     let durable = last_synced.min(disk.image.last_index()).min(last_index);
 

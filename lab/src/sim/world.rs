@@ -225,7 +225,7 @@ where
     ) -> Self {
         let mut ids = setup.nodes.clone();
         small_sort::sort(&mut ids, |a, b| a < b);
-        let initial_members = Membership::of(P::voters(&config).to_vec());
+        let initial_members = Membership::from_voters(P::voters(&config).to_vec());
         let overrides = |id: NodeId| setup.node_overrides.iter().find(|node| node.node == id);
         let new_disk = |id| {
             let latency = overrides(id).and_then(|node| node.disk).unwrap_or(setup.disk);
@@ -235,7 +235,7 @@ where
             id: *id,
             liveness: Liveness::Down,
             incarnation: Incarnation(0),
-            clock: overrides(*id).map_or_else(Clock::default, |node| Clock::of(node.skew, node.rate_ppm)),
+            clock: overrides(*id).map_or_else(Clock::default, |node| Clock::new(node.skew, node.rate_ppm)),
             wall_offset_us: 0,
             clocks: Clocks::new(*id, None, &setup.rules, Default::default()),
             executor: None,
@@ -277,7 +277,7 @@ where
             run_digest: DigestChain::new(),
             coverage: Coverage::default(),
             highest_applied: LogIndex::ZERO,
-            members: Membership::of(P::voters(&config).to_vec()),
+            members: Membership::from_voters(P::voters(&config).to_vec()),
             epoch: 0,
             change_requests: 0,
             violations: Vec::new(),

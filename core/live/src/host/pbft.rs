@@ -170,7 +170,7 @@ impl Host {
         }
         let Some(operator) = &self.operator else { return };
 
-        let mut members = Membership::of(operator.voters.quorum().voters().to_vec());
+        let mut members = Membership::from_voters(operator.voters.quorum().voters().to_vec());
         let joined = self.nodes.iter().filter(|(_, info)| !info.is_applicant).map(|(node, _)| *node);
         members.learners = joined.filter(|node| self.is_tab(*node) && !members.is_voter(*node)).collect();
         let may_change = operator.fork.is_none() && self.cut_links.is_empty() && self.is_settled();
@@ -225,7 +225,7 @@ impl Host {
         let quorum = operator.voters.quorum();
         let is_convicted = |culprit: &NodeId| {
             let accusers = self.pbft_voters().filter(|(_, info)| info.status.convicted.contains(culprit));
-            quorum.distinct(accusers.map(|(node, _)| node)) >= quorum.one_honest()
+            quorum.count_distinct_voters(accusers.map(|(node, _)| node)) >= quorum.one_honest()
         };
         Some(PbftOverview {
             tolerated: quorum.max_faulty(),

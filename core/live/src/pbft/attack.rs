@@ -360,7 +360,7 @@ fn withhold_messages<C: Clock>(
 }
 
 fn current_quorum<C>(node: &PbftNode<C>) -> ByzantineQuorum {
-    ByzantineQuorum::of(&node.protocol().members().voters, false)
+    ByzantineQuorum::new(&node.protocol().members().voters, false)
 }
 
 fn conflicting_target(subject: VoteTarget) -> VoteTarget {

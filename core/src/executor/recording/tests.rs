@@ -50,7 +50,7 @@ fn start_with_config(config: &Config, image: &DiskImage<HardState>, seed: u64, c
 }
 
 fn formatted_image(voters: &[NodeId]) -> DiskImage<HardState> {
-    DiskImage::formatted(9, N1, Membership::of(voters.to_vec()))
+    DiskImage::formatted(9, N1, Membership::from_voters(voters.to_vec()))
 }
 
 fn take_output(node: &mut Node) -> (Outbox<Raft, KeyValueSessions>, Vec<Record>) {
@@ -200,7 +200,7 @@ fn snapshots_bound_log_and_survive_restart() {
 
     let mut states = Vec::new();
     node.on_request(request_id(0), open_session());
-    let requests = if quorumscope_testing::sweep::is_whole() { 2_000 } else { 200 };
+    let requests = if quorumscope_testing::sweep::is_full_tier() { 2_000 } else { 200 };
     for number in 2..requests {
         let set = Operation::Set { key: format!("k{}", number % 3), value: format!("{number:4000}") }.encode();
         let client = ClientId(1);

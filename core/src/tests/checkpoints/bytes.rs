@@ -13,7 +13,7 @@ use crate::types::{Sequence, Term, WallTime};
 const CHECKPOINT_BYTES: u32 = 500;
 
 fn cluster_with_session<S: TestProtocol>(settings: TestSettings) -> Cluster<S> {
-    let mut cluster = Cluster::of(4, 1, S::config(settings, Switches::all_on()));
+    let mut cluster = Cluster::with_config(4, 1, S::config(settings, Switches::all_on()));
     cluster.submit_to_all(1, 1);
     cluster.complete_all();
     cluster
@@ -38,7 +38,7 @@ fn overwrite_key<S: TestProtocol>(cluster: &mut Cluster<S>, count: u64) {
     for number in (1..=count).map(|turn| turn * KEY_COUNT) {
         write_keys(cluster, number..number + 1);
     }
-    cluster.run(50);
+    cluster.run_millis(50);
 }
 
 under_each_protocol!(checkpoints_by_bytes_survive_restarts_and_transfers);
@@ -57,7 +57,7 @@ fn checkpoints_by_bytes_survive_restarts_and_transfers<S: TransferProtocol>() {
     for number in 14..24 {
         cluster.restart(2);
         write_keys(&mut cluster, number..number + 1);
-        cluster.run(200);
+        cluster.run_millis(200);
         let bytes: usize = cluster.node(1).disk().log.iter().map(|entry| entry.payload.len()).sum();
         assert!(bytes < CHECKPOINT_BYTES as usize, "the log has {bytes} bytes after request {number}");
     }
@@ -73,7 +73,7 @@ fn small_limits_survive_random_faults<S: TransferProtocol>() {
             snapshot_log_bytes,
             ..reply_bytes_settings(20)
         };
-        Cluster::<S>::of(4, seed, S::config(settings, Switches::all_on())).run_with_faults(50);
+        Cluster::<S>::with_config(4, seed, S::config(settings, Switches::all_on())).run_with_faults(50);
     }
 }
 
@@ -118,7 +118,7 @@ fn closing_session_frees_replies<S: TransferProtocol>() {
     assert!(buffer_bytes(&cluster, 1, "reply cache") > 2 * VALUE_BYTES as u64);
     let close = Proposal::new(ClientId(1), RequestNumber(4 * KEY_COUNT), Payload::Close.encode());
     cluster.submit(Arc::new(Bundle::signed(CLUSTER, [close].into(), &TestSigner(Identity::Client(ClientId(1))))));
-    cluster.run(100);
+    cluster.run_millis(100);
     assert_eq!(buffer_bytes(&cluster, 1, "reply cache"), 1, "only the reply to the close remains");
 }
 
@@ -127,7 +127,7 @@ fn budget_limits_replayed_requests_but_not_transfer<S: TransferProtocol>() {
     let cluster_after_transfer = |response_bytes| {
         let settings =
             TestSettings { limits: Limits { response_bytes, ..Limits::default() }, chunk_bytes: 4_096, ..settings(4) };
-        let mut cluster = Cluster::<S>::of(4, 1, S::config(settings, Switches::all_on()));
+        let mut cluster = Cluster::<S>::with_config(4, 1, S::config(settings, Switches::all_on()));
         cluster.crash(4);
         let mut cluster = fill_state(cluster);
         cluster.restart(4);
@@ -138,12 +138,12 @@ fn budget_limits_replayed_requests_but_not_transfer<S: TransferProtocol>() {
     let mut cluster = cluster_after_transfer(20_000);
     assert_eq!(cluster.now, cluster_after_transfer(u32::MAX).now, "the honest transfer takes no longer");
 
-    let requests: Vec<_> = cluster.sent.iter().filter(|(from, ..)| *from == n(4)).cloned().collect();
+    let requests: Vec<_> = cluster.sent.iter().filter(|(from, ..)| *from == node_id(4)).cloned().collect();
     let mut replay = |pause_ms| {
-        cluster.run(pause_ms);
+        cluster.run_millis(pause_ms);
         cluster.sent.clear();
         for (from, _, request) in requests.iter().cycle().take(8 * requests.len()) {
-            cluster.deliver(*from, n(1), request.clone());
+            cluster.deliver(*from, node_id(1), request.clone());
         }
         state_bytes_sent_by(&mut cluster, 1)
     };
@@ -159,9 +159,9 @@ fn pbft_limits_bytes_of_buffered_pre_prepares() {
         let batch = Batch::new(Some(WallTime(cluster.now)), vec![bundle(2, &[sequence.0], 1_000)]);
         let value = Arc::new(pbft::Value::new(Term(0), batch));
         let target = pbft::VoteTarget { view: Term(0), sequence, hash: value.hash() };
-        let signature = sign(n(1), &target.pre_prepare(&domain));
+        let signature = sign(node_id(1), &target.pre_prepare(&domain));
         let pre_prepare = pbft::PrePrepare { view: Term(0), sequence, value, signature };
-        cluster.deliver(n(1), n(2), pbft::Message::PrePrepare(pre_prepare));
+        cluster.deliver(node_id(1), node_id(2), pbft::Message::PrePrepare(pre_prepare));
     }
     assert_eq!(buffer_bytes(&cluster, 2, "buffered pre-prepares"), 4 * u64::from(CHECKPOINT_BYTES));
 }
@@ -171,7 +171,7 @@ fn assert_window_fills_by_bytes<S: TransferProtocol>(is_vote: fn(&S::Message) ->
     let mut cluster = cluster_with_session::<S>(TestSettings { checkpoint_bytes: 100, ..checkpoint_bytes_settings() });
     cluster.tamper = Some(Box::new(move |_, _, message| if is_vote(&message) { Vec::new() } else { vec![message] }));
     write_keys(&mut cluster, 2..6);
-    cluster.run(20);
+    cluster.run_millis(20);
     submit_writes(&mut cluster, 6..7);
     assert!(!cluster.run_until(200, Cluster::all_done));
     cluster.tamper = None;

@@ -15,9 +15,9 @@ mod under_threat;
 use std::sync::Arc;
 
 use quorumscope_testing::adapters::EpochProtocol;
-use quorumscope_testing::cluster::{self, n, settings};
-use quorumscope_testing::epochs::{change_by, ids, swap};
-use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds, sample, sign, sweep};
+use quorumscope_testing::cluster::{self, node_id, settings};
+use quorumscope_testing::epochs::{signed_change, node_ids, voter_change};
+use quorumscope_testing::{CLUSTER, TestSigner, costly_seeds, sample_cases, sign, sweep};
 
 use crate::crypto::{Domain, Hash256, Identity};
 use crate::membership::{Membership, MembershipChange};
@@ -40,11 +40,11 @@ fn epoch_domain<P: EpochProtocol>(epoch: u64) -> Domain {
 
 /// Builds the operator's signed request for a membership change in `epoch`.
 fn operator_change(epoch: u64, change: MembershipChange) -> Arc<Bundle> {
-    change_by(OPERATOR, epoch, epoch + 1, change)
+    signed_change(OPERATOR, epoch, epoch + 1, change)
 }
 
 fn has_replaced_4_by_5<P: EpochProtocol>(cluster: &Cluster<P>) -> bool {
-    cluster.is_in(1) && cluster.voters() == ids(&[1, 2, 3, 5])
+    cluster.is_in_epoch(1) && cluster.voters() == node_ids(&[1, 2, 3, 5])
 }
 
 #[easy_ext::ext(EpochCluster)]
@@ -63,10 +63,10 @@ impl<P: EpochProtocol> Cluster<P> {
     /// Requests a membership change, and waits until all running new voters have started the next epoch.
     #[track_caller]
     fn complete_change(&mut self, epoch: u64, change: MembershipChange) {
-        let members = Membership::of(self.voters());
-        let expected = crate::replica::epoch::change::after(&members, &change).expect("a valid change");
+        let members = Membership::from_voters(self.voters());
+        let expected = crate::replica::epoch::change::apply_change(&members, &change).expect("a valid change");
         self.reconfigure(epoch, change);
-        self.wait_for(20_000, |cluster| cluster.is_in(epoch + 1));
+        self.wait_for(20_000, |cluster| cluster.is_in_epoch(epoch + 1));
         assert_eq!(self.voters(), expected.voters);
     }
 
@@ -74,10 +74,10 @@ impl<P: EpochProtocol> Cluster<P> {
     fn replace_random_voter(&mut self, leaving: &[NodeId]) {
         let voters = self.voters();
         let spares: Vec<_> = self.nodes.keys().copied().filter(|node| !voters.contains(node)).collect();
-        let to = self.any_of(&voters);
-        let promote = self.any_of(&spares);
-        let remove = self.any_of(leaving);
-        self.request(to, &operator_change(self.newest_epoch(), swap(&[promote.0], &[remove.0])));
+        let to = self.choose_node(&voters);
+        let promote = self.choose_node(&spares);
+        let remove = self.choose_node(leaving);
+        self.request(to, &operator_change(self.newest_epoch(), voter_change(&[promote.0], &[remove.0])));
     }
 
     /// Sends a client request to all voters, and asserts that all requests so far complete.
@@ -89,13 +89,13 @@ impl<P: EpochProtocol> Cluster<P> {
 
     #[track_caller]
     fn assert_states_converge(&mut self) {
-        self.wait_for(8_000, Self::has_one_state);
+        self.wait_for(8_000, Self::have_equal_states);
     }
 
     /// Waits until all voters are in the newest epoch.
     #[track_caller]
     fn await_newest_epoch(&mut self, millis: u64) {
-        self.wait_for(millis, |cluster| cluster.is_in(cluster.newest_epoch()));
+        self.wait_for(millis, |cluster| cluster.is_in_epoch(cluster.newest_epoch()));
     }
 }
 

@@ -219,7 +219,7 @@ mod tests {
             number: value,
             class: DurabilityClass::Critical,
             tags: Tags::new(),
-            payload: Membership::of(vec![NodeId(4)]).encode(),
+            payload: Membership::from_voters(vec![NodeId(4)]).encode(),
         });
         let vote = Vote { ballot: Ballot { round, node: NodeId(1) }, value: entry };
         for acceptor in acceptors {

@@ -150,7 +150,7 @@ fn non_members_are_not_listed_as_missing() {
         synced_log(&[1]),
         synced_log(&[1, 1]),
     ]);
-    set_membership(&mut view, &Membership::of(vec![NodeId(1), NodeId(2), NodeId(3)]));
+    set_membership(&mut view, &Membership::from_voters(vec![NodeId(1), NodeId(2), NodeId(3)]));
     assert_eq!(
         commit_sentence(&view, NodeId(1), LogIndex(2)),
         "Entry 2 of term 1 is not committed: 1 of the 2 required voters hold it on disk (n1). Missing on: n2, n3."

@@ -18,7 +18,7 @@ type BuildGridContent<'a> = &'a dyn Fn(&NodeView, &Detail, &ByzantineQuorum) -> 
 
 /// Builds one grid per replica. The grid of a replica that is down is empty.
 pub(crate) fn replica_grids(view: &View, build_content: BuildGridContent<'_>) -> Board {
-    let quorum = ByzantineQuorum::of(&view.voters, false);
+    let quorum = ByzantineQuorum::new(&view.voters, false);
     let mut grids: Vec<Grid> =
         view.nodes.iter().map(|(id, node)| replica_grid(view, *id, node, &quorum, build_content)).collect();
     label_batches(&mut grids);

@@ -94,7 +94,7 @@ pub(crate) fn describe_epoch_event(event: &epoch::Event, out: &mut Description) 
             .set_rationale(CERTIFICATE)
             .enter_phase(&EPOCH_TRACK, Term(0), *epoch, LINK_PHASE),
         Event::Begun { epoch, sequence, voters, by, with_state, votes: is_voter } => {
-            let max_faulty = ByzantineQuorum::of(voters, false).max_faulty();
+            let max_faulty = ByzantineQuorum::new(voters, false).max_faulty();
             let tolerance =
                 if max_faulty == 0 { "no Byzantine fault is tolerated" } else { "up to {max_faulty} may be faulty" };
             bind!(out, epoch, sequence, voters, max_faulty)

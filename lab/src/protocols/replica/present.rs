@@ -55,7 +55,7 @@ fn commit_support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Ter
 
 fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term, out: &mut Description) {
     let voter_count = view.voters.len();
-    let needed = ByzantineQuorum::of(&view.voters, false).needed();
+    let needed = ByzantineQuorum::new(&view.voters, false).needed();
     let quorum_text = text!("{needed} of {of}", needed, of = voter_count);
     bind!(out, of = voter_count, needed).show_value("quorum", &quorum_text);
 

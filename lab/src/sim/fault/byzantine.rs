@@ -69,7 +69,7 @@ impl<P: SimProtocol> World<P> {
             ),
             named => named.to_vec(),
         };
-        let quorum = ByzantineQuorum::of(voters, false);
+        let quorum = ByzantineQuorum::new(voters, false);
         let plan = Arc::new(AttackPlan { byzantine, attacks, delays, victims, quorum, signers });
         for node in &plan.byzantine {
             self.make_node_byzantine(*node, &plan, attack_names);

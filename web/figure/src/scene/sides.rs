@@ -70,7 +70,7 @@ pub fn check_quorum(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck
     let available_votes = |voters: &[NodeId]| voters.iter().filter(can_vote).count() as u32;
     let needed_votes = |voters: &[NodeId], weakened: bool| {
         if view.is_bft() {
-            ByzantineQuorum::of(voters, weakened).needed()
+            ByzantineQuorum::new(voters, weakened).needed()
         } else {
             let size = majority(voters.len() as u32);
             if weakened { (size - 1).max(1) } else { size }
