@@ -63,8 +63,8 @@ pub struct Analysis {
     /// Errors found in the input, one sentence each.
     pub problems: Vec<String>,
     /// Advice on the log or command that would resolve the remaining uncertainty. Empty if there is none.
-    #[serde(default)]
-    pub to_settle: String,
+    #[serde(default, rename = "to_settle")]
+    pub confirmation_advice: String,
     /// The input lines that the analysis quotes.
     pub lines: Vec<Line>,
 }
@@ -162,11 +162,13 @@ pub struct Ending {
     /// The probable cause.
     pub cause: Cause,
     /// False if the evidence is also consistent with other causes.
-    pub sure: bool,
+    #[serde(rename = "sure")]
+    pub is_confirmed: bool,
     /// The explanation, in one to three sentences.
     pub explanation: String,
     /// Advice on what to check next.
-    pub next: String,
+    #[serde(rename = "next")]
+    pub advice: String,
     /// Evidence for the cause.
     pub lines: Vec<LineId>,
     /// For a partition, the members known to be on the leader's side and on the other side. Otherwise empty.
@@ -187,14 +189,16 @@ pub struct Impairment {
     /// The probable cause.
     pub cause: Cause,
     /// False if the evidence is also consistent with other causes.
-    pub sure: bool,
+    #[serde(rename = "sure")]
+    pub is_confirmed: bool,
     /// Whether the fault is seen to last until the input ends.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_lasting: bool,
     /// The explanation, in a few sentences.
     pub explanation: String,
     /// Advice on what to do next.
-    pub next: String,
+    #[serde(rename = "next")]
+    pub advice: String,
     /// As [`Ending::sides`].
     pub sides: Vec<Vec<LaneId>>,
     /// Evidence for the cause.
@@ -258,7 +262,8 @@ pub struct Leaderless {
     /// Supporting facts: the candidates, rejected votes and their reasons, unreachable peers and missing votes.
     pub facts: Vec<Fact>,
     /// Advice on what to do next.
-    pub next: String,
+    #[serde(rename = "next")]
+    pub advice: String,
 }
 
 /// A statement about one member, with its evidence.

@@ -17,7 +17,9 @@ const SECONDS_PER_DAY: u64 = 24 * SECONDS_PER_HOUR;
 pub fn format(axis: Axis, at: Timestamp) -> String {
     match axis {
         Axis::Wall => match UtcDateTime::from_unix_timestamp(at.div_euclid(1_000_000)) {
-            Ok(date) => format!("{:04}-{:02}-{:02} {}", date.year(), u8::from(date.month()), date.day(), of_day(at)),
+            Ok(date) => {
+                format!("{:04}-{:02}-{:02} {}", date.year(), u8::from(date.month()), date.day(), format_time_of_day(at))
+            }
             Err(_) => format!("{at} µs"),
         },
         Axis::Elapsed => {
@@ -31,8 +33,8 @@ pub fn format(axis: Axis, at: Timestamp) -> String {
 
 /// Parses the timestamp at the start of `text`, such as `2026-12-18 22:53:39,812` or `2026-12-18T22:53:39.812+01:00`.
 /// Assumes UTC if there is no time zone.
-pub fn wall_time(text: &str) -> Option<Timestamp> {
-    let (stamp, _) = stamp::leading(&text.replacen(',', ".", 1))?;
+pub fn parse_wall_time(text: &str) -> Option<Timestamp> {
+    let (stamp, _) = stamp::parse_leading(&text.replacen(',', ".", 1))?;
 
     // The parser has checked that the text starts with `YYYY-MM-DD hh:mm:ss`, but not the ranges of the time.
     let hour = &text[11..13];
@@ -43,7 +45,7 @@ pub fn wall_time(text: &str) -> Option<Timestamp> {
 }
 
 /// Formats the time of day of an [`Axis::Wall`] timestamp: `23:28:44.203` (UTC).
-pub fn of_day(at: Timestamp) -> String {
+pub fn format_time_of_day(at: Timestamp) -> String {
     let millis = at.rem_euclid(MICROS_PER_DAY) / 1000;
     let hour = millis / MILLIS_PER_HOUR;
     let minute = millis / MILLIS_PER_MINUTE % 60;
@@ -52,7 +54,7 @@ pub fn of_day(at: Timestamp) -> String {
 }
 
 /// Formats a duration given in microseconds: `250 µs`, `12 ms`, `3.1 s`, `4 min 10 s`, `2 h 5 min`, `3 d 4 h`.
-pub fn duration(micros: i64) -> String {
+pub fn format_duration(micros: i64) -> String {
     let sign = if micros < 0 { "-" } else { "" };
     let micros = micros.unsigned_abs();
     let tenths = (micros + 50_000) / 100_000;
@@ -71,7 +73,7 @@ pub fn duration(micros: i64) -> String {
 }
 
 /// Formats a count with its pluralized noun: `1 line`, `2 lines`.
-pub(crate) fn count(number: usize, noun: &str) -> String {
+pub(crate) fn pluralize(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
@@ -89,18 +91,18 @@ mod tests {
     #[test]
     fn wall_time_parses_variants_and_rejects_invalid() {
         for text in ["2026-12-18 23:29:33,308{GMT}", "2026-12-19T00:29:33.308+01:00", "2026-12-18T23:29:33.308Z, a"] {
-            assert_eq!(wall_time(text), Some(1_797_636_573_308_000), "{text}");
+            assert_eq!(parse_wall_time(text), Some(1_797_636_573_308_000), "{text}");
         }
-        assert_eq!(
-            ["06:00:00", "06:00:01.5:00"].map(|clock| wall_time(&format!("1970-01-01 {clock}"))),
-            [Some(21_600_000_000), Some(21_601_500_000)]
-        );
-        assert_eq!(["1970-01-01 06:61:00", "2026-02-30 06:00:00", "soon"].map(wall_time), [None; 3]);
+        let parse_on_first_day = |clock: &str| parse_wall_time(&format!("1970-01-01 {clock}"));
+        assert_eq!(parse_on_first_day("06:00:00"), Some(21_600_000_000));
+        assert_eq!(parse_on_first_day("06:00:01.5:00"), Some(21_601_500_000));
+
+        assert_eq!(["1970-01-01 06:61:00", "2026-02-30 06:00:00", "soon"].map(parse_wall_time), [None; 3]);
     }
 
     #[test]
     fn duration_rounds_up_to_next_unit() {
-        let texts = [250, 999_600, 3_140_000, 59_960_000, -7_500_000_000].map(duration);
+        let texts = [250, 999_600, 3_140_000, 59_960_000, -7_500_000_000].map(format_duration);
         assert_eq!(texts, ["250 µs", "1.0 s", "3.1 s", "1 min 0 s", "-2 h 5 min"]);
     }
 }

@@ -28,9 +28,9 @@ fn mark(lane: u32, at: Timestamp, kind: MarkKind) -> Mark {
 fn leader_change(end_s: Timestamp) -> Analysis {
     let ending = Ending {
         cause: Cause::Paused,
-        sure: false,
+        is_confirmed: false,
         explanation: "".into(),
-        next: "".into(),
+        advice: "".into(),
         lines: vec![],
         sides: Vec::new(),
         nearby: Vec::new(),

@@ -150,7 +150,7 @@ fn label(axis: Axis, at: Timestamp, step: i64) -> String {
             time::format(axis, at).chars().take("YYYY-MM-DD".len()).collect()
         }
         Axis::Wall => {
-            let clock: String = time::of_day(at).chars().take("hh:mm:ss".len()).collect();
+            let clock: String = time::format_time_of_day(at).chars().take("hh:mm:ss".len()).collect();
             clock + &fraction(at.rem_euclid(SECOND).unsigned_abs())
         }
     }

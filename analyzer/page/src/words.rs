@@ -178,14 +178,14 @@ pub fn extent(analysis: &Analysis) -> String {
 pub fn length(axis: Axis, from: Timestamp, until: Timestamp) -> String {
     match axis {
         Axis::Step => count(until.abs_diff(from) as usize, "step"),
-        Axis::Wall | Axis::Elapsed => time::duration(until.saturating_sub(from)),
+        Axis::Wall | Axis::Elapsed => time::format_duration(until.saturating_sub(from)),
     }
 }
 
 /// Formats a time, omitting the date if the analysis is shorter than a day.
 pub fn instant(analysis: &Analysis, at: Timestamp) -> String {
     let is_short = analysis.axis == Axis::Wall && analysis.end.abs_diff(analysis.begin) < DAY_US;
-    if is_short { time::of_day(at) } else { time::format(analysis.axis, at) }
+    if is_short { time::format_time_of_day(at) } else { time::format(analysis.axis, at) }
 }
 
 /// Formats the time at which a value was last reported, if that is before the cursor. Logs report an index only
@@ -212,7 +212,7 @@ pub fn term(term: u64) -> String {
 pub fn cause(ending: &Ending) -> String {
     match ending.cause {
         Cause::Unknown => "cause unknown".into(),
-        cause if ending.sure => cause.name().into(),
+        cause if ending.is_confirmed => cause.name().into(),
         cause => format!("probably {}", cause.name()),
     }
 }
@@ -235,8 +235,8 @@ pub fn verdict(check: &Check) -> &'static str {
 
 pub fn offset(name: &str, clock: Offset) -> String {
     let direction = if clock.ahead_us < 0 { "behind" } else { "ahead" };
-    let amount = time::duration(clock.ahead_us.saturating_abs());
-    let uncertainty = time::duration(clock.uncertainty_us);
+    let amount = time::format_duration(clock.ahead_us.saturating_abs());
+    let uncertainty = time::format_duration(clock.uncertainty_us);
     match (clock.ahead_us, clock.uncertainty_us) {
         (0, 0) => format!("{name}: no offset"),
         (0, _) => format!("{name}: no offset, ± {uncertainty}"),

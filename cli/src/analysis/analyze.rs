@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use quorumscope_analysis::import::what_if;
 use quorumscope_analysis::report::{markdown, text};
-use quorumscope_analysis::time::wall_time;
+use quorumscope_analysis::time::parse_wall_time;
 use quorumscope_analysis::{Analysis, Timestamp};
 use quorumscope_relay::PublishedAnalysis;
 use tokio::sync::watch;
@@ -51,7 +51,7 @@ pub struct Arguments {
 }
 
 fn history_start(text: &str) -> Result<Timestamp, &'static str> {
-    wall_time(text).ok_or("expected a date and time, such as 2026-12-18T22:53:39.8Z")
+    parse_wall_time(text).ok_or("expected a date and time, such as 2026-12-18T22:53:39.8Z")
 }
 
 /// Runs the command.

@@ -35,14 +35,14 @@ fn within(analysis: &Analysis, at: Timestamp) -> Option<Timestamp> {
 fn wall(analysis: &Analysis, text: &str) -> Option<Timestamp> {
     // A timestamp copied from a log line may have its own UTC offset.
     if text.get(DATE_TIME_LENGTH..).is_some_and(|rest| rest.contains(['+', '-'])) {
-        return time::wall_time(text);
+        return time::parse_wall_time(text);
     }
     let (date, clock) = text.trim_end_matches('Z').rsplit_once([' ', 'T']).unwrap_or(("", text.trim_end_matches('Z')));
     if clock.matches(':').count() > 2 || !clock.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte)) {
         return None;
     }
     // The seconds may be left out.
-    let time_of_day = time::wall_time(&format!("1970-01-01 {clock}:00"))?;
+    let time_of_day = time::parse_wall_time(&format!("1970-01-01 {clock}:00"))?;
     let days = (analysis.begin.div_euclid(DAY_US)..=analysis.end.div_euclid(DAY_US)).take(MAX_DAYS);
     days.filter_map(|day| within(analysis, day.checked_mul(DAY_US)?.checked_add(time_of_day)?))
         .find(|at| date.is_empty() || time::format(Axis::Wall, *at).split(' ').next() == Some(date))

@@ -200,7 +200,7 @@ fn record(options: &Options, recording: &mut Recording, (source, result): Member
             format!("{}  {change}\n", time::format(Axis::Wall, at))
         }
     };
-    recording.take(source, at, result).into_iter().map(line).collect()
+    recording.record_poll(source, at, result).into_iter().map(line).collect()
 }
 
 /// Prints `lines` and returns whether standard output is still open.

@@ -3,7 +3,7 @@
 //! `h_ts` is a counter in the test driver and a date on a real node. Each event records the state before the traced
 //! function runs, so a change only becomes visible in the member's next event.
 
-use crate::time::wall_time;
+use crate::time::parse_wall_time;
 use crate::{Analysis, Axis, SpanKind, Timestamp};
 use serde_json::Value;
 
@@ -37,7 +37,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
 fn parse_time(time: &Value) -> Option<(Axis, Timestamp)> {
     match number(time) {
         Some(step) => Some((Axis::Step, step)),
-        None => Some((Axis::Wall, wall_time(time.as_str()?)?)),
+        None => Some((Axis::Wall, parse_wall_time(time.as_str()?)?)),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Reads the state traces of etcd-io/raft (build tag `with_tla`): one zap JSON line for each event.
 
-use crate::time::wall_time;
+use crate::time::parse_wall_time;
 use crate::{Analysis, Axis, Timestamp};
 use serde_json::Value;
 
@@ -42,7 +42,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
 fn parse_time(time: &Value) -> Option<Timestamp> {
     match time.as_f64() {
         Some(seconds) => Some((seconds * 1e6).round() as Timestamp),
-        None => wall_time(time.as_str()?),
+        None => parse_wall_time(time.as_str()?),
     }
 }
 

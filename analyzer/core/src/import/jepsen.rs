@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use crate::time::wall_time;
+use crate::time::parse_wall_time;
 use crate::{Analysis, Axis, LaneKind, LineId, MarkKind, SpanKind, Timestamp};
 
 use super::draft::{Draft, MAX_LANES};
@@ -193,9 +193,9 @@ fn rejection(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<Stri
 
 /// Parses a log line. The logger name is followed by process, type, function and value, or by a map in older logs.
 fn parse_log_line(line: &str) -> Option<Entry<'_>> {
-    let wall = wall_time(line.trim_start_matches("INFO [")).or_else(|| {
+    let wall = parse_wall_time(line.trim_start_matches("INFO [")).or_else(|| {
         let (_, after_bracket) = line.split_once('[')?;
-        wall_time(after_bracket)
+        parse_wall_time(after_bracket)
     });
     if let Some(map_start) = line.find("{:")
         && let Some((map, _)) = Edn.first(&line[map_start..])

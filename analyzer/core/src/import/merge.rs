@@ -79,8 +79,8 @@ fn absorb(merged: &mut Analysis, mut part: Analysis) {
     merged.files.extend(part.files);
     merged.leaders.extend(part.leaders);
     merged.leaderless = merged.leaderless.take().or(part.leaderless);
-    if merged.to_settle.is_empty() {
-        merged.to_settle = part.to_settle;
+    if merged.confirmation_advice.is_empty() {
+        merged.confirmation_advice = part.confirmation_advice;
     }
 
     if merged.coverage.is_empty() {

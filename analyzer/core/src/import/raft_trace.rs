@@ -188,9 +188,9 @@ impl Trace<'_> {
             let next = format!("Check the log of {name} for a crash or a graceful shutdown.");
             let ending = Ending {
                 cause: Cause::ProcessEnded,
-                sure: false,
+                is_confirmed: false,
                 explanation,
-                next,
+                advice: next,
                 lines,
                 sides: Vec::new(),
                 nearby: Vec::new(),
@@ -319,7 +319,7 @@ impl Trace<'_> {
 
 fn unknown_ending(explanation: String, lines: Vec<LineId>) -> Ending {
     let next = "Check the last messages received from the leader.".into();
-    Ending { cause: Cause::Unknown, sure: false, explanation, next, lines, sides: Vec::new(), nearby: Vec::new() }
+    Ending { cause: Cause::Unknown, is_confirmed: false, explanation, advice: next, lines, sides: Vec::new(), nearby: Vec::new() }
 }
 
 /// Parses a role name such as `StateLeader`, `PreVoteCandidate` or `follower`.

@@ -223,7 +223,7 @@ impl Reader {
         } else {
             let logs = self.logs.get_or_insert_default();
             logs.begin_file(&self.name);
-            logs.if_no_log(guess(&head));
+            logs.set_format_guess(guess(&head));
             self.content = Content::Log;
         }
         self.take(&head);

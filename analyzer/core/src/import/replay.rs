@@ -28,7 +28,7 @@ impl<'a> LeaderChange<'a> {
         if is_over {
             return None;
         }
-        Some(Self { old, successor, cause: ending.cause, sure: ending.sure })
+        Some(Self { old, successor, cause: ending.cause, sure: ending.is_confirmed })
     }
 
     /// Returns the display name of the cause.

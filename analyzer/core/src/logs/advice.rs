@@ -5,21 +5,24 @@ use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
 use super::impairments::{FATAL_ERROR_ADVICE, UNEXPLAINED_ERROR_ADVICE};
-use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED};
+use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use super::leaderless;
 use super::leaders::LeaderTerm;
 use super::system::System;
-use crate::time::of_day;
+use crate::time::format_time_of_day;
 use crate::{Analysis, Cause, Level, Timestamp};
 
 /// The number of most recent connection failures that are checked for a later success.
 const MAX_CHECKED_FAILURES: usize = 32;
 
+/// A line is recent if it is within this many microseconds of the end of the input.
+const RECENT_PERIOD: i64 = 2 * MAX_DETECTION_TIME;
+
 pub(super) const COMPLETE_LOGS_ADVICE: &str =
     "Collect the whole logs of all members, including the consensus messages at level INFO.";
 
 /// Returns advice on what to check next.
-pub(super) fn advice(incident: &Incident, finding: &Finding, system: &System) -> String {
+pub(super) fn advice_for_finding(incident: &Incident, finding: &Finding, system: &System) -> String {
     if let Some(advice) = finding.advice {
         return advice.to_owned();
     }
@@ -28,16 +31,18 @@ pub(super) fn advice(incident: &Incident, finding: &Finding, system: &System) ->
     let name = incident.leader_name;
     let mut advice = String::new();
     if !finding.is_confirmed
-        && !cluster.is_mixed
-        && let Some(log_end) = incident.log_end()
+        && !cluster.has_interleaved_logs
+        && let Some(log_end) = incident.early_leader_log_end()
     {
-        advice += &format!("The log of {name} ends at {}; add the rest, if there is any. ", of_day(log_end));
+        advice +=
+            &format!("The log of {name} ends at {}; add the rest, if there is any. ", format_time_of_day(log_end));
     }
 
-    let needs_more_logs = finding.cause == Cause::Unknown && (cluster.is_mixed || !incident.has_log());
+    let needs_more_logs =
+        finding.cause == Cause::Unknown && (cluster.has_interleaved_logs || !incident.has_leader_log());
     if !needs_more_logs
         && let Some(server) = cluster.format.server
-        && let Some(server_advice) = (server.advice)(finding.cause, name)
+        && let Some(server_advice) = (server.advice_for_cause)(finding.cause, name)
     {
         return advice + &server_advice;
     }
@@ -45,7 +50,7 @@ pub(super) fn advice(incident: &Incident, finding: &Finding, system: &System) ->
     if let Some(sync) = finding.slow_sync
         && finding.cause != Cause::SlowDisk
     {
-        advice += &format!("First check the disk of {}, using {}. ", cluster.name(sync.writer), system.disk);
+        advice += &format!("First check the disk of {}, using {}. ", cluster.name(sync.writer), system.disk_tools);
     }
     advice + &advice_for_cause(incident, finding, system)
 }
@@ -53,10 +58,11 @@ pub(super) fn advice(incident: &Incident, finding: &Finding, system: &System) ->
 /// Returns the advice that applies to any server.
 fn advice_for_cause(incident: &Incident, finding: &Finding, system: &System) -> String {
     let name = incident.leader_name;
-    let disk = &system.disk;
+    let disk_tools = &system.disk_tools;
     let suspect = finding.suspect.map_or("that member", |member| incident.cluster.name(member));
     let is_bootstrap = finding.lines.iter().any(|line| line.kind == EventKind::Initialised);
-    let leader_has_company = finding.sides.as_ref().is_some_and(|sides| sides.near.len() + sides.bridges.len() > 1);
+    let leader_is_not_alone =
+        finding.sides.as_ref().is_some_and(|sides| sides.leader_side.len() + sides.bridges.len() > 1);
 
     match finding.cause {
         Cause::ProcessEnded => format!(
@@ -71,12 +77,12 @@ fn advice_for_cause(incident: &Incident, finding: &Finding, system: &System) -> 
             "On the host of {name}, check for CPU throttling, steal time, swapping, and a VM snapshot or migration."
         ),
         Cause::SlowDisk => {
-            format!("Look at {disk} on that host, and check for backups or other writers on the same disk.")
+            format!("Look at {disk_tools} on that host, and check for backups or other writers on the same disk.")
         }
         Cause::DiskFull | Cause::QuotaReached | Cause::FatalError | Cause::Lagging | Cause::LoggedError => {
             FATAL_ERROR_ADVICE.to_owned()
         }
-        Cause::NetworkCut if leader_has_company => {
+        Cause::NetworkCut if leader_is_not_alone => {
             "Check the links, routes and firewall rules between the two sides on the peer port.".to_owned()
         }
         Cause::NetworkCut if !finding.is_confirmed => format!(
@@ -109,11 +115,13 @@ fn advice_for_cause(incident: &Incident, finding: &Finding, system: &System) -> 
         }
         Cause::QuorumChanged => "Read the log of the member that was outside the quorum.".to_owned(),
         Cause::Clock => format!("Check time synchronization on {name}, and whether its VM was suspended or migrated."),
-        Cause::Unknown if incident.cluster.is_mixed => "Provide a separate log file for each member.".to_owned(),
-        Cause::Unknown if incident.step_down().is_some() => {
+        Cause::Unknown if incident.cluster.has_interleaved_logs => {
+            "Provide a separate log file for each member.".to_owned()
+        }
+        Cause::Unknown if incident.step_down_line().is_some() => {
             format!("Check that the followers were running and that {name} could reach them, then the load on {name}.")
         }
-        Cause::Unknown if !incident.has_log() => {
+        Cause::Unknown if !incident.has_leader_log() => {
             format!(
                 "Add the log of {name} for this period. It shows whether the fault was there, such as a restart or a \
                  stall, or on the side of a follower."
@@ -123,22 +131,22 @@ fn advice_for_cause(incident: &Incident, finding: &Finding, system: &System) -> 
             format!("Read the minute before this change in the logs of {name} and the other members.")
         }
         Cause::Unknown => {
-            format!("Check CPU load, packet loss, {disk} on the host of {name}; short stalls are not logged.")
+            format!("Check CPU load, packet loss, {disk_tools} on the host of {name}; short stalls are not logged.")
         }
     }
 }
 
 /// Returns a request for the log that would confirm this finding, if there is one.
-pub(super) fn log_request(incident: &Incident, finding: &Finding) -> Option<String> {
+pub(super) fn missing_log_advice(incident: &Incident, finding: &Finding) -> Option<String> {
     let cluster = incident.cluster;
-    if cluster.is_untimed || incident.lacks_info() {
+    if cluster.is_untimed || incident.leader_lacks_info_lines() {
         return Some(COMPLETE_LOGS_ADVICE.to_owned());
     }
     if finding.is_confirmed {
         return None;
     }
 
-    let at = of_day(incident.onset);
+    let at = format_time_of_day(incident.onset);
     let is_covered = |member: MemberIndex| {
         let log = cluster.members[member].log;
         log.is_some_and(|log| log.start <= incident.onset - MAX_DETECTION_TIME && log.end >= incident.lost_at)
@@ -157,7 +165,8 @@ pub(super) fn log_request(incident: &Incident, finding: &Finding) -> Option<Stri
         }
         members.extend(0..cluster.members.len());
         let without_log = members.iter().find(|&&member| !cluster.has_log(member));
-        *without_log.or_else(|| members.iter().find(|&&member| !is_covered(member)))?
+        let with_short_log = members.iter().find(|&&member| !is_covered(member));
+        *without_log.or(with_short_log)?
     } else {
         main_suspect
     };
@@ -168,14 +177,14 @@ pub(super) fn log_request(incident: &Incident, finding: &Finding) -> Option<Stri
     Some(format!("Add the {extent}log of {name}, from a minute before {at} to a minute after it."))
 }
 
-/// Returns the log or command that would resolve the remaining uncertainty. `analysis.to_settle` already holds the
+/// Returns the log or command that would resolve the remaining uncertainty. The analysis already holds the
 /// request of the latest unconfirmed cause.
 pub(super) fn confirmation_advice(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &Analysis) -> String {
-    if cluster.is_mixed {
+    if cluster.has_interleaved_logs {
         return "Provide a separate log file for each member.".to_owned();
     }
 
-    let system = System::of(cluster);
+    let system = System::detect(cluster);
     let last_leadership = leaders.last();
     let vote_rejection = recent_vote_rejection(cluster, last_leadership, analysis.end);
     if leaders.is_empty() && !analysis.impairments.is_empty() && vote_rejection.is_none() {
@@ -183,11 +192,11 @@ pub(super) fn confirmation_advice(cluster: &Cluster, leaders: &[LeaderTerm], ana
     }
 
     if let Some(leaderless) = &analysis.leaderless {
-        return leaderless_log_request(cluster, last_leadership, leaderless.since)
-            .unwrap_or_else(|| system.query_advice());
+        return leaderless_log_advice(cluster, last_leadership, leaderless.since)
+            .unwrap_or_else(|| system.status_query_advice());
     }
-    if !analysis.to_settle.is_empty() {
-        return analysis.to_settle.clone();
+    if !analysis.confirmation_advice.is_empty() {
+        return analysis.confirmation_advice.clone();
     }
 
     if let Some(rejection) = vote_rejection
@@ -197,7 +206,9 @@ pub(super) fn confirmation_advice(cluster: &Cluster, leaders: &[LeaderTerm], ana
         return format!("Add the log of {}. It may show why that member starts elections.", cluster.name(candidate));
     }
 
-    if let Some(period) = leaderless::periods(cluster, last_leadership).iter().find(|period| !period.may_have_ended) {
+    if let Some(period) =
+        leaderless::leaderless_periods(cluster, last_leadership).iter().find(|period| !period.may_have_ended)
+    {
         return format!("Check that {} is a voter and that the leader can reach it.", cluster.name(period.member));
     }
     if leaders.len() < 2
@@ -205,7 +216,7 @@ pub(super) fn confirmation_advice(cluster: &Cluster, leaders: &[LeaderTerm], ana
         && let Some(line) = unresolved_connection_failure(cluster, last_leadership, analysis.end)
     {
         let peer = line.peer.map_or("the others", |peer| cluster.name(peer));
-        return system.remedy(line.failure, line.is_refused, cluster.name(line.writer), peer);
+        return system.connection_advice(line.failure, line.is_refused, cluster.name(line.writer), peer);
     }
 
     let ends_with_leader = last_leadership.is_some_and(|leadership| leadership.ended_at.is_none());
@@ -214,19 +225,19 @@ pub(super) fn confirmation_advice(cluster: &Cluster, leaders: &[LeaderTerm], ana
     } else if leaders.is_empty() && cluster.warnings.has_uninterpreted(Level::Error) {
         UNEXPLAINED_ERROR_ADVICE.to_owned()
     } else {
-        system.query_advice()
+        system.status_query_advice()
     }
 }
 
 /// Returns a request for a missing log that may explain why there is no leader from `since` on.
-fn leaderless_log_request(cluster: &Cluster, last_leadership: Option<&LeaderTerm>, since: Timestamp) -> Option<String> {
+fn leaderless_log_advice(cluster: &Cluster, last_leadership: Option<&LeaderTerm>, since: Timestamp) -> Option<String> {
     // The members of interest, the most relevant first.
     let mut members = Vec::new();
     if let Some(leadership) = last_leadership {
         members.push(leadership.leader);
     }
     for event in cluster.events.iter().rev() {
-        let is_obstacle = matches!(event.kind, EventKind::Unreachable | EventKind::VoteRejected);
+        let is_obstacle = matches!(event.kind, EventKind::PeerUnreachable | EventKind::VoteRejected);
         if is_obstacle
             && event.last_at >= since - MAX_DETECTION_TIME
             && let Some(peer) = event.peer
@@ -243,7 +254,7 @@ fn leaderless_log_request(cluster: &Cluster, last_leadership: Option<&LeaderTerm
     // A loopback address may belong to no member at all.
     let is_loopback = |member: MemberIndex| cluster.name(member).starts_with("127.0.0.1:");
     let member = members.into_iter().find(|&member| !cluster.has_log(member) && !is_loopback(member))?;
-    let start = if cluster.is_untimed { "these lines".to_owned() } else { of_day(since) };
+    let start = if cluster.is_untimed { "these lines".to_owned() } else { format_time_of_day(since) };
     Some(format!("Add the log of {}, starting a minute before {start}.", cluster.name(member)))
 }
 
@@ -253,7 +264,7 @@ fn recent_events<'a>(cluster: &'a Cluster, last_leadership: Option<&LeaderTerm>)
         last_leadership
             .is_none_or(|leadership| !leadership.is_win_logged || event.at > leadership.started_at + MAX_DETECTION_TIME)
     };
-    cluster.events.iter().rev().take_while(is_recent).take(MAX_SCANNED).collect()
+    cluster.events.iter().rev().take_while(is_recent).take(MAX_SCANNED_EVENTS).collect()
 }
 
 /// Returns a line shortly before `input_end` that gives a reason for rejecting a candidate other than the last leader.
@@ -265,10 +276,7 @@ fn recent_vote_rejection<'a>(
     recent_events(cluster, last_leadership).into_iter().find(|event| {
         let has_reason = matches!(event.detail, Detail::HasLeader | Detail::LogBehind | Detail::NonMember);
         let candidate_won = last_leadership.is_some_and(|leadership| event.peer == Some(leadership.leader));
-        event.kind == EventKind::GotVoteRequest
-            && has_reason
-            && !candidate_won
-            && event.at > input_end - 2 * MAX_DETECTION_TIME
+        event.kind == EventKind::GotVoteRequest && has_reason && !candidate_won && event.at > input_end - RECENT_PERIOD
     })
 }
 
@@ -278,25 +286,25 @@ fn unresolved_connection_failure<'a>(
     last_leadership: Option<&LeaderTerm>,
     input_end: Timestamp,
 ) -> Option<&'a Event> {
-    let failures = recent_events(cluster, last_leadership).into_iter().filter(|event| has_remedy(event));
+    let failures = recent_events(cluster, last_leadership).into_iter().filter(|event| is_specific_failure(event));
     failures
         .take(MAX_CHECKED_FAILURES)
-        .find(|line| line.last_at > input_end - 2 * MAX_DETECTION_TIME && !is_restored(cluster, line))
+        .find(|line| line.last_at > input_end - RECENT_PERIOD && !is_connection_restored(cluster, line))
 }
 
 /// Whether `event` is a connection failure that is specific enough to give advice for.
-fn has_remedy(event: &Event) -> bool {
+fn is_specific_failure(event: &Event) -> bool {
     match (event.kind, event.failure) {
-        (EventKind::Rejected, Failure::Certificate | Failure::ClusterId) => true,
-        (EventKind::Unreachable, Failure::Closed) => event.is_refused,
-        (EventKind::Unreachable, failure) => failure != Failure::Other,
+        (EventKind::RejectedInbound, Failure::Certificate | Failure::ClusterIdMismatch) => true,
+        (EventKind::PeerUnreachable, Failure::Closed) => event.is_refused,
+        (EventKind::PeerUnreachable, failure) => failure != Failure::Other,
         _ => false,
     }
 }
 
 /// Whether the connection that failed in `line` works later. Members of different clusters connect, but in vain.
-fn is_restored(cluster: &Cluster, line: &Event) -> bool {
+fn is_connection_restored(cluster: &Cluster, line: &Event) -> bool {
     let mut later_events = cluster.events_since(line.writer, line.at);
-    line.failure != Failure::ClusterId
-        && later_events.any(|event| event.kind == EventKind::Reached && event.peer == line.peer)
+    line.failure != Failure::ClusterIdMismatch
+        && later_events.any(|event| event.kind == EventKind::PeerConnected && event.peer == line.peer)
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::cluster::Cluster;
 use super::event::{Event, EventKind, MemberIndex};
 use super::stamp::{MS, SECOND, nearest_zone};
-use crate::time::duration;
+use crate::time::format_duration;
 use crate::{Analysis, Offset};
 
 /// The bound for an unconstrained offset. The sum of two does not overflow.
@@ -20,7 +20,7 @@ const DRIFT_ALLOWANCES: [i64; 4] = [0, 10 * MS, 100 * MS, SECOND];
 const OFFSET_TOLERANCE: i64 = 50 * MS;
 
 /// Delays within this range count as equal when vote rejections are matched to campaigns.
-const SAME_DELAY: i64 = OFFSET_TOLERANCE / 5;
+const EQUAL_DELAY_RANGE: i64 = OFFSET_TOLERANCE / 5;
 
 /// A message that is logged at both ends.
 #[derive(Clone, Copy)]
@@ -36,24 +36,24 @@ struct Delivery {
 type Bounds = Vec<Vec<i64>>;
 
 /// The maximum number of vote rejections and of campaigns compared per member. The work per pair is their product.
-const MAX_MATCHED: usize = 100;
+const MAX_MATCHED_EVENTS: usize = 100;
 
 /// Shifts each member's timestamps to the reference clock, and reports the offsets that remain unknown.
-pub(super) fn align(cluster: &mut Cluster, analysis: &mut Analysis) {
+pub(super) fn correct_clock_skew(cluster: &mut Cluster, analysis: &mut Analysis) {
     let offsets = estimate_offsets(cluster, analysis);
 
     for event in &mut cluster.events {
         event.at -= offsets[event.writer];
         event.last_at -= offsets[event.writer];
     }
-    cluster.warnings.visit(&mut |line, _, _| line.at -= offsets.get(line.writer).unwrap_or(&0));
+    cluster.warnings.update_lines(&mut |line, _, _| line.at -= offsets.get(line.writer).unwrap_or(&0));
     for (member, offset) in cluster.members.iter_mut().zip(offsets) {
         if let Some(log) = &mut member.log {
             log.start -= offset;
             log.end -= offset;
         }
     }
-    cluster.sort();
+    cluster.sort_events();
 }
 
 /// Returns how far each member's clock is ahead of the reference clock, and records the estimates in the lanes.
@@ -65,34 +65,32 @@ fn estimate_offsets(cluster: &mut Cluster, analysis: &mut Analysis) -> Vec<i64> 
         return offsets;
     }
 
-    let prompt_deliveries = [deliveries(&cluster.events, false), rejected_vote_requests(cluster)].concat();
-    let all_deliveries = [deliveries(&cluster.events, true), prompt_deliveries.clone()].concat();
-    let solve = |deliveries: &[Delivery]| {
-        DRIFT_ALLOWANCES.iter().find_map(|&drift| shortest_paths(deliveries, member_count, drift))
+    let prompt_deliveries = [match_election_messages(&cluster.events, false), match_vote_rejections(cluster)].concat();
+    let all_deliveries = [match_election_messages(&cluster.events, true), prompt_deliveries.clone()].concat();
+    let solve_bounds = |deliveries: &[Delivery]| {
+        DRIFT_ALLOWANCES.iter().find_map(|&drift| solve_offset_bounds(deliveries, member_count, drift))
     };
 
     let mut unaligned = writers.clone();
-    if let Some(prompt_bounds) = solve(&prompt_deliveries) {
-        let bounds = solve(&all_deliveries).unwrap_or_else(|| prompt_bounds.clone());
+    if let Some(prompt_bounds) = solve_bounds(&prompt_deliveries) {
+        let bounds = solve_bounds(&all_deliveries).unwrap_or_else(|| prompt_bounds.clone());
         let reference = choose_reference(cluster, &writers, &bounds);
         for &member in writers.iter().filter(|&&member| member != reference) {
-            let low = -bounds[member][reference];
-            let high = bounds[reference][member];
-            let good_estimate = estimate(
-                member,
-                -prompt_bounds[member][reference],
-                prompt_bounds[reference][member],
-                &prompt_deliveries,
-            );
-            let best_estimate = good_estimate.or_else(|| estimate(member, low, high, &[]));
-            let offset = best_estimate.unwrap_or(0).max(low).min(high);
+            let min_offset = -bounds[member][reference];
+            let max_offset = bounds[reference][member];
+            let prompt_min = -prompt_bounds[member][reference];
+            let prompt_max = prompt_bounds[reference][member];
+
+            let good_estimate = estimate_offset(member, prompt_min, prompt_max, &prompt_deliveries);
+            let best_estimate = good_estimate.or_else(|| estimate_offset(member, min_offset, max_offset, &[]));
+            let offset = best_estimate.unwrap_or(0).max(min_offset).min(max_offset);
             offsets[member] = offset;
             if good_estimate.is_none() && offset != nearest_zone(offset) {
                 cluster.has_rough_clocks = true;
             }
 
-            if low > -UNBOUNDED && high < UNBOUNDED {
-                let uncertainty_us = (high - offset).max(offset - low);
+            if min_offset > -UNBOUNDED && max_offset < UNBOUNDED {
+                let uncertainty_us = (max_offset - offset).max(offset - min_offset);
                 cluster.members[member].lane.clock = Some(Offset { ahead_us: offset, uncertainty_us });
                 cluster.members[reference].lane.clock = Some(Offset { ahead_us: 0, uncertainty_us: 0 });
             } else if offset != 0 {
@@ -100,7 +98,7 @@ fn estimate_offsets(cluster: &mut Cluster, analysis: &mut Analysis) -> Vec<i64> 
                     "The timestamps of {} were shifted by {} to align with {}; the messages bound this \
                      offset on one side only.",
                     cluster.name(member),
-                    duration(offset),
+                    format_duration(offset),
                     cluster.name(reference)
                 ));
             } else {
@@ -111,7 +109,7 @@ fn estimate_offsets(cluster: &mut Cluster, analysis: &mut Analysis) -> Vec<i64> 
     }
 
     if !unaligned.is_empty() {
-        let names = cluster.names(unaligned);
+        let names = cluster.join_names(unaligned);
         analysis.missing.push(format!(
             "There are too few messages to estimate the clock offset of {names}; timestamps are used unchanged."
         ));
@@ -120,7 +118,7 @@ fn estimate_offsets(cluster: &mut Cluster, analysis: &mut Analysis) -> Vec<i64> 
 }
 
 /// Matches vote rejections to campaigns, because hashicorp/raft logs a rejection without its term.
-fn rejected_vote_requests(cluster: &Cluster) -> Vec<Delivery> {
+fn match_vote_rejections(cluster: &Cluster) -> Vec<Delivery> {
     if cluster.format.followers_name_leaders {
         return Vec::new();
     }
@@ -136,7 +134,7 @@ fn rejected_vote_requests(cluster: &Cluster) -> Vec<Delivery> {
             _ => continue,
         };
         // An election immediately follows its pre-vote, so count the two once.
-        if times.len() < MAX_MATCHED && times.last().is_none_or(|last| event.at - last > 2 * OFFSET_TOLERANCE) {
+        if times.len() < MAX_MATCHED_EVENTS && times.last().is_none_or(|last| event.at - last > 2 * OFFSET_TOLERANCE) {
             times.push(event.at);
         }
     }
@@ -146,7 +144,7 @@ fn rejected_vote_requests(cluster: &Cluster) -> Vec<Delivery> {
         if let Some(send_times) = campaign_times.get(&sender)
             && let Some(delay) = dominant_delay(send_times, &receive_times)
         {
-            // The delay was observed repeatedly, which two different terms express.
+            // The delay was observed repeatedly. Record it for two terms, so that `estimate_offset` trusts it.
             for term in [0, 1] {
                 deliveries.push(Delivery { sender, receiver, term, delay: delay + MS });
             }
@@ -166,7 +164,7 @@ fn dominant_delay(send_times: &[i64], receive_times: &[i64]) -> Option<i64> {
     // Each delay, preceded by the number of delays that are about equal to it.
     let mut scores = Vec::new();
     for (index, &delay) in delays.iter().enumerate() {
-        let support = delays[index..].partition_point(|other| other - delay < SAME_DELAY);
+        let support = delays[index..].partition_point(|other| other - delay < EQUAL_DELAY_RANGE);
         scores.push((support, delay));
     }
 
@@ -174,13 +172,13 @@ fn dominant_delay(send_times: &[i64], receive_times: &[i64]) -> Option<i64> {
     let &(rival_support, _) = scores.iter().filter(|(_, delay)| (delay - best_delay).abs() > OFFSET_TOLERANCE).max()?;
 
     // Among many delays, two equal ones may be a coincidence.
-    let needed_support = if delays.len() > MAX_MATCHED { 2 * rival_support + 1 } else { 2 * rival_support };
+    let needed_support = if delays.len() > MAX_MATCHED_EVENTS { 2 * rival_support + 1 } else { 2 * rival_support };
     (best_support >= needed_support).then_some(best_delay)
 }
 
-/// Returns the election messages, matched by term so that the result is independent of clock skew. If `is_late` is set,
+/// Returns the election messages, matched by term so that the result is independent of clock skew. If `uses_timeouts`,
 /// pairs an election win with a follower's later timeout on that leader, which is a valid bound but a poor estimate.
-fn deliveries(events: &[Event], is_late: bool) -> Vec<Delivery> {
+fn match_election_messages(events: &[Event], uses_timeouts: bool) -> Vec<Delivery> {
     // The first line by kind, writer, addressee and term. Only a vote has a single addressee.
     let mut send_lines = BTreeMap::new();
     for event in events {
@@ -191,13 +189,13 @@ fn deliveries(events: &[Event], is_late: bool) -> Vec<Delivery> {
     let mut deliveries = Vec::new();
     for event in events {
         let (send_kind, sender, addressee, term) = match event.kind {
-            EventKind::Voted | EventKind::HigherTerm if !is_late => {
+            EventKind::Voted | EventKind::HigherTerm if !uses_timeouts => {
                 (EventKind::Candidate, event.peer, None, event.term)
             }
-            EventKind::GotVote if !is_late => (EventKind::Voted, event.peer, Some(event.writer), event.term),
-            EventKind::Follows if !is_late => (EventKind::Won, event.leader, None, event.term),
-            EventKind::TimedOut | EventKind::LostLeader if is_late => {
-                (EventKind::Won, event.leader, None, event.old_term)
+            EventKind::GotVote if !uses_timeouts => (EventKind::Voted, event.peer, Some(event.writer), event.term),
+            EventKind::FollowsLeader if !uses_timeouts => (EventKind::WonElection, event.leader, None, event.term),
+            EventKind::ElectionTimeout | EventKind::LostLeader if uses_timeouts => {
+                (EventKind::WonElection, event.leader, None, event.old_term)
             }
             _ => continue,
         };
@@ -207,7 +205,7 @@ fn deliveries(events: &[Event], is_late: bool) -> Vec<Delivery> {
             && let Some(send_line) = send_lines.get(&(send_kind, sender, addressee, Some(term)))
         {
             // Timestamps are truncated to milliseconds.
-            let delay = event.latest() + MS - send_line.at;
+            let delay = event.latest_possible_at() + MS - send_line.at;
             deliveries.push(Delivery { sender, receiver: event.writer, term, delay });
         }
     }
@@ -216,7 +214,7 @@ fn deliveries(events: &[Event], is_late: bool) -> Vec<Delivery> {
 
 /// For each pair of members, computes how far the second clock can be ahead of the first (Floyd–Warshall). Returns
 /// `None` if the bounds are inconsistent.
-fn shortest_paths(deliveries: &[Delivery], member_count: usize, drift: i64) -> Option<Bounds> {
+fn solve_offset_bounds(deliveries: &[Delivery], member_count: usize, drift: i64) -> Option<Bounds> {
     let mut bounds = vec![vec![UNBOUNDED; member_count]; member_count];
     for &Delivery { sender, receiver, delay, .. } in deliveries {
         bounds[sender][receiver] = bounds[sender][receiver].min(delay + drift);
@@ -242,13 +240,25 @@ fn choose_reference(cluster: &Cluster, writers: &[MemberIndex], bounds: &[Vec<i6
     writers.iter().copied().rev().max_by_key(|&member| reference_rank(cluster, member, writers, bounds)).unwrap_or(0)
 }
 
+/// The quality of a reference clock. A greater value is better, and the earlier fields matter more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ReferenceRank {
+    has_zone: bool,
+    /// The number of other clocks that are within `OFFSET_TOLERANCE`.
+    agreeing_clocks: usize,
+    /// The number of other clocks that are within two seconds.
+    close_clocks: usize,
+    /// The number of other clocks whose offset is bounded in both directions.
+    bounded_clocks: usize,
+}
+
 /// Returns a key that is greater for a better reference clock.
 fn reference_rank(
     cluster: &Cluster,
     member: MemberIndex,
     writers: &[MemberIndex],
     bounds: &[Vec<i64>],
-) -> (bool, usize, usize, usize) {
+) -> ReferenceRank {
     let mut agreeing_clocks = 0;
     let mut close_clocks = 0;
     let mut bounded_clocks = 0;
@@ -266,12 +276,12 @@ fn reference_rank(
         }
     }
     let has_zone = !cluster.members[member].lacks_zone;
-    (has_zone, agreeing_clocks, close_clocks, bounded_clocks)
+    ReferenceRank { has_zone, agreeing_clocks, close_clocks, bounded_clocks }
 }
 
 /// Estimates an offset within `low..=high`. Most messages are fast, so a one-sided bound also serves as an estimate
 /// unless it may be a random delay.
-fn estimate(member: MemberIndex, low: i64, high: i64, deliveries: &[Delivery]) -> Option<i64> {
+fn estimate_offset(member: MemberIndex, low: i64, high: i64, deliveries: &[Delivery]) -> Option<i64> {
     let has_lower_bound = low > -UNBOUNDED;
     let has_upper_bound = high < UNBOUNDED;
     if has_lower_bound && has_upper_bound {

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::FORMATS;
 use super::event::{Event, EventKind, MemberIndex, Priority, UNKNOWN_WRITER};
-use super::gather::{Collector, MAX_MEMBERS, Names, Source};
-use super::retime::LINE_STEP;
+use super::gather::{Collector, MAX_MEMBERS, NameTable, Source};
+use super::retime::MICROS_PER_LINE;
 use super::table::LogFormat;
 use super::warnings::Warnings;
-use super::writers::{self, MIN_UNIQUE_ID_LENGTH, resolve};
+use super::writers::{self, MIN_UNIQUE_ID_LENGTH, resolve_to_id};
 use super::{announcements, mixed, wrapper};
 use crate::{Analysis, Lane, Level, Timestamp, time};
 
@@ -37,9 +37,9 @@ pub(super) struct Cluster {
     /// Whether any clock was corrected by an estimate that may be off by seconds.
     pub has_rough_clocks: bool,
     /// Whether a file interleaves several members, so that lines relevant to the diagnosis were dropped.
-    pub is_mixed: bool,
+    pub has_interleaved_logs: bool,
     /// The evidence up to this time was dropped.
-    pub evidence_horizon: Option<Timestamp>,
+    pub evidence_evicted_until: Option<Timestamp>,
 }
 
 /// The timestamps of the first and the last line of a log.
@@ -57,7 +57,7 @@ pub(super) struct Member {
     /// Whether the member's id and address are unknown. If so, it matches no member list and may have a second lane.
     pub is_anonymous: bool,
     /// Whether the member's consensus library is seen to log at level INFO, so that its log shows every election.
-    pub has_info: bool,
+    pub has_info_lines: bool,
     /// Whether the member's timestamps lack a time zone.
     pub lacks_zone: bool,
     /// Indexes into `Cluster::events`.
@@ -75,8 +75,8 @@ impl Cluster {
             is_untimed: false,
             files: Vec::new(),
             has_rough_clocks: false,
-            is_mixed: false,
-            evidence_horizon: None,
+            has_interleaved_logs: false,
+            evidence_evicted_until: None,
         }
     }
 
@@ -93,12 +93,12 @@ impl Cluster {
 
     /// Formats a time of day, or the line number that it stands for.
     pub fn format_time(&self, at: Timestamp) -> String {
-        if self.is_untimed { format!("line {}", at / LINE_STEP) } else { time::of_day(at) }
+        if self.is_untimed { format!("line {}", at / MICROS_PER_LINE) } else { time::format_time_of_day(at) }
     }
 
     /// Whether the input has a log of `member`, but one without INFO lines.
-    pub fn lacks_info(&self, member: MemberIndex) -> bool {
-        self.has_log(member) && !self.members[member].has_info
+    pub fn lacks_info_lines(&self, member: MemberIndex) -> bool {
+        self.has_log(member) && !self.members[member].has_info_lines
     }
 
     /// Whether the input has any line that `member` wrote.
@@ -107,7 +107,7 @@ impl Cluster {
     }
 
     /// Sorts the events by time and rebuilds each member's event index.
-    pub fn sort(&mut self) {
+    pub fn sort_events(&mut self) {
         self.events.sort_by_key(|event| event.at);
         for member in &mut self.members {
             member.events.clear();
@@ -122,7 +122,7 @@ impl Cluster {
     }
 
     /// Formats the members' names as `a`, `a and b` or `a, b and c`.
-    pub fn names(&self, members: impl IntoIterator<Item = MemberIndex>) -> String {
+    pub fn join_names(&self, members: impl IntoIterator<Item = MemberIndex>) -> String {
         let names: Vec<&str> = BTreeSet::from_iter(members).into_iter().map(|member| self.name(member)).collect();
         match names.split_last() {
             Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
@@ -155,22 +155,22 @@ enum LaneKey {
 }
 
 /// Assigns lanes to members.
-struct Roster<'a> {
-    names: &'a Names,
+struct LaneAllocator<'a> {
+    names: &'a NameTable,
     /// The key of each lane.
     keys: Vec<LaneKey>,
     /// Whether a member got no lane because of `MAX_MEMBERS`.
     has_overflowed: bool,
 }
 
-impl Roster<'_> {
-    fn find(&self, key: LaneKey) -> Option<MemberIndex> {
+impl LaneAllocator<'_> {
+    fn find_lane(&self, key: LaneKey) -> Option<MemberIndex> {
         self.keys.iter().position(|&known| known == key)
     }
 
     /// Returns the lane for `key`, which is added if it is new and the limit allows it.
-    fn find_or_add(&mut self, key: LaneKey) -> Option<MemberIndex> {
-        if let Some(lane) = self.find(key) {
+    fn find_or_add_lane(&mut self, key: LaneKey) -> Option<MemberIndex> {
+        if let Some(lane) = self.find_lane(key) {
             return Some(lane);
         }
         if self.keys.len() == MAX_MEMBERS {
@@ -183,28 +183,28 @@ impl Roster<'_> {
 
     /// Returns the lane of the member that had this id or address at time `at`.
     fn lane_of(&mut self, member: MemberIndex, at: Timestamp) -> Option<MemberIndex> {
-        self.find_or_add(LaneKey::Named(resolve(self.names, member, at)))
+        self.find_or_add_lane(LaneKey::Named(resolve_to_id(self.names, member, at)))
     }
 }
 
 /// Assembles the largest cluster in the input, if any. Reports omitted input in `analysis.problems`.
-pub(super) fn assemble(mut collector: Collector, analysis: &mut Analysis) -> Option<Cluster> {
-    let (own_sources, foreign_sources) = writers::split(&collector);
+pub(super) fn assemble_cluster(mut collector: Collector, analysis: &mut Analysis) -> Option<Cluster> {
+    let (own_sources, foreign_sources) = writers::partition_by_cluster(&collector);
     let &first_source = own_sources.first()?;
     let format = collector.sources[first_source].format;
     report_foreign_sources(&collector.sources, &foreign_sources, format, analysis);
 
     // Keep the events of this cluster whose writer can be told apart from the others.
-    let writer_by_source = writers::writers(&collector, &own_sources, &analysis.files);
+    let writer_by_source = writers::infer_writers(&collector, &own_sources, &analysis.files);
     let mut events = std::mem::take(&mut collector.events);
     let mut warnings = std::mem::take(&mut collector.warnings);
     events.retain(|event| own_sources.binary_search(&event.source).is_ok());
-    let is_mixed = mixed::separate(&mut events, &collector, analysis);
-    announcements::resolve(&mut events, &collector);
+    let has_interleaved_logs = mixed::drop_unattributable_events(&mut events, &collector, analysis);
+    announcements::resolve_leader_names(&mut events, &collector);
 
     // Give each writer a lane, and then each member that the events mention.
     let Collector { sources, names, .. } = &collector;
-    let mut roster = Roster { names, keys: Vec::new(), has_overflowed: false };
+    let mut lanes = LaneAllocator { names, keys: Vec::new(), has_overflowed: false };
     let consensus_events = events.iter().filter(|event| event.kind != EventKind::ClockJump);
     let active_sources: BTreeSet<usize> = consensus_events.map(|event| event.source).collect();
     let mut lane_by_source = BTreeMap::new();
@@ -214,23 +214,29 @@ pub(super) fn assemble(mut collector: Collector, analysis: &mut Analysis) -> Opt
         let key = if let Some(&writer) = writer_by_source.get(&source) {
             LaneKey::Named(writer)
         } else if active_sources.contains(&source) {
-            let family = writers::family(&sources[source], &analysis.files);
+            let family = writers::source_family(&sources[source], &analysis.files);
             LaneKey::Anonymous(*first_source_by_family.entry(family).or_insert(source))
         } else {
             continue;
         };
-        if let Some(lane) = roster.find_or_add(key) {
+        if let Some(lane) = lanes.find_or_add_lane(key) {
             lane_by_source.insert(source, lane);
         }
     }
 
-    events.retain_mut(|event| to_lanes(event, lane_by_source.get(&event.source).copied(), &mut roster));
-    if roster.has_overflowed {
+    events.retain_mut(|event| assign_lanes(event, lane_by_source.get(&event.source).copied(), &mut lanes));
+    if lanes.has_overflowed {
         analysis.problems.push(format!("The logs mention more than {MAX_MEMBERS} members; the rest were skipped."));
     }
 
-    let mut members: Vec<Member> = roster.keys.iter().map(|&key| new_member(key, names)).collect();
-    set_log_periods(&mut members, &events, sources, &lane_by_source, collector.horizons[Priority::Essential as usize]);
+    let mut members: Vec<Member> = lanes.keys.iter().map(|&key| new_member(key, names)).collect();
+    set_log_periods(
+        &mut members,
+        &events,
+        sources,
+        &lane_by_source,
+        collector.evicted_until[Priority::Essential as usize],
+    );
     name_members(&mut members, &collector, &lane_by_source, analysis);
 
     // Attribute the relevant warnings to lanes.
@@ -238,14 +244,14 @@ pub(super) fn assemble(mut collector: Collector, analysis: &mut Analysis) -> Opt
         let is_relevant = template.level > Level::Info || template.is_about_consensus || template.condition.is_some();
         is_relevant && origin.source.is_none_or(|source| !foreign_sources.contains(&source))
     });
-    warnings.visit(&mut |line, file, source| {
+    warnings.update_lines(&mut |line, file, source| {
         let named_lane = match line.writer {
             UNKNOWN_WRITER => None,
-            writer => roster.find(LaneKey::Named(resolve(names, writer, line.at))),
+            writer => lanes.find_lane(LaneKey::Named(resolve_to_id(names, writer, line.at))),
         };
         let source_lane = source.and_then(|source| lane_by_source.get(&source).copied());
         line.writer = match named_lane.or(source_lane) {
-            Some(lane) if !is_mixed => lane,
+            Some(lane) if !has_interleaved_logs => lane,
             _ => UNKNOWN_WRITER,
         };
         line.source = sources.len() + file;
@@ -257,12 +263,12 @@ pub(super) fn assemble(mut collector: Collector, analysis: &mut Analysis) -> Opt
         warnings,
         tags: own_sources.iter().map(|&source| sources[source].tag.clone()).collect(),
         files: sources.iter().map(|source| source.file).chain(0..analysis.files.len()).collect(),
-        is_mixed,
-        evidence_horizon: collector.horizons[Priority::Evidence as usize],
+        has_interleaved_logs,
+        evidence_evicted_until: collector.evicted_until[Priority::Evidence as usize],
         ..Cluster::empty(FORMATS[format])
     };
 
-    cluster.sort();
+    cluster.sort_events();
     drop_duplicates(&mut cluster, sources, &lane_by_source, analysis);
 
     let format_name = if cluster.embeds_etcd_raft() { "etcd-io/raft log" } else { cluster.format.name };
@@ -285,20 +291,20 @@ fn report_foreign_sources(sources: &[Source], foreign_sources: &[usize], own_for
 }
 
 /// Replaces the ids and addresses in `event` with lanes. Returns `false` if its writer has no lane.
-fn to_lanes(event: &mut Event, source_lane: Option<MemberIndex>, roster: &mut Roster) -> bool {
+fn assign_lanes(event: &mut Event, source_lane: Option<MemberIndex>, lanes: &mut LaneAllocator) -> bool {
     let at = event.at;
-    let writer_lane = if event.writer == UNKNOWN_WRITER { source_lane } else { roster.lane_of(event.writer, at) };
+    let writer_lane = if event.writer == UNKNOWN_WRITER { source_lane } else { lanes.lane_of(event.writer, at) };
     let Some(writer_lane) = writer_lane else { return false };
 
     event.writer = writer_lane;
-    event.peer = event.peer.and_then(|member| roster.lane_of(member, at));
-    event.leader = event.leader.and_then(|member| roster.lane_of(member, at));
-    event.voters = event.voters.iter().filter_map(|&member| roster.lane_of(member, at)).collect();
+    event.peer = event.peer.and_then(|member| lanes.lane_of(member, at));
+    event.leader = event.leader.and_then(|member| lanes.lane_of(member, at));
+    event.voters = event.voters.iter().filter_map(|&member| lanes.lane_of(member, at)).collect();
     true
 }
 
 /// Builds a member from its id, address and name, as far as the logs reveal them.
-fn new_member(key: LaneKey, names: &Names) -> Member {
+fn new_member(key: LaneKey, names: &NameTable) -> Member {
     let LaneKey::Named(member) = key else { return Member { is_anonymous: true, ..Member::default() } };
     let addresses = names.addresses.iter().filter(|&(&(_, id), _)| id == member);
     let (id, address) = match addresses.max_by_key(|&(_, first_seen)| first_seen) {
@@ -307,11 +313,14 @@ fn new_member(key: LaneKey, names: &Names) -> Member {
         None => (Some(member), None),
     };
 
-    let text = |index: MemberIndex| names.texts[index].clone();
+    let text_of = |index: MemberIndex| names.texts[index].clone();
     let label = [id, address].into_iter().flatten().find_map(|index| names.labels.get(&index).copied());
     let short_id = id.filter(|&id| names.texts[id].len() < MIN_UNIQUE_ID_LENGTH);
-    let name = label.or(short_id).map(text).unwrap_or_default();
-    Member { lane: Lane { name, id: id.map(text), address: address.map(text), ..Lane::default() }, ..Member::default() }
+    let name = label.or(short_id).map(text_of).unwrap_or_default();
+    Member {
+        lane: Lane { name, id: id.map(text_of), address: address.map(text_of), ..Lane::default() },
+        ..Member::default()
+    }
 }
 
 /// Records the period that each member's log covers. The events up to `horizon` were dropped.
@@ -348,7 +357,7 @@ fn extend_log(member: &mut Member, mut period: LogPeriod, source: &Source, horiz
     log.start = log.start.min(period.start);
     log.end = log.end.max(period.end);
     member.lacks_zone |= source.lacks_zone;
-    member.has_info |= source.has_info;
+    member.has_info_lines |= source.has_info_lines;
 }
 
 /// Names the unnamed members after their host, pod or file, or else after a prefix of their id.
@@ -368,7 +377,7 @@ fn name_members(
         {
             members[lane].lane.name.clone_from(&collector.names.texts[name]);
         }
-        let (file, tag, _) = writers::family(source, &analysis.files);
+        let (file, tag, _) = writers::source_family(source, &analysis.files);
         let pod = pod_name(tag);
         let hint = pod.or_else(|| file.rsplit(['/', '\\']).find(|part| part.contains(char::is_alphabetic)));
         hints.entry(lane).or_insert(hint.unwrap_or_default());
@@ -379,12 +388,14 @@ fn name_members(
 
     strip_common_prefix(&mut hints);
 
-    let hosts: Vec<Option<String>> = members.iter().map(|member| host(member.lane.address.as_deref()?)).collect();
+    let hosts: Vec<Option<String>> =
+        members.iter().map(|member| first_host_label(member.lane.address.as_deref()?)).collect();
     let server = lane_by_source.keys().next().and_then(|&source| FORMATS[collector.sources[source].format].server);
     let mut used_names = BTreeSet::new();
     for (index, Member { lane, .. }) in members.iter_mut().enumerate() {
         // A hint or a host names a member only if no other member shares it.
-        let hint = hints.get(&index).copied().filter(|hint| hints.values().filter(|other| *other == hint).count() == 1);
+        let is_hint_unique = |hint: &&str| hints.values().filter(|other_hint| *other_hint == hint).count() == 1;
+        let hint = hints.get(&index).copied().filter(is_hint_unique);
         let is_host_unique = hosts.iter().filter(|other| **other == hosts[index]).count() == 1;
         let host_name = if is_host_unique { hosts[index].as_deref() } else { None };
         let tag = if tagged_lanes.contains(&index) { hint } else { None };
@@ -438,7 +449,7 @@ fn name_members(
 /// Returns the pod or host that a collector's tag starts with.
 fn pod_name(tag: &str) -> Option<&str> {
     let first_word = tag.strip_prefix("[pod/").unwrap_or(tag).split(['/', ' ']).next()?;
-    if !is_name(first_word) {
+    if !can_name_member(first_word) {
         return None;
     }
     // grep puts the file's name before each line.
@@ -472,13 +483,13 @@ fn abbreviate_id(id: &str) -> &str {
 }
 
 /// Whether the first word of a prefix can name a member, unlike a process id, a level or a fragment of JSON.
-pub(super) fn is_name(word: &str) -> bool {
+pub(super) fn can_name_member(word: &str) -> bool {
     let word = word.trim_matches(['[', ']']);
     word.contains(|c: char| !c.is_ascii_digit()) && !word.contains(['"', '{', '=', '>']) && !wrapper::is_level(word)
 }
 
 /// Returns the first label of a host name: `db-0` for `db-0.example.test:8201`.
-fn host(address: &str) -> Option<String> {
+fn first_host_label(address: &str) -> Option<String> {
     let host = address.split(['.', ':']).next()?;
     let is_host_name = host.starts_with(char::is_alphabetic) && host != "localhost" && !address.contains("::");
     if is_host_name { Some(host.to_owned()) } else { None }
@@ -507,12 +518,12 @@ fn drop_duplicates(
 
         // With one-second resolution, distinct lines on either side of a log rotation look identical.
         let source = &sources[event.source];
-        let other = &sources[other_source];
-        if source.first_at >= other.last_at && source.last_at > event.latest() {
+        let other_log = &sources[other_source];
+        if source.first_at >= other_log.last_at && source.last_at > event.latest_possible_at() {
             return true;
         }
 
-        overlapping_files.insert((other.file.min(source.file), other.file.max(source.file), event.writer));
+        overlapping_files.insert((other_log.file.min(source.file), other_log.file.max(source.file), event.writer));
         overlapping_sources.extend([other_source, event.source]);
         false
     });
@@ -532,14 +543,14 @@ fn drop_duplicates(
 
     for (first_file, second_file, member) in overlapping_files {
         let name = cluster.name(member);
-        let first = &analysis.files[first_file];
-        let second = &analysis.files[second_file];
+        let first_name = &analysis.files[first_file];
+        let second_name = &analysis.files[second_file];
         let problem = if first_file == second_file {
-            format!("{first} contains duplicate lines from {name}; they are counted once.")
+            format!("{first_name} contains duplicate lines from {name}; they are counted once.")
         } else {
-            format!("{first} and {second} are overlapping logs of {name}; shared lines are counted once.")
+            format!("{first_name} and {second_name} are overlapping logs of {name}; shared lines are counted once.")
         };
         analysis.problems.push(problem);
     }
-    cluster.sort();
+    cluster.sort_events();
 }

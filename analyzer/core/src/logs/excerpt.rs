@@ -10,7 +10,7 @@ use super::event::EventKind;
 use super::gather::{MAX_DISORDER, MAX_MEMBERS};
 use super::stamp::SECOND;
 use super::table::Member;
-use super::wrapper::Parsed;
+use super::wrapper::ParsedLine;
 use crate::Timestamp;
 
 /// The maximum number of concatenated logs in a file that never names its writer. More backward jumps mean disorder.
@@ -22,11 +22,11 @@ const MIN_BACKDATED_LINES: usize = 3;
 
 /// One record of the file.
 pub(super) struct Entry<'a> {
-    pub parsed: Parsed<'a>,
+    pub parsed: ParsedLine<'a>,
     pub line_number: u64,
     /// The number of preceding lines that are not records.
-    pub breaks: usize,
-    /// The number of preceding headings. [`arrange`] replaces it with the section number.
+    pub non_record_count: usize,
+    /// The number of preceding headings. [`reorder_and_split`] replaces it with the section number.
     pub section: usize,
 }
 
@@ -57,39 +57,40 @@ impl<'a> Entry<'a> {
     }
 
     /// Compares timestamps. A timestamp with one-second resolution equals every time within that second.
-    fn compare(&self, other: &Self) -> Ordering {
+    fn compare_times(&self, other: &Self) -> Ordering {
         let unit = if self.parsed.record.stamp.is_coarse || other.parsed.record.stamp.is_coarse { SECOND } else { 1 };
         self.at().div_euclid(unit).cmp(&other.at().div_euclid(unit))
     }
 
-    fn is_behind(&self, previous: &Self) -> bool {
+    fn is_clearly_older_than(&self, previous: &Self) -> bool {
         self.at() < previous.at() - MAX_DISORDER
     }
 
     /// Returns the line's term and its phase within that term. These pairs never decrease for one member.
-    fn step(&self) -> Option<(u64, Phase)> {
+    fn term_and_phase(&self) -> Option<(u64, Phase)> {
         let event = &self.parsed.matched.as_ref()?.event;
         match event.kind {
             EventKind::Follower | EventKind::Candidate | EventKind::Campaign => Some((event.term?, Phase::Begun)),
             EventKind::RequestedVote | EventKind::Voted | EventKind::GotVote => Some((event.term?, Phase::Voting)),
-            EventKind::Won => Some((event.term?, Phase::Won)),
-            EventKind::Follows => Some((event.term?, Phase::LeaderKnown)),
-            EventKind::TimedOut | EventKind::TakesOver | EventKind::Transferring | EventKind::HigherTerm => {
-                Some((event.old_term?, Phase::Ended))
-            }
+            EventKind::WonElection => Some((event.term?, Phase::Won)),
+            EventKind::FollowsLeader => Some((event.term?, Phase::LeaderKnown)),
+            EventKind::ElectionTimeout
+            | EventKind::AskedToTakeOver
+            | EventKind::Transferring
+            | EventKind::HigherTerm => Some((event.old_term?, Phase::Ended)),
             _ => None,
         }
     }
 
     /// Returns the order in which one member would log the two lines, if their event types determine it.
-    fn compare_steps(&self, other: &Self) -> Option<Ordering> {
-        if let Some(step) = self.step()
-            && let Some(other_step) = other.step()
+    fn compare_phases(&self, other: &Self) -> Option<Ordering> {
+        if let Some(position) = self.term_and_phase()
+            && let Some(other_position) = other.term_and_phase()
         {
-            Some(step.cmp(&other_step))
-        } else if self.leads_to(other) {
+            Some(position.cmp(&other_position))
+        } else if self.directly_causes(other) {
             Some(Ordering::Less)
-        } else if other.leads_to(self) {
+        } else if other.directly_causes(self) {
             Some(Ordering::Greater)
         } else {
             None
@@ -97,26 +98,27 @@ impl<'a> Entry<'a> {
     }
 
     /// Whether a member logs a line like `other` as the direct result of this one.
-    fn leads_to(&self, other: &Self) -> bool {
-        use EventKind::{Campaign, Follower, HigherTerm, Leads, Silent, SteppedDown, TimedOut, Won};
-
-        let Some(kinds) = self.kind().zip(other.kind()) else { return false };
-        matches!(
-            kinds,
-            (TimedOut, Campaign) | (Won, Leads) | (Silent, SteppedDown) | (SteppedDown | HigherTerm, Follower)
-        )
+    fn directly_causes(&self, other: &Self) -> bool {
+        let (Some(cause), Some(effect)) = (self.kind(), other.kind()) else { return false };
+        match cause {
+            EventKind::ElectionTimeout => effect == EventKind::Campaign,
+            EventKind::WonElection => effect == EventKind::ActsAsLeader,
+            EventKind::PeerSilent => effect == EventKind::SteppedDown,
+            EventKind::SteppedDown | EventKind::HigherTerm => effect == EventKind::Follower,
+            _ => false,
+        }
     }
 }
 
 /// Whether a file identifies its writers by address rather than by id. hashicorp/raft uses both for the same writer.
 #[derive(Clone, Copy)]
-enum Naming {
+enum WriterNaming {
     ByAddress,
     ById,
 }
 
-impl Naming {
-    fn of<'e>(self, member: &'e Member) -> Option<&'e str> {
+impl WriterNaming {
+    fn name_of<'e>(self, member: &'e Member) -> Option<&'e str> {
         let name: &str = match self {
             Self::ByAddress => &member.address,
             Self::ById => &member.id,
@@ -124,8 +126,8 @@ impl Naming {
         if name.is_empty() { None } else { Some(name) }
     }
 
-    fn writer<'e>(self, entry: &'e Entry) -> Option<&'e str> {
-        self.of(&entry.parsed.matched.as_ref()?.writer)
+    fn writer_name<'e>(self, entry: &'e Entry) -> Option<&'e str> {
+        self.name_of(&entry.parsed.matched.as_ref()?.writer)
     }
 
     /// Whether the line refers to `name` as a peer.
@@ -133,17 +135,26 @@ impl Naming {
         let Some(matched) = &entry.parsed.matched else { return false };
         let is_about_connection = matches!(
             matched.event.kind,
-            EventKind::Unreachable | EventKind::Silent | EventKind::StopsSending | EventKind::Reached
+            EventKind::PeerUnreachable
+                | EventKind::PeerSilent
+                | EventKind::StoppedReplicating
+                | EventKind::PeerConnected
         );
-        is_about_connection && self.of(&matched.peer) == Some(name)
+        is_about_connection && self.name_of(&matched.peer) == Some(name)
     }
 }
 
+/// The position and the section of an entry after reordering.
+struct Placement {
+    new_index: usize,
+    section: usize,
+}
+
 /// Puts the entries in chronological order, and numbers the sections of their writers.
-pub(super) fn arrange(entries: &mut Vec<Entry>) -> Repairs {
-    drop_prose(entries);
-    let has_addresses = entries.iter().any(|entry| Naming::ByAddress.writer(entry).is_some());
-    let naming = if has_addresses { Naming::ByAddress } else { Naming::ById };
+pub(super) fn reorder_and_split(entries: &mut Vec<Entry>) -> Repairs {
+    drop_remark_tags(entries);
+    let has_addresses = entries.iter().any(|entry| WriterNaming::ByAddress.writer_name(entry).is_some());
+    let naming = if has_addresses { WriterNaming::ByAddress } else { WriterNaming::ById };
 
     let mut repairs = Repairs::default();
     for block in entries.chunk_by_mut(|a, b| a.section == b.section) {
@@ -162,8 +173,8 @@ pub(super) fn arrange(entries: &mut Vec<Entry>) -> Repairs {
         groups.entry((tag, heading)).or_default().push(index);
     }
 
-    // The new index and the section of each entry.
-    let mut targets: Vec<(usize, usize)> = (0..entries.len()).map(|index| (index, 0)).collect();
+    let mut placements: Vec<Placement> =
+        (0..entries.len()).map(|new_index| Placement { new_index, section: 0 }).collect();
     let mut section = 0;
     for (&(tag, _), group) in &groups {
         if !tag.is_empty() {
@@ -183,20 +194,23 @@ pub(super) fn arrange(entries: &mut Vec<Entry>) -> Repairs {
                 chronological_order(section_lines)
             };
             for (new_offset, old_offset) in order.into_iter().enumerate() {
-                targets[group[start + old_offset]] = (group[start + new_offset], section);
+                let old_index = group[start + old_offset];
+                placements[old_index] = Placement { new_index: group[start + new_offset], section };
             }
             section += 1;
         }
     }
 
-    let mut moves: Vec<_> = targets.into_iter().zip(entries.drain(..)).collect();
-    moves.sort_by_key(|&((new_index, _), _)| new_index);
-    entries.extend(moves.into_iter().map(|((_, section), entry)| Entry { section, ..entry }));
+    let mut moves: Vec<_> = placements.into_iter().zip(entries.drain(..)).collect();
+    moves.sort_by_key(|(placement, _)| placement.new_index);
+    for (placement, entry) in moves {
+        entries.push(Entry { section: placement.section, ..entry });
+    }
     repairs
 }
 
 /// Discards a multi-word tag that precedes only one record: it is a remark. The record takes the next record's tag.
-fn drop_prose(entries: &mut [Entry]) {
+fn drop_remark_tags(entries: &mut [Entry]) {
     let mut counts = BTreeMap::<&str, usize>::new();
     for entry in entries.iter() {
         *counts.entry(entry.parsed.record.tag).or_default() += 1;
@@ -210,39 +224,39 @@ fn drop_prose(entries: &mut [Entry]) {
 }
 
 /// Whether a block is in reverse order, by majority over each writer's adjacent lines. Equal timestamps are compared by
-/// `step`.
-fn is_reversed(block: &[Entry], naming: Naming) -> bool {
+/// their term and phase.
+fn is_reversed(block: &[Entry], naming: WriterNaming) -> bool {
     // Each pair in descending order adds one to a score, and each pair in ascending order subtracts one.
     let mut time_score = 0;
-    let mut step_score = 0;
+    let mut phase_score = 0;
     let mut writers = BTreeSet::new();
     let mut previous_entries = BTreeMap::<&str, &Entry>::new();
     let mut previous_events = BTreeMap::<&str, &Entry>::new();
 
     for entry in block {
         let tag = entry.parsed.record.tag;
-        if let Some(writer) = naming.writer(entry) {
+        if let Some(writer) = naming.writer_name(entry) {
             writers.insert(writer);
         }
         if let Some(previous) = previous_entries.insert(tag, entry)
             && are_adjacent(previous, entry, naming)
         {
-            time_score += previous.compare(entry) as i64;
+            time_score += previous.compare_times(entry) as i64;
         }
 
         let has_known_order = entry.kind().is_some_and(|kind| kind != EventKind::LostLeader);
         if has_known_order
             && let Some(previous) = previous_events.insert(tag, entry)
             && are_adjacent(previous, entry, naming)
-            && previous.compare(entry).is_eq()
-            && let Some(order) = previous.compare_steps(entry)
+            && previous.compare_times(entry).is_eq()
+            && let Some(order) = previous.compare_phases(entry)
         {
-            step_score += order as i64;
+            phase_score += order as i64;
         }
     }
 
-    if step_score != 0 {
-        return step_score > 0 && time_score >= 0;
+    if phase_score != 0 {
+        return phase_score > 0 && time_score >= 0;
     }
     // The logs of several writers may have one backward jump between them.
     let tolerated_score = if writers.len() > 1 { 1 } else { 0 };
@@ -250,9 +264,12 @@ fn is_reversed(block: &[Entry], naming: Naming) -> bool {
 }
 
 /// Whether two entries may be neighbours in one member's log.
-fn are_adjacent(previous: &Entry, entry: &Entry, naming: Naming) -> bool {
-    let writers_differ = naming.writer(previous).zip(naming.writer(entry)).is_some_and(|(a, b)| a != b);
-    previous.breaks == entry.breaks && !writers_differ
+fn are_adjacent(previous: &Entry, entry: &Entry, naming: WriterNaming) -> bool {
+    let writers_differ = match (naming.writer_name(previous), naming.writer_name(entry)) {
+        (Some(previous_writer), Some(writer)) => previous_writer != writer,
+        _ => false,
+    };
+    previous.non_record_count == entry.non_record_count && !writers_differ
 }
 
 /// The signs that another member's log starts between two lines, the strongest first.
@@ -269,17 +286,17 @@ impl Boundary {
         let previous = lines[index - 1];
         let entry = lines[index];
         Self {
-            jumps_back: previous.compare(entry).is_gt(),
-            has_text_between: previous.breaks != entry.breaks,
+            jumps_back: previous.compare_times(entry).is_gt(),
+            has_text_between: previous.non_record_count != entry.non_record_count,
             gap: (entry.at() - previous.at()).abs(),
         }
     }
 }
 
 /// Returns the first line of each member's section. Members with interleaved lines share one section.
-fn section_starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
+fn section_starts(lines: &[&Entry], naming: WriterNaming) -> Vec<usize> {
     let named_lines: Vec<(usize, &str)> =
-        lines.iter().enumerate().filter_map(|(index, entry)| Some((index, naming.writer(entry)?))).collect();
+        lines.iter().enumerate().filter_map(|(index, entry)| Some((index, naming.writer_name(entry)?))).collect();
     let Some(&(_, first_writer)) = named_lines.first() else { return vec![0] };
 
     let mut starts = vec![0];
@@ -319,13 +336,13 @@ fn section_starts(lines: &[&Entry], naming: Naming) -> Vec<usize> {
 
 /// Returns the indexes of the lines that are clearly older than their predecessors.
 fn backward_jumps(lines: &[&Entry]) -> Vec<usize> {
-    (1..lines.len()).filter(|&index| lines[index].is_behind(lines[index - 1])).collect()
+    (1..lines.len()).filter(|&index| lines[index].is_clearly_older_than(lines[index - 1])).collect()
 }
 
 /// Whether a section must not be sorted, because it has concatenated logs, duplicated lines or a clock jump.
-fn must_keep_order(lines: &[&Entry], naming: Naming) -> bool {
+fn must_keep_order(lines: &[&Entry], naming: WriterNaming) -> bool {
     let jumps = backward_jumps(lines);
-    let writers: BTreeSet<&str> = lines.iter().filter_map(|entry| naming.writer(entry)).collect();
+    let writers: BTreeSet<&str> = lines.iter().filter_map(|entry| naming.writer_name(entry)).collect();
     let Some(&jump) = jumps.first() else { return writers.len() > 1 };
     let (lines_before, lines_after) = lines.split_at(jump);
 
@@ -339,8 +356,8 @@ fn must_keep_order(lines: &[&Entry], naming: Naming) -> bool {
         !record.stamp.is_coarse && lines_before.iter().any(|entry| entry.parsed.record.text == record.text);
 
     let repeats_period = lines_after.iter().any(|entry| entry.at() > lines[0].at());
-    let backdated_lines = lines_after.iter().filter(|entry| entry.is_behind(lines[jump - 1])).count();
-    let terms = lines.iter().filter_map(|entry| entry.step()).map(|(term, _)| term);
+    let backdated_lines = lines_after.iter().filter(|entry| entry.is_clearly_older_than(lines[jump - 1])).count();
+    let terms = lines.iter().filter_map(|entry| entry.term_and_phase()).map(|(term, _)| term);
     let is_clock_jump =
         jumps.len() == 1 && repeats_period && backdated_lines >= MIN_BACKDATED_LINES && terms.is_sorted();
 

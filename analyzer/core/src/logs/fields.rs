@@ -21,20 +21,20 @@ impl<'a> Iterator for Fields<'a> {
         match self {
             Self::Json(rest) => {
                 let opening_quote = rest.bytes().position(|byte| byte == b'"')?;
-                let (key, after_key) = split_string(&rest[opening_quote + 1..]);
+                let (key, after_key) = split_at_closing_quote(&rest[opening_quote + 1..]);
                 let after_key = after_key.trim_ascii_start().strip_prefix(':')?.trim_ascii_start();
                 let (value, remainder) = match after_key.strip_prefix('"') {
-                    Some(quoted) => split_string(quoted),
-                    None => after_key.split_at(end_of_value(after_key)),
+                    Some(quoted) => split_at_closing_quote(quoted),
+                    None => after_key.split_at(unquoted_value_length(after_key)),
                 };
                 *rest = remainder;
                 Some((key, value))
             }
             Self::Text(rest) => {
-                let (key, after_key) = cut(rest, b'=')?;
+                let (key, after_key) = split_at_byte(rest, b'=')?;
                 let (value, remainder) = match after_key.strip_prefix('"') {
-                    Some(quoted) => split_string(quoted),
-                    None => cut(after_key, b' ').unwrap_or((after_key, "")),
+                    Some(quoted) => split_at_closing_quote(quoted),
+                    None => split_at_byte(after_key, b' ').unwrap_or((after_key, "")),
                 };
                 *rest = remainder;
                 Some((key.trim_ascii_start(), value))
@@ -44,12 +44,12 @@ impl<'a> Iterator for Fields<'a> {
 }
 
 /// A faster `split_once` for an ASCII separator.
-pub(super) fn cut(text: &str, separator: u8) -> Option<(&str, &str)> {
+pub(super) fn split_at_byte(text: &str, separator: u8) -> Option<(&str, &str)> {
     memchr(separator, text.as_bytes()).map(|offset| (&text[..offset], &text[offset + 1..]))
 }
 
 /// Splits at the quote that ends a string.
-fn split_string(text: &str) -> (&str, &str) {
+fn split_at_closing_quote(text: &str) -> (&str, &str) {
     let bytes = text.as_bytes();
     let mut offset = 0;
     while let Some(distance) = bytes.get(offset..).and_then(|rest| memchr2(b'"', b'\\', rest)) {
@@ -64,7 +64,7 @@ fn split_string(text: &str) -> (&str, &str) {
 }
 
 /// The length of the number, array or object at the start of `text`.
-fn end_of_value(text: &str) -> usize {
+fn unquoted_value_length(text: &str) -> usize {
     let mut depth = 0;
     let mut offset = 0;
     while let Some(byte) = text.as_bytes().get(offset) {
@@ -74,7 +74,7 @@ fn end_of_value(text: &str) -> usize {
             b'}' | b']' => depth -= 1,
             b'"' => {
                 // Move to the closing quote.
-                let (_, after_string) = split_string(&text[offset + 1..]);
+                let (_, after_string) = split_at_closing_quote(&text[offset + 1..]);
                 offset = text.len() - after_string.len() - 1;
             }
             _ => {}

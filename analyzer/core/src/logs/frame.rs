@@ -9,28 +9,28 @@ use crate::{Axis, time};
 
 /// The number of bytes read per line. Servers log the relevant part first; a line with a large value can be megabytes
 /// long.
-pub(super) const MAX_LINE: usize = 16 * 1024;
+pub(super) const MAX_LINE_BYTES: usize = 16 * 1024;
 
 /// One line that a server wrote, with the collector's prefix.
-pub(super) struct Framed<'a> {
+pub(super) struct SplitLine<'a> {
     pub text: &'a str,
     pub line_number: u64,
-    pub end: End,
+    pub end: LineEnd,
 }
 
 /// How a line ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum LineEnd {
     LineFeed,
-    /// The line was truncated to `MAX_LINE` bytes.
-    Cut,
+    /// The line was truncated to `MAX_LINE_BYTES` bytes.
+    Truncated,
     /// The file ends without a line feed.
-    File,
+    EndOfFile,
 }
 
 /// The line-splitting state of one file.
 #[derive(Default)]
-pub(super) struct Frame {
+pub(super) struct LineSplitter {
     /// The start of a line whose end is in a later chunk.
     unfinished_line: Vec<u8>,
     /// The fragments received so far of a line that the container runtime has split.
@@ -40,37 +40,37 @@ pub(super) struct Frame {
     pub is_binary: bool,
 }
 
-impl Frame {
-    pub fn push(&mut self, mut bytes: &[u8], emit: &mut impl FnMut(Framed)) {
+impl LineSplitter {
+    pub fn push(&mut self, mut bytes: &[u8], emit: &mut impl FnMut(SplitLine)) {
         while let Some(end) = memchr(b'\n', bytes) {
             if self.unfinished_line.is_empty() {
-                self.on_line(&bytes[..end.min(MAX_LINE)], End::LineFeed, emit);
+                self.on_line(&bytes[..end.min(MAX_LINE_BYTES)], LineEnd::LineFeed, emit);
             } else {
-                self.buffer(&bytes[..end]);
+                self.buffer_unfinished_line(&bytes[..end]);
                 let line = std::mem::take(&mut self.unfinished_line);
-                self.on_line(&line, End::LineFeed, emit);
+                self.on_line(&line, LineEnd::LineFeed, emit);
             }
             bytes = &bytes[end + 1..];
         }
-        self.buffer(bytes);
+        self.buffer_unfinished_line(bytes);
     }
 
-    pub fn finish(&mut self, emit: &mut impl FnMut(Framed)) {
+    pub fn finish(&mut self, emit: &mut impl FnMut(SplitLine)) {
         let line = std::mem::take(&mut self.unfinished_line);
         if !line.is_empty() {
-            self.on_line(&line, End::File, emit);
+            self.on_line(&line, LineEnd::EndOfFile, emit);
         }
         if !self.fragments.is_empty() {
-            emit(Framed { text: &self.fragments, line_number: self.line_count, end: End::File });
+            emit(SplitLine { text: &self.fragments, line_number: self.line_count, end: LineEnd::EndOfFile });
         }
     }
 
-    fn buffer(&mut self, bytes: &[u8]) {
-        self.unfinished_line.extend_from_slice(&bytes[..bytes.len().min(MAX_LINE - self.unfinished_line.len())]);
+    fn buffer_unfinished_line(&mut self, bytes: &[u8]) {
+        self.unfinished_line.extend_from_slice(&bytes[..bytes.len().min(MAX_LINE_BYTES - self.unfinished_line.len())]);
     }
 
     /// Decodes one line, and emits it unless the container runtime has split it and more fragments follow.
-    fn on_line(&mut self, bytes: &[u8], end: End, emit: &mut impl FnMut(Framed)) {
+    fn on_line(&mut self, bytes: &[u8], end: LineEnd, emit: &mut impl FnMut(SplitLine)) {
         self.line_count += 1;
         let text = match std::str::from_utf8(bytes) {
             Ok(text) => Cow::Borrowed(text),
@@ -83,23 +83,25 @@ impl Frame {
 
         // A file that was truncated while its writer had it open starts with NUL bytes.
         let text = text.trim_end_matches('\r').trim_start_matches(['\0', '\u{feff}']);
-        let envelope = open_json(text);
+        let envelope = unwrap_json_envelope(text);
         let (text, fragment, end) = match &envelope {
-            Some((text, fragment)) => (text.as_str(), *fragment, End::LineFeed),
-            None if bytes.len() == MAX_LINE => (text, parse_cri_prefix(text).unwrap_or_default(), End::Cut),
+            Some((text, fragment)) => (text.as_str(), *fragment, LineEnd::LineFeed),
+            None if bytes.len() == MAX_LINE_BYTES => {
+                (text, parse_cri_prefix(text).unwrap_or_default(), LineEnd::Truncated)
+            }
             None => (text, parse_cri_prefix(text).unwrap_or_default(), end),
         };
         if self.fragments.is_empty() && !fragment.is_partial {
-            return emit(Framed { text, line_number: self.line_count, end });
+            return emit(SplitLine { text, line_number: self.line_count, end });
         }
 
         // Only the first fragment keeps its prefix.
-        if self.fragments.len() < MAX_LINE {
+        if self.fragments.len() < MAX_LINE_BYTES {
             self.fragments += if self.fragments.is_empty() { text } else { &text[fragment.payload_start..] };
         }
         if !fragment.is_partial {
-            let end = if self.fragments.len() >= MAX_LINE { End::Cut } else { end };
-            emit(Framed { text: &std::mem::take(&mut self.fragments), line_number: self.line_count, end });
+            let end = if self.fragments.len() >= MAX_LINE_BYTES { LineEnd::Truncated } else { end };
+            emit(SplitLine { text: &std::mem::take(&mut self.fragments), line_number: self.line_count, end });
         }
     }
 }
@@ -148,7 +150,7 @@ struct Envelope<'a> {
 }
 
 /// Converts a JSON envelope to the same collector's text format.
-pub(super) fn open_json(text: &str) -> Option<(String, Fragment)> {
+pub(super) fn unwrap_json_envelope(text: &str) -> Option<(String, Fragment)> {
     let key = text.strip_prefix('{')?.trim_ascii_start().strip_prefix('"')?;
     // journald's keys come in any order, and none starts with a lower-case letter.
     if !key.starts_with("log\"") && !key.starts_with(|c: char| c == '_' || c.is_ascii_uppercase()) {

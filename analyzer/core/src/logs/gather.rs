@@ -8,18 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::event::{Event, EventKind, Failure, MemberIndex, Priority, UNKNOWN_WRITER, is_unroutable};
 use super::record::Record;
 use super::stamp::SECOND;
-use super::table::{Matched, Member};
+use super::table::{MatchedLine, Member};
 use super::warnings::Warnings;
 use crate::Timestamp;
 
 /// The maximum number of stored events: a few thousand elections, in about 40 MB.
 const MAX_EVENTS: usize = 60_000;
 /// The maximum quoted length of a line, in bytes. The longest line that serves as evidence fits.
-pub(super) const MAX_QUOTE: usize = 420;
+pub(super) const MAX_QUOTE_BYTES: usize = 420;
 /// The maximum number of ids, addresses and names. Enough for a cluster that replaces a member daily for a year.
 const MAX_NAMES: usize = 2000;
 /// The maximum length of a name, which fits a Kubernetes host name with its port.
-const MAX_NAME: usize = 200;
+const MAX_NAME_BYTES: usize = 200;
 /// The maximum number of sources. There is one per file, or one per process start in a systemd journal.
 const MAX_SOURCES: usize = 4000;
 /// The maximum number of members per source or line. Real clusters have at most seven voters.
@@ -41,7 +41,7 @@ pub(super) struct Source {
     pub last_at: Timestamp,
     pub line_count: u64,
     /// Whether the consensus library is seen to log at level INFO.
-    pub has_info: bool,
+    pub has_info_lines: bool,
     /// Whether any line lacks a time zone.
     pub lacks_zone: bool,
     /// The writers named by the lines, in order of first appearance.
@@ -83,7 +83,7 @@ impl Source {
         if event.kind == EventKind::Started {
             self.has_started = true;
         }
-        if event.kind == EventKind::Joined && self.has_started {
+        if event.kind == EventKind::JoinedGossip && self.has_started {
             self.first_joined = self.first_joined.or(event.peer);
         }
 
@@ -92,10 +92,10 @@ impl Source {
             event.kind,
             EventKind::GotVote
                 | EventKind::GotPreVote
-                | EventKind::Added
-                | EventKind::Removed
-                | EventKind::Follows
-                | EventKind::Joined
+                | EventKind::MemberAdded
+                | EventKind::MemberRemoved
+                | EventKind::FollowsLeader
+                | EventKind::JoinedGossip
         );
 
         if peer_may_be_writer || self.peers.len() >= 2 * MAX_MEMBERS {
@@ -105,7 +105,7 @@ impl Source {
             self.peers.insert(peer);
         }
 
-        if event.kind == EventKind::TimedOut
+        if event.kind == EventKind::ElectionTimeout
             && let Some(leader) = event.leader
         {
             self.peers.insert(leader);
@@ -115,7 +115,7 @@ impl Source {
 
 /// The interned ids, addresses and names of members, and the associations between them.
 #[derive(Default)]
-pub(super) struct Names {
+pub(super) struct NameTable {
     pub texts: Vec<String>,
     indexes: BTreeMap<String, MemberIndex>,
     /// When an address was first seen with an id.
@@ -124,9 +124,9 @@ pub(super) struct Names {
     pub labels: BTreeMap<MemberIndex, MemberIndex>,
 }
 
-impl Names {
+impl NameTable {
     fn intern(&mut self, text: &str) -> Option<MemberIndex> {
-        if text.is_empty() || text.len() > MAX_NAME {
+        if text.is_empty() || text.len() > MAX_NAME_BYTES {
             return None;
         }
         if let Some(&index) = self.indexes.get(text) {
@@ -143,7 +143,7 @@ impl Names {
     }
 
     /// Records a member's id, address and name. Returns the index of its id, or else of its address.
-    fn learn(&mut self, member: &Member, at: Timestamp, source: &mut Source) -> Option<MemberIndex> {
+    fn register_member(&mut self, member: &Member, at: Timestamp, source: &mut Source) -> Option<MemberIndex> {
         let id = self.intern(&member.id);
         let address = self.intern(&member.address);
         let identity = id.or(address)?;
@@ -181,10 +181,10 @@ impl Names {
 pub(super) struct Collector {
     pub sources: Vec<Source>,
     pub events: Vec<Event>,
-    pub names: Names,
+    pub names: NameTable,
     pub warnings: Warnings,
     /// For each [`Priority`], the time up to which its events were dropped.
-    pub horizons: [Option<Timestamp>; 3],
+    pub evicted_until: [Option<Timestamp>; 3],
     /// Whether lines were dropped because there were too many sources.
     pub has_overflowed: bool,
     /// The section of the next record.
@@ -199,13 +199,13 @@ impl Collector {
     }
 
     /// Adds one record, and its event if it matched a pattern. Returns the index of its source.
-    pub fn add(
+    pub fn add_record(
         &mut self,
         file: usize,
         line_number: u64,
         format: usize,
         record: &Record,
-        matched: Option<Matched>,
+        matched: Option<MatchedLine>,
     ) -> Option<usize> {
         let source_count = self.sources.len();
         let Some(index) = self.source_for(file, format, record) else {
@@ -218,7 +218,7 @@ impl Collector {
             let is_new_source = index == source_count;
             if is_new_source {
                 let jump = Event::new(EventKind::ClockJump, record.stamp.at);
-                self.store(
+                self.store_event(
                     Event { duration: previous_end - record.stamp.at, source: index, line_number, ..jump },
                     record,
                 );
@@ -244,9 +244,9 @@ impl Collector {
             let event = self.intern_members(index, matched);
             let event =
                 Event { at, last_at: at, is_coarse: record.stamp.is_coarse, source: index, line_number, ..event };
-            let only_names_members = matches!(event.kind, EventKind::Names | EventKind::Joined);
-            if !only_names_members && !self.merge(&event, record.text) {
-                self.store(event, record);
+            let only_names_members = matches!(event.kind, EventKind::Identity | EventKind::JoinedGossip);
+            if !only_names_members && !self.merge_into_similar(&event, record.text) {
+                self.store_event(event, record);
             }
         }
         Some(index)
@@ -257,7 +257,7 @@ impl Collector {
         let at = record.stamp.at;
         let tag = record.tag;
         // Most tags are empty, and `memcmp` is slow on empty strings.
-        let is_same_tag = |other: &str| if tag.is_empty() { other.is_empty() } else { other == tag };
+        let is_same_tag = |source_tag: &str| if tag.is_empty() { source_tag.is_empty() } else { source_tag == tag };
         let section = self.section;
         let is_same_stream =
             |source: &Source| (source.format, source.section) == (format, section) && is_same_tag(&source.tag);
@@ -278,7 +278,7 @@ impl Collector {
         }
 
         self.current_sources.push(self.sources.len());
-        let tag = tag[..tag.floor_char_boundary(MAX_NAME)].to_owned();
+        let tag = tag[..tag.floor_char_boundary(MAX_NAME_BYTES)].to_owned();
         self.sources.push(Source {
             file,
             tag,
@@ -293,12 +293,12 @@ impl Collector {
     }
 
     /// Converts a matched line to an event by interning its member names.
-    fn intern_members(&mut self, index: usize, matched: Matched) -> Event {
+    fn intern_members(&mut self, index: usize, matched: MatchedLine) -> Event {
         let source = &mut self.sources[index];
         let names = &mut self.names;
         let mut event = matched.event;
 
-        if let Some(writer) = names.learn(&matched.writer, event.at, source) {
+        if let Some(writer) = names.register_member(&matched.writer, event.at, source) {
             event.names_writer = true;
             // hashicorp/raft logs its address in one line and its id in the next, and possibly never both together.
             if let [address] = source.writers[..] {
@@ -310,17 +310,17 @@ impl Collector {
         }
 
         event.writer = source.writer.unwrap_or(UNKNOWN_WRITER);
-        event.peer = names.learn(&matched.peer, event.at, source);
-        event.leader = names.learn(&matched.leader, event.at, source);
+        event.peer = names.register_member(&matched.peer, event.at, source);
+        event.leader = names.register_member(&matched.leader, event.at, source);
         source.record_peers(&event);
 
         for member in matched.roster.iter().take(MAX_MEMBERS) {
-            names.learn(member, event.at, source);
+            names.register_member(member, event.at, source);
         }
         if !matched.voters.is_empty() {
             let mut voters = Vec::new();
             for member in matched.voters.iter().take(MAX_MEMBERS) {
-                if let Some(voter) = names.learn(member, event.at, source)
+                if let Some(voter) = names.register_member(member, event.at, source)
                     && !member.is_learner
                 {
                     voters.push(voter);
@@ -336,13 +336,13 @@ impl Collector {
     }
 
     /// Merges the event into a similar open one. Returns whether it did.
-    fn merge(&mut self, event: &Event, line: &str) -> bool {
+    fn merge_into_similar(&mut self, event: &Event, line: &str) -> bool {
         let Some(window) = event.kind.merge_window() else { return false };
         let merge_key =
             |event: &Event| (event.kind, event.peer, event.failure, event.is_refused, event.detail, event.group);
-        let is_similar = |other: &Event| {
-            merge_key(other) == merge_key(event)
-                && (event.failure != Failure::TimedOut || other.is_unroutable() == is_unroutable(line))
+        let is_similar = |stored_event: &Event| {
+            merge_key(stored_event) == merge_key(event)
+                && (event.failure != Failure::TimedOut || stored_event.is_unroutable() == is_unroutable(line))
         };
         let mergeable = &mut self.sources[event.source].mergeable_events;
         let Some(position) = mergeable.iter().position(|&index| is_similar(&self.events[index])) else { return false };
@@ -350,7 +350,7 @@ impl Collector {
 
         // A silence shorter than the time since the first line must be a new silence.
         let elapsed = event.at - merged.at;
-        let is_new_silence = event.kind == EventKind::Silent && event.duration < elapsed;
+        let is_new_silence = event.kind == EventKind::PeerSilent && event.duration < elapsed;
         if elapsed > window || is_new_silence {
             mergeable.swap_remove(position);
             return false;
@@ -365,9 +365,9 @@ impl Collector {
         true
     }
 
-    fn store(&mut self, mut event: Event, record: &Record) {
+    fn store_event(&mut self, mut event: Event, record: &Record) {
         if self.events.len() >= MAX_EVENTS {
-            self.evict();
+            self.evict_old_events();
         }
         if self.is_evicted(&event) {
             return;
@@ -378,18 +378,18 @@ impl Collector {
         } else if event.kind.merge_window().is_some() && mergeable.len() < MAX_MERGEABLE {
             mergeable.push(self.events.len());
         }
-        event.text = shorten(record.text, MAX_QUOTE).into();
+        event.text = truncate_with_ellipsis(record.text, MAX_QUOTE_BYTES).into();
         self.events.push(event);
     }
 
     fn is_evicted(&self, event: &Event) -> bool {
-        let horizon = self.horizons[event.kind.priority() as usize];
+        let horizon = self.evicted_until[event.kind.priority() as usize];
         horizon.is_some_and(|horizon| event.at <= horizon)
     }
 
     /// Frees memory. Finds the lowest priority at or below which events fill a quarter of the capacity, and drops the
     /// older half of those events.
-    fn evict(&mut self) {
+    fn evict_old_events(&mut self) {
         let events_up_to =
             |priority: Priority| self.events.iter().filter(move |event| event.kind.priority() <= priority);
         let has_many_events = |&priority: &Priority| events_up_to(priority).count() > MAX_EVENTS / 4;
@@ -399,7 +399,7 @@ impl Collector {
         let mut times: Vec<Timestamp> = events_up_to(priority).map(|event| event.at).collect();
         let middle = times.len() / 2;
         let (_, &mut median, _) = times.select_nth_unstable(middle);
-        for horizon in &mut self.horizons[..=priority as usize] {
+        for horizon in &mut self.evicted_until[..=priority as usize] {
             *horizon = Some(median).max(*horizon);
         }
 
@@ -413,7 +413,7 @@ impl Collector {
 }
 
 /// Truncates `text` to `length` bytes, and marks a truncation with an ellipsis.
-pub(super) fn shorten(text: &str, length: usize) -> String {
+pub(super) fn truncate_with_ellipsis(text: &str, length: usize) -> String {
     let kept = &text[..text.floor_char_boundary(length)];
     let ellipsis = if text.len() > length { "…" } else { "" };
     [kept, ellipsis].concat()

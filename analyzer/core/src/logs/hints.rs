@@ -3,10 +3,10 @@
 use super::cause::Finding;
 use super::detail::{self, Detail};
 use super::event::{Event, EventKind, Failure, MemberIndex};
-use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED};
+use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use super::stamp::SECOND;
 use crate::Cause;
-use crate::time::{duration, of_day};
+use crate::time::{format_duration, format_time_of_day};
 
 /// How far back to look for problems of a member that later appeared with a higher term.
 const PROBLEM_LOOKBACK: i64 = 120 * SECOND;
@@ -14,34 +14,34 @@ const PROBLEM_LOOKBACK: i64 = 120 * SECOND;
 const PROBE_INTERVAL: i64 = 31 * SECOND;
 
 /// Rule: the leader saw a higher term from a member. Only that member's log shows whether it was isolated.
-pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+pub(super) fn diagnose_higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let cluster = incident.cluster;
     let name = incident.leader_name;
-    let end = incident.leadership.end_line?;
-    if end.kind != EventKind::HigherTerm || end.at > incident.lost_at + SECOND {
+    let end_line = incident.leadership.end_line?;
+    if end_line.kind != EventKind::HigherTerm || end_line.at > incident.lost_at + SECOND {
         return None;
     }
 
-    let at = of_day(end.at);
+    let at = format_time_of_day(end_line.at);
 
-    let Some(sender) = end.peer else {
-        let precedes_successor = incident.successor.is_none_or(|next| next.started_at > end.at);
-        if !precedes_successor || end.detail != Detail::AsLeader {
+    let Some(sender) = end_line.peer else {
+        let precedes_successor = incident.successor.is_none_or(|successor| successor.started_at > end_line.at);
+        if !precedes_successor || end_line.detail != Detail::SentAsLeader {
             return None;
         }
         let explanation =
             format!("{name} received a higher term from a follower at {at}, which forced it to step down.");
-        return Some(Finding::new(Cause::Disrupted, false, explanation, [Some(end)]));
+        return Some(Finding::new(Cause::Disrupted, false, explanation, [Some(end_line)]));
     };
 
     // If the others had already elected a leader, the higher term is a result of the change, not its cause.
-    let was_replaced = incident.successor.is_some_and(|next| match end.term.zip(next.term) {
+    let was_replaced = incident.successor.is_some_and(|successor| match end_line.term.zip(successor.term) {
         Some((received_term, next_term)) => {
-            next_term <= received_term && (end.detail != Detail::Plain || cluster.has_log(sender))
+            next_term <= received_term && (end_line.detail != Detail::Unspecified || cluster.has_log(sender))
         }
-        None => next.started_at <= end.at,
+        None => successor.started_at <= end_line.at,
     });
-    if (was_replaced && !incident.precedes_election(end)) || end.detail == Detail::FromLeader {
+    if (was_replaced && !incident.precedes_election(end_line)) || end_line.detail == Detail::FromLeader {
         return None;
     }
 
@@ -49,17 +49,17 @@ pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let mut rejections = Vec::new();
     let mut contact_losses = Vec::new();
     for event in cluster
-        .events_before(incident.leader, end.at)
-        .take(MAX_SCANNED)
-        .take_while(|event| event.last_at > end.at - PROBLEM_LOOKBACK)
+        .events_before(incident.leader, end_line.at)
+        .take(MAX_SCANNED_EVENTS)
+        .take_while(|event| event.last_at > end_line.at - PROBLEM_LOOKBACK)
     {
-        let is_earlier = (event.at, event.line_number) < (end.at, end.line_number);
+        let is_earlier = (event.at, event.line_number) < (end_line.at, end_line.line_number);
         if !is_earlier || event.peer != Some(sender) || event.at < incident.leadership.started_at {
             continue;
         }
         match event.kind {
-            EventKind::GotVoteRequest if event.detail != Detail::Granted => rejections.push(event),
-            EventKind::Unreachable | EventKind::Silent => contact_losses.push(event),
+            EventKind::GotVoteRequest if event.detail != Detail::PreVoteGranted => rejections.push(event),
+            EventKind::PeerUnreachable | EventKind::PeerSilent => contact_losses.push(event),
             _ => {}
         }
     }
@@ -67,7 +67,7 @@ pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let contact_loss = contact_losses.into_iter().max_by_key(|event| (event.is_refused, event.kind));
 
     let sender_name = cluster.name(sender);
-    let term = end.term.map_or("a higher term".to_owned(), |term| format!("the higher term {term}"));
+    let term = end_line.term.map_or("a higher term".to_owned(), |term| format!("the higher term {term}"));
     let mut explanation = format!("{name} received {term} from {sender_name} at {at}, which forced it to step down.");
     let problems = describe_problems(contact_loss, &rejections);
     if !problems.is_empty() {
@@ -76,7 +76,7 @@ pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
 
     explanation += &format!(" The logs do not show whether {sender_name} raised its term on its own.");
 
-    let lines = [contact_loss, rejections.last().copied(), rejections.first().copied(), Some(end)];
+    let lines = [contact_loss, rejections.last().copied(), rejections.first().copied(), Some(end_line)];
     Some(Finding { suspect: Some(sender), ..Finding::new(Cause::Disrupted, false, explanation, lines) })
 }
 
@@ -91,7 +91,9 @@ fn describe_problems(contact_loss: Option<&Event>, rejections: &[&Event]) -> Vec
         None => {}
     }
 
-    let shows_lag = |event: &&Event| event.detail == Detail::LogBehind || detail::is_behind(&event.text) == Some(true);
+    let shows_lag = |event: &&Event| {
+        event.detail == Detail::LogBehind || detail::is_candidate_log_behind(&event.text) == Some(true)
+    };
     if rejections.iter().any(shows_lag) {
         clauses.push("lagged behind".to_owned());
     }
@@ -104,7 +106,7 @@ fn describe_problems(contact_loss: Option<&Event>, rejections: &[&Event]) -> Vec
 }
 
 /// Adds stalls that ended just before the leader change. A long leader stall becomes the cause if none is known.
-pub(super) fn add<'a>(incident: &Incident<'a>, finding: &mut Finding<'a>) {
+pub(super) fn add_nearby_stalls<'a>(incident: &Incident<'a>, finding: &mut Finding<'a>) {
     if finding.is_confirmed || matches!(finding.cause, Cause::Transfer | Cause::Shutdown) {
         return;
     }
@@ -126,16 +128,16 @@ pub(super) fn add<'a>(incident: &Incident<'a>, finding: &mut Finding<'a>) {
             continue;
         }
         let name = incident.cluster.name(stall.writer);
-        let took = duration(stall.duration);
-        let when = match incident.onset - stall.at {
-            ..=0 => format!("at {}", of_day(stall.at)),
-            interval => format!("{} before the change", duration(interval)),
+        let took = format_duration(stall.duration);
+        let timing = match incident.onset - stall.at {
+            ..=0 => format!("at {}", format_time_of_day(stall.at)),
+            interval => format!("{} before the change", format_duration(interval)),
         };
 
         let description = if is_sync {
-            format!("A disk sync on {name} took {took} and ended {when}.")
+            format!("A disk sync on {name} took {took} and ended {timing}.")
         } else {
-            format!("{name} sent a heartbeat {took} late, {when}.")
+            format!("{name} sent a heartbeat {took} late, {timing}.")
         };
         let is_long_leader_stall =
             stall.writer == incident.leader && stall.duration >= incident.cluster.format.shortest_stall_us;
@@ -147,31 +149,34 @@ pub(super) fn add<'a>(incident: &Incident<'a>, finding: &mut Finding<'a>) {
 }
 
 /// Rule: clock jump. Go's timers ignore the wall clock, so a jump only suggests that the machine was suspended.
-pub(super) fn clock<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+pub(super) fn diagnose_clock_jump<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let mut leader_events =
-        incident.cluster.events_before(incident.leader, incident.lost_at + MAX_DETECTION_TIME).take(MAX_SCANNED);
+        incident.cluster.events_before(incident.leader, incident.lost_at + MAX_DETECTION_TIME).take(MAX_SCANNED_EVENTS);
     let is_recent_jump = |event: &&Event| {
         event.kind == EventKind::ClockJump && event.at + event.duration > incident.onset - MAX_DETECTION_TIME
     };
-    let Some(jump) = leader_events.find(is_recent_jump) else { return new_clock_offset(incident) };
+    let Some(jump) = leader_events.find(is_recent_jump) else { return diagnose_new_clock_offset(incident) };
 
-    let explanation =
-        format!("The clock of {} jumped back by {} at about this time.", incident.leader_name, duration(jump.duration));
+    let explanation = format!(
+        "The clock of {} jumped back by {} at about this time.",
+        incident.leader_name,
+        format_duration(jump.duration)
+    );
     Some(Finding::new(Cause::Clock, false, explanation, [Some(jump)]))
 }
 
 /// Rule: etcd's prober found a new offset between the leader's clock and a peer's. A pre-existing offset cannot end a
 /// term, because Raft does not compare clocks.
-fn new_clock_offset<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+fn diagnose_new_clock_offset<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let cluster = incident.cluster;
     let window_start = incident.onset - MAX_DETECTION_TIME;
     let is_leader_drift = |event: &&Event| {
-        event.kind == EventKind::Drift && (event.writer == incident.leader || event.peer == Some(incident.leader))
+        event.kind == EventKind::ClockDrift && (event.writer == incident.leader || event.peer == Some(incident.leader))
     };
     let first_drift = |member: MemberIndex| {
         let lines = cluster
             .events_since(member, window_start - 3 * PROBE_INTERVAL)
-            .take(MAX_SCANNED)
+            .take(MAX_SCANNED_EVENTS)
             .take_while(|event| event.at < incident.lost_at + PROBE_INTERVAL);
         lines.filter(is_leader_drift).min_by_key(|event| event.at)
     };
@@ -187,11 +192,11 @@ fn new_clock_offset<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
 
     let writer = cluster.name(drift.writer);
     let peer = cluster.name(drift.peer?);
-    let offset = duration(drift.duration);
+    let offset = format_duration(drift.duration);
     let explanation = format!(
         "At {}, {writer} first found the clock of {peer} {offset} behind its own. A clock was changed, or a machine \
          was suspended.",
-        of_day(drift.at)
+        format_time_of_day(drift.at)
     );
     Some(Finding::new(Cause::Clock, false, explanation, [Some(drift)]))
 }

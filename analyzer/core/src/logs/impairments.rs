@@ -6,23 +6,24 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::build::{Quotes, capitalize, lane};
+use super::build::{Quotes, capitalize_placeholder, lane_id};
 use super::cause::Finding;
 use super::cluster::Cluster;
-use super::coverage::MAX_EXCERPT;
+use super::coverage::MAX_EXCERPT_LINES;
 use super::event::{Event, EventKind, Failure, MemberIndex};
-use super::graph::{Graph, Sides, extent};
-use super::incident::{MAX_DETECTION_TIME, MAX_SCANNED};
-use super::leaderless::{self, times};
+use super::graph::{ConnectivityGraph, PartitionSides, time_span_us};
+use super::incident::{MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
+use super::leaderless::{self, format_occurrences};
 use super::leaders::LeaderTerm;
 use super::persistence::{
-    DELAYS, MAX_PAUSE, finds_leader_after, has_passed, is_final_crash, lasting_since, lasts, warning_lasts,
+    DELAY_KINDS, MAX_PAUSE, finds_leader_after, has_passed, is_final_crash, lasting_since, lasts_until_end,
+    warning_lasts_until_end,
 };
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use super::system::System;
-use super::warnings::{Group, Template, Weight, condition, is_blocking, message};
-use crate::time::duration;
+use super::warnings::{Template, WarningGroup, Weight, condition, quotable_message, states_blocking_error};
+use crate::time::format_duration;
 use crate::{Analysis, Cause, Impairment, Level, Timestamp};
 
 /// The maximum number of impairments of each kind.
@@ -48,14 +49,14 @@ pub(super) struct Diagnosis<'a> {
 /// Adds the impairments. `analysis` must have its leaders and its `leaderless` finding.
 ///
 /// If that finding has no advice, it gets that of the first impairment.
-pub(super) fn add(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes, analysis: &mut Analysis) {
-    let lacks_advice = analysis.leaderless.as_ref().is_some_and(|leaderless| leaderless.next.is_empty());
-    let mut diagnoses = diagnose(cluster, leaders, analysis);
+pub(super) fn add_impairments(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes, analysis: &mut Analysis) {
+    let lacks_advice = analysis.leaderless.as_ref().is_some_and(|leaderless| leaderless.advice.is_empty());
+    let mut diagnoses = diagnose_members(cluster, leaders, analysis);
     if lacks_advice && let Some(leaderless) = &mut analysis.leaderless {
-        leaderless.next = match diagnoses.first() {
+        leaderless.advice = match diagnoses.first() {
             Some(diagnosis) => diagnosis.advice.clone(),
             None if cluster.warnings.has_uninterpreted(Level::Error) => UNEXPLAINED_ERROR_ADVICE.to_owned(),
-            None => System::of(cluster).quorum_advice(),
+            None => System::detect(cluster).quorum_advice(),
         };
     }
 
@@ -66,17 +67,17 @@ pub(super) fn add(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes
 }
 
 /// Returns the diagnoses, the most severe first. Weaker evidence counts only if nothing better explains the logs.
-fn diagnose<'a>(cluster: &'a Cluster, leaders: &'a [LeaderTerm], analysis: &Analysis) -> Vec<Diagnosis<'a>> {
+fn diagnose_members<'a>(cluster: &'a Cluster, leaders: &'a [LeaderTerm], analysis: &Analysis) -> Vec<Diagnosis<'a>> {
     let is_uneventful = analysis.leaderless.is_none() && leaders.iter().all(|leadership| leadership.ended_at.is_none());
-    let has_reason = analysis.leaderless.as_ref().is_some_and(|leaderless| !leaderless.next.is_empty());
+    let has_reason = analysis.leaderless.as_ref().is_some_and(|leaderless| !leaderless.advice.is_empty());
     let has_cause =
         analysis.leaders.iter().flat_map(|leadership| &leadership.ending).any(|ending| ending.cause != Cause::Unknown);
     // Partial logs rarely show a cause, so the problems that their lines state are the best clue.
-    let needs_clue = !analysis.coverage.is_empty() && leaders.len() < 3 && !has_reason && !has_cause;
+    let needs_clue = !analysis.coverage.is_empty() && leaders.len() <= 2 && !has_reason && !has_cause;
 
     // A fault that has passed may still explain the loss of a leader.
-    let is_stable = is_uneventful && lost_unnamed_leader(cluster).is_none();
-    let clues = |min_weight| {
+    let is_stable = is_uneventful && diagnose_unnamed_leader_loss(cluster).is_none();
+    let diagnose_clues = |min_weight| {
         diagnose_warnings(cluster, &analysis.files, &|template, group| {
             template.weight() >= Some(min_weight) && !(is_stable && has_passed(cluster, template, group))
         })
@@ -87,48 +88,52 @@ fn diagnose<'a>(cluster: &'a Cluster, leaders: &'a [LeaderTerm], analysis: &Anal
         template.is_blocking() || is_final_crash(cluster, template, group)
     });
     let has_removal = diagnoses.iter().any(|diagnosis| diagnosis.finding.cause == Cause::ConfigurationChange);
-    if !has_removal && let Some(removal) = removed_member(cluster) {
+    if !has_removal && let Some(removal) = diagnose_removed_member(cluster) {
         diagnoses.push(removal);
     }
 
     // 2. Members that are cut off or stuck.
-    let isolations = isolated_members(cluster, leaders, analysis);
+    let isolations = diagnose_isolated_members(cluster, leaders, analysis);
     if !isolations.is_empty() {
         diagnoses.extend(isolations);
     } else if is_uneventful || needs_clue {
         if is_uneventful {
             if leaders.is_empty()
-                && let Some(loss) = lost_unnamed_leader(cluster)
+                && let Some(loss) = diagnose_unnamed_leader_loss(cluster)
             {
                 diagnoses.push(loss);
             }
-            diagnoses.extend(leaderless::stuck_members(cluster, leaders.last()));
+            diagnoses.extend(leaderless::diagnose_stuck_members(cluster, leaders.last()));
         }
-        diagnoses.extend(failing_connections(cluster, needs_clue, is_stable));
+        diagnoses.extend(diagnose_failing_connections(cluster, needs_clue, is_stable));
         if needs_clue {
-            diagnoses.extend(clues(Weight::Fault));
+            diagnoses.extend(diagnose_clues(Weight::Fault));
         }
-        diagnoses.extend(leaderless::rejected_candidates(cluster, leaders.last(), needs_clue && diagnoses.is_empty()));
+        diagnoses.extend(leaderless::diagnose_rejected_candidates(
+            cluster,
+            leaders.last(),
+            needs_clue && diagnoses.is_empty(),
+        ));
         // Complete logs without a leader change show that a delay did no harm.
         if needs_clue {
-            diagnoses.extend(DELAYS.into_iter().filter_map(|kind| longest_delay_of_kind(cluster, kind)));
+            diagnoses.extend(DELAY_KINDS.into_iter().filter_map(|kind| diagnose_delays_of_kind(cluster, kind)));
         }
     }
 
     // 3. Faults that last until the input ends.
-    for fault in lasting_faults(cluster, leaders, analysis) {
-        if !diagnoses.iter().any(|known| is_partition_behind(cluster, &known.finding, &fault.finding)) {
+    for fault in diagnose_lasting_faults(cluster, leaders, analysis) {
+        if !diagnoses.iter().any(|diagnosis| does_partition_explain(cluster, &diagnosis.finding, &fault.finding)) {
             diagnoses.push(fault);
         }
     }
 
     // 4. Symptoms that no fault accounts for.
     if needs_clue && diagnoses.is_empty() {
-        diagnoses = clues(Weight::Symptom);
+        diagnoses = diagnose_clues(Weight::Symptom);
     }
     if analysis.leaderless.is_none() {
-        for symptom in lasting_symptoms(cluster, leaders, analysis) {
-            if !diagnoses.iter().any(|known| accounts_for(cluster, &known.finding, &symptom.finding)) {
+        for symptom in diagnose_lasting_symptoms(cluster, leaders, analysis) {
+            if !diagnoses.iter().any(|diagnosis| explains_symptom(cluster, &diagnosis.finding, &symptom.finding)) {
                 diagnoses.push(symptom);
             }
         }
@@ -138,20 +143,22 @@ fn diagnose<'a>(cluster: &'a Cluster, leaders: &'a [LeaderTerm], analysis: &Anal
 
 /// Whether `partition` is a lasting partition that accounts for `fault`: for the campaigns and failed connections of
 /// the member that it isolates, but not for its warnings, disk or clock.
-fn is_partition_behind(cluster: &Cluster, partition: &Finding, fault: &Finding) -> bool {
+fn does_partition_explain(cluster: &Cluster, partition: &Finding, fault: &Finding) -> bool {
     let member_of = |finding: &Finding| finding.lines.first().map(|line| line.writer);
-    let is_unrelated =
-        fault.lines.iter().all(|line| matches!(line.kind, EventKind::Names | EventKind::SlowSync | EventKind::Drift));
+    let is_unrelated = fault
+        .lines
+        .iter()
+        .all(|line| matches!(line.kind, EventKind::Identity | EventKind::SlowSync | EventKind::ClockDrift));
     !is_unrelated
         && partition.sides.is_some()
         && member_of(partition) == member_of(fault)
-        && is_lasting(cluster, partition)
+        && is_finding_lasting(cluster, partition)
 }
 
 /// Drops the diagnoses of Java exceptions that another diagnosis quotes as the reason for a connection failure.
 fn drop_quoted_exceptions(diagnoses: &mut Vec<Diagnosis>) {
     let lines = diagnoses.iter().flat_map(|diagnosis| &diagnosis.finding.lines).copied();
-    let failures: Vec<&Event> = lines.filter(|line| line.kind == EventKind::Unreachable).collect();
+    let failures: Vec<&Event> = lines.filter(|line| line.kind == EventKind::PeerUnreachable).collect();
     let is_quoted = |line: &&Event| failures.iter().any(|failure| is_exception_of(line, failure));
     diagnoses.retain(|diagnosis| !diagnosis.finding.lines.iter().any(is_quoted));
 }
@@ -160,35 +167,35 @@ fn drop_quoted_exceptions(diagnoses: &mut Vec<Diagnosis>) {
 fn add_unless_reported(cluster: &Cluster, diagnosis: Diagnosis, quotes: &mut Quotes, analysis: &mut Analysis) {
     let Diagnosis { mut finding, mut advice } = diagnosis;
     let Some(&first_line) = finding.lines.first() else { return };
-    let is_lasting = is_lasting(cluster, &finding);
+    let is_lasting = is_finding_lasting(cluster, &finding);
     if is_lasting {
         finding.explanation += " This continues until the input ends.";
     }
 
-    let lines = quotes.all(finding.lines);
+    let lines = quotes.quote_all(finding.lines);
     let is_repeated = analysis.impairments.iter().any(|earlier| lines.iter().all(|line| earlier.lines.contains(line)));
     let is_known_ending = analysis.leaders.iter().any(|leadership| {
         let Some(ending) = &leadership.ending else { return false };
         let is_same_removal =
-            ending.cause == Cause::ConfigurationChange && leadership.leader == lane(first_line.writer);
+            ending.cause == Cause::ConfigurationChange && leadership.leader == lane_id(first_line.writer);
         ending.cause == finding.cause && (is_same_removal || lines.iter().all(|line| ending.lines.contains(line)))
     });
     if is_repeated || is_known_ending {
         return;
     }
 
-    capitalize(&mut finding.explanation);
-    capitalize(&mut advice);
+    capitalize_placeholder(&mut finding.explanation);
+    capitalize_placeholder(&mut advice);
     let is_member = first_line.writer < cluster.members.len();
     analysis.impairments.push(Impairment {
-        lane: if is_member { Some(lane(first_line.writer)) } else { None },
+        lane: if is_member { Some(lane_id(first_line.writer)) } else { None },
         at: first_line.at,
         cause: finding.cause,
-        sure: finding.is_confirmed,
+        is_confirmed: finding.is_confirmed,
         is_lasting,
         explanation: finding.explanation,
-        next: advice,
-        sides: finding.sides.as_ref().map(Sides::lanes).unwrap_or_default(),
+        advice,
+        sides: finding.sides.as_ref().map(PartitionSides::lanes).unwrap_or_default(),
         lines,
     });
 }
@@ -198,51 +205,60 @@ fn is_exception_of(line: &Event, failure: &Event) -> bool {
     line.writer == failure.writer && line.text.len() < failure.text.len() && failure.text.ends_with(&*line.text)
 }
 
-fn is_lasting(cluster: &Cluster, finding: &Finding) -> bool {
-    finding.lines.iter().any(|line| lasts(cluster, line))
+fn is_finding_lasting(cluster: &Cluster, finding: &Finding) -> bool {
+    finding.lines.iter().any(|line| lasts_until_end(cluster, line))
 }
 
 /// Reports the faults that last until the input ends.
-fn lasting_faults<'a>(cluster: &'a Cluster, leaders: &[LeaderTerm], analysis: &Analysis) -> Vec<Diagnosis<'a>> {
+fn diagnose_lasting_faults<'a>(
+    cluster: &'a Cluster,
+    leaders: &[LeaderTerm],
+    analysis: &Analysis,
+) -> Vec<Diagnosis<'a>> {
     let mut diagnoses = diagnose_warnings(cluster, &analysis.files, &|template, group| {
-        template.weight() == Some(Weight::Fault) && warning_lasts(cluster, template, group)
+        template.weight() == Some(Weight::Fault) && warning_lasts_until_end(cluster, template, group)
     });
     // The finding that there is no leader already lists campaigns and failed connections.
     if analysis.leaderless.is_none() {
-        diagnoses.extend(leaderless::stuck_members(cluster, leaders.last()));
-        diagnoses.extend(failing_connections(cluster, false, false));
-        diagnoses.extend(leaderless::rejected_candidates(cluster, leaders.last(), false));
+        diagnoses.extend(leaderless::diagnose_stuck_members(cluster, leaders.last()));
+        diagnoses.extend(diagnose_failing_connections(cluster, false, false));
+        diagnoses.extend(leaderless::diagnose_rejected_candidates(cluster, leaders.last(), false));
     }
-    for kind in [EventKind::SlowSync, EventKind::LateHeartbeat, EventKind::Drift] {
-        diagnoses.extend(lasting_delays(cluster, kind));
+    for kind in [EventKind::SlowSync, EventKind::LateHeartbeat, EventKind::ClockDrift] {
+        diagnoses.extend(diagnose_lasting_delays(cluster, kind));
     }
-    diagnoses.retain(|diagnosis| is_lasting(cluster, &diagnosis.finding));
+    diagnoses.retain(|diagnosis| is_finding_lasting(cluster, &diagnosis.finding));
     diagnoses
 }
 
 /// Reports the lasting problems that another fault may have caused, the most telling first.
-fn lasting_symptoms<'a>(cluster: &'a Cluster, leaders: &[LeaderTerm], analysis: &Analysis) -> Vec<Diagnosis<'a>> {
-    let mut diagnoses = leaderless::rejected_candidates(cluster, leaders.last(), true);
-    diagnoses.extend(leaderless::members_without_leader(cluster, leaders.last()));
-    diagnoses.extend(lasting_delays(cluster, EventKind::Silent));
-    diagnoses.extend(lasting_delays(cluster, EventKind::SlowRequest));
+fn diagnose_lasting_symptoms<'a>(
+    cluster: &'a Cluster,
+    leaders: &[LeaderTerm],
+    analysis: &Analysis,
+) -> Vec<Diagnosis<'a>> {
+    let mut diagnoses = leaderless::diagnose_rejected_candidates(cluster, leaders.last(), true);
+    diagnoses.extend(leaderless::diagnose_members_without_leader(cluster, leaders.last()));
+    diagnoses.extend(diagnose_lasting_delays(cluster, EventKind::PeerSilent));
+    diagnoses.extend(diagnose_lasting_delays(cluster, EventKind::SlowRequest));
     diagnoses.extend(diagnose_warnings(cluster, &analysis.files, &|template, group| {
-        template.weight() == Some(Weight::Symptom) && warning_lasts(cluster, template, group)
+        template.weight() == Some(Weight::Symptom) && warning_lasts_until_end(cluster, template, group)
     }));
-    diagnoses.retain(|diagnosis| is_lasting(cluster, &diagnosis.finding));
+    diagnoses.retain(|diagnosis| is_finding_lasting(cluster, &diagnosis.finding));
     diagnoses.truncate(MAX_PER_KIND);
     diagnoses
 }
 
 /// Whether `finding` is a lasting fault that involves the member which `symptom` is about.
-fn accounts_for(cluster: &Cluster, finding: &Finding, symptom: &Finding) -> bool {
+fn explains_symptom(cluster: &Cluster, finding: &Finding, symptom: &Finding) -> bool {
     let Some(first) = symptom.lines.first() else { return false };
     let member = first.peer.unwrap_or(first.writer);
-    finding.lines.iter().any(|line| line.writer == member || line.peer == Some(member)) && is_lasting(cluster, finding)
+    finding.lines.iter().any(|line| line.writer == member || line.peer == Some(member))
+        && is_finding_lasting(cluster, finding)
 }
 
 /// Reports each member whose delays of one `kind` last until the input ends. Its earlier incidents do not count.
-fn lasting_delays(cluster: &Cluster, kind: EventKind) -> Vec<Diagnosis<'_>> {
+fn diagnose_lasting_delays(cluster: &Cluster, kind: EventKind) -> Vec<Diagnosis<'_>> {
     let diagnose_member = |member: MemberIndex| {
         let mut start_by_peer = BTreeMap::new();
         let mut delays = Vec::new();
@@ -253,7 +269,7 @@ fn lasting_delays(cluster: &Cluster, kind: EventKind) -> Vec<Diagnosis<'_>> {
             }
         }
         delays.reverse();
-        longest_delay(cluster, &delays)
+        diagnose_longest_delay(cluster, &delays)
     };
     (0..cluster.members.len()).filter_map(diagnose_member).take(MAX_PER_KIND).collect()
 }
@@ -266,27 +282,36 @@ pub(super) fn stated_cause(template: &Template) -> Cause {
     }
 }
 
+/// How informative a group of warnings is. A greater value is better, and the earlier fields matter more.
+#[derive(PartialEq, PartialOrd)]
+struct GroupRank {
+    is_fatal: bool,
+    is_lasting: bool,
+    level: Level,
+    is_by_member: bool,
+    has_indexes: bool,
+    earliest_first: Reverse<Timestamp>,
+}
+
 /// Reports the groups of warnings that `is_wanted` selects, one per member and condition.
 fn diagnose_warnings<'a>(
     cluster: &'a Cluster,
     files: &[String],
-    is_wanted: &dyn Fn(&Template, &Group) -> bool,
+    is_wanted: &dyn Fn(&Template, &WarningGroup) -> bool,
 ) -> Vec<Diagnosis<'a>> {
     let is_single_excerpt =
         cluster.is_excerpt() && cluster.members.iter().filter(|member| member.log.is_some()).count() == 1;
-    let rank = |template: &Template, group: &Group| {
-        (
-            template.level == Level::Fatal,
-            warning_lasts(cluster, template, group),
-            template.level,
-            group.first_line.writer < cluster.members.len(),
-            commit_and_applied(&group.first_line).is_some(),
-            Reverse(group.first_line.at),
-        )
+    let rank = |template: &Template, group: &WarningGroup| GroupRank {
+        is_fatal: template.level == Level::Fatal,
+        is_lasting: warning_lasts_until_end(cluster, template, group),
+        level: template.level,
+        is_by_member: group.first_line.writer < cluster.members.len(),
+        has_indexes: parse_commit_and_applied(&group.first_line).is_some(),
+        earliest_first: Reverse(group.first_line.at),
     };
 
     // Keep the most informative group for each writer and condition.
-    let mut best_groups = BTreeMap::<_, (&Template, &Group)>::new();
+    let mut best_groups = BTreeMap::<_, (&Template, &WarningGroup)>::new();
     for (template, group) in cluster.warnings.groups() {
         if !is_wanted(template, group) {
             continue;
@@ -308,7 +333,12 @@ fn diagnose_warnings<'a>(
     groups.into_iter().map(|(template, group)| diagnose_warning(cluster, files, template, group)).collect()
 }
 
-fn diagnose_warning<'a>(cluster: &Cluster, files: &[String], template: &Template, group: &'a Group) -> Diagnosis<'a> {
+fn diagnose_warning<'a>(
+    cluster: &Cluster,
+    files: &[String],
+    template: &Template,
+    group: &'a WarningGroup,
+) -> Diagnosis<'a> {
     let name = match cluster.members.get(group.first_line.writer) {
         Some(member) => member.lane.name.clone(),
         None => format!("A process in {}", files[group.origin.file]),
@@ -320,15 +350,17 @@ fn diagnose_warning<'a>(cluster: &Cluster, files: &[String], template: &Template
     };
 
     let occurrence = match group.count {
-        1 if group.origin.is_timed && group.first_line.line_number > MAX_EXCERPT => {
+        1 if group.origin.is_timed && group.first_line.line_number > MAX_EXCERPT_LINES => {
             format!(" at {}", cluster.format_time(group.first_line.at))
         }
         1 => String::new(),
         count => format!(" in at least {count} lines, such as"),
     };
-    let quotation =
-        format!("{name} logged {problem}{occurrence}: “{}”.", message(&group.first_line).trim_end_matches('.'));
-    let explanation = stalled_apply(&name, group).unwrap_or(quotation);
+    let quotation = format!(
+        "{name} logged {problem}{occurrence}: “{}”.",
+        quotable_message(&group.first_line).trim_end_matches('.')
+    );
+    let explanation = describe_stalled_apply(&name, group).unwrap_or(quotation);
 
     let mut advice = template.condition.map_or(FATAL_ERROR_ADVICE, |condition| condition.advice).to_owned();
     if template.weight() == Some(Weight::Symptom) && cluster.warnings.has_uninterpreted(Level::Warning) {
@@ -339,7 +371,7 @@ fn diagnose_warning<'a>(cluster: &Cluster, files: &[String], template: &Template
 }
 
 /// Returns the commit index and the applied index, if a line has both.
-fn commit_and_applied(line: &Event) -> Option<(u64, u64)> {
+fn parse_commit_and_applied(line: &Event) -> Option<(u64, u64)> {
     number_after(&line.text, "commit ").zip(number_after(&line.text, "applied "))
 }
 
@@ -356,9 +388,9 @@ fn nats_raft_label(line: &Event) -> Option<&str> {
 }
 
 /// Describes a member whose applied index is the same in the first and the last line of `group`.
-fn stalled_apply(name: &str, group: &Group) -> Option<String> {
-    let (old_commit, old_applied) = commit_and_applied(&group.first_line)?;
-    let (commit, applied) = commit_and_applied(&group.last_line)?;
+fn describe_stalled_apply(name: &str, group: &WarningGroup) -> Option<String> {
+    let (old_commit, old_applied) = parse_commit_and_applied(&group.first_line)?;
+    let (commit, applied) = parse_commit_and_applied(&group.last_line)?;
     let is_stalled = applied == old_applied && commit > applied;
     let label = nats_raft_label(&group.first_line);
     let elapsed = group.last_line.at - group.first_line.at;
@@ -371,7 +403,7 @@ fn stalled_apply(name: &str, group: &Group) -> Option<String> {
         Some(group_name) => format!(" in group {group_name}"),
         None => String::new(),
     };
-    let period = duration(elapsed);
+    let period = format_duration(elapsed);
     let verb = if commit > old_commit { "rises to" } else { "is" };
     Some(format!(
         "{name} has applied nothing{raft_group} for {period}. It stays at index {applied}, while the commit index \
@@ -380,9 +412,9 @@ fn stalled_apply(name: &str, group: &Group) -> Option<String> {
 }
 
 /// Reports a member that starts after its removal, or whose removal is all that its log shows.
-fn removed_member(cluster: &Cluster) -> Option<Diagnosis<'_>> {
+fn diagnose_removed_member(cluster: &Cluster) -> Option<Diagnosis<'_>> {
     let removal = cluster.events.iter().rfind(|event| event.kind == EventKind::RemovedSelf)?;
-    let has_role = |event: &Event| matches!(event.kind, EventKind::Won | EventKind::Follows);
+    let has_role = |event: &Event| matches!(event.kind, EventKind::WonElection | EventKind::FollowsLeader);
     let mut events_since_start =
         cluster.events_before(removal.writer, removal.at).take_while(|event| event.kind != EventKind::Started);
     if events_since_start.any(has_role)
@@ -401,15 +433,19 @@ fn removed_member(cluster: &Cluster) -> Option<Diagnosis<'_>> {
 }
 
 /// Reports the partitions that left the leader with a quorum, latest first.
-fn isolated_members<'a>(cluster: &'a Cluster, leaders: &'a [LeaderTerm], analysis: &Analysis) -> Vec<Diagnosis<'a>> {
+fn diagnose_isolated_members<'a>(
+    cluster: &'a Cluster,
+    leaders: &'a [LeaderTerm],
+    analysis: &Analysis,
+) -> Vec<Diagnosis<'a>> {
     let mut diagnoses = Vec::new();
-    if !cluster.format.logs_vote_requests || cluster.is_mixed || cluster.is_untimed {
+    if !cluster.format.logs_vote_requests || cluster.has_interleaved_logs || cluster.is_untimed {
         return diagnoses;
     }
 
-    for (leadership, reported) in leaders.iter().zip(&analysis.leaders).rev().take(MAX_SCANNED) {
+    for (leadership, reported_leadership) in leaders.iter().zip(&analysis.leaders).rev().take(MAX_SCANNED_EVENTS) {
         let end = leadership.ended_at.unwrap_or(analysis.end);
-        let leader_survives = reported.ending.as_ref().is_none_or(|ending| ending.cause == Cause::Disrupted);
+        let leader_survives = reported_leadership.ending.as_ref().is_none_or(|ending| ending.cause == Cause::Disrupted);
         let first_index = cluster.events.partition_point(|event| event.at < leadership.started_at);
         let mut explained_until = leadership.started_at;
 
@@ -422,9 +458,10 @@ fn isolated_members<'a>(cluster: &'a Cluster, leaders: &'a [LeaderTerm], analysi
             }
 
             // The member is isolated until it follows a leader again, or at least until its last campaign.
-            let later_events =
-                || cluster.events_since(loss.writer, loss.at).take(MAX_SCANNED).take_while(|event| event.at < end);
-            let recovery = later_events().find(|event| event.kind == EventKind::Follows);
+            let later_events = || {
+                cluster.events_since(loss.writer, loss.at).take(MAX_SCANNED_EVENTS).take_while(|event| event.at < end)
+            };
+            let recovery = later_events().find(|event| event.kind == EventKind::FollowsLeader);
             let last_line = if recovery.is_none() && leader_survives {
                 later_events().filter(|event| event.kind.is_campaign()).last()
             } else {
@@ -449,18 +486,19 @@ fn diagnose_isolation<'a>(
     loss: &'a Event,
     recovery: Option<&'a Event>,
 ) -> Option<Diagnosis<'a>> {
-    let graph = Graph::new(cluster, leadership, None, (loss.at - SECOND).max(leadership.started_at + 1));
-    let sides = graph.sides()?;
+    let graph = ConnectivityGraph::new(cluster, leadership, None, (loss.at - SECOND).max(leadership.started_at + 1));
+    let sides = graph.partition_sides()?;
     // A member that was removed, or whose connections are rejected, campaigns too.
     let is_excluded = |event: &Event| {
-        let is_rejected = matches!(event.failure, Failure::Certificate | Failure::ClusterId | Failure::Name);
-        (event.kind == EventKind::Removed || is_rejected)
+        let is_rejected =
+            matches!(event.failure, Failure::Certificate | Failure::ClusterIdMismatch | Failure::NameResolution);
+        (event.kind == EventKind::MemberRemoved || is_rejected)
             && (event.peer == Some(loss.writer) || event.writer == loss.writer)
     };
     let nearby_events = |member| {
         cluster
             .events_since(member, loss.at - MAX_DETECTION_TIME)
-            .take(MAX_SCANNED)
+            .take(MAX_SCANNED_EVENTS)
             .take_while(|event| event.at < loss.at + MAX_DETECTION_TIME)
     };
 
@@ -475,18 +513,19 @@ fn diagnose_isolation<'a>(
     );
 
     if let Some(recovery) = recovery {
-        explanation += &format!(" It had a leader again {} later.", duration(recovery.at - loss.at));
+        explanation += &format!(" It had a leader again {} later.", format_duration(recovery.at - loss.at));
     }
-    let inbound_messages = graph.delivered(&sides.far, &[leadership.leader]);
-    let cause = if extent(&inbound_messages) >= SECOND { Cause::OneWayCut } else { Cause::NetworkCut };
+    let inbound_messages = graph.delivery_evidence(&sides.far_side, &[leadership.leader]);
+    let cause = if time_span_us(&inbound_messages) >= SECOND { Cause::OneWayCut } else { Cause::NetworkCut };
     if cause == Cause::OneWayCut {
         explanation += &format!(" {leader} still received vote requests from that side.");
     }
 
     explanation = format!("{explanation} {}", sides.describe(cluster));
     // A follower that kept its leader shows that the leader was still sending heartbeats.
-    let is_confirmed = sides.near.len() + sides.bridges.len() > 1 + sides.assumed.len() && !cluster.has_rough_clocks;
-    let witness = graph.delivered(&sides.far, &sides.bridges).last().or(inbound_messages.last()).copied();
+    let is_confirmed =
+        sides.leader_side.len() + sides.bridges.len() > 1 + sides.possible_bridges.len() && !cluster.has_rough_clocks;
+    let witness = graph.delivery_evidence(&sides.far_side, &sides.bridges).last().or(inbound_messages.last()).copied();
     let advice = format!("Check the links, routes and firewall rules between {name} and {leader} on the peer port.");
     let lines = [Some(loss), witness, recovery];
     Some(Diagnosis {
@@ -496,11 +535,11 @@ fn diagnose_isolation<'a>(
 }
 
 /// Reports a follower that lost a leader which no line names.
-fn lost_unnamed_leader(cluster: &Cluster) -> Option<Diagnosis<'_>> {
+fn diagnose_unnamed_leader_loss(cluster: &Cluster) -> Option<Diagnosis<'_>> {
     let loss = cluster.events.iter().rfind(|event| event.kind == EventKind::LostLeader && event.leader.is_none())?;
     let reason = match loss.failure {
         Failure::Other => String::new(),
-        _ => format!(": {}", loss.error()),
+        _ => format!(": {}", loss.describe_failure()),
     };
     let mut explanation =
         format!("{} lost its leader at {}{reason}.", cluster.name(loss.writer), cluster.format_time(loss.at));
@@ -510,11 +549,13 @@ fn lost_unnamed_leader(cluster: &Cluster) -> Option<Diagnosis<'_>> {
         nearby_events.filter(|event| event.kind == EventKind::Specific(ServerEvent::ChannelBroken)).collect();
     let peers = BTreeSet::from_iter(broken_channels.iter().filter_map(|event| event.peer));
     if peers.len() == 1 {
-        explanation +=
-            &format!(" That was probably {}, whose election connection broke at the same time.", cluster.names(peers));
+        explanation += &format!(
+            " That was probably {}, whose election connection broke at the same time.",
+            cluster.join_names(peers)
+        );
     }
 
-    let advice = match condition::find(&loss.text) {
+    let advice = match condition::find_in_message(&loss.text) {
         Some(condition) if loss.failure == Failure::Other => condition.advice,
         _ => "Start from any reason in that line, then read the leader's log for a restart, a stall or a lost quorum.",
     };
@@ -525,8 +566,8 @@ fn lost_unnamed_leader(cluster: &Cluster) -> Option<Diagnosis<'_>> {
 /// Reports the connections that fail up to the end of a member's log. If `is_thorough` is set, also those that
 /// failed before it won an election. If `is_stable` is set, no leader was lost, so a connection that was refused before
 /// the member found its leader is part of an ordinary start.
-fn failing_connections<'a>(cluster: &'a Cluster, is_thorough: bool, is_stable: bool) -> Vec<Diagnosis<'a>> {
-    let system = System::of(cluster);
+fn diagnose_failing_connections<'a>(cluster: &'a Cluster, is_thorough: bool, is_stable: bool) -> Vec<Diagnosis<'a>> {
+    let system = System::detect(cluster);
     let mut diagnoses = Vec::new();
     for member in 0..cluster.members.len() {
         let Some(log) = cluster.members[member].log else { continue };
@@ -534,7 +575,7 @@ fn failing_connections<'a>(cluster: &'a Cluster, is_thorough: bool, is_stable: b
         if !is_thorough {
             // The member cannot have won an election without reaching anyone.
             failures.retain(|_, line| {
-                !cluster.events_since(member, line.last_at + SECOND).any(|event| event.kind == EventKind::Won)
+                !cluster.events_since(member, line.last_at + SECOND).any(|event| event.kind == EventKind::WonElection)
             });
         }
 
@@ -545,7 +586,7 @@ fn failing_connections<'a>(cluster: &'a Cluster, is_thorough: bool, is_stable: b
         // Report the peers with the same error together, the most specific error first.
         let mut failures_by_error = BTreeMap::<_, BTreeMap<_, _>>::new();
         for (peer, line) in failures {
-            let key = (line.failure == Failure::Other, Reverse(line.failure), line.error());
+            let key = (line.failure == Failure::Other, Reverse(line.failure), line.describe_failure());
             failures_by_error.entry(key).or_default().insert(peer, line);
         }
 
@@ -565,19 +606,19 @@ fn final_failures(cluster: &Cluster, member: MemberIndex, log_end: Timestamp) ->
     let mut failures = leaderless::unreachable_peers(cluster, member, log_end - 2 * MAX_DETECTION_TIME);
     // After a long backoff, the last attempt may be minutes before the end.
     for (peer, line) in leaderless::unreachable_peers(cluster, member, log_end - MAX_PAUSE) {
-        if lasts(cluster, line) {
+        if lasts_until_end(cluster, line) {
             failures.entry(peer).or_insert(line);
         }
     }
 
     failures.retain(|&peer, line| {
         let peer_was_removed =
-            cluster.events.iter().any(|event| event.kind == EventKind::Removed && event.peer == Some(peer));
+            cluster.events.iter().any(|event| event.kind == EventKind::MemberRemoved && event.peer == Some(peer));
         let peer_kept_running =
             cluster.members[peer].log.is_some_and(|log| log.end > line.last_at + MAX_DETECTION_TIME / 2);
         let peer_has_started = cluster.events_since(peer, line.last_at).any(|event| event.kind.sets_role());
         let is_resolved = peer_has_started || (line.failure == Failure::Closed && peer_kept_running);
-        !peer_was_removed && !is_resolved && !is_blocking(&line.text)
+        !peer_was_removed && !is_resolved && !states_blocking_error(&line.text)
     });
     failures
 }
@@ -590,50 +631,54 @@ fn diagnose_failures<'a>(
 ) -> Option<Diagnosis<'a>> {
     let &example = failures.values().next()?;
     let is_similar = |event: &&Event| {
-        event.kind == EventKind::Unreachable
-            && event.error() == example.error()
+        event.kind == EventKind::PeerUnreachable
+            && event.describe_failure() == example.describe_failure()
             && event.peer.is_some_and(|peer| failures.contains_key(&peer))
     };
     let count =
         cluster.events_before(example.writer, i64::MAX).filter(is_similar).map(|event| event.count as usize).sum();
 
     let name = cluster.name(example.writer);
-    let peers = cluster.names(failures.keys().copied());
+    let peers = cluster.join_names(failures.keys().copied());
     let is_unclassified = example.failure == Failure::Other;
-    let error = if is_unclassified { format!("“{}”", message(example)) } else { example.error().to_owned() };
-    let verb = example.failure.consequence(example.is_refused);
-    let explanation = format!("{name} logged at least {} that it {verb} {peers}: {error}.", times(count));
+    let error = if is_unclassified {
+        format!("“{}”", quotable_message(example))
+    } else {
+        example.describe_failure().to_owned()
+    };
+    let verb = example.failure.verb_phrase(example.is_refused);
+    let explanation = format!("{name} logged at least {} that it {verb} {peers}: {error}.", format_occurrences(count));
 
-    let advice = if is_unclassified && let Some(condition) = condition::find(&example.text) {
+    let advice = if is_unclassified && let Some(condition) = condition::find_in_message(&example.text) {
         condition.advice.to_owned()
     } else {
-        system.remedy(example.failure, example.is_refused, name, &peers)
+        system.connection_advice(example.failure, example.is_refused, name, &peers)
     };
     let lines = failures.into_values().map(Some);
     Some(Diagnosis { finding: Finding::new(Cause::LoggedError, true, explanation, lines), advice })
 }
 
 /// Reports the longest delay of one `kind` in the whole input.
-fn longest_delay_of_kind(cluster: &Cluster, kind: EventKind) -> Option<Diagnosis<'_>> {
+fn diagnose_delays_of_kind(cluster: &Cluster, kind: EventKind) -> Option<Diagnosis<'_>> {
     let delays: Vec<&Event> = cluster.events.iter().filter(|event| event.kind == kind).collect();
-    longest_delay(cluster, &delays)
+    diagnose_longest_delay(cluster, &delays)
 }
 
 /// Reports the longest of `delays`, which are events of one kind.
-fn longest_delay<'a>(cluster: &Cluster, delays: &[&'a Event]) -> Option<Diagnosis<'a>> {
+fn diagnose_longest_delay<'a>(cluster: &Cluster, delays: &[&'a Event]) -> Option<Diagnosis<'a>> {
     let longest_duration = |event: &Event| event.duration.max(event.longest_merged);
     let worst =
         delays.iter().copied().max_by_key(|event| longest_duration(event)).filter(|event| event.duration > 0)?;
     let member_delays = delays.iter().filter(|event| event.writer == worst.writer);
     let count = member_delays.clone().map(|event| event.count as usize).sum();
     let name = cluster.name(worst.writer);
-    let amount = duration(longest_duration(worst));
-    let peers = cluster.names(member_delays.filter_map(|event| event.peer));
+    let amount = format_duration(longest_duration(worst));
+    let peers = cluster.join_names(member_delays.filter_map(|event| event.peer));
     let peers = if peers.is_empty() { "a peer" } else { &peers };
-    let disk = System::of(cluster).disk;
-    let overload_advice = format!("Check the disk with {disk}, then CPU load, the network and large requests.");
+    let disk_tools = System::detect(cluster).disk_tools;
+    let overload_advice = format!("Check the disk with {disk_tools}, then CPU load, the network and large requests.");
     let (cause, problem, advice) = match worst.kind {
-        EventKind::Drift => (
+        EventKind::ClockDrift => (
             Cause::Clock,
             format!("a clock offset to {peers} of up to {amount}"),
             "Check time synchronization on all members. A delayed probe also appears as an offset.".to_owned(),
@@ -641,9 +686,9 @@ fn longest_delay<'a>(cluster: &Cluster, delays: &[&'a Event]) -> Option<Diagnosi
         EventKind::SlowSync => (
             Cause::SlowDisk,
             format!("a slow disk sync, taking up to {amount}"),
-            format!("Slow syncs delay commits and can cause elections. Look at {disk} on that host."),
+            format!("Slow syncs delay commits and can cause elections. Look at {disk_tools} on that host."),
         ),
-        EventKind::Silent => (
+        EventKind::PeerSilent => (
             Cause::LoggedError,
             format!("that it had not heard from {peers} for up to {amount}"),
             format!("Check for a stall on {name}, an outage or a stall of {peers}, and network faults."),
@@ -657,6 +702,6 @@ fn longest_delay<'a>(cluster: &Cluster, delays: &[&'a Event]) -> Option<Diagnosi
             format!("Check that there was a leader with a quorum. {overload_advice}"),
         ),
     };
-    let explanation = format!("{name} logged {problem} (at least {}).", times(count));
+    let explanation = format!("{name} logged {problem} (at least {}).", format_occurrences(count));
     Some(Diagnosis { finding: Finding::new(cause, true, explanation, [Some(worst)]), advice })
 }

@@ -8,7 +8,7 @@ use super::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use super::leaders::LeaderTerm;
 use super::stamp::{MS, SECOND};
 use crate::Timestamp;
-use crate::time::{duration, of_day};
+use crate::time::{format_duration, format_time_of_day};
 
 /// The maximum time from a fault to the end of the leadership: Consul's and Vault's followers wait up to 10 s.
 pub(super) const MAX_DETECTION_TIME: i64 = 12 * SECOND;
@@ -17,9 +17,9 @@ const MAX_EVIDENCE_DELAY: i64 = 15 * SECOND;
 /// The followers of one leader time out within this interval of each other.
 const TIMEOUT_SPREAD: i64 = 3 * SECOND;
 /// The tolerance for residual clock skew and normal message latency.
-pub(super) const TOLERANCE: i64 = 100 * MS;
+pub(super) const CLOCK_TOLERANCE: i64 = 100 * MS;
 /// The maximum number of events that a query scans in each direction, so that a flood of lines is not quadratic.
-pub(super) const MAX_SCANNED: usize = 1000;
+pub(super) const MAX_SCANNED_EVENTS: usize = 1000;
 
 /// The end of one leadership, with its key lines and times.
 pub(super) struct Incident<'a> {
@@ -55,7 +55,7 @@ impl<'a> Incident<'a> {
                     events_around(cluster, ended_at, ended_at - TIMEOUT_SPREAD, ended_at + TIMEOUT_SPREAD);
                 nearby_events
                     .iter()
-                    .rfind(|event| event.kind == EventKind::TakesOver && event.peer == Some(leadership.leader))
+                    .rfind(|event| event.kind == EventKind::AskedToTakeOver && event.peer == Some(leadership.leader))
             }
         };
 
@@ -107,35 +107,36 @@ impl<'a> Incident<'a> {
     /// Returns the events from the earliest possible start of the fault to its latest evidence.
     pub fn events(&self) -> impl DoubleEndedIterator<Item = &'a Event> + Clone {
         let start = (self.onset - MAX_DETECTION_TIME).max(self.leadership.started_at);
-        self.events.iter().filter(move |event| event.last_at.max(event.latest()) >= start)
+        self.events.iter().filter(move |event| event.last_at.max(event.latest_possible_at()) >= start)
     }
 
     /// Returns the leader's own events up to `lost_at`, latest first.
     pub fn leader_events_before(&self) -> impl Iterator<Item = &'a Event> + Clone {
         let start = self.leadership.started_at;
-        let tolerance = if self.leadership.evidence.is_coarse { SECOND } else { TOLERANCE };
+        let tolerance = if self.leadership.evidence.is_coarse { SECOND } else { CLOCK_TOLERANCE };
         self.cluster
             .events_before(self.leader, self.lost_at + tolerance)
-            .take(MAX_SCANNED)
+            .take(MAX_SCANNED_EVENTS)
             .take_while(move |event| event.at >= start)
     }
 
     /// Returns the leader's own events from `onset` on, with no upper time limit.
     pub fn leader_events_after(&self) -> impl Iterator<Item = &'a Event> + Clone {
-        let start = self.onset - TOLERANCE;
+        let start = self.onset - CLOCK_TOLERANCE;
         let elected_at = if self.leadership.is_win_logged { Some(self.leadership.started_at) } else { None };
-        let leader_events = self.cluster.events_since(self.leader, start - SECOND).take(MAX_SCANNED);
-        leader_events.filter(move |event| event.latest() >= start && elected_at.is_none_or(|at| event.at > at))
+        let leader_events = self.cluster.events_since(self.leader, start - SECOND).take(MAX_SCANNED_EVENTS);
+        leader_events
+            .filter(move |event| event.latest_possible_at() >= start && elected_at.is_none_or(|at| event.at > at))
     }
 
     /// Returns the peers' lines about connections to the leader that failed with `failure`.
-    pub fn failures_to(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
+    pub fn failures_to_leader(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
         let leader = self.leader;
         self.failures(failure).filter(move |event| event.writer != leader && event.peer == Some(leader))
     }
 
     /// Returns the leader's lines about connections that failed with `failure`.
-    pub fn failures_from(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
+    pub fn failures_from_leader(&self, failure: Failure) -> impl Iterator<Item = &'a Event> + Clone {
         let leader = self.leader;
         self.failures(failure).filter(move |event| event.writer == leader)
     }
@@ -144,17 +145,17 @@ impl<'a> Incident<'a> {
         // A timeout takes longer than an election, so an earlier one belongs to another fault.
         let start = if failure == Failure::TimedOut { self.onset } else { Timestamp::MIN };
         self.events().filter(move |event| {
-            event.kind == EventKind::Unreachable && event.failure == failure && event.last_at >= start
+            event.kind == EventKind::PeerUnreachable && event.failure == failure && event.last_at >= start
         })
     }
 
     /// Returns the line in which the leader stepped down after losing its quorum.
-    pub fn step_down(&self) -> Option<&'a Event> {
+    pub fn step_down_line(&self) -> Option<&'a Event> {
         self.leadership.end_line.filter(|end| end.kind == EventKind::SteppedDown)
     }
 
     /// Whether the leader's log starts before the leader change. A quiet log can end long before its process does.
-    pub fn has_log(&self) -> bool {
+    pub fn has_leader_log(&self) -> bool {
         self.cluster.members[self.leader]
             .log
             .is_some_and(|log| log.start <= self.lost_at && log.end >= self.leadership.started_at)
@@ -162,22 +163,22 @@ impl<'a> Incident<'a> {
 
     /// Whether the next election came clearly after `end_line`, a response with a higher term, and so did not cause it.
     pub fn precedes_election(&self, end_line: &Event) -> bool {
-        end_line.detail == Detail::AsLeader
+        end_line.detail == Detail::SentAsLeader
             && self.successor.is_some_and(|successor| {
-                successor.is_win_logged && successor.started_at > end_line.latest() + SECOND / 2
+                successor.is_win_logged && successor.started_at > end_line.latest_possible_at() + SECOND / 2
             })
             && end_line.term.is_some()
     }
 
     /// Whether the leader's log is present but has no INFO lines.
-    pub fn lacks_info(&self) -> bool {
-        self.cluster.lacks_info(self.leader)
+    pub fn leader_lacks_info_lines(&self) -> bool {
+        self.cluster.lacks_info_lines(self.leader)
     }
 
     /// The time of the last line of the leader's log, if that log ends before the change.
-    pub fn log_end(&self) -> Option<Timestamp> {
+    pub fn early_leader_log_end(&self) -> Option<Timestamp> {
         let log = self.cluster.members[self.leader].log?;
-        if !self.has_log() || self.lacks_info() {
+        if !self.has_leader_log() || self.leader_lacks_info_lines() {
             return None;
         }
         let ends_before_change = self.leader_events_after().next().is_none() && log.end <= self.election_deadline();
@@ -197,19 +198,21 @@ impl<'a> Incident<'a> {
 
     /// Returns the first line, up to the election, in which a peer finds its connection to the leader closed.
     pub fn first_closed_connection(&self) -> Option<&'a Event> {
-        self.failures_to(Failure::Closed).find(|event| event.at <= self.election_deadline())
+        self.failures_to_leader(Failure::Closed).find(|event| event.at <= self.election_deadline())
     }
 
     /// Returns a time by which the peers must have tried to contact the leader for an election.
     pub fn election_deadline(&self) -> Timestamp {
-        self.successor.map_or(self.lost_at, |successor| {
-            successor.started_at.clamp(self.lost_at, self.lost_at + MAX_DETECTION_TIME)
-        }) + SECOND
+        let elected_at = match self.successor {
+            Some(successor) => successor.started_at.clamp(self.lost_at, self.lost_at + MAX_DETECTION_TIME),
+            None => self.lost_at,
+        };
+        elected_at + SECOND
     }
 
     /// Whether the stall reported by this line was in progress when the leader was lost.
     pub fn overlaps_loss(&self, stall: &Event) -> bool {
-        let clock_resolution = if self.first_loss.is_some_and(|missed| missed.is_coarse) { SECOND } else { 0 };
+        let clock_resolution = if self.first_loss.is_some_and(|loss| loss.is_coarse) { SECOND } else { 0 };
         let shortest_stall = self.cluster.format.shortest_stall_us;
         stall.duration >= shortest_stall
             && stall.at - stall.duration <= self.lost_at + clock_resolution
@@ -219,37 +222,41 @@ impl<'a> Incident<'a> {
     /// Returns the longest stall of `member` that ended shortly before or at the leader change. Prefers a slow fsync to
     /// a late heartbeat.
     pub fn longest_stall(&self, member: MemberIndex) -> Option<&'a Event> {
-        let earlier_events = self.cluster.events_before(member, self.lost_at + SECOND).take(MAX_SCANNED);
-        let recent_events = earlier_events.take_while(|event| event.latest() >= self.onset - MAX_DETECTION_TIME / 2);
+        let earlier_events = self.cluster.events_before(member, self.lost_at + SECOND).take(MAX_SCANNED_EVENTS);
+        let recent_events =
+            earlier_events.take_while(|event| event.latest_possible_at() >= self.onset - MAX_DETECTION_TIME / 2);
         let stalls = recent_events.filter(|event| matches!(event.kind, EventKind::SlowSync | EventKind::LateHeartbeat));
         stalls.max_by_key(|event| (event.kind == EventKind::SlowSync, event.duration))
     }
 
     /// Whether the leader's log starts at least `micros` microseconds before the leader change.
-    pub fn has_log_for(&self, micros: i64) -> bool {
+    pub fn has_leader_log_for(&self, micros: i64) -> bool {
         self.cluster.members[self.leader].log.is_some_and(|log| log.start <= self.lost_at - micros)
     }
 
     /// Returns the line in which a member selected by `is_voter` promptly handles the campaign's vote request.
-    pub fn response(&self, campaign: &Event, is_voter: impl Fn(MemberIndex) -> bool) -> Option<&'a Event> {
+    pub fn find_vote_response(&self, campaign: &Event, is_voter: impl Fn(MemberIndex) -> bool) -> Option<&'a Event> {
         let events = &self.cluster.events;
-        let start = events.partition_point(|event| event.at < campaign.at - SECOND - TOLERANCE);
-        let mut nearby_events =
-            events[start..].iter().take(MAX_SCANNED).take_while(|event| event.at <= campaign.latest() + 2 * TOLERANCE);
+        let start = events.partition_point(|event| event.at < campaign.at - SECOND - CLOCK_TOLERANCE);
+        let mut nearby_events = events[start..]
+            .iter()
+            .take(MAX_SCANNED_EVENTS)
+            .take_while(|event| event.at <= campaign.latest_possible_at() + 2 * CLOCK_TOLERANCE);
         nearby_events.find(|event| {
             let handles_request =
                 matches!(event.kind, EventKind::GotVoteRequest | EventKind::Voted | EventKind::HigherTerm);
             handles_request
                 && event.peer == Some(campaign.writer)
                 && is_voter(event.writer)
-                && event.latest() >= campaign.at - TOLERANCE
+                && event.latest_possible_at() >= campaign.at - CLOCK_TOLERANCE
         })
     }
 
     /// Describes the subsequent election in one sentence.
     pub fn describe_election(&self) -> String {
-        let describe_loss =
-            |loss: &Event| format!("{} lost its leader at {}", self.cluster.name(loss.writer), of_day(loss.at));
+        let describe_loss = |loss: &Event| {
+            format!("{} lost its leader at {}", self.cluster.name(loss.writer), format_time_of_day(loss.at))
+        };
         let Some(successor) = self.successor else {
             return match self.first_loss {
                 Some(loss) => format!("{}, and no recognized line names a later one.", describe_loss(loss)),
@@ -261,7 +268,7 @@ impl<'a> Incident<'a> {
         let term = successor.term.map_or("an election".to_owned(), |term| format!("term {term}"));
         let Some(loss) = self.first_loss else {
             return if successor.is_win_logged {
-                format!("{winner} won {term} at {}.", of_day(successor.started_at))
+                format!("{winner} won {term} at {}.", format_time_of_day(successor.started_at))
             } else if successor.term.is_some() {
                 format!("{winner} won {term}.")
             } else {
@@ -270,7 +277,7 @@ impl<'a> Incident<'a> {
         };
 
         let delay = if successor.is_win_logged && successor.started_at > loss.at {
-            format!(" {} later", duration(successor.started_at - loss.at))
+            format!(" {} later", format_duration(successor.started_at - loss.at))
         } else {
             String::new()
         };
@@ -282,12 +289,12 @@ impl<'a> Incident<'a> {
     }
 }
 
-/// Returns the events in `start..end`, but at most [`MAX_SCANNED`] on either side of `centre`.
+/// Returns the events in `start..end`, but at most [`MAX_SCANNED_EVENTS`] on either side of `centre`.
 fn events_around(cluster: &Cluster, centre: Timestamp, start: Timestamp, end: Timestamp) -> &[Event] {
     let index_at = |at: Timestamp| cluster.events.partition_point(|event| event.at < at);
     let centre_index = index_at(centre);
-    let start_index = index_at(start).max(centre_index.saturating_sub(MAX_SCANNED));
-    let end_index = index_at(end).min(centre_index + MAX_SCANNED).max(start_index);
+    let start_index = index_at(start).max(centre_index.saturating_sub(MAX_SCANNED_EVENTS));
+    let end_index = index_at(end).min(centre_index + MAX_SCANNED_EVENTS).max(start_index);
     &cluster.events[start_index..end_index]
 }
 
@@ -306,14 +313,14 @@ fn final_losses<'a>(
     };
 
     let mut losses = BTreeMap::new();
-    for event in events_around(cluster, ended_at, leadership.started_at, search_end + TOLERANCE) {
+    for event in events_around(cluster, ended_at, leadership.started_at, search_end + CLOCK_TOLERANCE) {
         if event.writer == leadership.leader {
             continue;
         }
         let is_loss = event.leader == Some(leadership.leader)
-            && matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader);
-        let is_recovery =
-            event.at < ended_at - TIMEOUT_SPREAD && matches!(event.kind, EventKind::Follows | EventKind::Follower);
+            && matches!(event.kind, EventKind::ElectionTimeout | EventKind::LostLeader);
+        let is_recovery = event.at < ended_at - TIMEOUT_SPREAD
+            && matches!(event.kind, EventKind::FollowsLeader | EventKind::Follower);
         if is_loss {
             losses.insert(event.writer, event);
         } else if is_recovery {
@@ -331,17 +338,18 @@ fn find_takeover<'a>(cluster: &'a Cluster, leadership: &LeaderTerm, successor: &
     };
     let mut winner_events = cluster
         .events_before(successor.leader, successor.started_at)
-        .take(MAX_SCANNED)
+        .take(MAX_SCANNED_EVENTS)
         .take_while(|event| event.at > successor.started_at - MAX_DETECTION_TIME);
-    winner_events
-        .find(|event| event.kind == EventKind::TakesOver && event.writer != leadership.leader && ends_leadership(event))
+    winner_events.find(|event| {
+        event.kind == EventKind::AskedToTakeOver && event.writer != leadership.leader && ends_leadership(event)
+    })
 }
 
 /// Whether the leader removed itself from the voters just before `end_line`.
 fn has_removed_itself(cluster: &Cluster, end_line: &Event) -> bool {
     let mut recent_events = cluster
         .events_before(end_line.writer, end_line.at)
-        .take(MAX_SCANNED)
+        .take(MAX_SCANNED_EVENTS)
         .take_while(|event| event.at > end_line.at - SECOND);
     recent_events.any(|event| event.kind == EventKind::RemovedSelf)
 }

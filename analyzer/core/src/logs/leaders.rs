@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
-use super::incident::{MAX_DETECTION_TIME, MAX_SCANNED, TOLERANCE};
+use super::incident::{CLOCK_TOLERANCE, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use super::leaderless;
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
@@ -57,7 +57,7 @@ impl<'a> LeaderTerm<'a> {
 }
 
 /// Returns the leaderships, ordered by term.
-pub(super) fn find(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
+pub(super) fn find_leaderships(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
     let mut leaders = leaders_with_terms(cluster);
     let limit = leaders.len() + MAX_LEADERS_WITHOUT_TERM;
     for event in &cluster.events {
@@ -82,7 +82,7 @@ pub(super) fn find(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
 fn extend_to_log_start(cluster: &Cluster, leadership: &mut LeaderTerm) {
     // A follower that has only just learned of the leader says nothing about the time before.
     let discovered_leader = match leadership.evidence.kind {
-        EventKind::Follows => leadership.evidence.leader,
+        EventKind::FollowsLeader => leadership.evidence.leader,
         EventKind::HigherTerm => leadership.evidence.peer,
         _ => None,
     };
@@ -102,7 +102,7 @@ fn extend_to_log_start(cluster: &Cluster, leadership: &mut LeaderTerm) {
             let has_changed_role =
                 cluster.events_before(witness, first_seen - SECOND).any(|event| event.kind.sets_role());
             if let Some(log) = member.log
-                && member.has_info
+                && member.has_info_lines
                 && !has_changed_role
             {
                 leadership.started_at = leadership.started_at.min(log.start);
@@ -116,7 +116,7 @@ fn extend_to_log_start(cluster: &Cluster, leadership: &mut LeaderTerm) {
         && let Some(line) = first_role_line(cluster, leadership.leader)
     {
         let ends_leadership =
-            leader.has_info && can_end_leadership(line) && leadership.started_at - line.at < MAX_SHUTDOWN_TIME;
+            leader.has_info_lines && can_end_leadership(line) && leadership.started_at - line.at < MAX_SHUTDOWN_TIME;
         let is_from_earlier_term =
             line.old_term.or(line.term).zip(leadership.term).is_some_and(|(line_term, term)| line_term < term);
         if ends_leadership && !is_from_earlier_term {
@@ -142,7 +142,7 @@ fn set_end_times<'a>(cluster: &'a Cluster, leaders: &mut [LeaderTerm<'a>]) {
             let is_from_next_leadership =
                 !is_fully_logged(cluster, leadership) && next_own_start.is_some_and(|start| line.at >= start);
             // Without INFO lines, the member may have restarted and won again unseen.
-            let is_too_late = cluster.lacks_info(line.writer)
+            let is_too_late = cluster.lacks_info_lines(line.writer)
                 && successor_start.is_some_and(|start| line.at > start + MAX_DETECTION_TIME);
             if !is_from_next_leadership && !is_too_late {
                 leadership.end_line = Some(line);
@@ -168,7 +168,8 @@ fn leaders_with_terms(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
         let Some((leader, term)) = implied_leader(cluster, event) else { continue };
         let incarnation = recreation_times.partition_point(|&at| at <= event.at);
         // This term is only inferred, so it must not override an explicit line.
-        if leaders_by_term.range((incarnation, term, 0)..=(incarnation, term, MemberIndex::MAX)).next().is_none() {
+        let keys_of_term = (incarnation, term, 0)..=(incarnation, term, MemberIndex::MAX);
+        if leaders_by_term.range(keys_of_term).next().is_none() {
             leaders_by_term
                 .insert((incarnation, term, leader), LeaderTerm::new(incarnation, Some(term), leader, event));
         }
@@ -176,17 +177,17 @@ fn leaders_with_terms(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
 
     // A term has a second leader only if each claims it. Otherwise the winner's own line counts, or the latest report.
     let mut leaders: Vec<LeaderTerm> = leaders_by_term.into_values().collect();
-    let is_hearsay = |leadership: &LeaderTerm| leadership.evidence.writer != leadership.leader;
+    let is_reported_by_peer = |leadership: &LeaderTerm| leadership.evidence.writer != leadership.leader;
     let is_anonymous = |leadership: &LeaderTerm| cluster.members[leadership.leader].is_anonymous;
     leaders.sort_by_key(|leadership| {
-        let time_order = if is_hearsay(leadership) { -leadership.started_at } else { leadership.started_at };
-        (leadership.incarnation, leadership.term, is_hearsay(leadership), time_order)
+        let time_order = if is_reported_by_peer(leadership) { -leadership.started_at } else { leadership.started_at };
+        (leadership.incarnation, leadership.term, is_reported_by_peer(leadership), time_order)
     });
     leaders.dedup_by(|later, earlier| {
         let is_same_term = later.incarnation == earlier.incarnation && later.term == earlier.term;
         let is_same_line =
             (is_anonymous(later) || is_anonymous(earlier)) && later.evidence.text == earlier.evidence.text;
-        is_same_term && (is_hearsay(later) || is_same_line)
+        is_same_term && (is_reported_by_peer(later) || is_same_line)
     });
     leaders
 }
@@ -209,12 +210,13 @@ fn add_stated_leaders<'a>(cluster: &'a Cluster, leaders_by_term: &mut LeadersByT
                 wiped_at[event.writer] = has_run_before.then_some(event.at);
                 continue;
             }
-            EventKind::Won => Some(event.writer),
-            EventKind::Follows => event.leader,
+            EventKind::WonElection => Some(event.writer),
+            EventKind::FollowsLeader => event.leader,
             _ => continue,
         };
 
-        let Some((leader, term)) = leader.zip(event.term) else { continue };
+        let Some(leader) = leader else { continue };
+        let Some(term) = event.term else { continue };
 
         // A wiped member that leads an old term again belongs to a new cluster.
         if let Some((highest_term, reached_at)) = highest
@@ -230,13 +232,9 @@ fn add_stated_leaders<'a>(cluster: &'a Cluster, leaders_by_term: &mut LeadersByT
         }
 
         let incarnation = recreation_times.len();
-        let leadership = leaders_by_term.entry((incarnation, term, leader)).or_insert(LeaderTerm::new(
-            incarnation,
-            Some(term),
-            leader,
-            event,
-        ));
-        if event.kind == EventKind::Won {
+        let new_leadership = LeaderTerm::new(incarnation, Some(term), leader, event);
+        let leadership = leaders_by_term.entry((incarnation, term, leader)).or_insert(new_leadership);
+        if event.kind == EventKind::WonElection {
             leadership.started_at = event.at;
             leadership.evidence = event;
             leadership.is_win_logged = true;
@@ -258,8 +256,8 @@ fn follows_election(cluster: &Cluster, event: &Event) -> bool {
 /// Returns the leader and the term that `event` mentions in passing.
 fn implied_leader(cluster: &Cluster, event: &Event) -> Option<(MemberIndex, u64)> {
     match event.kind {
-        EventKind::TimedOut | EventKind::LostLeader => event.leader.zip(event.old_term),
-        EventKind::Follows | EventKind::TakesOver => event.peer.zip(event.old_term),
+        EventKind::ElectionTimeout | EventKind::LostLeader => event.leader.zip(event.old_term),
+        EventKind::FollowsLeader | EventKind::AskedToTakeOver => event.peer.zip(event.old_term),
         EventKind::Transferring | EventKind::SteppedDown | EventKind::Specific(ServerEvent::Leading) => {
             event.old_term.map(|term| (event.writer, term))
         }
@@ -271,17 +269,17 @@ fn implied_leader(cluster: &Cluster, event: &Event) -> Option<(MemberIndex, u64)
 
 /// Returns the member that `event` shows to be leader, without a term.
 fn leader_without_term(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
-    let lacks_info = cluster.lacks_info(event.writer);
+    let lacks_info_lines = cluster.lacks_info_lines(event.writer);
     match event.kind {
-        EventKind::GotVoteRequest | EventKind::Follower | EventKind::Announced => event.leader,
-        EventKind::Won if event.term.is_none() => Some(event.writer),
-        EventKind::Silent | EventKind::SteppedDown | EventKind::LateHeartbeat | EventKind::Configured => {
+        EventKind::GotVoteRequest | EventKind::Follower | EventKind::LeaderAnnounced => event.leader,
+        EventKind::WonElection if event.term.is_none() => Some(event.writer),
+        EventKind::PeerSilent | EventKind::SteppedDown | EventKind::LateHeartbeat | EventKind::VotersChanged => {
             Some(event.writer)
         }
         EventKind::Specific(ServerEvent::Leading) => Some(event.writer),
-        EventKind::TimedOut if event.old_term.is_none() && lacks_info => event.leader,
+        EventKind::ElectionTimeout if event.old_term.is_none() && lacks_info_lines => event.leader,
         // A timeout may be logged long after the leadership, but a refusal is immediate.
-        EventKind::Unreachable if event.detail == Detail::AsLeader && event.is_refused && lacks_info => {
+        EventKind::PeerUnreachable if event.detail == Detail::SentAsLeader && event.is_refused && lacks_info_lines => {
             Some(event.writer)
         }
         _ => None,
@@ -292,7 +290,7 @@ fn leader_without_term(cluster: &Cluster, event: &Event) -> Option<MemberIndex> 
 fn add_leader_without_term<'a>(cluster: &Cluster, event: &'a Event, leaders: &mut Vec<LeaderTerm<'a>>) {
     let Some(leader) = leader_without_term(cluster, event) else { return };
     let position = leaders.partition_point(|leadership| leadership.started_at <= event.at);
-    let is_win = event.kind == EventKind::Won;
+    let is_win = event.kind == EventKind::WonElection;
 
     // The leader's log would show any election win between this line and its next term.
     let member = &cluster.members[leader];
@@ -300,7 +298,7 @@ fn add_leader_without_term<'a>(cluster: &Cluster, event: &'a Event, leaders: &mu
         && successor.leader == leader
         && !successor.is_win_logged
         && event.writer == leader
-        && member.has_info
+        && member.has_info_lines
         && member.log.is_some_and(|log| log.end >= successor.started_at)
     {
         successor.started_at = event.at;
@@ -319,7 +317,7 @@ fn add_leader_without_term<'a>(cluster: &Cluster, event: &'a Event, leaders: &mu
         return;
     }
 
-    if !is_win && is_explained_by(cluster, event, leader, &leaders[..position]) {
+    if !is_win && may_refer_to_earlier_leader(cluster, event, leader, &leaders[..position]) {
         return;
     }
 
@@ -339,10 +337,15 @@ fn add_leader_without_term<'a>(cluster: &Cluster, event: &'a Event, leaders: &mu
 }
 
 /// Whether `event`, which names `leader`, may refer to one of `earlier_leaders` rather than to a new leadership.
-fn is_explained_by(cluster: &Cluster, event: &Event, leader: MemberIndex, earlier_leaders: &[LeaderTerm]) -> bool {
+fn may_refer_to_earlier_leader(
+    cluster: &Cluster,
+    event: &Event,
+    leader: MemberIndex,
+    earlier_leaders: &[LeaderTerm],
+) -> bool {
     let Some((current, predecessors)) = earlier_leaders.split_last() else { return false };
 
-    if cluster.lacks_info(event.writer) {
+    if cluster.lacks_info_lines(event.writer) {
         let may_be_alias = |anonymous: MemberIndex, named: MemberIndex| {
             cluster.members[anonymous].is_anonymous && !cluster.has_log(named)
         };
@@ -355,9 +358,10 @@ fn is_explained_by(cluster: &Cluster, event: &Event, leader: MemberIndex, earlie
         }
     }
 
-    if cluster.lacks_info(leader) {
+    if cluster.lacks_info_lines(leader) {
         let previous_leadership = earlier_leaders.iter().rposition(|leadership| leadership.leader == leader);
-        return previous_leadership.is_some_and(|index| !knows_end(cluster, event, &earlier_leaders[index..]));
+        return previous_leadership
+            .is_some_and(|index| !writer_knows_leadership_ended(cluster, event, &earlier_leaders[index..]));
     }
 
     let is_stale = predecessors.last().is_some_and(|previous| previous.leader == leader)
@@ -370,15 +374,15 @@ fn is_explained_by(cluster: &Cluster, event: &Event, leader: MemberIndex, earlie
 
 /// Whether the writer of `event` already knew that the first of `leaders` had ended. Only then does `event` show that
 /// the same member leads again.
-fn knows_end(cluster: &Cluster, event: &Event, leaders: &[LeaderTerm]) -> bool {
+fn writer_knows_leadership_ended(cluster: &Cluster, event: &Event, leaders: &[LeaderTerm]) -> bool {
     let [previous, successors @ ..] = leaders else { return false };
     let mut writer_events = cluster
         .events_before(event.writer, event.at - SECOND)
-        .take(MAX_SCANNED)
+        .take(MAX_SCANNED_EVENTS)
         .take_while(|line| line.at >= previous.started_at);
 
-    // It had contact with a follower after another member was seen to lead.
-    if event.kind == EventKind::Silent
+    // The writer had contact with a follower after another member was seen to lead.
+    if event.kind == EventKind::PeerSilent
         && successors.last().is_some_and(|leadership| event.at - event.duration > leadership.started_at + SECOND)
     {
         return true;
@@ -386,9 +390,9 @@ fn knows_end(cluster: &Cluster, event: &Event, leaders: &[LeaderTerm]) -> bool {
 
     if event.writer == previous.leader {
         let is_stale =
-            |end_line: &Event| event.kind == EventKind::Unreachable && event.at < end_line.at + MAX_DETECTION_TIME;
+            |end_line: &Event| event.kind == EventKind::PeerUnreachable && event.at < end_line.at + MAX_DETECTION_TIME;
         return writer_events
-            .any(|line| (can_end_leadership(line) || line.kind == EventKind::TimedOut) && !is_stale(line));
+            .any(|line| (can_end_leadership(line) || line.kind == EventKind::ElectionTimeout) && !is_stale(line));
     }
     let is_successor = |member| successors.iter().any(|leadership| leadership.leader == member);
     is_successor(event.writer) || writer_events.any(|line| line.leader.is_some_and(is_successor))
@@ -401,12 +405,12 @@ fn knows_end(cluster: &Cluster, event: &Event, leaders: &[LeaderTerm]) -> bool {
 fn earliest_leader<'a>(cluster: &'a Cluster, first: Option<&LeaderTerm>) -> Option<LeaderTerm<'a>> {
     let early_events = cluster.events.iter().take_while(|event| first.is_none_or(|first| event.at <= first.started_at));
     let (line, leader) =
-        early_events.take(MAX_SCANNED).find_map(|event| Some((event, former_leader(cluster, event)?)))?;
+        early_events.take(MAX_SCANNED_EVENTS).find_map(|event| Some((event, former_leader(cluster, event)?)))?;
 
-    // The line may be about the first known leadership. The winner's own lines at the time of its win are.
+    // The line may be about the first known leadership. That is true of the winner's lines at the time of its win.
     if let Some(first) = first
         && first.leader == leader
-        && (!first.is_win_logged || line.latest() >= first.started_at)
+        && (!first.is_win_logged || line.latest_possible_at() >= first.started_at)
     {
         return None;
     }
@@ -424,21 +428,21 @@ fn earliest_leader<'a>(cluster: &'a Cluster, first: Option<&LeaderTerm>) -> Opti
 /// Returns the member that `event` shows to have led at some earlier time.
 fn former_leader(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
     match event.kind {
-        EventKind::TimedOut | EventKind::LostLeader => event.leader,
-        EventKind::Follows | EventKind::TakesOver => event.peer,
-        EventKind::StopsSending | EventKind::Resigned | EventKind::SnapshotSent | EventKind::TransferBegun => {
-            leading_writer(cluster, event)
+        EventKind::ElectionTimeout | EventKind::LostLeader => event.leader,
+        EventKind::FollowsLeader | EventKind::AskedToTakeOver => event.peer,
+        EventKind::StoppedReplicating | EventKind::Resigned | EventKind::SnapshotSent | EventKind::TransferBegun => {
+            writer_if_leader(cluster, event)
         }
         EventKind::LowerTerm => None,
-        _ if event.detail == Detail::AsLeader => leading_writer(cluster, event),
+        _ if event.detail == Detail::SentAsLeader => writer_if_leader(cluster, event),
         _ => None,
     }
 }
 
 /// Returns the writer of a leader-only line, unless its log shows that the line was written after it stopped leading.
-fn leading_writer(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
+fn writer_if_leader(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
     // A leader has voted for itself, so this is a late response from an earlier leadership.
-    let mut earlier_events = cluster.events_before(event.writer, event.at).take(MAX_SCANNED);
+    let mut earlier_events = cluster.events_before(event.writer, event.at).take(MAX_SCANNED_EVENTS);
     if earlier_events.any(|line| line.line_number < event.line_number && line.text.contains(" vote: 0]")) {
         return None;
     }
@@ -446,15 +450,16 @@ fn leading_writer(cluster: &Cluster, event: &Event) -> Option<MemberIndex> {
     let Some(role_change) = first_role_line(cluster, event.writer) else { return Some(event.writer) };
     // A candidate logs the same line as a leader when it becomes a follower.
     let is_unambiguous = role_change.kind != EventKind::Follower || event.kind == EventKind::Resigned;
-    let was_leader =
-        can_end_leadership(role_change) && (is_unambiguous || event.at <= role_change.latest() + TOLERANCE);
+    let was_leader = can_end_leadership(role_change)
+        && (is_unambiguous || event.at <= role_change.latest_possible_at() + CLOCK_TOLERANCE);
     was_leader.then_some(event.writer)
 }
 
 /// Whether the line reports a heartbeat response for a term that the writer led just before its log starts.
 fn is_late_response(cluster: &Cluster, event: &Event) -> bool {
-    let mut earlier = cluster.events_before(event.writer, event.at).take(MAX_SCANNED);
-    event.detail == Detail::AsLeader && earlier.all(|other| !other.kind.sets_role() && other.kind != EventKind::Follows)
+    let mut earlier_events = cluster.events_before(event.writer, event.at).take(MAX_SCANNED_EVENTS);
+    event.detail == Detail::SentAsLeader
+        && earlier_events.all(|line| !line.kind.sets_role() && line.kind != EventKind::FollowsLeader)
 }
 
 /// Returns the first line of `member` that reveals its role.
@@ -464,8 +469,8 @@ fn first_role_line(cluster: &Cluster, member: MemberIndex) -> Option<&Event> {
             || matches!(
                 kind,
                 EventKind::HigherTerm
-                    | EventKind::TimedOut
-                    | EventKind::Follows
+                    | EventKind::ElectionTimeout
+                    | EventKind::FollowsLeader
                     | EventKind::LostLeader
                     | EventKind::Resigned
             )
@@ -506,10 +511,12 @@ fn abandonment_time(cluster: &Cluster, leadership: &LeaderTerm) -> Option<Timest
 
 /// Returns the time at which `member` lost this leader for good, if it did.
 fn loss_time(cluster: &Cluster, leadership: &LeaderTerm, member: MemberIndex) -> Option<Timestamp> {
-    let last_mention =
-        cluster.events_before(member, Timestamp::MAX).take(MAX_SCANNED).find(|event| names_leader(event, leadership));
+    let last_mention = cluster
+        .events_before(member, Timestamp::MAX)
+        .take(MAX_SCANNED_EVENTS)
+        .find(|event| names_leader(event, leadership));
     if let Some(line) = last_mention
-        && matches!(line.kind, EventKind::TimedOut | EventKind::LostLeader)
+        && matches!(line.kind, EventKind::ElectionTimeout | EventKind::LostLeader)
     {
         return Some(line.at);
     }
@@ -526,7 +533,7 @@ fn names_leader(event: &Event, leadership: &LeaderTerm) -> bool {
 /// Whether the leader's log would show every change of its role since this leadership started.
 fn is_fully_logged(cluster: &Cluster, leadership: &LeaderTerm) -> bool {
     let leader = &cluster.members[leadership.leader];
-    leader.has_info && leader.log.is_some_and(|log| log.start <= leadership.started_at)
+    leader.has_info_lines && leader.log.is_some_and(|log| log.start <= leadership.started_at)
 }
 
 /// Returns the leader's first own line showing that it is no longer leader.
@@ -536,9 +543,9 @@ fn find_end_line<'a>(cluster: &'a Cluster, leadership: &LeaderTerm<'a>) -> Optio
     }
 
     let mut leader_events = cluster.events_since(leadership.leader, leadership.started_at);
-    if leadership.evidence.kind == EventKind::Won {
+    if leadership.evidence.kind == EventKind::WonElection {
         // Skip the lines that precede the win but have the same timestamp.
-        leader_events.by_ref().take(MAX_SCANNED).find(|&event| std::ptr::eq(event, leadership.evidence));
+        leader_events.by_ref().take(MAX_SCANNED_EVENTS).find(|&event| std::ptr::eq(event, leadership.evidence));
     }
     let end_line = leader_events.find(|event| match event.kind {
         EventKind::HigherTerm | EventKind::RemovedSelf | EventKind::Resigned => true,
@@ -553,16 +560,17 @@ fn find_end_line<'a>(cluster: &'a Cluster, leadership: &LeaderTerm<'a>) -> Optio
     // A leader that is shutting down leads until it has transferred its leadership.
     let mut shutdown_events = leader_events
         .take_while(|event| event.at - end_line.at < MAX_TRANSFER_TIME && event.kind != EventKind::Started);
-    let handover = shutdown_events
+    let transfer_line = shutdown_events
         .find(|event| matches!(event.kind, EventKind::HigherTerm | EventKind::Follower | EventKind::RemovedSelf));
-    Some(handover.unwrap_or(end_line))
+    Some(transfer_line.unwrap_or(end_line))
 }
 
 /// Returns the time at which the followers lost the last leader, if its process exited and never came back.
 fn exit_time(cluster: &Cluster, leadership: &LeaderTerm) -> Option<Timestamp> {
     let leader = Some(leadership.leader);
-    let is_sign_of_life =
-        |event: &Event| event.writer == leadership.leader || (event.kind == EventKind::Reached && event.peer == leader);
+    let is_sign_of_life = |event: &Event| {
+        event.writer == leadership.leader || (event.kind == EventKind::PeerConnected && event.peer == leader)
+    };
     let final_events =
         || cluster.events.iter().rev().take_while(|event| event.at >= leadership.started_at && !is_sign_of_life(event));
     let has_exited = final_events().any(|event| event.peer == leader && event.failure == Failure::Closed);
@@ -571,7 +579,8 @@ fn exit_time(cluster: &Cluster, leadership: &LeaderTerm) -> Option<Timestamp> {
     }
 
     // The events are in reverse order, so the last one is the earliest.
-    let losses = final_events()
-        .filter(|event| event.leader == leader && matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader));
+    let losses = final_events().filter(|event| {
+        event.leader == leader && matches!(event.kind, EventKind::ElectionTimeout | EventKind::LostLeader)
+    });
     losses.last().map(|loss| loss.at)
 }

@@ -6,7 +6,7 @@ use super::FORMATS;
 use super::event::{Event, EventKind};
 use super::gather::Collector;
 use super::stamp::{MS, SECOND};
-use super::writers::resolve;
+use super::writers::resolve_to_id;
 use crate::Analysis;
 
 /// The maximum delay between the line with the reason for a role change and the line with the new role.
@@ -19,7 +19,11 @@ const MIN_REPLACEMENT_TIME: i64 = 2 * SECOND;
 /// Drops the lines that cannot be attributed to a member. Returns whether any file mixes members.
 ///
 /// `events` must be in line order.
-pub(super) fn separate(events: &mut Vec<Event>, collector: &Collector, analysis: &mut Analysis) -> bool {
+pub(super) fn drop_unattributable_events(
+    events: &mut Vec<Event>,
+    collector: &Collector,
+    analysis: &mut Analysis,
+) -> bool {
     let mut mixed_sources = alternating_sources(events, collector);
     mixed_sources.extend(contradictory_sources(events, collector));
     // ZooKeeper and Ceph name the writer in each line.
@@ -31,7 +35,7 @@ pub(super) fn separate(events: &mut Vec<Event>, collector: &Collector, analysis:
 
     attribute_reasons(events);
     events.retain(|event| event.names_writer || !mixed_sources.contains(&event.source));
-    resolve_leads_lines(events, &mixed_sources);
+    resolve_acting_leader_lines(events, &mixed_sources);
 
     let mixed_files: BTreeSet<usize> = mixed_sources.iter().map(|&source| collector.sources[source].file).collect();
     for file in mixed_files {
@@ -44,17 +48,17 @@ pub(super) fn separate(events: &mut Vec<Event>, collector: &Collector, analysis:
     !mixed_sources.is_empty()
 }
 
-/// Drops each `Leads` event that repeats a `Won` event. An excerpt may start between the two, so a `Leads` event on its
-/// own becomes the win.
-fn resolve_leads_lines(events: &mut Vec<Event>, mixed_sources: &BTreeSet<usize>) {
+/// Drops each `ActsAsLeader` event that repeats a `WonElection` event. An excerpt may start between the two, so a
+/// `ActsAsLeader` event on its own becomes the win.
+fn resolve_acting_leader_lines(events: &mut Vec<Event>, mixed_sources: &BTreeSet<usize>) {
     let mut leading_sources = BTreeSet::new();
     events.retain_mut(|event| {
-        if event.kind == EventKind::Leads {
-            event.kind = EventKind::Won;
+        if event.kind == EventKind::ActsAsLeader {
+            event.kind = EventKind::WonElection;
             let is_new_win = leading_sources.insert(event.source);
             return is_new_win && !mixed_sources.contains(&event.source);
         }
-        if event.kind == EventKind::Won {
+        if event.kind == EventKind::WonElection {
             leading_sources.insert(event.source);
         } else if event.kind.is_campaign() || event.kind == EventKind::Started {
             leading_sources.remove(&event.source);
@@ -67,7 +71,7 @@ fn resolve_leads_lines(events: &mut Vec<Event>, mixed_sources: &BTreeSet<usize>)
 fn alternating_sources(events: &[Event], collector: &Collector) -> BTreeSet<usize> {
     let mut latest_by_source = BTreeMap::<usize, (&Event, usize)>::new();
     let mut mixed_sources = BTreeSet::new();
-    let writer_of = |event: &Event| resolve(&collector.names, event.writer, event.at);
+    let writer_of = |event: &Event| resolve_to_id(&collector.names, event.writer, event.at);
     for event in events.iter().filter(|event| event.names_writer) {
         let (previous, writer_runs) = latest_by_source.entry(event.source).or_insert((event, 1));
         let previous = std::mem::replace(previous, event);
@@ -94,8 +98,8 @@ fn contradictory_sources(events: &[Event], collector: &Collector) -> BTreeSet<us
 
     for event in events.iter().filter(is_library).filter(|event| !sources_with_names.contains(&event.source)) {
         let is_contradiction = match event.kind {
-            EventKind::Won => !leading_sources.insert(event.source),
-            EventKind::TimedOut | EventKind::Campaign => leading_sources.contains(&event.source),
+            EventKind::WonElection => !leading_sources.insert(event.source),
+            EventKind::ElectionTimeout | EventKind::Campaign => leading_sources.contains(&event.source),
             EventKind::Follower | EventKind::Started => {
                 leading_sources.remove(&event.source);
                 let names_writer =
@@ -103,7 +107,7 @@ fn contradictory_sources(events: &[Event], collector: &Collector) -> BTreeSet<us
                 if !names_writer {
                     continue;
                 }
-                let writer = resolve(&collector.names, event.writer, event.at);
+                let writer = resolve_to_id(&collector.names, event.writer, event.at);
                 let first_writer = *first_writers.entry(event.source).or_insert(writer);
                 first_writer != writer
             }
@@ -122,8 +126,8 @@ fn attribute_reasons(events: &mut [Event]) {
         let reason = &events[index];
         let role_kind = match reason.kind {
             _ if reason.names_writer => continue,
-            EventKind::TimedOut => EventKind::Campaign,
-            EventKind::Won => EventKind::Leads,
+            EventKind::ElectionTimeout => EventKind::Campaign,
+            EventKind::WonElection => EventKind::ActsAsLeader,
             EventKind::SteppedDown => EventKind::Follower,
             _ => continue,
         };

@@ -51,9 +51,9 @@ mod warnings;
 mod wrapper;
 mod writers;
 
-pub(crate) use self::build::{FOUND_LEADER, capitalize};
+pub(crate) use self::build::{FOUND_LEADER, capitalize_placeholder};
 
-use self::frame::{Frame, Framed};
+use self::frame::{LineSplitter, SplitLine};
 use self::lines::LineParser;
 use self::table::LogFormat;
 pub(crate) use self::warnings::summary::FORMAT_NAME as SUMMARY_FORMAT;
@@ -85,7 +85,7 @@ const FORMATS: [&LogFormat; 9] = [
 /// Invalid input never causes a failure: it is reported in [`Analysis::problems`].
 #[derive(Default)]
 pub struct LogReader {
-    frame: Frame,
+    splitter: LineSplitter,
     /// The contents of the current file, as long as it is within `MAX_BUFFERED_BYTES`.
     buffer: Option<Vec<u8>>,
     /// The index and the contents of each file that waits for another file to supply a year.
@@ -104,10 +104,10 @@ impl LogReader {
     }
 
     /// Sets the message to show after the current file's name if the file contains no log record.
-    pub(crate) fn if_no_log(&mut self, guess: Option<String>) {
+    pub(crate) fn set_format_guess(&mut self, guess: Option<String>) {
         if let Some(guess) = guess {
             let file = self.analysis.files.len().saturating_sub(1);
-            self.parser.guesses.insert(file, guess);
+            self.parser.format_guesses.insert(file, guess);
         }
     }
 
@@ -124,8 +124,8 @@ impl LogReader {
 
         // The file is too long to buffer, so stream it.
         let buffered = self.buffer.take().unwrap_or_default();
-        self.frame.push(&buffered, &mut |line| self.parser.read(&line));
-        self.frame.push(bytes, &mut |line| self.parser.read(&line));
+        self.splitter.push(&buffered, &mut |line| self.parser.read_line(&line));
+        self.splitter.push(bytes, &mut |line| self.parser.read_line(&line));
     }
 
     /// Returns the analysis of all files.
@@ -133,8 +133,8 @@ impl LogReader {
         self.end_file();
         for (file, bytes) in std::mem::take(&mut self.deferred) {
             self.parser.begin_file(file);
-            let frame = self.parser.read_whole(&bytes, true).unwrap_or_default();
-            self.parser.end_file(&frame, &mut self.analysis);
+            let splitter = self.parser.read_short_file(&bytes, true).unwrap_or_default();
+            self.parser.end_file(&splitter, &mut self.analysis);
         }
 
         let mut analysis = self.analysis;
@@ -144,50 +144,50 @@ impl LogReader {
             analysis.missing.push("The lines have no year; the year 2000 is assumed.".to_owned());
         }
 
-        state.attach_reasons(&mut collector);
-        servers::identity::identify(&mut collector, &analysis.files);
+        state.attach_exceptions(&mut collector);
+        servers::identity::infer_writers_and_addresses(&mut collector, &analysis.files);
         report_dropped_lines(&collector, &mut analysis);
 
         let mut is_untimed = self.parser.is_untimed;
         let has_consensus_events = collector.events.iter().any(|event| event.kind != event::EventKind::ClockJump);
         if !has_consensus_events {
-            is_untimed |= warnings::summary::build(collector, self.parser.signature, &mut analysis);
-        } else if let Some(mut cluster) = cluster::assemble(collector, &mut analysis) {
+            is_untimed |= warnings::summary::summarize_warnings(collector, self.parser.system_guess, &mut analysis);
+        } else if let Some(mut cluster) = cluster::assemble_cluster(collector, &mut analysis) {
             cluster.is_untimed = is_untimed;
             servers::identity::name_rejoined_members(&mut cluster);
             if cluster.format.server.is_some_and(|server| server.has_groups) {
-                analysis = servers::groups::analyze(cluster, &state, analysis);
+                analysis = servers::groups::analyze_groups(cluster, &state, analysis);
             } else {
-                complete::complete(&mut cluster);
-                servers::complete(&mut cluster);
+                complete::infer_missing_fields(&mut cluster);
+                servers::infer_missing_fields(&mut cluster);
                 if !is_untimed {
-                    clocks::align(&mut cluster, &mut analysis);
+                    clocks::correct_clock_skew(&mut cluster, &mut analysis);
                 }
-                build::build(&cluster, &mut analysis);
+                build::build_analysis(&cluster, &mut analysis);
             }
         }
 
         if is_untimed {
-            retime::to_steps(&mut analysis);
+            retime::convert_times_to_line_numbers(&mut analysis);
         }
         analysis
     }
 
     fn end_file(&mut self) {
         let Some(file) = self.analysis.files.len().checked_sub(1) else { return };
-        let mut frame = std::mem::take(&mut self.frame);
+        let mut splitter = std::mem::take(&mut self.splitter);
         match self.buffer.take() {
             Some(bytes) if memchr::memchr_iter(b'\n', &bytes).count() > MAX_BUFFERED_LINES => {
-                frame.push(&bytes, &mut |line| self.parser.read(&line));
-                frame.finish(&mut |line| self.parser.read(&line));
+                splitter.push(&bytes, &mut |line| self.parser.read_line(&line));
+                splitter.finish(&mut |line| self.parser.read_line(&line));
             }
-            Some(bytes) => match self.parser.read_whole(&bytes, self.deferred.len() == MAX_DEFERRED) {
-                Some(final_frame) => frame = final_frame,
+            Some(bytes) => match self.parser.read_short_file(&bytes, self.deferred.len() == MAX_DEFERRED) {
+                Some(used_splitter) => splitter = used_splitter,
                 None => return self.deferred.push((file, bytes)),
             },
-            None => frame.finish(&mut |line| self.parser.read(&line)),
+            None => splitter.finish(&mut |line| self.parser.read_line(&line)),
         }
-        self.parser.end_file(&frame, &mut self.analysis);
+        self.parser.end_file(&splitter, &mut self.analysis);
     }
 }
 
@@ -196,8 +196,8 @@ fn report_dropped_lines(collector: &gather::Collector, analysis: &mut Analysis) 
     const LINES_BY_PRIORITY: [&str; 3] = ["slow requests and snapshots", "connection losses and stalls", "all lines"];
 
     // The highest priority that has lost lines implies the lower ones.
-    let mut horizons = collector.horizons.iter().zip(LINES_BY_PRIORITY);
-    if let Some((&Some(horizon), kind)) = horizons.rfind(|(horizon, _)| horizon.is_some()) {
+    let mut evicted_until = collector.evicted_until.iter().zip(LINES_BY_PRIORITY);
+    if let Some((&Some(horizon), kind)) = evicted_until.rfind(|(horizon, _)| horizon.is_some()) {
         let at = time::format(Axis::Wall, horizon);
         analysis.problems.push(format!(
             "The logs are too large for one analysis, so {kind} up to {at} were skipped; open a shorter \
@@ -218,15 +218,15 @@ fn report_dropped_lines(collector: &gather::Collector, analysis: &mut Analysis) 
 pub fn is_log(head: &[u8]) -> bool {
     let mut parser = LineParser::default();
     let mut has_record = false;
-    let mut inspect = |line: Framed| {
+    let mut inspect = |line: SplitLine| {
         // etcd-io/raft writes its state trace with zap too.
         if !has_record && parser.is_record(line.text) && !line.text.contains("\"event\":{") {
             has_record = true;
         }
     };
 
-    let mut frame = Frame::default();
-    frame.push(head, &mut inspect);
-    frame.finish(&mut inspect);
+    let mut splitter = LineSplitter::default();
+    splitter.push(head, &mut inspect);
+    splitter.finish(&mut inspect);
     has_record
 }

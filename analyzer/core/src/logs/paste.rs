@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use super::frame::MAX_LINE;
+use super::frame::MAX_LINE_BYTES;
 use super::record::MAX_PREFIX;
 use super::stamp;
 
@@ -42,14 +42,17 @@ const MIN_CONTINUATIONS: usize = 3;
 /// The maximum length of a heading, in bytes.
 const MAX_HEADING: usize = 120;
 
+/// The number of leading bytes that are compared to see whether two JSON objects start with the same key.
+const KEY_START_LENGTH: usize = 5;
+
 /// The per-file state: the CSV header, if there is one.
 #[derive(Default)]
-pub(super) struct Cleaner {
-    columns: Option<Columns>,
+pub(super) struct LineCleaner {
+    columns: Option<CsvColumns>,
 }
 
 #[derive(Clone, Copy)]
-struct Columns {
+struct CsvColumns {
     separator: char,
     /// The number of columns in the header, or 0 without a header.
     count: usize,
@@ -58,10 +61,10 @@ struct Columns {
     writer: Option<usize>,
 }
 
-impl Cleaner {
+impl LineCleaner {
     /// Restores the line as its server or collector wrote it. Code fences and CSV headers become empty.
     pub fn clean(&mut self, line: &str) -> String {
-        let mut text = without_colours(line);
+        let mut text = strip_colour_codes(line);
         if !text.is_ascii() || text.contains(['&', '#']) {
             for (substitute, original) in SUBSTITUTIONS.iter().filter(|(substitute, _)| line.contains(substitute)) {
                 text = Cow::Owned(text.replace(substitute, original));
@@ -69,11 +72,11 @@ impl Cleaner {
         }
 
         let is_fenced = text.trim_start_matches([' ', '>']).starts_with(['`', '~']);
-        let text = without_marks(&text);
+        let text = strip_markup(&text);
         if is_fenced && text.bytes().all(|byte| byte.is_ascii_alphabetic()) {
             return String::new();
         }
-        if let Some(columns) = parse_header(text) {
+        if let Some(columns) = parse_csv_header(text) {
             self.columns = Some(columns);
             return String::new();
         }
@@ -83,38 +86,37 @@ impl Cleaner {
         }
 
         let columns = match self.columns {
-            None if is_row(text) => Some(Columns { separator: ',', count: 0, line: None, writer: None }),
+            None if is_csv_row(text) => Some(CsvColumns { separator: ',', count: 0, line: None, writer: None }),
             columns => columns,
         };
-        columns.and_then(|columns| convert_row(text, columns)).unwrap_or_else(|| without_location(text))
+        columns.and_then(|columns| convert_csv_row(text, columns)).unwrap_or_else(|| strip_grep_line_number(text))
     }
 }
 
-fn without_colours(line: &str) -> Cow<'_, str> {
-    let mut clean = String::new();
+fn strip_colour_codes(line: &str) -> Cow<'_, str> {
+    let mut cleaned_line = String::new();
     let mut copied_until = 0;
     for bracket in memchr::memchr_iter(b'[', line.as_bytes()) {
         let length = line[bracket + 1..].bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b';')).count();
         let end = bracket + 1 + length;
-        let (Some(b'm' | b'K'), Some(preceding_text)) = (line.as_bytes().get(end), line.get(copied_until..bracket))
-        else {
-            continue;
-        };
+        let Some(b'm' | b'K') = line.as_bytes().get(end) else { continue };
+        let Some(preceding_text) = line.get(copied_until..bracket) else { continue };
+
         // Browsers drop the escape character, but `[5m]` is a duration.
         let has_lost_escape = length > 0 && line.as_bytes()[end] == b'm' && !line[end + 1..].starts_with(']');
         let without_escape = ESCAPES.iter().find_map(|escape| preceding_text.strip_suffix(escape));
         if has_lost_escape || without_escape.is_some() {
-            clean += without_escape.unwrap_or(preceding_text);
+            cleaned_line += without_escape.unwrap_or(preceding_text);
             copied_until = end + 1;
         }
     }
-    if copied_until == 0 { Cow::Borrowed(line) } else { Cow::Owned(clean + &line[copied_until..]) }
+    if copied_until == 0 { Cow::Borrowed(line) } else { Cow::Owned(cleaned_line + &line[copied_until..]) }
 }
 
-fn without_marks(line: &str) -> &str {
+fn strip_markup(line: &str) -> &str {
     let mut text = line.trim();
     while let Some(rest) =
-        OPENING_MARKS.iter().find_map(|mark| text.strip_prefix(mark)).or_else(|| without_number(text))
+        OPENING_MARKS.iter().find_map(|mark| text.strip_prefix(mark)).or_else(|| strip_line_number(text))
     {
         text = rest.trim_start();
     }
@@ -125,7 +127,7 @@ fn without_marks(line: &str) -> &str {
 }
 
 /// Strips a line number added by `grep -n` or an editor, but not the leading digits of a date or time.
-fn without_number(text: &str) -> Option<&str> {
+fn strip_line_number(text: &str) -> Option<&str> {
     let text = text.strip_prefix("Line ").map_or(text, str::trim_start);
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
     let starts_with_time = matches!(text.as_bytes(), [_, _, b':', _, _, b':', ..] | [_, _, _, _, b'-', _, _, b'-', ..]);
@@ -136,11 +138,11 @@ fn without_number(text: &str) -> Option<&str> {
 }
 
 /// Strips the line number from a `grep -Hn` prefix such as `m1.log:12:`, so that all lines get the same writer tag.
-fn without_location(text: &str) -> String {
+fn strip_grep_line_number(text: &str) -> String {
     if let Some((file, rest)) = text.split_once(':')
         && file.contains(".log")
         && !file.contains([' ', '|', '│'])
-        && let Some(line) = without_number(rest)
+        && let Some(line) = strip_line_number(rest)
     {
         return format!("{file}: {}", line.trim_start());
     }
@@ -163,7 +165,7 @@ fn normalize_journal_line(text: &str) -> Option<String> {
 
     let weekdays = ["Mon ", "Tue ", "Wed ", "Thu ", "Fri ", "Sat ", "Sun "];
     let after_weekday = weekdays.iter().find_map(|day| text.strip_prefix(day))?;
-    let (_, after_time) = stamp::leading(after_weekday)?;
+    let (_, after_time) = stamp::parse_leading(after_weekday)?;
     let (zone, rest) = after_time.strip_prefix(' ')?.split_once(' ')?;
     let time = &after_weekday[..after_weekday.len() - after_time.len()];
     let zone_suffix = if zone == "UTC" { "Z" } else { "" };
@@ -177,25 +179,25 @@ fn is_number(text: &str) -> bool {
 /// Rejoins records that a terminal or mail client has wrapped at a fixed width. Continuation lines become empty.
 pub(super) fn join_wrapped_lines(lines: &mut [String]) {
     // A single long word may exceed the wrap width.
-    let lines_with_spaces = lines.iter().filter(|line| unquoted(line).contains(' '));
+    let lines_with_spaces = lines.iter().filter(|line| strip_mail_quotes(line).contains(' '));
     let width = lines_with_spaces.map(|line| line.chars().count()).max().unwrap_or(0);
 
-    let mut non_records = 0;
+    let mut non_record_count = 0;
     let mut continuations = Vec::new();
     for (index, line) in lines.iter().enumerate().skip(1) {
         if line.is_empty() || looks_like_record(line) {
             continue;
         }
-        non_records += 1;
+        non_record_count += 1;
 
         let previous_length = lines[index - 1].chars().count();
-        let first_word_length = unquoted(line).split(' ').next().map_or(0, str::len);
+        let first_word_length = strip_mail_quotes(line).split(' ').next().map_or(0, str::len);
         if previous_length + first_word_length >= width && !line.starts_with('`') {
             continuations.push(Continuation { index, follows_full_line: previous_length == width });
         }
     }
 
-    let is_mostly_wrapped = 4 * continuations.len() >= 3 * non_records;
+    let is_mostly_wrapped = 4 * continuations.len() >= 3 * non_record_count;
     if width < MIN_WIDTH || continuations.len() < MIN_CONTINUATIONS || !is_mostly_wrapped {
         return;
     }
@@ -211,15 +213,15 @@ pub(super) fn join_wrapped_lines(lines: &mut [String]) {
         }
         previous_index = index;
 
-        let rest = std::mem::take(&mut lines[index]);
+        let continuation_text = std::mem::take(&mut lines[index]);
         let record = &mut lines[record_index];
         if breaks_at_column && follows_full_line {
-            record.push_str(&rest);
+            record.push_str(&continuation_text);
         } else {
             record.push(' ');
-            record.push_str(unquoted(&rest));
+            record.push_str(strip_mail_quotes(&continuation_text));
         }
-        record.truncate(record.floor_char_boundary(MAX_LINE));
+        record.truncate(record.floor_char_boundary(MAX_LINE_BYTES));
     }
 }
 
@@ -231,7 +233,7 @@ struct Continuation {
 }
 
 /// Strips the quote markers of a mail, and any indentation.
-fn unquoted(line: &str) -> &str {
+fn strip_mail_quotes(line: &str) -> &str {
     line.trim_start_matches(['>', ' '])
 }
 
@@ -239,10 +241,10 @@ fn unquoted(line: &str) -> &str {
 fn looks_like_record(line: &str) -> bool {
     let is_object = line.starts_with("{\"") && line.ends_with('}');
     let mut suffixes = (0..line.len().min(MAX_PREFIX)).filter_map(|offset| line.get(offset..));
-    is_object || suffixes.any(|text| stamp::leading(text).is_some() || stamp::syslog(text, None).is_some())
+    is_object || suffixes.any(|text| stamp::parse_leading(text).is_some() || stamp::parse_syslog(text, None).is_some())
 }
 
-fn parse_header(text: &str) -> Option<Columns> {
+fn parse_csv_header(text: &str) -> Option<CsvColumns> {
     let is_header_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"\",; _.@-".contains(&byte);
     if !text.bytes().all(is_header_byte) {
         return None;
@@ -252,7 +254,7 @@ fn parse_header(text: &str) -> Option<Columns> {
     let titles: Vec<String> = split_cells(text, separator).iter().map(|title| title.to_ascii_lowercase()).collect();
     let is_key = |title: &String, key: &str| !title.contains(' ') && title.rsplit(['.', '@']).next() == Some(key);
     let find_column = |keys: &[&str]| keys.iter().find_map(|key| titles.iter().position(|title| is_key(title, key)));
-    Some(Columns {
+    Some(CsvColumns {
         separator,
         count: titles.len(),
         line: Some(find_column(&LINE_KEYS)?),
@@ -261,15 +263,15 @@ fn parse_header(text: &str) -> Option<Columns> {
 }
 
 /// Whether a line is a CSV row without a header. The comma that Java writes before milliseconds does not count.
-fn is_row(text: &str) -> bool {
+fn is_csv_row(text: &str) -> bool {
     let starts_next_cell =
         |rest: &str| rest.strip_prefix(',').is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
     (text.starts_with('"') && text.ends_with('"'))
-        || stamp::leading(text).is_some_and(|(_, rest)| starts_next_cell(rest))
+        || stamp::parse_leading(text).is_some_and(|(_, rest)| starts_next_cell(rest))
 }
 
 /// Converts a CSV row to a collector's format: `writer | time line`.
-fn convert_row(text: &str, columns: Columns) -> Option<String> {
+fn convert_csv_row(text: &str, columns: CsvColumns) -> Option<String> {
     let cells = split_cells(text, columns.separator);
     let has_header = columns.count > 0;
     if has_header && (cells.len() > columns.count || text.starts_with('{')) {
@@ -280,7 +282,7 @@ fn convert_row(text: &str, columns: Columns) -> Option<String> {
     let line_column = columns.line.or_else(|| (0..cells.len()).max_by_key(|&index| cells[index].len()))?;
     let other_cells =
         || cells.iter().enumerate().filter(|&(index, _)| index != line_column).map(|(_, cell)| cell.as_str());
-    let time = other_cells().find(|cell| stamp::leading(cell).is_some_and(|(_, rest)| rest.is_empty()));
+    let time = other_cells().find(|cell| stamp::parse_leading(cell).is_some_and(|(_, rest)| rest.is_empty()));
     let is_name =
         |cell: &&str| cell.starts_with(char::is_alphabetic) && !cell.contains(' ') && !super::wrapper::is_level(cell);
     let writer = match columns.line {
@@ -315,24 +317,28 @@ fn split_cells(text: &str, separator: char) -> Vec<String> {
 }
 
 /// Splits a line whose line feeds were lost. `is_record` tests whether a text is a complete record with a message.
-pub(super) fn split(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
+pub(super) fn split_joined_records(line: &str, is_record: impl Fn(&str) -> bool) -> Vec<&str> {
     let mut records = Vec::new();
     let mut record_start = 0;
     let mut false_starts = 0;
     for start in (1..line.len()).filter_map(|offset| start_of_record(line, offset)) {
         // Objects in a JSON array have different keys from the record.
-        let is_array_item =
-            line[..start].ends_with("},") && line.get(start..start + 5) != line.get(record_start..record_start + 5);
+        let has_other_key =
+            line.get(start..start + KEY_START_LENGTH) != line.get(record_start..record_start + KEY_START_LENGTH);
+        let is_array_item = line[..start].ends_with("},") && has_other_key;
         if start <= record_start || false_starts == MAX_FALSE_STARTS || is_array_item {
             continue;
         }
 
-        let left = without_marks(line[record_start..start].trim_end_matches([' ', '>', ',']));
-        let right = &line[start..];
+        let record = strip_markup(line[record_start..start].trim_end_matches([' ', '>', ',']));
+        let remainder = &line[start..];
         // A paste may begin within a record.
-        let is_leading_fragment = record_start == 0 && left.ends_with("\"}") && right.starts_with('{');
-        if is_terminated(left) && (is_leading_fragment || is_record(left)) && starts_with_record(right, &is_record) {
-            records.push(left);
+        let is_leading_fragment = record_start == 0 && record.ends_with("\"}") && remainder.starts_with('{');
+        if is_terminated(record)
+            && (is_leading_fragment || is_record(record))
+            && starts_with_record(remainder, &is_record)
+        {
+            records.push(record);
             record_start = start;
             false_starts = 0;
         } else {
@@ -366,9 +372,9 @@ fn start_of_record(line: &str, offset: usize) -> Option<usize> {
     let bytes = line.as_bytes();
     let is_start = match bytes[offset] {
         b'{' => bytes.get(offset + 1) == Some(&b'"'),
-        b'2' => bytes.get(offset + 1) == Some(&b'0') && stamp::leading(&line[offset..]).is_some(),
-        b'I' | b'W' | b'E' | b'F' if super::wrapper::klog(&line[offset..], None).is_some() => true,
-        b'A'..=b'S' => bytes.get(offset + 3) == Some(&b' ') && stamp::syslog(&line[offset..], None).is_some(),
+        b'2' => bytes.get(offset + 1) == Some(&b'0') && stamp::parse_leading(&line[offset..]).is_some(),
+        b'I' | b'W' | b'E' | b'F' if super::wrapper::parse_klog_time(&line[offset..], None).is_some() => true,
+        b'A'..=b'S' => bytes.get(offset + 3) == Some(&b' ') && stamp::parse_syslog(&line[offset..], None).is_some(),
         _ => false,
     };
     if !is_start {
@@ -379,12 +385,9 @@ fn start_of_record(line: &str, offset: usize) -> Option<usize> {
     let before = ["raft", "time=\"", "["].iter().find_map(|word| before.strip_suffix(word)).unwrap_or(before);
     // A record may end with an empty value, so a date may follow an equals sign.
     let is_value = before.ends_with('=') && (before.len() < offset || bytes[offset] != b'2');
-    if is_value
-        || before.ends_with('\t')
-        || before.trim_end().ends_with([':', '[', '('])
-        || before.ends_with("=\"")
-        || before.ends_with(":\"")
-    {
+    let is_quoted_value = before.ends_with("=\"") || before.ends_with(":\"");
+    let continues_message = before.ends_with('\t') || before.trim_end().ends_with([':', '[', '(']);
+    if is_value || is_quoted_value || continues_message {
         return None;
     }
 

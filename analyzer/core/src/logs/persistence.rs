@@ -9,7 +9,7 @@ use super::leaderless;
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use super::warnings::condition::{Condition, Topic};
-use super::warnings::{Group, Template, Weight};
+use super::warnings::{Template, WarningGroup, Weight};
 use crate::Timestamp;
 
 /// The minimum number of lines and duration of a repeating fault. An ordinary restart causes shorter ones.
@@ -26,8 +26,13 @@ const MAX_BACKOFF: i64 = 20 * SECOND;
 const MIN_QUIET: i64 = 60 * SECOND;
 
 /// The events that state a duration, the most telling first.
-pub(super) const DELAYS: [EventKind; 5] =
-    [EventKind::SlowSync, EventKind::LateHeartbeat, EventKind::Silent, EventKind::Drift, EventKind::SlowRequest];
+pub(super) const DELAY_KINDS: [EventKind; 5] = [
+    EventKind::SlowSync,
+    EventKind::LateHeartbeat,
+    EventKind::PeerSilent,
+    EventKind::ClockDrift,
+    EventKind::SlowRequest,
+];
 
 /// The lines of one member that report the same fault.
 struct Series {
@@ -37,18 +42,18 @@ struct Series {
 }
 
 impl Series {
-    fn of(group: &Group) -> Self {
+    fn from_group(group: &WarningGroup) -> Self {
         Self { first_at: group.first_line.at, last_at: group.last_line.at, count: group.count }
     }
 
     /// Returns the latest events like `line`, back to a restored connection or a pause of more than `max_pause`.
-    fn latest(cluster: &Cluster, line: &Event, max_pause: i64) -> Self {
+    fn latest_like(cluster: &Cluster, line: &Event, max_pause: i64) -> Self {
         let mut series = Self { first_at: line.at, last_at: line.last_at, count: 0 };
         for event in cluster.events_before(line.writer, Timestamp::MAX).filter(|event| event.peer == line.peer) {
-            if event.kind == EventKind::Reached {
+            if event.kind == EventKind::PeerConnected {
                 break;
             }
-            let is_same_reason = line.kind == EventKind::Unreachable || event.detail == line.detail;
+            let is_same_reason = line.kind == EventKind::PeerUnreachable || event.detail == line.detail;
             if event.kind == line.kind && is_same_reason && series.first_at - event.last_at <= max_pause {
                 series.first_at = event.at;
                 series.last_at = series.last_at.max(event.last_at);
@@ -58,13 +63,13 @@ impl Series {
         series
     }
 
-    fn repeats(&self) -> bool {
+    fn is_repeating(&self) -> bool {
         self.count >= MIN_LINES && self.last_at - self.first_at >= MIN_DURATION
     }
 
     /// Whether the series repeats, and its next line is not overdue at `end`.
-    fn reaches(&self, end: Timestamp) -> bool {
-        self.repeats() && end - self.last_at <= self.longest_pause()
+    fn is_ongoing_at(&self, end: Timestamp) -> bool {
+        self.is_repeating() && end - self.last_at <= self.longest_pause()
     }
 
     /// Returns the silence after which the next line is overdue: twice the mean interval.
@@ -76,8 +81,8 @@ impl Series {
     /// Whether the series is one fault that lasts until `end`.
     ///
     /// Lines on both sides of an election may belong to separate incidents, so they must go on after the last one.
-    fn lasts(&self, cluster: &Cluster, end: Timestamp) -> bool {
-        if !self.reaches(end) {
+    fn lasts_until(&self, cluster: &Cluster, end: Timestamp) -> bool {
+        if !self.is_ongoing_at(end) {
             return false;
         }
         let events_since_start = cluster.events.iter().rev().take_while(|event| event.at > self.first_at);
@@ -97,12 +102,13 @@ fn input_end(cluster: &Cluster) -> Option<Timestamp> {
 }
 
 /// Whether the fault that `line` reports lasts until the input ends. `line` is an event or the last line of a group.
-pub(super) fn lasts(cluster: &Cluster, line: &Event) -> bool {
+pub(super) fn lasts_until_end(cluster: &Cluster, line: &Event) -> bool {
     if let Some((template, group)) = cluster.warnings.groups().find(|(_, group)| std::ptr::eq(&group.last_line, line)) {
-        return warning_lasts(cluster, template, group);
+        return warning_lasts_until_end(cluster, template, group);
     }
     let Some(end) = input_end(cluster) else { return false };
-    if line.kind.is_campaign() || matches!(line.kind, EventKind::TimedOut | EventKind::LostLeader | EventKind::NoLeader)
+    if line.kind.is_campaign()
+        || matches!(line.kind, EventKind::ElectionTimeout | EventKind::LostLeader | EventKind::NoLeader)
     {
         let Some(period) = leaderless::final_period(cluster, line.writer) else { return false };
         let contains_line = period.first_line.at <= line.at + SECOND;
@@ -112,7 +118,7 @@ pub(super) fn lasts(cluster: &Cluster, line: &Event) -> bool {
     }
 
     let can_repeat =
-        DELAYS.contains(&line.kind) || matches!(line.kind, EventKind::Unreachable | EventKind::GotVoteRequest);
+        DELAY_KINDS.contains(&line.kind) || matches!(line.kind, EventKind::PeerUnreachable | EventKind::GotVoteRequest);
     can_repeat && lasting_since(cluster, line).is_some_and(|start| start <= line.at)
 }
 
@@ -120,41 +126,41 @@ pub(super) fn lasts(cluster: &Cluster, line: &Event) -> bool {
 pub(super) fn lasting_since(cluster: &Cluster, line: &Event) -> Option<Timestamp> {
     let end = input_end(cluster)?;
     // A pause far above the mean separates two incidents.
-    let usual_pause = Series::latest(cluster, line, MAX_PAUSE).longest_pause();
-    let series = Series::latest(cluster, line, (2 * usual_pause).max(MAX_BACKOFF));
-    series.lasts(cluster, end).then_some(series.first_at)
+    let usual_pause = Series::latest_like(cluster, line, MAX_PAUSE).longest_pause();
+    let series = Series::latest_like(cluster, line, (2 * usual_pause).max(MAX_BACKOFF));
+    series.lasts_until(cluster, end).then_some(series.first_at)
 }
 
 /// Whether the fault that the lines of `group` state lasts until the input ends.
-pub(super) fn warning_lasts(cluster: &Cluster, template: &Template, group: &Group) -> bool {
+pub(super) fn warning_lasts_until_end(cluster: &Cluster, template: &Template, group: &WarningGroup) -> bool {
     let Some(end) = input_end(cluster) else { return false };
-    Series::of(group).lasts(cluster, end) && !is_repaired(cluster, template, &group.last_line)
+    Series::from_group(group).lasts_until(cluster, end) && !is_repaired(cluster, template, &group.last_line)
 }
 
 /// Whether the log of a member ends with the crash that `group` states.
-pub(super) fn is_final_crash(cluster: &Cluster, template: &Template, group: &Group) -> bool {
-    topic(template) == Topic::Crash
-        && log_end(cluster, &group.last_line).is_some_and(|end| end - group.last_line.at < SECOND)
+pub(super) fn is_final_crash(cluster: &Cluster, template: &Template, group: &WarningGroup) -> bool {
+    topic_of(template) == Topic::Crash
+        && writer_log_end(cluster, &group.last_line).is_some_and(|end| end - group.last_line.at < SECOND)
 }
 
 /// Whether later lines show that the fault which `group` states is over.
-pub(super) fn has_passed(cluster: &Cluster, template: &Template, group: &Group) -> bool {
-    let Some(end) = log_end(cluster, &group.last_line) else { return false };
-    if template.is_blocking() || template.condition.is_none() || topic(template) == Topic::Crash {
+pub(super) fn has_passed(cluster: &Cluster, template: &Template, group: &WarningGroup) -> bool {
+    let Some(end) = writer_log_end(cluster, &group.last_line) else { return false };
+    if template.is_blocking() || template.condition.is_none() || topic_of(template) == Topic::Crash {
         return false;
     }
-    if topic(template) == Topic::Snapshot && is_repaired(cluster, template, &group.last_line) {
+    if topic_of(template) == Topic::Snapshot && is_repaired(cluster, template, &group.last_line) {
         return true;
     }
 
-    let series = Series::of(group);
-    let is_quiet = end - series.last_at >= MIN_QUIET && !series.reaches(end);
+    let series = Series::from_group(group);
+    let is_quiet = end - series.last_at >= MIN_QUIET && !series.is_ongoing_at(end);
     // These are routine while the members of a cluster start.
-    let is_routine = topic(template) == Topic::Connection || template.weight() == Some(Weight::Symptom);
+    let is_routine = topic_of(template) == Topic::Connection || template.weight() == Some(Weight::Symptom);
     if finds_leader_after(cluster, &group.last_line) {
         is_quiet || is_routine
     } else {
-        is_quiet && (is_routine || series.repeats())
+        is_quiet && (is_routine || series.is_repeating())
     }
 }
 
@@ -166,26 +172,29 @@ pub(super) fn finds_leader_after(cluster: &Cluster, line: &Event) -> bool {
 fn ends_election(event: &Event) -> bool {
     matches!(
         event.kind,
-        EventKind::Won | EventKind::Follows | EventKind::Announced | EventKind::Specific(ServerEvent::Following)
+        EventKind::WonElection
+            | EventKind::FollowsLeader
+            | EventKind::LeaderAnnounced
+            | EventKind::Specific(ServerEvent::Following)
     )
 }
 
 /// Whether an event after `line` may have ended its fault. A warning names no peer, so that of any member counts.
 fn is_repaired(cluster: &Cluster, template: &Template, line: &Event) -> bool {
     let mut later_events = cluster.events.iter().rev().take_while(|event| event.at > line.at);
-    match topic(template) {
+    match topic_of(template) {
         Topic::Snapshot => later_events.any(|event| event.kind == EventKind::SnapshotInstalled),
-        Topic::Connection => later_events.any(|event| event.kind == EventKind::Reached || event.kind.sets_role()),
+        Topic::Connection => later_events.any(|event| event.kind == EventKind::PeerConnected || event.kind.sets_role()),
         Topic::Crash | Topic::Other => {
             later_events.any(|event| event.kind == EventKind::Started && event.writer == line.writer)
         }
     }
 }
 
-fn topic(template: &Template) -> Topic {
+fn topic_of(template: &Template) -> Topic {
     template.condition.map_or(Topic::Other, Condition::topic)
 }
 
-fn log_end(cluster: &Cluster, line: &Event) -> Option<Timestamp> {
+fn writer_log_end(cluster: &Cluster, line: &Event) -> Option<Timestamp> {
     cluster.members.get(line.writer)?.log.map(|log| log.end)
 }

@@ -4,7 +4,7 @@
 
 use memchr::{memchr, memmem};
 
-use super::fields::{Fields, cut};
+use super::fields::{Fields, split_at_byte};
 use super::servers;
 use super::stamp::{self, Stamp};
 use crate::Timestamp;
@@ -13,9 +13,9 @@ use crate::Timestamp;
 pub(super) const MAX_PREFIX: usize = 200;
 /// The maximum number of nested prefixes. `kubectl logs --prefix --timestamps` has two; a container's journal has
 /// three.
-const MAX_WRAPPINGS: usize = 4;
+const MAX_NESTED_PREFIXES: usize = 4;
 /// The maximum length of a month and a day, such as `févr. 17 `.
-const MAX_DATE: usize = 12;
+const MAX_DATE_LENGTH: usize = 12;
 /// The length of a time of day and the space after it.
 const CLOCK_LENGTH: usize = "hh:mm:ss ".len();
 
@@ -57,27 +57,27 @@ pub(super) struct Record<'a> {
 }
 
 /// Parses a line. `reference_time` is the timestamp of an earlier line and supplies the year that journald omits.
-pub(super) fn read(line: &str, reference_time: Option<Timestamp>) -> Option<Record<'_>> {
+pub(super) fn parse_record(line: &str, reference_time: Option<Timestamp>) -> Option<Record<'_>> {
     let mut rest = line;
     let mut tag = "";
     let mut collector_stamp = None;
 
     // Each iteration either finds the server's record or strips one prefix.
-    for _ in 0..=MAX_WRAPPINGS {
+    for _ in 0..=MAX_NESTED_PREFIXES {
         rest = rest.trim_ascii_start();
         if rest.starts_with('{') {
             let record = parse_json(rest)?;
-            return Some(Record { tag, stamp: record.stamp.refined(collector_stamp), ..record });
+            return Some(Record { tag, stamp: record.stamp.refined_by(collector_stamp), ..record });
         }
 
-        if let Some((stamp, after_stamp)) = stamp::leading(rest.strip_prefix("raft").unwrap_or(rest)) {
-            if let Some(record) = servers::record(stamp, after_stamp, rest, tag) {
-                return Some(Record { stamp: record.stamp.refined(collector_stamp), ..record });
+        if let Some((stamp, after_stamp)) = stamp::parse_leading(rest.strip_prefix("raft").unwrap_or(rest)) {
+            if let Some(record) = servers::parse_text_record(stamp, after_stamp, rest, tag) {
+                return Some(Record { stamp: record.stamp.refined_by(collector_stamp), ..record });
             }
             if let Some((layout, message, fields)) = parse_text(after_stamp) {
                 return Some(Record {
                     layout,
-                    stamp: stamp.refined(collector_stamp),
+                    stamp: stamp.refined_by(collector_stamp),
                     message,
                     fields,
                     tag,
@@ -91,9 +91,9 @@ pub(super) fn read(line: &str, reference_time: Option<Timestamp>) -> Option<Reco
                 collector_stamp = Some(stamp);
                 rest = strip_stream_name(after_stamp).unwrap_or(after_stamp);
             }
-        } else if let Some(record) = servers::bracketed(rest, tag) {
-            return Some(Record { stamp: record.stamp.refined(collector_stamp), ..record });
-        } else if let Some((stamp, after_stamp)) = stamp::syslog(rest, reference_time) {
+        } else if let Some(record) = servers::parse_bracketed_record(rest, tag) {
+            return Some(Record { stamp: record.stamp.refined_by(collector_stamp), ..record });
+        } else if let Some((stamp, after_stamp)) = stamp::parse_syslog(rest, reference_time) {
             collector_stamp = stamp;
             rest = after_stamp;
         } else if let Some(start) = start_of_record(rest) {
@@ -121,7 +121,7 @@ fn strip_stream_name(text: &str) -> Option<&str> {
     flag_and_line.get("F ".len()..)
 }
 
-/// Whether a line that is truncated or that [`read`] rejects starts like a server's JSON record.
+/// Whether a line that is truncated or that [`parse_record`] rejects starts like a server's JSON record.
 pub(super) fn begins_as_json(line: &str) -> bool {
     const FIRST_KEYS: [&str; 6] = ["{\"level\":", "{\"@", "{\"time\":", "{\"log\":", "{\"_", "{\"t\":"];
 
@@ -137,10 +137,10 @@ fn parse_json(line: &str) -> Option<Record<'_>> {
     let is_quorumscope = || line.contains("\"target\":\"quorumscope");
     while let Some((key, value)) = rest.next() {
         match key {
-            "ts" | "@timestamp" => stamp = stamp::field(value),
+            "ts" | "@timestamp" => stamp = stamp::parse_field(value),
             "msg" => layout_and_message = Some((Layout::Zap, value)),
             "@message" => layout_and_message = Some((Layout::Hclog, value)),
-            "time" if is_quorumscope() => stamp = stamp::field(value),
+            "time" if is_quorumscope() => stamp = stamp::parse_field(value),
             "message" if stamp.is_some() && is_quorumscope() => layout_and_message = Some((Layout::Tracing, value)),
             "t" if value.contains("\"$date\"") => return servers::mongodb_record(line, value),
             _ => continue,
@@ -173,7 +173,7 @@ fn parse_text(after_stamp: &str) -> Option<(Layout, &str, Fields<'_>)> {
             Some((Layout::Capnslog, &after_stamp[after_stamp.len() - message.len()..], Fields::Text("")))
         }
         [b' ', b'[', b'T' | b'D' | b'I' | b'W' | b'E', b'A'..=b'Z', ..] => {
-            let (_, after_level) = cut(after_stamp, b']')?;
+            let (_, after_level) = split_at_byte(after_stamp, b']')?;
             let body = without_module(after_level.trim_ascii_start());
 
             // The message ends at the last colon before the first field.
@@ -189,7 +189,7 @@ fn parse_text(after_stamp: &str) -> Option<(Layout, &str, Fields<'_>)> {
 }
 
 fn without_module(text: &str) -> &str {
-    match cut(text, b' ') {
+    match split_at_byte(text, b' ') {
         Some((module, message)) if module.ends_with(':') => message,
         _ => text,
     }
@@ -204,7 +204,7 @@ fn parse_journal_message(rest: &str, stamp: Stamp) -> Option<Record<'_>> {
     if let Some(after) = message.strip_prefix("ovs")
         && tag.contains(" ovsdb-server[")
     {
-        return servers::record(stamp, after, message, tag);
+        return servers::parse_text_record(stamp, after, message, tag);
     }
     let record = Record { layout: Layout::Capnslog, stamp, message, fields: Fields::Text(""), tag, text: message };
     tag.contains(" etcd[").then_some(record)
@@ -224,7 +224,7 @@ fn start_of_record(text: &str) -> Option<usize> {
 /// Strips the trailing separator from a prefix, and a leading time of day with its date in any language.
 fn tag_of_prefix(prefix: &str) -> &str {
     let is_clock = |bytes: &[u8]| matches!(bytes, [b'0'..=b'2', _, b':', _, _, b':', _, _, b' ']);
-    let start = match prefix.as_bytes().windows(CLOCK_LENGTH).take(MAX_DATE).position(is_clock) {
+    let start = match prefix.as_bytes().windows(CLOCK_LENGTH).take(MAX_DATE_LENGTH).position(is_clock) {
         Some(clock) => clock + CLOCK_LENGTH,
         None => 0,
     };

@@ -10,7 +10,7 @@ use crate::import::merge::each_time;
 use crate::{Analysis, Axis, SpanKind, Timestamp, time};
 
 /// The time assigned per line if a log has no timestamps. Neighbouring lines then count as simultaneous.
-pub(super) const LINE_STEP: i64 = 250 * MS;
+pub(super) const MICROS_PER_LINE: i64 = 250 * MS;
 
 /// A line that is out of order by more than this, and alone in that, has a wrong timestamp.
 pub(super) const STRAY_THRESHOLD: i64 = 1200 * SECOND;
@@ -24,12 +24,12 @@ pub(super) const MAX_GAP: i64 = 300 * DAY;
 pub(super) fn join_time_lines(lines: &mut [String]) {
     let mut lines: Vec<_> = lines.iter_mut().filter(|line| !line.trim().is_empty()).collect();
     // Some viewers show the time below the message.
-    if matches!(&lines[..], [first, .., last] if !is_time(first) && is_time(last)) {
+    if matches!(&lines[..], [first, .., last] if !is_bare_timestamp(first) && is_bare_timestamp(last)) {
         lines.reverse();
     }
     let mut pending_time = None;
     for line in lines {
-        if is_time(line) {
+        if is_bare_timestamp(line) {
             pending_time = Some(std::mem::take(line));
         } else if let Some(time) = pending_time.take() {
             *line = format!("{} {}", time.trim(), line.trim());
@@ -38,11 +38,11 @@ pub(super) fn join_time_lines(lines: &mut [String]) {
 }
 
 /// Whether a line has only a timestamp.
-fn is_time(line: &str) -> bool {
+fn is_bare_timestamp(line: &str) -> bool {
     let line = line.trim();
-    let rest = match stamp::leading(line) {
+    let rest = match stamp::parse_leading(line) {
         Some((_, rest)) => Some(rest),
-        None => stamp::syslog(line, None).map(|(_, rest)| rest),
+        None => stamp::parse_syslog(line, None).map(|(_, rest)| rest),
     };
     matches!(rest, Some("" | " UTC"))
 }
@@ -61,19 +61,23 @@ pub(super) fn join_report_headings(lines: &mut [String]) {
 }
 
 /// Puts spaces around a timestamp that touches its prefix or its message.
-pub(super) fn separate(line: &str) -> Option<String> {
+pub(super) fn add_spaces_around_time(line: &str) -> Option<String> {
     let mut starts = line.match_indices("20").map(|(at, _)| at).take_while(|&at| at < MAX_PREFIX);
-    let (start, rest) = starts.find_map(|at| Some((at, stamp::leading(&line[at..])?.1)))?;
+    let (start, after_time) = starts.find_map(|start| {
+        let (_, after_time) = stamp::parse_leading(&line[start..])?;
+        Some((start, after_time))
+    })?;
+
     let prefix = &line[..start];
     let touches_prefix = !prefix.is_empty() && !prefix.ends_with([' ', '"']);
-    let touches_message = rest.starts_with(|c: char| c.is_alphanumeric() || c == '[' || c == '{');
+    let touches_message = after_time.starts_with(|c: char| c.is_alphanumeric() || c == '[' || c == '{');
     if !touches_prefix && !touches_message {
         return None;
     }
 
-    let time = &line[start..line.len() - rest.len()];
+    let time = &line[start..line.len() - after_time.len()];
     let gap = if touches_message { " " } else { "" };
-    Some(format!("{prefix} {time}{gap}{rest}"))
+    Some(format!("{prefix} {time}{gap}{after_time}"))
 }
 
 /// Gives a line that starts with a time of day the first date on which it is at most 3 h before `reference_time`.
@@ -83,7 +87,7 @@ pub(super) fn add_date(line: &str, reference_time: &mut Timestamp) -> Option<Str
 
     let clock = line.strip_prefix('[').unwrap_or(line);
     let bracket = &line[..line.len() - clock.len()];
-    let (on_first_day, _) = stamp::leading(&format!("1970-01-01 {}", clock.get(.."hh:mm:ss".len())?))?;
+    let (on_first_day, _) = stamp::parse_leading(&format!("1970-01-01 {}", clock.get(.."hh:mm:ss".len())?))?;
     let time_of_day = on_first_day.at;
     let days = (*reference_time - time_of_day + DAY - MAX_STEP_BACK).div_euclid(DAY);
     *reference_time = days * DAY + time_of_day;
@@ -94,8 +98,8 @@ pub(super) fn add_date(line: &str, reference_time: &mut Timestamp) -> Option<Str
 }
 
 /// Gives a line the time that stands for its number.
-pub(super) fn add_time(line: &str, line_number: u64) -> String {
-    let time = time::format(Axis::Wall, line_number as i64 * LINE_STEP);
+pub(super) fn add_line_number_time(line: &str, line_number: u64) -> String {
+    let time = time::format(Axis::Wall, line_number as i64 * MICROS_PER_LINE);
     let is_number = |text: &str| text.parse::<u32>().is_ok();
     if let Some((pid, rest)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']'))
         && is_number(pid)
@@ -110,25 +114,25 @@ pub(super) fn add_time(line: &str, line_number: u64) -> String {
     }
 }
 
-/// Converts the times that [`add_time`] has assigned back to line numbers.
-pub(super) fn to_steps(analysis: &mut Analysis) {
+/// Converts the times that [`add_line_number_time`] has assigned back to line numbers.
+pub(super) fn convert_times_to_line_numbers(analysis: &mut Analysis) {
     analysis.axis = Axis::Step;
     analysis.missing.push("No timestamps were recognized, so each step is a line number.".to_owned());
     analysis.spans.retain(|span| span.kind != SpanKind::Fault);
-    each_time(analysis, |at| *at /= LINE_STEP);
+    each_time(analysis, |at| *at /= MICROS_PER_LINE);
     for group in &mut analysis.other_groups {
-        to_steps(group);
+        convert_times_to_line_numbers(group);
     }
 }
 
 /// The time zone that each writer stated last. k3s, for one, writes lines with and without a zone.
 #[derive(Default)]
-pub(super) struct Zones {
+pub(super) struct TimeZones {
     /// Each collector's tag, with its offset from UTC in microseconds.
     offsets: Vec<(String, i64)>,
 }
 
-impl Zones {
+impl TimeZones {
     /// Learns the zone of `record`, or applies its writer's zone if it has none.
     pub fn apply(&mut self, Record { stamp, tag, .. }: &mut Record) {
         let has_space = self.offsets.len() < MAX_MEMBERS;
@@ -165,7 +169,7 @@ struct EntryTime {
 }
 
 /// Returns the line numbers of a short file whose timestamps are stray: at most the earliest and latest per writer.
-pub(super) fn strays(entries: &[Entry]) -> Vec<u64> {
+pub(super) fn find_stray_timestamps(entries: &[Entry]) -> Vec<u64> {
     let mut indexes_by_writer = BTreeMap::<_, Vec<usize>>::new();
     for (index, entry) in entries.iter().enumerate() {
         indexes_by_writer.entry((entry.parsed.record.tag, entry.section)).or_default().push(index);

@@ -1,6 +1,6 @@
 //! Builds each member's role spans. Periods that the logs do not cover are [`SpanKind::Unknown`].
 
-use super::build::{Quotes, lane};
+use super::build::{LeaderExit, Quotes, lane_id};
 use super::cluster::Cluster;
 use super::event::{Event, EventKind, MemberIndex};
 use super::leaders::LeaderTerm;
@@ -25,16 +25,16 @@ impl RoleChange<'_> {
 pub(super) fn add_spans(
     cluster: &Cluster,
     leaders: &[LeaderTerm],
-    exits: &[(MemberIndex, Timestamp)],
+    exits: &[LeaderExit],
     quotes: &mut Quotes,
     analysis: &mut Analysis,
 ) {
     for member in 0..cluster.members.len() {
         let mut changes = vec![RoleChange::inferred(analysis.begin, SpanKind::Unknown, None)];
         // Such a log shows too few changes of role to say how long any role lasted.
-        let lacks_info = cluster.lacks_info(member);
+        let lacks_info_lines = cluster.lacks_info_lines(member);
         for leadership in leaders.iter().filter(|leadership| leadership.leader == member) {
-            if lacks_info && leadership.is_win_logged {
+            if lacks_info_lines && leadership.is_win_logged {
                 let at = (leadership.started_at - 1).max(analysis.begin);
                 changes.push(RoleChange::inferred(at, SpanKind::Candidate, leadership.term));
             }
@@ -47,19 +47,18 @@ pub(super) fn add_spans(
 
             // A killed or paused leader does not log the end of its leadership.
             let Some(ended_at) = leadership.ended_at else { continue };
-            let exit = exits
-                .iter()
-                .find(|&&(leader, at)| leader == member && (leadership.started_at..=ended_at).contains(&at));
-            if let Some(&(_, exited_at)) = exit {
-                changes.push(RoleChange::inferred(exited_at, SpanKind::Down, None));
-            } else if lacks_info || leadership.end_line.is_none_or(|end_line| end_line.at > ended_at) {
+            let period = leadership.started_at..=ended_at;
+            let exit = exits.iter().find(|exit| exit.leader == member && period.contains(&exit.at));
+            if let Some(exit) = exit {
+                changes.push(RoleChange::inferred(exit.at, SpanKind::Down, None));
+            } else if lacks_info_lines || leadership.end_line.is_none_or(|end_line| end_line.at > ended_at) {
                 changes.push(RoleChange::inferred(ended_at, SpanKind::Unknown, None));
             }
         }
 
         // The member's own lines already include its election wins, correctly ordered after the candidacy.
-        if !lacks_info {
-            changes.retain(|change| change.line.is_none_or(|line| line.kind != EventKind::Won));
+        if !lacks_info_lines {
+            changes.retain(|change| change.line.is_none_or(|line| line.kind != EventKind::WonElection));
             changes.extend(logged_changes(cluster, member));
         }
         changes.sort_by_key(|change| change.at);
@@ -69,13 +68,13 @@ pub(super) fn add_spans(
             let end = changes.get(index + 1).map_or(analysis.end, |next_change| next_change.at);
             if change.at < end || change.kind == SpanKind::Leader {
                 analysis.spans.push(Span {
-                    lane: lane(member),
+                    lane: lane_id(member),
                     from: change.at.min(end),
                     until: end,
                     kind: change.kind,
                     term: change.term,
                     text: String::new(),
-                    lines: quotes.all(change.line),
+                    lines: quotes.quote_all(change.line),
                 });
             }
         }
@@ -85,31 +84,34 @@ pub(super) fn add_spans(
 /// Returns the changes of role that the log of `member` shows.
 fn logged_changes(cluster: &Cluster, member: MemberIndex) -> Vec<RoleChange<'_>> {
     let mut changes: Vec<RoleChange> = Vec::new();
-    let mut previous = None;
+    let mut previous_event = None;
     for event in cluster.events_since(member, Timestamp::MIN) {
         let old_role = changes.last().map(|change| change.kind);
         let new_role = match event.kind {
             EventKind::Started | EventKind::Follower | EventKind::SteppedDown => Some(SpanKind::Follower),
             EventKind::PreCandidate => Some(SpanKind::PreCandidate),
             EventKind::Candidate => Some(SpanKind::Candidate),
-            EventKind::Won => Some(SpanKind::Leader),
+            EventKind::WonElection => Some(SpanKind::Leader),
             _ => None,
         };
 
         // An initial election timeout implies that the member was a follower before.
         if old_role.is_none()
-            && event.kind == EventKind::TimedOut
+            && event.kind == EventKind::ElectionTimeout
             && let Some(log) = cluster.members[member].log
         {
             changes.push(RoleChange { at: log.start, kind: SpanKind::Follower, term: None, line: Some(event) });
         }
 
         // Some servers do not log campaigns. Insert a short candidacy to show that the leadership started here.
-        if event.kind == EventKind::Won && old_role != Some(SpanKind::Candidate) && cluster.format.server.is_some() {
+        if event.kind == EventKind::WonElection
+            && old_role != Some(SpanKind::Candidate)
+            && cluster.format.server.is_some()
+        {
             changes.push(RoleChange::inferred(event.at - 1, SpanKind::Candidate, event.term));
         }
         if event.kind == EventKind::Started {
-            end_role_before_restart(&mut changes, previous, event);
+            end_role_before_restart(&mut changes, previous_event, event);
         }
 
         if let Some(new_role) = new_role {
@@ -120,7 +122,7 @@ fn logged_changes(cluster: &Cluster, member: MemberIndex) -> Vec<RoleChange<'_>>
         if event.kind == EventKind::Stopping {
             changes.push(RoleChange { at: event.at, kind: SpanKind::Down, term: None, line: Some(event) });
         }
-        previous = Some(event);
+        previous_event = Some(event);
     }
 
     // A member that is shutting down still transfers leadership and votes, so `Down` goes after its last role.
@@ -137,7 +139,8 @@ fn logged_changes(cluster: &Cluster, member: MemberIndex) -> Vec<RoleChange<'_>>
 
 /// Ends the role of a non-leader that restarts without a shutdown. It exited at an unknown time after its last event.
 fn end_role_before_restart(changes: &mut Vec<RoleChange>, previous: Option<&Event>, restart: &Event) {
-    let Some((previous, last_change)) = previous.zip(changes.last()) else { return };
+    let Some(previous) = previous else { return };
+    let Some(last_change) = changes.last() else { return };
     let mut changes_since_start =
         changes.iter().rev().take_while(|change| change.line.is_none_or(|line| line.kind != EventKind::Started));
     let was_shut_down = changes_since_start.any(|change| change.kind == SpanKind::Down);

@@ -37,18 +37,22 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
-    /// Fills in a missing time zone or fractional second from the collector's timestamp `outer`.
-    pub fn refined(self, outer: Option<Stamp>) -> Stamp {
-        let Some(outer) = outer else { return self };
+    /// Fills in a missing time zone or fractional second from the timestamp of the log collector.
+    pub fn refined_by(self, collector_stamp: Option<Stamp>) -> Stamp {
+        let Some(collector_stamp) = collector_stamp else { return self };
         let mut stamp = self;
         // Two local times may also differ. Prefer the collector's, because some lines have no other timestamp.
         if !self.has_zone {
-            stamp = Stamp { at: self.at - nearest_zone(self.at - outer.at), has_zone: outer.has_zone, ..self };
-        } else if !outer.has_zone {
-            stamp.zone = nearest_zone(outer.at - self.at);
+            stamp = Stamp {
+                at: self.at - nearest_zone(self.at - collector_stamp.at),
+                has_zone: collector_stamp.has_zone,
+                ..self
+            };
+        } else if !collector_stamp.has_zone {
+            stamp.zone = nearest_zone(collector_stamp.at - self.at);
         }
-        if stamp.is_coarse && !outer.is_coarse && (0..SECOND).contains(&(outer.at - stamp.at)) {
-            stamp = Stamp { at: outer.at, is_coarse: false, ..stamp };
+        if stamp.is_coarse && !collector_stamp.is_coarse && (0..SECOND).contains(&(collector_stamp.at - stamp.at)) {
+            stamp = Stamp { at: collector_stamp.at, is_coarse: false, ..stamp };
         }
         stamp
     }
@@ -60,39 +64,41 @@ pub(super) fn nearest_zone(micros: i64) -> i64 {
 }
 
 /// Reads `2026-12-18T22:53:38.599+0530` or `2026/12/18 22:53:38` from the start of `text`, and returns the rest.
-pub(crate) fn leading(text: &str) -> Option<(Stamp, &str)> {
+pub(crate) fn parse_leading(text: &str) -> Option<(Stamp, &str)> {
     let head: &[u8; 11] = text.as_bytes().first_chunk()?;
     if !matches!((head[4], head[7], head[10]), (b'-', b'-', b'T' | b' ') | (b'/', b'/', b' ') | (b'.', b'.', b' ')) {
         return None;
     }
-    parse_time_on_day(
-        parse_digits(&head[..4])?,
-        parse_digits(&head[5..7])?,
-        parse_digits(&head[8..10])?,
-        text.get(11..)?,
-    )
+
+    let year = parse_digits(&head[..4])?;
+    let month = parse_digits(&head[5..7])?;
+    let day = parse_digits(&head[8..10])?;
+    parse_time_on_day(year, month, day, text.get(head.len()..)?)
 }
 
 /// Parses journald's `Dec 18 22:53:38`, which has no year.
 ///
 /// If `reference_time` is `None`, returns only the remaining text.
-pub(super) fn syslog(text: &str, reference_time: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
+pub(super) fn parse_syslog(text: &str, reference_time: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
     const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
     let name = text.get(..3)?;
     let month = MONTHS.iter().position(|&month| month == name)? as i64 + 1;
     // A browser collapses two spaces into one.
     let (day, clock) = text.get(3..)?.strip_prefix(' ')?.trim_ascii_start().split_once(' ')?;
     // Kibana writes `May 6, 2030 @ 10:00:01.123`.
-    if let Some((day, (year, clock))) = day.strip_suffix(',').zip(clock.split_at_checked(4)) {
+    if let Some(day) = day.strip_suffix(',')
+        && let Some((year, clock)) = clock.split_at_checked("YYYY".len())
+    {
         let day = day.parse::<u8>().ok()?.into();
         let (stamp, rest) = parse_time_on_day(parse_digits(year.as_bytes())?, month, day, clock.strip_prefix(" @ ")?)?;
         return Some((Some(stamp), rest));
     }
-    without_year(month, parse_digits(day.as_bytes().get(..day.len().min(3))?)?, clock, reference_time)
+    let day = parse_digits(day.as_bytes().get(..day.len().min(3))?)?;
+    parse_without_year(month, day, clock, reference_time)
 }
 
 /// Parses a timestamp without a year, choosing the year that puts it closest to `reference_time`.
-pub(super) fn without_year(
+pub(super) fn parse_without_year(
     month: i64,
     day: i64,
     clock: &str,
@@ -164,8 +170,8 @@ fn parse_digits(bytes: &[u8]) -> Option<i64> {
 }
 
 /// Parses a timestamp field: a date, or seconds since the Unix epoch.
-pub(super) fn field(text: &str) -> Option<Stamp> {
-    if let Some((stamp, _)) = leading(text) {
+pub(super) fn parse_field(text: &str) -> Option<Stamp> {
+    if let Some((stamp, _)) = parse_leading(text) {
         return Some(stamp);
     }
     // Accept the years 2001 to 2286.
@@ -175,7 +181,7 @@ pub(super) fn field(text: &str) -> Option<Stamp> {
 
 /// Parses a Go duration such as `1m2.5s` into microseconds. A bare integer is in nanoseconds (hclog), and a bare
 /// decimal is in seconds (zap).
-pub(super) fn duration(text: &str) -> Option<i64> {
+pub(super) fn parse_duration(text: &str) -> Option<i64> {
     let mut micros = 0.0;
     let mut rest = text;
     while !rest.is_empty() {
@@ -205,21 +211,19 @@ mod tests {
     #[test]
     fn zone_offset_parses_with_or_without_colon() {
         let times = ["2026-12-18T23:29:33.308Z", "2026-12-19T04:59:33.308+0530", "2026-12-18T18:29:33.308000-05:00"];
-        assert_eq!(times.map(|text| field(text).unwrap().at), [1_797_636_573_308_000; 3]);
+        assert_eq!(times.map(|text| parse_field(text).unwrap().at), [1_797_636_573_308_000; 3]);
     }
 
     #[test]
     fn missing_year_resolves_to_nearest() {
-        let reference_time = field("2027-01-01T00:00:05Z").unwrap().at;
-        assert_eq!(
-            syslog("Dec 31 23:59:59 host", Some(reference_time)).unwrap().0.unwrap().at,
-            reference_time - 6 * SECOND
-        );
+        let reference_time = parse_field("2027-01-01T00:00:05Z").unwrap().at;
+        let (stamp, _) = parse_syslog("Dec 31 23:59:59 host", Some(reference_time)).unwrap();
+        assert_eq!(stamp.unwrap().at, reference_time - 6 * SECOND);
     }
 
     #[test]
     fn duration_parses_go_units() {
-        let durations = ["1m2.5s", "502.5ms", "250µs", "501000000", "1.5"].map(|text| duration(text).unwrap());
+        let durations = ["1m2.5s", "502.5ms", "250µs", "501000000", "1.5"].map(|text| parse_duration(text).unwrap());
         assert_eq!(durations, [62_500_000, 502_500, 250, 501_000, 1_500_000]);
     }
 }

@@ -4,7 +4,7 @@
 
 use super::cluster::Cluster;
 use super::event::Failure;
-use super::incident::MAX_SCANNED;
+use super::incident::MAX_SCANNED_EVENTS;
 
 /// The parts of advice that depend on the product.
 pub(super) struct System {
@@ -13,7 +13,7 @@ pub(super) struct System {
     /// Whether a running member listens to its peers only once it is unsealed, as in Vault.
     is_sealable: bool,
     /// The metrics and tools that show disk latency.
-    pub disk: String,
+    pub disk_tools: String,
     /// Typical initiators of a leadership transfer.
     pub transfer_initiators: &'static str,
     /// Typical initiators of a member's removal.
@@ -75,28 +75,29 @@ fn detect_product(cluster: &Cluster) -> Option<&'static Product> {
         return None;
     }
     let is_in_logs = |marker: &&str| {
-        let mut first_events = cluster.events.iter().take(MAX_SCANNED);
+        let mut first_events = cluster.events.iter().take(MAX_SCANNED_EVENTS);
         first_events.any(|event| event.text.contains(marker)) || cluster.tags.iter().any(|tag| tag.contains(marker))
     };
     PRODUCTS.iter().find(|product| product.format_name == cluster.format.name && product.markers.iter().any(is_in_logs))
 }
 
 impl System {
-    pub fn of(cluster: &Cluster) -> Self {
+    pub fn detect(cluster: &Cluster) -> Self {
         let product = detect_product(cluster);
         let status_command = product.map(|product| product.status_command);
         let metric_prefix = product.map_or("", |product| product.metric_prefix);
 
         let metric = cluster.format.disk_metric;
         let has_disk_metric = !metric.is_empty() && status_command != Some(SWARM_STATUS) && !cluster.embeds_etcd_raft();
-        let disk = if has_disk_metric { format!("{metric_prefix}{metric} and iostat") } else { "iostat".to_owned() };
+        let disk_tools =
+            if has_disk_metric { format!("{metric_prefix}{metric} and iostat") } else { "iostat".to_owned() };
 
         let is_etcd = status_command == Some(ETCD_STATUS);
         let has_autopilot = !metric_prefix.is_empty();
         Self {
             status_command,
             is_sealable: metric_prefix == "vault.",
-            disk,
+            disk_tools,
             transfer_initiators: if is_etcd { "an upgrade or defragmentation tool" } else { "an upgrade tool" },
             removal_initiators: if has_autopilot {
                 "an operator, an autoscaler or autopilot"
@@ -107,7 +108,7 @@ impl System {
     }
 
     /// Returns advice on how to query the running cluster for its leader.
-    pub fn query_advice(&self) -> String {
+    pub fn status_query_advice(&self) -> String {
         match self.status_command {
             Some(command) => format!("Run `{command}` to see whether there is a leader now."),
             None => "Query each member's status to find the current leader.".to_owned(),
@@ -117,11 +118,11 @@ impl System {
     /// Returns advice for a member that has no leader and does not log why.
     pub fn quorum_advice(&self) -> String {
         let check = "If this lasts, check that a majority of the voters is running and connected on the peer port.";
-        format!("{check} {}", self.query_advice())
+        format!("{check} {}", self.status_query_advice())
     }
 
     /// Returns advice on how to repair the connections from `name` to `peers`.
-    pub fn remedy(&self, failure: Failure, is_refused: bool, name: &str, peers: &str) -> String {
+    pub fn connection_advice(&self, failure: Failure, is_refused: bool, name: &str, peers: &str) -> String {
         match failure {
             Failure::Closed if is_refused && peers.contains("127.0.0.1") && !name.contains("127.0.0.1") => {
                 format!("Nothing was listening at {peers}. Unless all members share one host, that address is wrong.")
@@ -142,11 +143,13 @@ impl System {
                 "Check {peers} for an outage, overload or a changed address, and check the routes and firewall rules \
                  from {name} to the peer port."
             ),
-            Failure::Name => format!("Check DNS and the resolver of {name}, and {peers} for an outage or a restart."),
+            Failure::NameResolution => {
+                format!("Check DNS and the resolver of {name}, and {peers} for an outage or a restart.")
+            }
             Failure::Certificate => {
                 format!("Check the validity dates, host names and CA of the certificates of {name} and {peers}.")
             }
-            Failure::ClusterId => format!(
+            Failure::ClusterIdMismatch => format!(
                 "{name} belongs to a different cluster than {peers}. Find the side that was bootstrapped separately \
                  or has an old data directory, and back up its data before adding it again."
             ),

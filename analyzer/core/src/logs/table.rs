@@ -30,9 +30,9 @@ pub(super) struct LogFormat {
     /// The message patterns. The first matching row wins.
     pub patterns: &'static [PatternRow],
     /// Parses a reference to one member.
-    pub member: fn(&str) -> Member<'_>,
+    pub parse_member: fn(&str) -> Member<'_>,
     /// Reads a list of members.
-    pub members: fn(&str) -> Vec<Member<'_>>,
+    pub parse_members: fn(&str) -> Vec<Member<'_>>,
     /// With default settings, the maximum time from a follower's timeout until a running but partitioned leader steps
     /// down.
     pub steps_down_within_us: i64,
@@ -67,7 +67,7 @@ pub(super) struct Member<'a> {
 }
 
 impl<'a> Member<'a> {
-    fn add(&mut self, other: Member<'a>) {
+    fn merge(&mut self, other: Member<'a>) {
         if !other.id.is_empty() {
             self.id = other.id;
         }
@@ -81,7 +81,7 @@ impl<'a> Member<'a> {
 }
 
 /// A record that matched a pattern. Its member names are not interned yet.
-pub(super) struct Matched<'a> {
+pub(super) struct MatchedLine<'a> {
     pub event: Event,
     pub writer: Member<'a>,
     pub peer: Member<'a>,
@@ -91,7 +91,7 @@ pub(super) struct Matched<'a> {
     pub cluster: &'a str,
 }
 
-impl Matched<'_> {
+impl MatchedLine<'_> {
     fn new(event: Event) -> Self {
         Self {
             event,
@@ -111,8 +111,8 @@ const BUCKET_BITS: u32 = 8;
 /// A reader with its compiled patterns.
 pub(super) struct Table {
     pub format: &'static LogFormat,
-    /// Each row's key and index, grouped by [`bucket`]. The [`key`] is computed from the start of the pattern, or from
-    /// its second word if it starts with a hole.
+    /// Each row's key and index, grouped by [`bucket_index`]. The [`lookup_key`] is computed from the start of the
+    /// pattern, or from its second word if it starts with a hole.
     buckets: Vec<Vec<(u32, usize)>>,
     rows: Vec<Row>,
 }
@@ -137,9 +137,9 @@ impl Table {
         let mut buckets = vec![Vec::new(); 1 << BUCKET_BITS];
         let mut rows = Vec::new();
         for (index, &(kind, message, fields)) in format.patterns.iter().enumerate() {
-            let first_literal = if message.starts_with('<') { second_word(message) } else { message };
-            let key = key(first_literal);
-            buckets[bucket(key)].push((key, index));
+            let first_literal = if message.starts_with('<') { after_first_word(message) } else { message };
+            let key = lookup_key(first_literal);
+            buckets[bucket_index(key)].push((key, index));
 
             let fields = fields.iter().map(|&(name, value)| (name, Pattern::new(value))).collect();
             rows.push(Row { kind, message: Pattern::new(message), fields });
@@ -148,11 +148,11 @@ impl Table {
     }
 
     /// Matches `record` against the patterns, and extracts the values in its message and its fields.
-    pub fn read<'a>(&self, record: &Record<'a>) -> Option<Matched<'a>> {
+    pub fn match_record<'a>(&self, record: &Record<'a>) -> Option<MatchedLine<'a>> {
         let (row, captures) = self.find_row(record.message)?;
-        let mut matched = Matched::new(Event::new(row.kind, record.stamp.at));
-        matched.event.detail = Detail::of(row.kind, record.message);
-        self.fill(&mut matched, &row.message, captures);
+        let mut matched = MatchedLine::new(Event::new(row.kind, record.stamp.at));
+        matched.event.detail = Detail::from_message(row.kind, record.message);
+        self.apply_captures(&mut matched, &row.message, captures);
 
         let mut fields = record.fields;
         let mut missing_fields = row.fields.len();
@@ -161,9 +161,9 @@ impl Table {
         {
             let Some((_, pattern)) = row.fields.iter().find(|(wanted_name, _)| *wanted_name == name) else { continue };
             missing_fields -= 1;
-            let value = if name == "error" { whole_error(record.text, value) } else { value };
-            if let Some(captures) = pattern.split(value) {
-                self.fill(&mut matched, pattern, captures);
+            let value = if name == "error" { full_error_text(record.text, value) } else { value };
+            if let Some(captures) = pattern.capture(value) {
+                self.apply_captures(&mut matched, pattern, captures);
             }
         }
         servers::attribute_writer(record, &mut matched);
@@ -175,11 +175,11 @@ impl Table {
         let mut best_match = None;
         let mut best_index = self.rows.len();
         // The first matching row wins, regardless of which word supplied its key.
-        for key in [key(message), key(second_word(message))] {
-            for &(row_key, index) in &self.buckets[bucket(key)] {
+        for key in [lookup_key(message), lookup_key(after_first_word(message))] {
+            for &(row_key, index) in &self.buckets[bucket_index(key)] {
                 if row_key == key
                     && index < best_index
-                    && let Some(captures) = self.rows[index].message.split(message)
+                    && let Some(captures) = self.rows[index].message.capture(message)
                 {
                     best_match = Some((&self.rows[index], captures));
                     best_index = index;
@@ -191,7 +191,7 @@ impl Table {
     }
 
     /// Recognizes the "no leader" error that Consul, Nomad and etcd append to many different messages.
-    pub fn no_leader_error<'a>(record: &Record<'a>) -> Option<Matched<'a>> {
+    pub fn no_leader_error<'a>(record: &Record<'a>) -> Option<MatchedLine<'a>> {
         let errors = ["No cluster leader", "etcdserver: no leader", "; no leader", "RAFT NO LEADER"];
         // Consul passes on the error of another datacenter.
         let reports_no_leader =
@@ -199,29 +199,29 @@ impl Table {
         if !reports_no_leader {
             return None;
         }
-        Some(Matched::new(Event::new(EventKind::NoLeader, record.stamp.at)))
+        Some(MatchedLine::new(Event::new(EventKind::NoLeader, record.stamp.at)))
     }
 
-    fn fill<'a>(&self, matched: &mut Matched<'a>, pattern: &Pattern, captures: [&'a str; MAX_HOLES]) {
-        let LogFormat { member, members, .. } = self.format;
+    fn apply_captures<'a>(&self, matched: &mut MatchedLine<'a>, pattern: &Pattern, captures: [&'a str; MAX_HOLES]) {
+        let LogFormat { parse_member, parse_members, .. } = self.format;
         for (&(hole, _), text) in pattern.holes.iter().zip(captures) {
             match hole {
-                "me" => matched.writer.add(member(text)),
-                "peer" => matched.peer.add(member(text)),
-                "leader" => matched.leader.add(member(text)),
+                "me" => matched.writer.merge(parse_member(text)),
+                "peer" => matched.peer.merge(parse_member(text)),
+                "leader" => matched.leader.merge(parse_member(text)),
                 "my_name" => matched.writer.name = text,
                 "peer_name" => matched.peer.name = text,
-                "voters" => matched.voters = members(text),
-                "roster" => matched.roster = members(text),
+                "voters" => matched.voters = parse_members(text),
+                "roster" => matched.roster = parse_members(text),
                 "term" => matched.event.term = text.parse().ok(),
                 "was" => matched.event.old_term = text.parse().ok(),
                 "index" => matched.event.index = text.parse().ok(),
                 "commit" => matched.event.commit = text.parse().ok(),
-                "took" => matched.event.duration = stamp::duration(text).unwrap_or(0),
+                "took" => matched.event.duration = stamp::parse_duration(text).unwrap_or(0),
                 "got" => matched.event.votes_received = text.parse().unwrap_or(0),
                 "needed" => matched.event.votes_needed = text.parse().unwrap_or(0),
                 "error" if matched.event.failure == Failure::Other => {
-                    matched.event.failure = Failure::of(text);
+                    matched.event.failure = Failure::classify(text);
                     matched.event.is_refused = matched.event.failure == Failure::Closed && text.contains("refused");
                 }
                 "error" => {}
@@ -241,7 +241,7 @@ impl Pattern {
     }
 
     /// Returns the text captured by each hole, if all of `text` matches.
-    fn split<'a>(&self, text: &'a str) -> Option<[&'a str; MAX_HOLES]> {
+    fn capture<'a>(&self, text: &'a str) -> Option<[&'a str; MAX_HOLES]> {
         let mut rest = if self.start.is_empty() { text } else { text.strip_prefix(self.start)? };
         let mut captures = [""; MAX_HOLES];
         for ((_, literal), capture) in self.holes.iter().zip(&mut captures) {
@@ -254,7 +254,7 @@ impl Pattern {
 }
 
 /// Returns `value`, or the rest of the line if a log viewer has dropped the quotes around that error.
-fn whole_error<'a>(line: &'a str, value: &'a str) -> &'a str {
+fn full_error_text<'a>(line: &'a str, value: &'a str) -> &'a str {
     if !value.contains(' ')
         && let Some((_, rest)) = line.split_once(" error=")
         && rest.starts_with(value)
@@ -265,7 +265,7 @@ fn whole_error<'a>(line: &'a str, value: &'a str) -> &'a str {
 }
 
 /// Returns the text after the first word, or an empty string if that word is too long to be an id.
-fn second_word(text: &str) -> &str {
+fn after_first_word(text: &str) -> &str {
     const MAX_FIRST_WORD: usize = 24;
 
     let space = text.bytes().take(MAX_FIRST_WORD).position(|byte| byte == b' ');
@@ -273,12 +273,12 @@ fn second_word(text: &str) -> &str {
 }
 
 /// Returns the first four bytes, which rule out nearly every row in one comparison.
-fn key(text: &str) -> u32 {
+fn lookup_key(text: &str) -> u32 {
     text.as_bytes().first_chunk().map_or(0, |&bytes| u32::from_le_bytes(bytes))
 }
 
 /// Fibonacci hashing (Knuth, volume 3, §6.4).
-fn bucket(key: u32) -> usize {
+fn bucket_index(key: u32) -> usize {
     (key.wrapping_mul(0x9e37_79b9) >> (u32::BITS - BUCKET_BITS)) as usize
 }
 
@@ -296,10 +296,11 @@ mod tests {
                 let literal = row.message.holes.iter().map(|(_, literal)| String::from_utf8_lossy(literal.needle()));
                 let message = literal.fold(row.message.start.to_owned(), |text, literal| format!("{text}7{literal}"));
                 let fields: String = row.fields.iter().map(|(key, _)| format!("{key}=7 ")).collect();
-                let stamp = stamp::field("2026-12-18T23:29:33Z").unwrap();
+                let stamp = stamp::parse_field("2026-12-18T23:29:33Z").unwrap();
                 let layout = format.layouts[0];
                 let fields = Fields::Text(&fields);
-                let matched = table.read(&Record { layout, stamp, message: &message, fields, tag: "", text: "" });
+                let matched =
+                    table.match_record(&Record { layout, stamp, message: &message, fields, tag: "", text: "" });
                 assert_eq!(matched.map(|matched| matched.event.kind), Some(row.kind), "{pattern}");
             }
         }

@@ -1,6 +1,6 @@
 //! Tracks which members are voters over time, and causally orders election events that share a timestamp.
 
-use super::build::lane;
+use super::build::lane_id;
 use super::cluster::Cluster;
 use super::detail::Detail;
 use super::event::{Event, EventKind, MemberIndex};
@@ -10,11 +10,14 @@ use crate::{Timestamp, Value};
 const MAX_SIMULTANEOUS: usize = 64;
 
 /// Returns the changes of [`Value::VOTER`] for each member that is a non-voter at some point.
-pub(super) fn voters(cluster: &Cluster, begin: Timestamp) -> Vec<Value> {
+pub(super) fn voter_changes(cluster: &Cluster, begin: Timestamp) -> Vec<Value> {
     let has_lists = cluster.events.iter().any(is_voter_list);
     let names_members = |event: &&Event| {
         !event.voters.is_empty()
-            || matches!(event.kind, EventKind::Added | EventKind::Removed | EventKind::RemovedSelf | EventKind::Won)
+            || matches!(
+                event.kind,
+                EventKind::MemberAdded | EventKind::MemberRemoved | EventKind::RemovedSelf | EventKind::WonElection
+            )
     };
     let events: Vec<&Event> = cluster.events.iter().filter(names_members).collect();
     let mut values = Vec::new();
@@ -25,9 +28,9 @@ pub(super) fn voters(cluster: &Cluster, begin: Timestamp) -> Vec<Value> {
             let is_voter = match event.kind {
                 _ if is_voter_list(event) => event.voters.contains(&member),
                 // Only a voter list distinguishes a new voter from a new learner.
-                EventKind::Added if event.peer == Some(member) && !has_lists => true,
-                EventKind::Won if event.writer == member => true,
-                _ if removes(event, member) => false,
+                EventKind::MemberAdded if event.peer == Some(member) && !has_lists => true,
+                EventKind::WonElection if event.writer == member => true,
+                _ if removes_member(event, member) => false,
                 _ => continue,
             };
             if changes.last().is_some_and(|(_, was_voter)| *was_voter != is_voter) {
@@ -36,7 +39,7 @@ pub(super) fn voters(cluster: &Cluster, begin: Timestamp) -> Vec<Value> {
         }
 
         if changes.iter().any(|(_, is_voter)| !is_voter) {
-            let lane = Some(lane(member));
+            let lane = Some(lane_id(member));
             let name = Value::VOTER;
             for (at, is_voter) in changes {
                 values.push(Value { lane, at, name: name.into(), value: is_voter.to_string() });
@@ -48,11 +51,11 @@ pub(super) fn voters(cluster: &Cluster, begin: Timestamp) -> Vec<Value> {
 
 /// Whether the event has a current voter list. The list logged at startup may be stale, so it does not count.
 fn is_voter_list(event: &Event) -> bool {
-    matches!(event.kind, EventKind::Voters | EventKind::Configured) && !event.voters.is_empty()
+    matches!(event.kind, EventKind::VotersApplied | EventKind::VotersChanged) && !event.voters.is_empty()
 }
 
-fn removes(event: &Event, member: MemberIndex) -> bool {
-    (event.kind == EventKind::Removed && event.peer == Some(member))
+fn removes_member(event: &Event, member: MemberIndex) -> bool {
+    (event.kind == EventKind::MemberRemoved && event.peer == Some(member))
         || (event.kind == EventKind::RemovedSelf && event.writer == member)
 }
 
@@ -63,10 +66,10 @@ fn is_initial_voter(events: &[&Event], member: MemberIndex) -> bool {
     let deadline = first_list.map_or(Timestamp::MAX, |list| list.at.saturating_add(super::stamp::SECOND));
     for event in events.iter().take_while(|event| event.at <= deadline) {
         match event.kind {
-            EventKind::Added if event.peer == Some(member) => return false,
-            EventKind::Won if event.writer == member => return true,
+            EventKind::MemberAdded if event.peer == Some(member) => return false,
+            EventKind::WonElection if event.writer == member => return true,
             EventKind::Started if event.voters.contains(&member) => return true,
-            _ if removes(event, member) => return true,
+            _ if removes_member(event, member) => return true,
             _ => {}
         }
     }
@@ -74,41 +77,48 @@ fn is_initial_voter(events: &[&Event], member: MemberIndex) -> bool {
 }
 
 /// Whether `cause` causally precedes `effect` on another member.
-fn leads_to(cause: &Event, effect: &Event) -> bool {
+fn causally_precedes(cause: &Event, effect: &Event) -> bool {
     let effect_names_sender = effect.peer == Some(cause.writer);
     let cause_names_receiver = cause.peer == Some(effect.writer);
     match (cause.kind, effect.kind) {
-        (EventKind::Transferring, EventKind::TakesOver) | (EventKind::Voted, EventKind::Won) => cause_names_receiver,
-        (EventKind::GotVoteRequest, EventKind::Candidate) => cause_names_receiver && cause.detail == Detail::Granted,
+        (EventKind::Transferring, EventKind::AskedToTakeOver) | (EventKind::Voted, EventKind::WonElection) => {
+            cause_names_receiver
+        }
+        (EventKind::GotVoteRequest, EventKind::Candidate) => {
+            cause_names_receiver && cause.detail == Detail::PreVoteGranted
+        }
         (EventKind::GotVoteRequest, EventKind::VoteRejected) => {
-            cause_names_receiver && effect_names_sender && cause.detail != Detail::Granted
+            cause_names_receiver && effect_names_sender && cause.detail != Detail::PreVoteGranted
         }
         (EventKind::PreCandidate, EventKind::GotVoteRequest) | (EventKind::Candidate, EventKind::Voted) => {
             effect_names_sender
         }
-        (EventKind::Candidate, EventKind::GotVoteRequest) => effect_names_sender && effect.detail != Detail::Granted,
-        (EventKind::Won, EventKind::Announced) => true,
+        (EventKind::Candidate, EventKind::GotVoteRequest) => {
+            effect_names_sender && effect.detail != Detail::PreVoteGranted
+        }
+        (EventKind::WonElection, EventKind::LeaderAnnounced) => true,
         _ => false,
     }
 }
 
 /// Sorts simultaneous items so that causes come first, preserving each member's own order.
-pub(super) fn causes_first<'a, T>(items: &mut [T], event_of: impl Fn(&T) -> &'a Event) {
+pub(super) fn sort_causes_first<'a, T>(items: &mut [T], event_of: impl Fn(&T) -> &'a Event) {
     if items.len() > MAX_SIMULTANEOUS {
         return;
     }
     for sorted_count in 0..items.len() {
-        let rest = &mut items[sorted_count..];
+        let unsorted = &mut items[sorted_count..];
         let is_ready = |index: &usize| {
-            let candidate = event_of(&rest[*index]);
-            let is_next = rest[..*index].iter().all(|earlier| event_of(earlier).writer != candidate.writer);
-            is_next
-                && !rest
-                    .iter()
-                    .map(&event_of)
-                    .any(|other| other.writer != candidate.writer && leads_to(other, candidate))
+            let candidate = event_of(&unsorted[*index]);
+            let is_next_of_writer =
+                unsorted[..*index].iter().all(|earlier| event_of(earlier).writer != candidate.writer);
+            let waits_for_cause = unsorted
+                .iter()
+                .map(&event_of)
+                .any(|event| event.writer != candidate.writer && causally_precedes(event, candidate));
+            is_next_of_writer && !waits_for_cause
         };
-        let next = (0..rest.len()).find(is_ready).unwrap_or(0);
-        rest[..=next].rotate_right(1);
+        let ready_index = (0..unsorted.len()).find(is_ready).unwrap_or(0);
+        unsorted[..=ready_index].rotate_right(1);
     }
 }

@@ -11,28 +11,28 @@ use super::paste::{LINE_KEYS, WRITER_KEYS};
 use super::record::{self, Layout, Record};
 use super::servers::mongodb_text;
 use super::stamp::{self, MS, SECOND, Stamp};
-use super::table::{Matched, Table};
+use super::table::{MatchedLine, Table};
 use super::{FORMATS, frame};
 use crate::{Axis, Timestamp, time};
 
 /// The layouts of the embeddable libraries, etcd-io/raft and hashicorp/raft.
 const LIBRARIES: [Layout; 2] = [Layout::Zap, Layout::Hclog];
 /// The maximum number of tokens skipped before a message. A container's journal with klog has ten.
-const MAX_SKIPPED: usize = 16;
+const MAX_SKIPPED_TOKENS: usize = 16;
 const TIME_KEYS: [&str; 6] = ["time", "ts", "timestamp", "@timestamp", "t", "date"];
 
 /// A line with a timestamp.
-pub(super) struct Parsed<'a> {
+pub(super) struct ParsedLine<'a> {
     /// `None` if neither the layout nor the message identifies the server.
     pub format: Option<usize>,
     pub record: Record<'a>,
-    pub matched: Option<Matched<'a>>,
+    pub matched: Option<MatchedLine<'a>>,
     /// Whether the line needed this module, because `record` alone does not parse it this way.
     pub is_wrapped: bool,
 }
 
 /// The cleaned text of one record.
-pub(super) struct Piece {
+pub(super) struct RecordText {
     pub text: String,
     /// The text with its quoted message taken out of the wrapper, if it has one.
     unwrapped: OnceCell<Option<String>>,
@@ -45,30 +45,30 @@ pub(super) fn parse_known_layout<'a>(
     tables: &[Table],
     line: &'a str,
     reference_time: Option<Timestamp>,
-) -> Option<Parsed<'a>> {
-    let record = record::read(line, reference_time)?;
+) -> Option<ParsedLine<'a>> {
+    let record = record::parse_record(line, reference_time)?;
     let format = tables.iter().position(|table| table.format.layouts.contains(&record.layout))?;
-    Some(Parsed { format: Some(format), matched: tables[format].read(&record), record, is_wrapped: false })
+    Some(ParsedLine { format: Some(format), matched: tables[format].match_record(&record), record, is_wrapped: false })
 }
 
-impl Piece {
+impl RecordText {
     pub fn new(text: &str) -> Self {
         Self { text: text.to_owned(), unwrapped: OnceCell::new(), mongodb_json: OnceCell::new() }
     }
 
     /// Parses the record, removing any wrapper.
-    pub fn parse(&self, tables: &[Table], reference_time: Option<Timestamp>) -> Option<Parsed<'_>> {
+    pub fn parse(&self, tables: &[Table], reference_time: Option<Timestamp>) -> Option<ParsedLine<'_>> {
         let plain_parse = parse_known_layout(tables, &self.text, reference_time);
         if plain_parse.as_ref().is_some_and(|parsed| !may_wrap_library(parsed)) {
             return plain_parse;
         }
-        if let Some(json) = self.mongodb_json.get_or_init(|| mongodb_text::as_json(&self.text)) {
+        if let Some(json) = self.mongodb_json.get_or_init(|| mongodb_text::convert_to_json(&self.text)) {
             let parsed = parse_known_layout(tables, json, reference_time)?;
-            return Some(Parsed { record: Record { text: &self.text, ..parsed.record }, ..parsed });
+            return Some(ParsedLine { record: Record { text: &self.text, ..parsed.record }, ..parsed });
         }
 
         let wrapped_parse = match &plain_parse {
-            Some(Parsed { record, .. }) if record.text.starts_with('{') => {
+            Some(ParsedLine { record, .. }) if record.text.starts_with('{') => {
                 match_message(tables, record, record.message, Some(record.fields))
             }
             _ => {
@@ -78,7 +78,9 @@ impl Piece {
         };
 
         let mut parsed = match wrapped_parse {
-            Some(parsed) if parsed.format.is_some() || plain_parse.is_none() => Parsed { is_wrapped: true, ..parsed },
+            Some(parsed) if parsed.format.is_some() || plain_parse.is_none() => {
+                ParsedLine { is_wrapped: true, ..parsed }
+            }
             _ => plain_parse?,
         };
         if parsed.matched.is_none() && parsed.format.is_some() {
@@ -89,24 +91,24 @@ impl Piece {
 }
 
 /// Whether a line in a known layout matched no pattern, but may contain the message of an embedded library.
-fn may_wrap_library(parsed: &Parsed) -> bool {
+fn may_wrap_library(parsed: &ParsedLine) -> bool {
     if parsed.matched.is_some() {
         return false;
     }
-    let has_library_layout = libraries().any(|library| parsed.format == Some(library));
+    let has_library_layout = library_formats().any(|library| parsed.format == Some(library));
     // NATS Streaming writes the messages of hashicorp/raft in the layout of NATS.
     has_library_layout || parsed.record.message.starts_with("STREAM: raft: ")
 }
 
 /// Returns the indexes of the libraries' formats.
-fn libraries() -> impl Iterator<Item = usize> {
+fn library_formats() -> impl Iterator<Item = usize> {
     LIBRARIES.iter().filter_map(|layout| FORMATS.iter().position(|format| format.layouts.contains(layout)))
 }
 
 /// Rewrites a line with a quoted message as `writer | time message`, followed by a tab and the fields.
 fn unwrap_message(text: &str) -> Option<String> {
     let is_word_start = |offset: &usize| *offset == 0 || text.as_bytes()[offset - 1] == b' ';
-    let line = if let Some((line, _)) = frame::open_json(text) {
+    let line = if let Some((line, _)) = frame::unwrap_json_envelope(text) {
         line
     } else if let Some(message_start) =
         ["msg=\"", "message=\""].iter().find_map(|key| text.find(key).filter(is_word_start))
@@ -139,12 +141,12 @@ fn line_from_fields(prefix: &str, fields: Fields, fields_text: &str) -> Option<S
 
     let mut time = first_value(fields, &TIME_KEYS).unwrap_or_default();
     if !time.contains(':')
-        && let Some(stamp) = stamp::field(&time)
+        && let Some(stamp) = stamp::parse_field(&time)
     {
         time = format_utc(stamp.at);
     }
 
-    let has_own_fields = record::read(&message, None).is_some() || message.contains('=');
+    let has_own_fields = record::parse_record(&message, None).is_some() || message.contains('=');
     let tail = if has_own_fields { "" } else { fields_text };
     Some(format!("{prefix}{writer}{time} {}\t{tail}", message.trim()))
 }
@@ -174,7 +176,7 @@ fn search_message<'a>(
     text: &'a str,
     original: &'a str,
     reference_time: Option<Timestamp>,
-) -> Option<Parsed<'a>> {
+) -> Option<ParsedLine<'a>> {
     let mut rest = text;
     let mut tag = "";
     let mut stamp: Option<Stamp> = None;
@@ -189,14 +191,14 @@ fn search_message<'a>(
     };
 
     let mut unmatched_record = None;
-    for _ in 0..MAX_SKIPPED {
+    for _ in 0..MAX_SKIPPED_TOKENS {
         rest = rest.trim_start();
 
         // The rest may be a whole record of a known server.
         let may_be_record = has_time && rest.starts_with(['{', '2', 'r']);
         if may_be_record && let Some(mut parsed) = parse_known_layout(tables, rest, reference_time) {
             parsed.record.tag = tag;
-            parsed.record.stamp = parsed.record.stamp.refined(stamp);
+            parsed.record.stamp = parsed.record.stamp.refined_by(stamp);
             if parsed.matched.is_some() {
                 return Some(parsed);
             }
@@ -209,7 +211,7 @@ fn search_message<'a>(
                 tag = tag_of_prefix(&text[..text.len() - rest.len()]);
             }
             if let Some(new_stamp) = new_stamp {
-                stamp = Some(new_stamp.refined(stamp));
+                stamp = Some(new_stamp.refined_by(stamp));
             }
             rest = after_time;
             if !has_time
@@ -252,7 +254,7 @@ fn search_message<'a>(
     if unmatched_record.is_some() {
         return unmatched_record;
     }
-    Some(Parsed { format: None, record: new_record(stamp?, tag, rest), matched: None, is_wrapped: true })
+    Some(ParsedLine { format: None, record: new_record(stamp?, tag, rest), matched: None, is_wrapped: true })
 }
 
 /// Returns the text before a timestamp without its separator, unless it is only a level or the start of an object.
@@ -267,7 +269,7 @@ fn match_message<'a>(
     outer: &Record<'a>,
     text: &'a str,
     fields: Option<Fields<'a>>,
-) -> Option<Parsed<'a>> {
+) -> Option<ParsedLine<'a>> {
     // Try each offset at which the fields may start.
     let equals = text.find('=').filter(|&offset| !text[..offset].ends_with(']'));
     let first_field = equals.and_then(|equals| text[..equals].rfind(' '));
@@ -283,16 +285,16 @@ fn match_message<'a>(
     match_libraries(tables, Record { message: text, fields: fields.unwrap_or(Fields::Text("")), ..*outer })
 }
 
-fn match_libraries<'a>(tables: &[Table], record: Record<'a>) -> Option<Parsed<'a>> {
-    for format in libraries() {
-        let Some(matched) = tables[format].read(&record) else { continue };
+fn match_libraries<'a>(tables: &[Table], record: Record<'a>) -> Option<ParsedLine<'a>> {
+    for format in library_formats() {
+        let Some(matched) = tables[format].match_record(&record) else { continue };
         // Every etcd-io/raft message starts with a node id. Without one, the message comes from another library.
         let kind = matched.event.kind;
         let lacks_id = matched.writer.id.is_empty() && kind.sets_role() && kind != EventKind::Stopping;
         if lacks_id && FORMATS[format].layouts.contains(&Layout::Zap) {
             continue;
         }
-        return Some(Parsed { format: Some(format), record, matched: Some(matched), is_wrapped: true });
+        return Some(ParsedLine { format: Some(format), record, matched: Some(matched), is_wrapped: true });
     }
     None
 }
@@ -315,14 +317,14 @@ fn parse_writer(text: &str) -> Option<(&str, &str)> {
 fn parse_any_time(text: &str, reference_time: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
     let inside = text.strip_prefix('[').or(text.strip_prefix("raft")).unwrap_or(text);
     let (stamp, rest) = parse_iso_time(inside)
-        .or_else(|| stamp::syslog(inside, reference_time))
-        .or_else(|| klog(inside, reference_time))?;
+        .or_else(|| stamp::parse_syslog(inside, reference_time))
+        .or_else(|| parse_klog_time(inside, reference_time))?;
     Some((stamp, rest.strip_prefix([']', ':']).unwrap_or(rest)))
 }
 
 /// Parses an ISO date and time, with Java's `,123` for milliseconds and a time zone after a space.
 fn parse_iso_time(text: &str) -> Option<(Option<Stamp>, &str)> {
-    let (mut stamp, mut rest) = stamp::leading(text)?;
+    let (mut stamp, mut rest) = stamp::parse_leading(text)?;
     let number = |digits: Option<&str>| digits?.parse::<u16>().ok().map(i64::from);
     if let Some(millis) = rest.strip_prefix(',').and_then(|rest| number(rest.get(..3))) {
         stamp.at += millis * MS;
@@ -350,11 +352,11 @@ fn parse_iso_time(text: &str) -> Option<(Option<Stamp>, &str)> {
 }
 
 /// Parses a klog timestamp such as `I0909 10:00:07.100123`.
-pub(super) fn klog(text: &str, reference_time: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
+pub(super) fn parse_klog_time(text: &str, reference_time: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
     let (date, rest) = text.strip_prefix(['I', 'W', 'E', 'F'])?.split_at_checked("MMDD".len())?;
     let month = date.get(..2)?.parse().ok()?;
     let day = date.get(2..)?.parse().ok()?;
-    stamp::without_year(month, day, rest.strip_prefix(' ')?, reference_time)
+    stamp::parse_without_year(month, day, rest.strip_prefix(' ')?, reference_time)
 }
 
 pub(super) fn is_level(word: &str) -> bool {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::FORMATS;
 use super::event::{EventKind, MemberIndex};
-use super::gather::{Collector, Names, Source};
-use super::incident::MAX_SCANNED;
+use super::gather::{Collector, NameTable, Source};
+use super::incident::MAX_SCANNED_EVENTS;
 use super::stamp::SECOND;
 use crate::Timestamp;
 
@@ -16,7 +16,7 @@ pub(super) const MIN_UNIQUE_ID_LENGTH: usize = 12;
 const MAX_JOIN_TIME: i64 = 60 * SECOND;
 
 /// Resolves an address to the id that it had at time `at`. Ids and addresses without a known id resolve to themselves.
-pub(super) fn resolve(names: &Names, member: MemberIndex, at: Timestamp) -> MemberIndex {
+pub(super) fn resolve_to_id(names: &NameTable, member: MemberIndex, at: Timestamp) -> MemberIndex {
     let pairs = names.addresses.range((member, 0)..=(member, MemberIndex::MAX));
     let ids_by_time = pairs.map(|(&(_, id), &first_seen)| (first_seen, id));
     let current = ids_by_time.clone().filter(|&(first_seen, _)| first_seen <= at + MAX_JOIN_TIME).max();
@@ -27,7 +27,7 @@ pub(super) fn resolve(names: &Names, member: MemberIndex, at: Timestamp) -> Memb
 }
 
 /// Partitions the sources into those of the cluster with the most writers and those of other clusters.
-pub(super) fn split(collector: &Collector) -> (Vec<usize>, Vec<usize>) {
+pub(super) fn partition_by_cluster(collector: &Collector) -> (Vec<usize>, Vec<usize>) {
     let Collector { sources, names, events, .. } = collector;
     let mut event_counts = vec![0_usize; sources.len()];
     for event in events.iter().filter(|event| event.kind != EventKind::ClockJump) {
@@ -104,7 +104,7 @@ fn largest_group(sources: &[Source], groups: &[usize], event_counts: &[usize]) -
 }
 
 /// Returns the keys that identify a source's cluster: its unique ids, and the addresses without such an id.
-fn cluster_keys(source: &Source, names: &Names) -> BTreeSet<MemberIndex> {
+fn cluster_keys(source: &Source, names: &NameTable) -> BTreeSet<MemberIndex> {
     let is_address = |member: MemberIndex| names.texts[member].contains(':');
     let is_unique_id = |member: MemberIndex| !is_address(member) && names.texts[member].len() >= MIN_UNIQUE_ID_LENGTH;
 
@@ -115,7 +115,7 @@ fn cluster_keys(source: &Source, names: &Names) -> BTreeSet<MemberIndex> {
         if is_mentioned_with_id {
             continue;
         }
-        let id = resolve(names, member, source.last_at);
+        let id = resolve_to_id(names, member, source.last_at);
         if is_unique_id(id) {
             keys.insert(id);
         } else if is_address(member) {
@@ -130,8 +130,12 @@ fn cluster_keys(source: &Source, names: &Names) -> BTreeSet<MemberIndex> {
 /// hashicorp/raft's JSON never names the writer. It is inferred as the member that the source never mentions as a peer
 /// and that is not writing another source at that time. Any remaining source is attributed to the writer of a file with
 /// the same name, or to the member after which its file or host is named.
-pub(super) fn writers(collector: &Collector, own_sources: &[usize], files: &[String]) -> BTreeMap<usize, MemberIndex> {
-    let mut inference = Inference::new(collector, own_sources);
+pub(super) fn infer_writers(
+    collector: &Collector,
+    own_sources: &[usize],
+    files: &[String],
+) -> BTreeMap<usize, MemberIndex> {
+    let mut inference = WriterInference::new(collector, own_sources);
     inference.use_stated_writers();
     let unnamed_sources = inference.use_exclusion();
     inference.use_local_addresses(&unnamed_sources);
@@ -141,7 +145,7 @@ pub(super) fn writers(collector: &Collector, own_sources: &[usize], files: &[Str
 }
 
 /// The state of the search for each source's writer. Its methods go from strong evidence to weak.
-struct Inference<'a> {
+struct WriterInference<'a> {
     collector: &'a Collector,
     own_sources: &'a [usize],
     /// Every member that the sources mention.
@@ -152,13 +156,13 @@ struct Inference<'a> {
     writers: BTreeMap<usize, MemberIndex>,
 }
 
-impl<'a> Inference<'a> {
+impl<'a> WriterInference<'a> {
     fn new(collector: &'a Collector, own_sources: &'a [usize]) -> Self {
         let mut members = BTreeSet::new();
         let mut peers = BTreeMap::new();
         for &index in own_sources {
             let source = &collector.sources[index];
-            let to_id = |member: &MemberIndex| resolve(&collector.names, *member, source.last_at);
+            let to_id = |member: &MemberIndex| resolve_to_id(&collector.names, *member, source.last_at);
             members.extend(source.mentions.iter().map(to_id));
             peers.insert(index, source.peers.iter().map(to_id).collect());
         }
@@ -175,9 +179,9 @@ impl<'a> Inference<'a> {
         for &index in self.own_sources {
             let source = &sources[index];
             if let Some(&writer) = source.writers.first() {
-                self.writers.insert(index, resolve(names, writer, source.first_at));
+                self.writers.insert(index, resolve_to_id(names, writer, source.first_at));
             } else if let Some(first_joined) = source.first_joined {
-                let member = resolve(names, first_joined, source.first_at);
+                let member = resolve_to_id(names, first_joined, source.first_at);
                 if !self.is_peer(index, member) {
                     self.writers.insert(index, member);
                 }
@@ -193,7 +197,10 @@ impl<'a> Inference<'a> {
         let Collector { sources, events, .. } = self.collector;
         // Client agents log these events too.
         let is_server_only = |kind| {
-            !matches!(kind, EventKind::Stopping | EventKind::ClockJump | EventKind::NoLeader | EventKind::Announced)
+            !matches!(
+                kind,
+                EventKind::Stopping | EventKind::ClockJump | EventKind::NoLeader | EventKind::LeaderAnnounced
+            )
         };
         let mut unnamed_sources: BTreeSet<usize> =
             events.iter().filter(|event| is_server_only(event.kind)).map(|event| event.source).collect();
@@ -246,14 +253,14 @@ impl<'a> Inference<'a> {
         let Collector { names, events, .. } = self.collector;
         let failures = events
             .iter()
-            .filter(|event| event.kind == EventKind::Unreachable && unnamed_sources.contains(&event.source));
-        for failure in failures.take(MAX_SCANNED) {
+            .filter(|event| event.kind == EventKind::PeerUnreachable && unnamed_sources.contains(&event.source));
+        for failure in failures.take(MAX_SCANNED_EVENTS) {
             let Some(host) = local_host(&failure.text) else { continue };
             let is_on_host =
                 |name: &MemberIndex| names.texts[*name].split_once(':').is_some_and(|(name_host, _)| name_host == host);
             let addresses: Vec<MemberIndex> = (0..names.texts.len()).filter(is_on_host).collect();
             let [address] = addresses[..] else { continue };
-            let member = resolve(names, address, failure.at);
+            let member = resolve_to_id(names, address, failure.at);
             if !self.is_peer(failure.source, member) {
                 self.writers.entry(failure.source).or_insert(member);
             }
@@ -265,12 +272,12 @@ impl<'a> Inference<'a> {
         let Collector { sources, .. } = self.collector;
         let mut writers_by_family = BTreeMap::<_, BTreeSet<MemberIndex>>::new();
         for (&index, &writer) in &self.writers {
-            writers_by_family.entry(family(&sources[index], files)).or_default().insert(writer);
+            writers_by_family.entry(source_family(&sources[index], files)).or_default().insert(writer);
         }
 
         for &index in self.own_sources {
             let source = &sources[index];
-            let writer = match (writers_by_family.get(&family(source, files)), source.predecessor) {
+            let writer = match (writers_by_family.get(&source_family(source, files)), source.predecessor) {
                 (Some(family_writers), _) if family_writers.len() == 1 => family_writers.first().copied(),
                 (_, Some(previous)) if !unnamed_sources.contains(&index) => self.writers.get(&previous).copied(),
                 _ => None,
@@ -290,7 +297,7 @@ impl<'a> Inference<'a> {
             if self.writers.contains_key(&index) {
                 continue;
             }
-            let (file, tag, _) = family(&sources[index], files);
+            let (file, tag, _) = source_family(&sources[index], files);
             let hint = if tag.is_empty() { file.rsplit(['/', '\\']).next() } else { tag.split(' ').next() };
 
             // Nomad appends the region to a name.
@@ -300,7 +307,7 @@ impl<'a> Inference<'a> {
                 self.members.iter().copied().filter(|&member| matches_hint(member)).collect();
             for (&member, &label) in &names.labels {
                 if matches_hint(label) {
-                    namesakes.insert(resolve(names, member, sources[index].last_at));
+                    namesakes.insert(resolve_to_id(names, member, sources[index].last_at));
                 }
             }
 
@@ -325,7 +332,7 @@ fn local_host(line: &str) -> Option<&str> {
 
 /// Returns the key shared by one member's rotated files and successive processes: `m1` for `m1.log.2`, and `host etcd`
 /// for `host etcd[123]`.
-pub(super) fn family<'a>(source: &'a Source, files: &'a [String]) -> (&'a str, &'a str, usize) {
+pub(super) fn source_family<'a>(source: &'a Source, files: &'a [String]) -> (&'a str, &'a str, usize) {
     let file = files[source.file].as_str();
     let file_stem = file.rfind(".log").map_or(file, |end| &file[..end]);
     let tag_without_pid = match source.tag.rfind('[') {

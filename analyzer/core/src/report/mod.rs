@@ -11,11 +11,11 @@ mod verdict;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::members::{impairment, warning};
+pub use self::members::{describe_impairment, describe_warning};
 use self::render::Block;
-pub use self::unchanged::findings as troubles;
-pub use self::verdict::verdict as check_summary;
-use crate::time::{self, count};
+pub use self::unchanged::stable_leader_notes;
+pub use self::verdict::check_summary;
+use crate::time::{self, pluralize};
 use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind};
 
 /// The maximum number of rows in a table or list: about one screen.
@@ -27,12 +27,12 @@ const MAX_QUOTED: usize = 10;
 
 /// Renders the report as Markdown.
 pub fn markdown(analysis: &Analysis) -> String {
-    render::markdown(&blocks(analysis))
+    render::render_markdown(&build_blocks(analysis))
 }
 
 /// Renders the report for a terminal. The output contains no control characters except line feeds.
 pub fn text(analysis: &Analysis) -> String {
-    render::text(&blocks(analysis))
+    render::render_text(&build_blocks(analysis))
 }
 
 /// Whether the input has no known consensus message, so that the analysis has only its warnings and errors.
@@ -50,72 +50,74 @@ pub fn leader_count(analysis: &Analysis) -> String {
             "The input shows at least two leaderships of the same member".to_owned()
         }
         2 => format!("The leader changed {bound}once"),
-        leaders => format!("The leader changed {bound}{} times", leaders - 1),
+        leadership_count => format!("The leader changed {bound}{} times", leadership_count - 1),
     }
 }
 
 /// Renders one finding for a terminal: two paragraphs followed by the evidence.
-pub(crate) fn finding(head: &str, text: &str, lines: &[String]) -> String {
-    let mut blocks = vec![Block::Paragraph(head.to_owned()), Block::Paragraph(text.to_owned())];
+pub(crate) fn render_finding(headline: &str, text: &str, lines: &[String]) -> String {
+    let mut blocks = vec![Block::Paragraph(headline.to_owned()), Block::Paragraph(text.to_owned())];
     if !lines.is_empty() {
         blocks.push(Block::Quote(lines.to_vec()));
     }
-    render::text(&blocks)
+    render::render_text(&blocks)
 }
 
-fn blocks(analysis: &Analysis) -> Vec<Block> {
-    let mut out = vec![Block::Paragraph(summary(analysis))];
+fn build_blocks(analysis: &Analysis) -> Vec<Block> {
+    let mut report_blocks = vec![Block::Paragraph(summary_paragraph(analysis))];
     // Tables would only restate the lines of an excerpt.
     let is_brief = analysis.is_excerpt();
     let unless_brief = |blocks| if is_brief { Vec::new() } else { blocks };
     if is_brief && analysis.axis == Axis::Wall {
-        out.push(Block::Paragraph("Timestamps with a time zone are converted to UTC.".to_owned()));
+        report_blocks.push(Block::Paragraph("Timestamps with a time zone are converted to UTC.".to_owned()));
     } else if !analysis.lanes.is_empty() && !is_summary_only(analysis) {
-        out.push(Block::Paragraph(scope(analysis)));
+        report_blocks.push(Block::Paragraph(describe_input(analysis)));
     }
 
     let mut add_section = |title: &str, body: Vec<Block>| {
         if !body.is_empty() {
-            out.push(Block::Heading(2, title.to_owned()));
-            out.extend(body);
+            report_blocks.push(Block::Heading(2, title.to_owned()));
+            report_blocks.extend(body);
         }
     };
-    add_section("Violations", checks(analysis, true));
-    add_section("Why is there no leader?", leaderless(analysis));
-    add_section("Findings about members", members::impairments(analysis));
-    add_section("Other groups", list(&groups::other_groups(analysis)));
-    add_section("Causes", causes(analysis));
+    add_section("Violations", checks_section(analysis, true));
+    add_section("Why is there no leader?", leaderless_section(analysis));
+    add_section("Findings about members", members::impairments_section(analysis));
+    add_section("Other groups", bullet_list(&groups::other_group_summaries(analysis)));
+    add_section("Causes", causes_section(analysis));
     let title = if analysis.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", analysis.group) };
     let has_duration = endings(analysis).any(|(leadership, _)| has_known_start(analysis, leadership));
-    add_section(&title, if has_duration { leaders(analysis) } else { unless_brief(leaders(analysis)) });
-    add_section("Why each leadership ended", changes(analysis));
-    add_section("Checks", unless_brief(checks(analysis, false)));
+    add_section(&title, if has_duration { leaders_section(analysis) } else { unless_brief(leaders_section(analysis)) });
+    add_section("Why each leadership ended", changes_section(analysis));
+    add_section("Checks", unless_brief(checks_section(analysis, false)));
     if is_brief {
-        add_section("Other events", unquoted_events(analysis));
+        add_section("Other events", unquoted_events_section(analysis));
     } else {
-        add_section("Events", events(analysis));
+        add_section("Events", events_section(analysis));
     }
 
-    for (title, body) in groups::sections(analysis) {
+    for (title, body) in groups::other_group_sections(analysis) {
         add_section(&title, body);
     }
     add_section(
         if is_summary_only(analysis) { "Warnings and errors" } else { "Other warnings and errors" },
-        members::warnings(analysis),
+        members::warnings_section(analysis),
     );
-    add_section("Members", unless_brief(members(analysis)));
-    add_section("Missing information", list(&analysis.missing));
-    add_section("Problems with the input", list(&analysis.problems));
-    let is_repeated =
-        analysis.leaderless.as_ref().is_some_and(|leaderless| leaderless.next.ends_with(&analysis.to_settle))
-            || (is_brief && endings(analysis).any(|(_, ending)| ending.next == analysis.to_settle));
-    if !analysis.to_settle.is_empty() && !is_repeated {
-        add_section("How to confirm", vec![Block::Paragraph(analysis.to_settle.clone())]);
+    add_section("Members", unless_brief(members_section(analysis)));
+    add_section("Missing information", bullet_list(&analysis.missing));
+    add_section("Problems with the input", bullet_list(&analysis.problems));
+    let is_repeated = analysis
+        .leaderless
+        .as_ref()
+        .is_some_and(|leaderless| leaderless.advice.ends_with(&analysis.confirmation_advice))
+        || (is_brief && endings(analysis).any(|(_, ending)| ending.advice == analysis.confirmation_advice));
+    if !analysis.confirmation_advice.is_empty() && !is_repeated {
+        add_section("How to confirm", vec![Block::Paragraph(analysis.confirmation_advice.clone())]);
     }
-    out
+    report_blocks
 }
 
-fn summary(analysis: &Analysis) -> String {
+fn summary_paragraph(analysis: &Analysis) -> String {
     let mut sentences = check_summary(analysis);
     if let Some(leaderless) = &analysis.leaderless {
         sentences.push(leaderless.explanation.clone());
@@ -128,7 +130,7 @@ fn summary(analysis: &Analysis) -> String {
         sentences.extend(passed_checks.map(|check| format!("Holds: {}.", check.name)));
     }
 
-    let has_outcome = !analysis.impairments.is_empty() || unchanged::unnamed_leader(analysis).is_some();
+    let has_outcome = !analysis.impairments.is_empty() || unchanged::unnamed_leader_mark(analysis).is_some();
     if sentences.is_empty() && !is_summary_only(analysis) && !has_outcome {
         let is_empty = analysis.lanes.is_empty() && analysis.marks.is_empty() && analysis.values.is_empty();
         let sentence = if is_empty { "The input contains nothing to analyze." } else { "The input names no leader." };
@@ -137,16 +139,16 @@ fn summary(analysis: &Analysis) -> String {
 
     // The sentences so far concern the group. The findings about members concern whole servers.
     if let Some(first) = sentences.first_mut() {
-        *first = groups::named(analysis, first);
+        *first = groups::prefix_with_group_name(analysis, first);
     }
 
     // In an excerpt, a member's problem is the answer, and the leader is background.
     let members_come_first =
         analysis.is_excerpt() && analysis.leaderless.is_none() && endings(analysis).next().is_none();
     let position = if members_come_first { 0 } else { sentences.len() };
-    sentences.splice(position..position, members::summary(analysis));
-    sentences.extend(troubles(analysis));
-    if let Some(quotations) = members::notable_lines(analysis) {
+    sentences.splice(position..position, members::summarize_impairments(analysis));
+    sentences.extend(stable_leader_notes(analysis));
+    if let Some(quotations) = members::summarize_warnings(analysis) {
         sentences.push(quotations);
     }
 
@@ -161,15 +163,15 @@ fn summary(analysis: &Analysis) -> String {
     }
 
     if !analysis.problems.is_empty() {
-        let problems = count(analysis.problems.len(), "problem");
+        let problems = pluralize(analysis.problems.len(), "problem");
         sentences.push(format!("Reading the input gave {problems}, listed at the end."));
     }
     if !analysis.other_groups.is_empty() {
-        sentences.push(format!("The report also covers {}.", count(analysis.other_groups.len(), "other group")));
+        sentences.push(format!("The report also covers {}.", pluralize(analysis.other_groups.len(), "other group")));
     }
 
     for sentence in &mut sentences {
-        crate::logs::capitalize(sentence);
+        crate::logs::capitalize_placeholder(sentence);
     }
     sentences.join(" ")
 }
@@ -182,18 +184,18 @@ fn summarize_leaders(analysis: &Analysis, last: &Leadership, sentences: &mut Vec
         sentences.push(leader_count(analysis) + ".");
     }
 
-    let leader = name(analysis, last.leader);
+    let leader = lane_name(analysis, last.leader);
     // A follower that loses its leader does not know whether the leadership has ended.
     let is_end_unobserved = last.ending.as_ref().is_some_and(|ending| is_unobserved(analysis, ending));
     if has_changed || !opens_summary || is_end_unobserved {
         let qualifier = if analysis.coverage.is_empty() { "" } else { "known " };
-        sentences.push(format!("The last {qualifier}leader was {leader}{}.", in_term(last)));
+        sentences.push(format!("The last {qualifier}leader was {leader}{}.", term_suffix(last)));
     } else if last.ending.is_some() {
         let end = last.until.map(|at| time::format(analysis.axis, at)).unwrap_or_default();
         let term = last.term.map(|term| format!(" term {term}")).unwrap_or_default();
         sentences.push(format!("{leader} led{term} until {end}, and the input shows no later leader."));
     } else {
-        sentences.push(format!("{}, {leader}{}.", leader_count(analysis), in_term(last)));
+        sentences.push(format!("{}, {leader}{}.", leader_count(analysis), term_suffix(last)));
     }
 }
 
@@ -209,10 +211,10 @@ fn summarize_causes(analysis: &Analysis, sentences: &mut Vec<String>) {
             }
         }
         [ending] if !analysis.coverage.is_empty() && analysis.leaderless.is_none() => {
-            sentences.push(format!("Cause: {}. {}", verdict(ending), ending.explanation));
+            sentences.push(format!("Cause: {}. {}", cause_label(ending), ending.explanation));
         }
-        [ending] => sentences.push(format!("Cause: {}.", verdict(ending))),
-        _ => sentences.push(format!("Causes: {}.", tally_verdicts(&all_endings))),
+        [ending] => sentences.push(format!("Cause: {}.", cause_label(ending))),
+        _ => sentences.push(format!("Causes: {}.", tally_causes(&all_endings))),
     }
 }
 
@@ -222,10 +224,10 @@ fn is_unobserved(analysis: &Analysis, ending: &Ending) -> bool {
 }
 
 /// Lists the verdicts by frequency: `3 × shutdown, 1 × transfer`.
-fn tally_verdicts(endings: &[&Ending]) -> String {
+fn tally_causes(endings: &[&Ending]) -> String {
     let mut counts = BTreeMap::<String, usize>::new();
     for ending in endings {
-        *counts.entry(verdict(ending)).or_default() += 1;
+        *counts.entry(cause_label(ending)).or_default() += 1;
     }
     let mut counts: Vec<_> = counts.into_iter().collect();
     counts.sort_by_key(|&(_, times)| Reverse(times));
@@ -233,14 +235,14 @@ fn tally_verdicts(endings: &[&Ending]) -> String {
     items.join(", ")
 }
 
-fn scope(analysis: &Analysis) -> String {
+fn describe_input(analysis: &Analysis) -> String {
     let lanes = [(LaneKind::Member, "member"), (LaneKind::Client, "client")].map(|(kind, noun)| {
         let lane_count = analysis.lanes.iter().filter(|lane| lane.kind == kind).count();
         // Partial logs may not mention every member, and may mention one under two names.
         if lane_count == 0 || (kind == LaneKind::Member && !analysis.coverage.is_empty()) {
             String::new()
         } else {
-            format!("{}, ", count(lane_count, noun))
+            format!("{}, ", pluralize(lane_count, noun))
         }
     });
 
@@ -252,7 +254,7 @@ fn scope(analysis: &Analysis) -> String {
     };
     format!(
         "The input has {} ({}): {}{}from {} to {}{}.",
-        count(analysis.files.len(), "file"),
+        pluralize(analysis.files.len(), "file"),
         analysis.formats.join(", "),
         lanes.concat(),
         if analysis.coverage.is_empty() { "" } else { "recognized lines " },
@@ -266,23 +268,23 @@ fn endings(analysis: &Analysis) -> impl DoubleEndedIterator<Item = (&Leadership,
     analysis.leaders.iter().filter_map(|leadership| Some((leadership, leadership.ending.as_ref()?)))
 }
 
-fn leaderless(analysis: &Analysis) -> Vec<Block> {
+fn leaderless_section(analysis: &Analysis) -> Vec<Block> {
     let Some(leaderless) = &analysis.leaderless else { return Vec::new() };
     let start = time::format(analysis.axis, leaderless.since);
-    let mut out = vec![Block::Paragraph(format!("At least one member had no leader by {start}."))];
+    let mut blocks = vec![Block::Paragraph(format!("At least one member had no leader by {start}."))];
     for fact in leaderless.facts.iter().take(MAX_ROWS) {
-        out.push(Block::Paragraph(fact.text.clone()));
-        out.extend(quote(analysis, &fact.lines));
+        blocks.push(Block::Paragraph(fact.text.clone()));
+        blocks.extend(quote_lines(analysis, &fact.lines));
     }
-    out.extend(omitted(leaderless.facts.len().saturating_sub(MAX_ROWS), "more fact"));
-    if analysis.impairments.iter().all(|impairment| impairment.next != leaderless.next) {
-        out.push(Block::Paragraph(format!("Next: {}", leaderless.next)));
+    blocks.extend(omission_note(leaderless.facts.len().saturating_sub(MAX_ROWS), "more fact"));
+    if analysis.impairments.iter().all(|impairment| impairment.advice != leaderless.advice) {
+        blocks.push(Block::Paragraph(format!("Next: {}", leaderless.advice)));
     }
-    out
+    blocks
 }
 
 /// Groups the ended leaderships by cause, most frequent first.
-fn by_cause(analysis: &Analysis) -> Vec<(Cause, Vec<&Leadership>)> {
+fn leaderships_by_cause(analysis: &Analysis) -> Vec<(Cause, Vec<&Leadership>)> {
     let mut causes = BTreeMap::<Cause, Vec<&Leadership>>::new();
     for (leadership, ending) in endings(analysis) {
         causes.entry(ending.cause).or_default().push(leadership);
@@ -293,19 +295,19 @@ fn by_cause(analysis: &Analysis) -> Vec<(Cause, Vec<&Leadership>)> {
 }
 
 /// Returns a summary table by cause, if there are too many leader changes to list in detail.
-fn causes(analysis: &Analysis) -> Vec<Block> {
+fn causes_section(analysis: &Analysis) -> Vec<Block> {
     if endings(analysis).count() <= MAX_DETAILS {
         return Vec::new();
     }
     let mut rows = vec![header_row(&["cause", "times", "confirmed", "leaders", "latest"])];
-    for (cause, leaderships) in by_cause(analysis) {
+    for (cause, leaderships) in leaderships_by_cause(analysis) {
         let confirmed = leaderships
             .iter()
-            .filter(|leadership| leadership.ending.as_ref().is_some_and(|ending| ending.sure))
+            .filter(|leadership| leadership.ending.as_ref().is_some_and(|ending| ending.is_confirmed))
             .count();
         let mut leaders = BTreeMap::<&str, usize>::new();
         for leadership in leaderships.iter() {
-            *leaders.entry(name(analysis, leadership.leader)).or_default() += 1;
+            *leaders.entry(lane_name(analysis, leadership.leader)).or_default() += 1;
         }
         let leaders: Vec<String> = leaders.iter().map(|(name, times)| format!("{name} ({times})")).collect();
         let latest = leaderships
@@ -320,7 +322,7 @@ fn causes(analysis: &Analysis) -> Vec<Block> {
     vec![Block::Table(rows)]
 }
 
-fn leaders(analysis: &Analysis) -> Vec<Block> {
+fn leaders_section(analysis: &Analysis) -> Vec<Block> {
     if analysis.leaders.is_empty() {
         return Vec::new();
     }
@@ -328,9 +330,9 @@ fn leaders(analysis: &Analysis) -> Vec<Block> {
     let skipped = analysis.leaders.len().saturating_sub(MAX_ROWS);
     rows.extend(analysis.leaders[skipped..].iter().map(|leadership| leader_row(analysis, leadership)));
 
-    let mut out = vec![Block::Table(rows)];
-    out.extend(omitted(skipped, "earlier leader"));
-    out
+    let mut blocks = vec![Block::Table(rows)];
+    blocks.extend(omission_note(skipped, "earlier leader"));
+    blocks
 }
 
 fn leader_row(analysis: &Analysis, leadership: &Leadership) -> Vec<String> {
@@ -340,31 +342,32 @@ fn leader_row(analysis: &Analysis, leadership: &Leadership) -> Vec<String> {
 
     let length = leadership.until.unwrap_or(analysis.end).saturating_sub(leadership.from);
     // Partial logs may show the end only by the next leader's line.
-    let is_upper_bound = !analysis.coverage.is_empty() && leadership.ending.as_ref().is_some_and(|ending| !ending.sure);
+    let is_upper_bound =
+        !analysis.coverage.is_empty() && leadership.ending.as_ref().is_some_and(|ending| !ending.is_confirmed);
     let duration = match analysis.axis {
         _ if !is_start_known => "?".to_owned(),
-        Axis::Step => count(usize::try_from(length).unwrap_or(0), "step"),
-        Axis::Wall if is_upper_bound => format!("up to {}", time::duration(length)),
-        Axis::Wall | Axis::Elapsed => time::duration(length),
+        Axis::Step => pluralize(usize::try_from(length).unwrap_or(0), "step"),
+        Axis::Wall if is_upper_bound => format!("up to {}", time::format_duration(length)),
+        Axis::Wall | Axis::Elapsed => time::format_duration(length),
     };
 
     let cause = match (&leadership.ending, leadership.until) {
-        (Some(ending), _) => verdict(ending),
+        (Some(ending), _) => cause_label(ending),
         (None, Some(_)) => "unknown".to_owned(),
         (None, None) => "(the input ends)".to_owned(),
     };
-    vec![term, name(analysis, leadership.leader).to_owned(), start, duration, cause]
+    vec![term, lane_name(analysis, leadership.leader).to_owned(), start, duration, cause]
 }
 
 /// Whether the input shows the leader's previous role. If not, the leadership may have started earlier.
 pub fn has_known_start(analysis: &Analysis, leadership: &Leadership) -> bool {
-    let unknown =
+    let is_unknown_before =
         |span: &Span| (span.lane, span.kind, span.until) == (leadership.leader, SpanKind::Unknown, leadership.from);
-    analysis.axis != Axis::Wall || (leadership.from > analysis.begin && !analysis.spans.iter().any(unknown))
+    analysis.axis != Axis::Wall || (leadership.from > analysis.begin && !analysis.spans.iter().any(is_unknown_before))
 }
 
 /// Describes the latest leader change for each cause, plus the most recent others up to `MAX_DETAILS`.
-fn changes(analysis: &Analysis) -> Vec<Block> {
+fn changes_section(analysis: &Analysis) -> Vec<Block> {
     let all_endings: Vec<_> = endings(analysis).collect();
     let mut causes = BTreeSet::new();
     let mut chosen = Vec::new();
@@ -380,30 +383,35 @@ fn changes(analysis: &Analysis) -> Vec<Block> {
     chosen.extend(repetitions);
     chosen.truncate(MAX_DETAILS);
     chosen.sort_unstable();
-    let mut out = Vec::new();
+    let mut blocks = Vec::new();
     let mut given_advice = BTreeSet::new();
     for &index in &chosen {
         let (leadership, ending) = all_endings[index];
         let end_time = leadership.until.map(|at| format!(", {}", time::format(analysis.axis, at))).unwrap_or_default();
-        out.push(Block::Heading(
+        blocks.push(Block::Heading(
             3,
-            format!("{}{}{end_time}: {}", name(analysis, leadership.leader), in_term(leadership), verdict(ending)),
+            format!(
+                "{}{}{end_time}: {}",
+                lane_name(analysis, leadership.leader),
+                term_suffix(leadership),
+                cause_label(ending)
+            ),
         ));
-        out.push(Block::Paragraph(ending.explanation.clone()));
-        out.extend(quote(analysis, &ending.lines));
-        if let Some(nearby) = quote(analysis, &ending.nearby) {
-            out.extend([Block::Paragraph("Other warnings and errors around that time:".to_owned()), nearby]);
+        blocks.push(Block::Paragraph(ending.explanation.clone()));
+        blocks.extend(quote_lines(analysis, &ending.lines));
+        if let Some(nearby) = quote_lines(analysis, &ending.nearby) {
+            blocks.extend([Block::Paragraph("Other warnings and errors around that time:".to_owned()), nearby]);
         }
-        if !ending.next.is_empty() && given_advice.insert(&ending.next) {
-            out.push(Block::Paragraph(format!("Next: {}", ending.next)));
+        if !ending.advice.is_empty() && given_advice.insert(&ending.advice) {
+            blocks.push(Block::Paragraph(format!("Next: {}", ending.advice)));
         }
     }
-    out.extend(omitted(all_endings.len() - chosen.len(), "earlier change"));
-    out
+    blocks.extend(omission_note(all_endings.len() - chosen.len(), "earlier change"));
+    blocks
 }
 
 /// Lists the last events of an analysis without a diagnosed leader change, such as a counterexample's steps.
-fn events(analysis: &Analysis) -> Vec<Block> {
+fn events_section(analysis: &Analysis) -> Vec<Block> {
     let is_listed = |kind| analysis.leaders.is_empty() || !matches!(kind, MarkKind::Step | MarkKind::Election);
     let marks: Vec<_> = analysis.marks.iter().filter(|mark| is_listed(mark.kind)).collect();
     if marks.is_empty() || is_summary_only(analysis) || endings(analysis).next().is_some() {
@@ -413,17 +421,17 @@ fn events(analysis: &Analysis) -> Vec<Block> {
     let mut rows = vec![header_row(&["when", "where", "what"])];
     rows.extend(marks[skipped..].iter().map(|mark| {
         let times = if mark.count > 1 { format!(" ({} times)", mark.count) } else { String::new() };
-        let lane = mark.lane.map_or("", |lane| name(analysis, lane));
+        let lane = mark.lane.map_or("", |lane| lane_name(analysis, lane));
         vec![time::format(analysis.axis, mark.at), lane.to_owned(), format!("{}{times}", mark.text)]
     }));
 
-    let mut out = vec![Block::Table(rows)];
-    out.extend(omitted(skipped, "earlier event"));
-    out
+    let mut blocks = vec![Block::Table(rows)];
+    blocks.extend(omission_note(skipped, "earlier event"));
+    blocks
 }
 
 /// Quotes the lines of the events that no finding and no warning quotes, connection failures and delays first.
-fn unquoted_events(analysis: &Analysis) -> Vec<Block> {
+fn unquoted_events_section(analysis: &Analysis) -> Vec<Block> {
     let facts = analysis.leaderless.iter().flat_map(|leaderless| &leaderless.facts);
     let mut quoted = BTreeSet::<LineId>::new();
     quoted.extend(facts.flat_map(|fact| &fact.lines));
@@ -440,14 +448,14 @@ fn unquoted_events(analysis: &Analysis) -> Vec<Block> {
         }
     }
 
-    let mut out = Vec::new();
-    out.extend(quote(analysis, &lines));
-    out.extend(omitted(lines.len().saturating_sub(MAX_QUOTED), "more event"));
-    out
+    let mut blocks = Vec::new();
+    blocks.extend(quote_lines(analysis, &lines));
+    blocks.extend(omission_note(lines.len().saturating_sub(MAX_QUOTED), "more event"));
+    blocks
 }
 
-fn checks(analysis: &Analysis, wants_violations: bool) -> Vec<Block> {
-    let mut out = Vec::new();
+fn checks_section(analysis: &Analysis, wants_violations: bool) -> Vec<Block> {
+    let mut blocks = Vec::new();
     for check in analysis.checks.iter().filter(|check| (check.holds == Some(false)) == wants_violations).take(MAX_ROWS)
     {
         let result = match check.holds {
@@ -456,14 +464,14 @@ fn checks(analysis: &Analysis, wants_violations: bool) -> Vec<Block> {
             None => "is inconclusive",
         };
         let at = check.at.map(|at| format!(" at {}", time::format(analysis.axis, at))).unwrap_or_default();
-        out.push(Block::Paragraph(format!("The check of {} {result}{at}. {}", check.name, check.text)));
-        out.extend(quote(analysis, &check.lines));
+        blocks.push(Block::Paragraph(format!("The check of {} {result}{at}. {}", check.name, check.text)));
+        blocks.extend(quote_lines(analysis, &check.lines));
     }
-    out
+    blocks
 }
 
 /// Returns a table of the members' names, clock offsets and problem counts. Empty columns are omitted.
-fn members(analysis: &Analysis) -> Vec<Block> {
+fn members_section(analysis: &Analysis) -> Vec<Block> {
     let mut rows = vec![header_row(&[
         "member",
         "id",
@@ -476,23 +484,26 @@ fn members(analysis: &Analysis) -> Vec<Block> {
 
     let lanes = (0..).map(LaneId).zip(&analysis.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
     for (id, lane) in lanes.take(MAX_ROWS) {
-        let tally = |times: usize, noun| if times == 0 { String::new() } else { count(times, noun) };
-        let marks = |kind| {
+        let tally = |times: usize, noun| if times == 0 { String::new() } else { pluralize(times, noun) };
+        let mark_tally = |kind| {
             let marks = analysis.marks.iter().filter(|mark| mark.lane == Some(id) && mark.kind == kind);
             tally(marks.fold(0, |sum: usize, mark| sum.saturating_add(mark.count as usize)), "time")
         };
         let clock = lane.clock.map(|clock| match (clock.ahead_us, clock.uncertainty_us) {
             (0, 0) => "(the reference)".to_owned(),
-            (ahead, uncertainty) => format!("{} ± {}", time::duration(ahead), time::duration(uncertainty)),
+            (ahead, uncertainty) => {
+                format!("{} ± {}", time::format_duration(ahead), time::format_duration(uncertainty))
+            }
         });
+        let outage_count = analysis.spans.iter().filter(|span| span.lane == id && span.kind == SpanKind::Down).count();
         rows.push(vec![
             lane.name.clone(),
             lane.id.clone().unwrap_or_default(),
             lane.address.clone().unwrap_or_default(),
             clock.unwrap_or_default(),
-            marks(MarkKind::Slow),
-            marks(MarkKind::Contact),
-            tally(analysis.spans.iter().filter(|span| span.lane == id && span.kind == SpanKind::Down).count(), "time"),
+            mark_tally(MarkKind::Slow),
+            mark_tally(MarkKind::Contact),
+            tally(outage_count, "time"),
         ]);
     }
 
@@ -501,21 +512,21 @@ fn members(analysis: &Analysis) -> Vec<Block> {
     if filled_columns.len() < 2 {
         return Vec::new();
     }
-    vec![Block::Table(
-        rows.iter().map(|row| filled_columns.iter().map(|&column| row[column].clone()).collect()).collect(),
-    )]
+    let keep_filled_cells =
+        |row: &Vec<String>| -> Vec<String> { filled_columns.iter().map(|&column| row[column].clone()).collect() };
+    vec![Block::Table(rows.iter().map(keep_filled_cells).collect())]
 }
 
-fn list(sentences: &[String]) -> Vec<Block> {
+fn bullet_list(sentences: &[String]) -> Vec<Block> {
     if sentences.is_empty() {
         return Vec::new();
     }
-    let mut out = vec![Block::List(sentences.iter().take(MAX_ROWS).cloned().collect())];
-    out.extend(omitted(sentences.len().saturating_sub(MAX_ROWS), "more sentence"));
-    out
+    let mut blocks = vec![Block::List(sentences.iter().take(MAX_ROWS).cloned().collect())];
+    blocks.extend(omission_note(sentences.len().saturating_sub(MAX_ROWS), "more sentence"));
+    blocks
 }
 
-fn quote(analysis: &Analysis, ids: &[LineId]) -> Option<Block> {
+fn quote_lines(analysis: &Analysis, ids: &[LineId]) -> Option<Block> {
     let lines = ids.iter().filter_map(|id| analysis.lines.get(id.0 as usize)).take(MAX_QUOTED);
     let file = |index: u32| analysis.files.get(index as usize).map_or("?", String::as_str);
     let lines: Vec<String> = lines.map(|line| format!("{}:{}: {}", file(line.file), line.number, line.text)).collect();
@@ -523,16 +534,16 @@ fn quote(analysis: &Analysis, ids: &[LineId]) -> Option<Block> {
 }
 
 /// States that `amount` items were left out, unless none were.
-fn omitted(amount: usize, noun: &str) -> Option<Block> {
+fn omission_note(amount: usize, noun: &str) -> Option<Block> {
     if amount == 0 {
         return None;
     }
-    let items = count(amount, noun);
+    let items = pluralize(amount, noun);
     Some(Block::Paragraph(format!("Omitted: {items}. The web page and the JSON output show everything.")))
 }
 
-fn verdict(ending: &Ending) -> String {
-    let doubt = if ending.sure || ending.cause == Cause::Unknown { "" } else { " (unconfirmed)" };
+fn cause_label(ending: &Ending) -> String {
+    let doubt = if ending.is_confirmed || ending.cause == Cause::Unknown { "" } else { " (unconfirmed)" };
     format!("{}{doubt}", ending.cause.name())
 }
 
@@ -540,10 +551,10 @@ fn header_row(titles: &[&str]) -> Vec<String> {
     titles.iter().map(|&title| title.to_owned()).collect()
 }
 
-fn name(analysis: &Analysis, lane: LaneId) -> &str {
+fn lane_name(analysis: &Analysis, lane: LaneId) -> &str {
     analysis.lanes.get(lane.0 as usize).map_or("?", |lane| &lane.name)
 }
 
-fn in_term(leadership: &Leadership) -> String {
+fn term_suffix(leadership: &Leadership) -> String {
     leadership.term.map(|term| format!(" in term {term}")).unwrap_or_default()
 }

@@ -16,7 +16,7 @@ pub(super) enum Block {
 /// Paragraphs wrap at this column, which fits a terminal beside another window.
 const WIDTH: usize = 110;
 
-pub(super) fn text(blocks: &[Block]) -> String {
+pub(super) fn render_text(blocks: &[Block]) -> String {
     blocks.iter().map(text_block).collect::<Vec<String>>().join("\n")
 }
 
@@ -26,22 +26,22 @@ fn text_block(block: &Block) -> String {
             let rule = if *level <= 2 { "=" } else { "-" };
             format!("{}\n{}\n", sanitize(title), rule.repeat(title.chars().count().min(WIDTH)))
         }
-        Block::Paragraph(text) => wrap(text, ""),
-        Block::List(items) => items.iter().map(|item| wrap(item, "- ")).collect(),
+        Block::Paragraph(text) => wrap_paragraph(text, ""),
+        Block::List(items) => items.iter().map(|item| wrap_paragraph(item, "- ")).collect(),
         Block::Table(rows) => text_table(rows),
         Block::Quote(lines) => lines.iter().map(|line| format!("    {}\n", sanitize(line))).collect(),
     }
 }
 
-pub(super) fn markdown(blocks: &[Block]) -> String {
+pub(super) fn render_markdown(blocks: &[Block]) -> String {
     blocks.iter().map(markdown_block).collect::<Vec<String>>().join("\n")
 }
 
 fn markdown_block(block: &Block) -> String {
     match block {
-        Block::Heading(level, title) => format!("{} {}\n", "#".repeat(*level), escape(title)),
-        Block::Paragraph(text) => format!("{}\n", escape(text)),
-        Block::List(items) => items.iter().map(|item| format!("- {}\n", escape(item))).collect(),
+        Block::Heading(level, title) => format!("{} {}\n", "#".repeat(*level), escape_markdown(title)),
+        Block::Paragraph(text) => format!("{}\n", escape_markdown(text)),
+        Block::List(items) => items.iter().map(|item| format!("- {}\n", escape_markdown(item))).collect(),
         Block::Table(rows) => markdown_table(rows),
         Block::Quote(lines) => {
             let body: String = lines.iter().map(|line| format!("{}\n", sanitize(line))).collect();
@@ -58,7 +58,7 @@ fn markdown_table(rows: &[Vec<String>]) -> String {
     for (index, cells) in rows.iter().enumerate() {
         table.push('|');
         for cell in cells {
-            table += &format!(" {} |", escape(cell));
+            table += &format!(" {} |", escape_markdown(cell));
         }
         table.push('\n');
         if index == 0 {
@@ -79,7 +79,7 @@ fn sanitize(text: &str) -> String {
     text.chars().map(printable).collect()
 }
 
-fn escape(text: &str) -> String {
+fn escape_markdown(text: &str) -> String {
     let mut escaped = String::new();
     for c in sanitize(text).trim().chars() {
         if "\\`*_[]<>|&#~$".contains(c) || (escaped.is_empty() && "-+=".contains(c)) {
@@ -90,7 +90,7 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-fn wrap(text: &str, bullet: &str) -> String {
+fn wrap_paragraph(text: &str, bullet: &str) -> String {
     let mut wrapped = bullet.to_owned();
     let mut column = bullet.len();
     for word in sanitize(text).split_whitespace() {

@@ -9,7 +9,7 @@ use crate::{Analysis, Axis, Mark, MarkKind, SpanKind, time};
 const LONG_ELECTION_US: i64 = 3_000_000;
 
 /// Returns additional summary sentences. Empty if the leader changed or if there is no leader.
-pub fn findings(analysis: &Analysis) -> Vec<String> {
+pub fn stable_leader_notes(analysis: &Analysis) -> Vec<String> {
     if analysis.axis != Axis::Wall
         || analysis.leaderless.is_some()
         || analysis.leaders.iter().any(|leadership| leadership.until.is_some())
@@ -17,29 +17,31 @@ pub fn findings(analysis: &Analysis) -> Vec<String> {
         return Vec::new();
     }
 
-    let leader_found = unnamed_leader(analysis).map(|mark| mark.text.clone());
-    let main_problem = if analysis.impairments.is_empty() { most_frequent_problem(analysis) } else { None };
-    [long_election(analysis), leader_found, sole_voter(analysis), main_problem].into_iter().flatten().collect()
+    let leader_found = unnamed_leader_mark(analysis).map(|mark| mark.text.clone());
+    let main_problem = if analysis.impairments.is_empty() { describe_most_frequent_problem(analysis) } else { None };
+    [describe_long_election(analysis), leader_found, describe_sole_voter(analysis), main_problem]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Returns the mark with which the last election ended, if no line names its winner.
-pub(super) fn unnamed_leader(analysis: &Analysis) -> Option<&Mark> {
+pub(super) fn unnamed_leader_mark(analysis: &Analysis) -> Option<&Mark> {
     let last_election = analysis.marks.iter().rfind(|mark| mark.kind == MarkKind::Election)?;
     let is_latest = analysis.impairments.iter().all(|impairment| impairment.at < last_election.at);
     let is_unnamed = analysis.leaders.is_empty() && last_election.text.contains(FOUND_LEADER);
     (analysis.axis == Axis::Wall && is_unnamed && is_latest).then_some(last_election)
 }
 
-fn long_election(analysis: &Analysis) -> Option<String> {
+fn describe_long_election(analysis: &Analysis) -> Option<String> {
     let campaign = analysis.spans.iter().find(|span| matches!(span.kind, SpanKind::PreCandidate | SpanKind::Candidate));
     let complaint = analysis.marks.iter().find(|mark| mark.text.ends_with("had no leader."));
     let elected_at = analysis.leaders.first()?.from;
-    if let Some(wait) =
-        complaint.map(|mark| elected_at.saturating_sub(mark.at)).filter(|&wait| wait >= LONG_ELECTION_US)
-    {
+    let wait = complaint.map_or(0, |mark| elected_at.saturating_sub(mark.at));
+    if wait >= LONG_ELECTION_US {
         return Some(format!(
             "That leader appears {} after a member first logged that it had none.",
-            time::duration(wait)
+            time::format_duration(wait)
         ));
     }
 
@@ -47,11 +49,11 @@ fn long_election(analysis: &Analysis) -> Option<String> {
     if length < LONG_ELECTION_US {
         return None;
     }
-    Some(format!("The election took {}.", time::duration(length)))
+    Some(format!("The election took {}.", time::format_duration(length)))
 }
 
 /// Points out a leader that needed no other vote, which is a fault if it was meant to join a cluster.
-fn sole_voter(analysis: &Analysis) -> Option<String> {
+fn describe_sole_voter(analysis: &Analysis) -> Option<String> {
     let line_id = analysis.leaders.last()?.lines.first()?;
     let win = analysis.lines.get(line_id.0 as usize)?;
     let is_alone = ["tally=1", "Tally: 1", " of 1 servers"].iter().any(|tally| win.text.ends_with(tally));
@@ -62,14 +64,14 @@ fn sole_voter(analysis: &Analysis) -> Option<String> {
 }
 
 /// Describes the most frequent problem. A single occurrence is reported only if no leader is known.
-fn most_frequent_problem(analysis: &Analysis) -> Option<String> {
+fn describe_most_frequent_problem(analysis: &Analysis) -> Option<String> {
     let mut counts = BTreeMap::<&str, u32>::new();
     let elected_at = analysis
         .leaders
         .first()
         .filter(|leadership| super::has_known_start(analysis, leadership))
         .map(|leadership| leadership.from);
-    let settled_at = elected_at.or(unnamed_leader(analysis).map(|mark| mark.at));
+    let settled_at = elected_at.or(unnamed_leader_mark(analysis).map(|mark| mark.at));
 
     for mark in &analysis.marks {
         // Campaigns and failed connections are routine until the first election ends.

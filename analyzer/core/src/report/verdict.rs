@@ -6,7 +6,7 @@ use crate::{Analysis, Check};
 /// Summarizes the results of the checks in an analysis.
 ///
 /// Empty for server logs unless a check fails or is undecided, because their summary is about leaders.
-pub fn verdict(analysis: &Analysis) -> Vec<String> {
+pub fn check_summary(analysis: &Analysis) -> Vec<String> {
     let checks_with_result = |holds| analysis.checks.iter().filter(move |check: &&Check| check.holds == holds);
     let (counterexamples, violations): (Vec<_>, Vec<_>) =
         checks_with_result(Some(false)).partition(|check| check.name == COUNTEREXAMPLE);

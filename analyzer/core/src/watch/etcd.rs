@@ -73,7 +73,7 @@ pub fn status(variables: &[u8], members: &[u8]) -> Result<Status, ResponseError>
     });
 
     Ok(Status {
-        cluster: header.cluster_id.as_deref().and_then(hexadecimal),
+        cluster: header.cluster_id.as_deref().and_then(decimal_to_hex),
         role: match raft.state.as_str() {
             "StateLeader" => SpanKind::Leader,
             "StateFollower" => SpanKind::Follower,
@@ -84,13 +84,13 @@ pub fn status(variables: &[u8], members: &[u8]) -> Result<Status, ResponseError>
         term: Some(raft.term),
         commit: Some(raft.commit),
         progress: progress.collect(),
-        names: members.into_iter().filter_map(|member| hexadecimal(&member.id).zip(member.name)).collect(),
+        names: members.into_iter().filter_map(|member| decimal_to_hex(&member.id).zip(member.name)).collect(),
         quote: serde_json::to_string(&raft).unwrap_or_default(),
         leader: if raft.lead == "0" { None } else { Some(raft.lead) },
         id: raft.id,
     })
 }
 
-fn hexadecimal(decimal: &str) -> Option<String> {
+fn decimal_to_hex(decimal: &str) -> Option<String> {
     decimal.parse::<u64>().ok().map(|id| format!("{id:x}"))
 }

@@ -80,7 +80,7 @@ impl Recording {
     }
 
     /// Records the status or error from the URL at index `source`. Returns a message for each resulting change.
-    pub fn take(&mut self, source: usize, at: Timestamp, result: Result<Status, String>) -> Vec<String> {
+    pub fn record_poll(&mut self, source: usize, at: Timestamp, result: Result<Status, String>) -> Vec<String> {
         if source >= self.sources.len() {
             return Vec::new();
         }
@@ -93,13 +93,13 @@ impl Recording {
         }
 
         self.sources[source].result = Some(result);
-        self.follow_leader();
-        self.note_support(source);
+        self.update_leadership();
+        self.record_leader_support(source);
 
-        self.has_dropped |= trim(&mut self.values, MAX_VALUES);
-        self.has_dropped |= trim(&mut self.leaders, MAX_EVENTS);
-        self.has_dropped |= trim(&mut self.spans, MAX_EVENTS);
-        self.has_dropped |= trim(&mut self.marks, MAX_EVENTS);
+        self.has_dropped |= drop_oldest(&mut self.values, MAX_VALUES);
+        self.has_dropped |= drop_oldest(&mut self.leaders, MAX_EVENTS);
+        self.has_dropped |= drop_oldest(&mut self.spans, MAX_EVENTS);
+        self.has_dropped |= drop_oldest(&mut self.marks, MAX_EVENTS);
         std::mem::take(&mut self.changes)
     }
 
@@ -184,10 +184,12 @@ impl Recording {
     /// Rejects a status from another cluster than the first one that responded.
     fn check_cluster(&mut self, status: Status) -> Result<Status, String> {
         match (&self.cluster, &status.cluster) {
-            (Some(watched), Some(other)) if watched != other => {
-                return Err(format!("it belongs to cluster {other}, not {watched}; watch one cluster at a time"));
+            (Some(watched_cluster), Some(other_cluster)) if watched_cluster != other_cluster => {
+                return Err(format!(
+                    "it belongs to cluster {other_cluster}, not {watched_cluster}; watch one cluster at a time"
+                ));
             }
-            (None, Some(first)) => self.cluster = Some(first.clone()),
+            (None, Some(first_cluster)) => self.cluster = Some(first_cluster.clone()),
             _ => {}
         }
         Ok(status)
@@ -202,15 +204,15 @@ impl Recording {
         let Some(member) = self.find_or_add_member(&status.id) else { return };
 
         // Behind a load balancer, or after a replacement, a different member may respond at the same address.
-        let former = self.sources[source].member.replace(member);
-        if let Some(former) = former
-            && former != member
+        let former_member = self.sources[source].member.replace(member);
+        if let Some(former_member) = former_member
+            && former_member != member
         {
-            self.set_role_unknown(former);
+            self.set_role_unknown(former_member);
         }
 
         if let Some(Err(_)) = self.sources[source].result {
-            self.mark(member, format!("{} responds", self.members[member].name()));
+            self.add_contact_mark(member, format!("{} responds", self.members[member].name()));
         }
         if self.set_role(member, self.now, status.role, status.term) {
             let role = match status.role {
@@ -220,7 +222,7 @@ impl Recording {
                 SpanKind::PreCandidate => "requests pre-votes",
                 _ => "has no leader",
             };
-            self.changes.push(format!("{} {role}{}", self.members[member].name(), in_term(status.term)));
+            self.changes.push(format!("{} {role}{}", self.members[member].name(), term_suffix(status.term)));
         }
 
         self.members[member].span.until = self.now;
@@ -251,7 +253,7 @@ impl Recording {
             (_, None) => self.changes.push(format!("{url}: {reason}")),
             (_, Some(member)) => {
                 self.set_role_unknown(member);
-                self.mark(member, format!("{} returns no status: {reason}", self.members[member].name()));
+                self.add_contact_mark(member, format!("{} returns no status: {reason}", self.members[member].name()));
             }
         }
     }
@@ -262,7 +264,7 @@ impl Recording {
     }
 
     /// Ends and starts leaderships according to the members' latest statuses.
-    fn follow_leader(&mut self) {
+    fn update_leadership(&mut self) {
         let known_term = self.leaders.back().and_then(|(last, _)| last.term);
         let claims = || self.statuses().filter(|(_, status)| status.leader.is_some() && status.term >= known_term);
         let supporters = |claim: &Status| claims().filter(|(_, status)| status.leader == claim.leader).count();
@@ -302,11 +304,11 @@ impl Recording {
                 self.last_named_at = self.now;
             }
         }
-        self.changes.push(format!("LEADER {}{}", self.members[member].name(), in_term(term)));
+        self.changes.push(format!("LEADER {}{}", self.members[member].name(), term_suffix(term)));
     }
 
     /// Records the time if the newest response names the latest leader.
-    fn note_support(&mut self, source: usize) {
+    fn record_leader_support(&mut self, source: usize) {
         let Some((last, _)) = self.leaders.back() else { return };
         let Some(Ok(status)) = &self.sources[source].result else { return };
         let id = &self.members[last.leader.0 as usize].id;
@@ -338,7 +340,10 @@ impl Recording {
         let span = &self.members[index].span;
         let is_silent = |source: &Source| source.member == Some(index) && matches!(source.result, Some(Err(_)));
         let explanation = if self.sources.iter().any(is_silent) {
-            format!("{name} returned no status after {}, and the others stopped following it.", time::of_day(span.from))
+            format!(
+                "{name} returned no status after {}, and the others stopped following it.",
+                time::format_time_of_day(span.from)
+            )
         } else {
             format!("The members stopped reporting {name} as their leader.")
         };
@@ -395,7 +400,7 @@ impl Recording {
         is_new
     }
 
-    fn mark(&mut self, member: usize, text: String) {
+    fn add_contact_mark(&mut self, member: usize, text: String) {
         let lane = Some(LaneId(member as u32));
         let kind = MarkKind::Contact;
         self.marks.push_back(Mark { lane, at: self.now, kind, text: format!("{text}."), count: 1, lines: Vec::new() });
@@ -404,24 +409,24 @@ impl Recording {
 }
 
 fn unknown_ending(explanation: String) -> Ending {
-    let next = "Status responses do not show the cause. Open the members' logs for that minute.".to_owned();
+    let advice = "Status responses do not show the cause. Open the members' logs for that minute.".to_owned();
     Ending {
         cause: Cause::Unknown,
-        sure: false,
+        is_confirmed: false,
         explanation,
-        next,
+        advice,
         lines: Vec::new(),
         sides: Vec::new(),
         nearby: Vec::new(),
     }
 }
 
-fn in_term(term: Option<u64>) -> String {
+fn term_suffix(term: Option<u64>) -> String {
     term.map(|term| format!(" in term {term}")).unwrap_or_default()
 }
 
 /// Drops the oldest items beyond `limit`. Returns whether there were any.
-fn trim<T>(items: &mut VecDeque<T>, limit: usize) -> bool {
+fn drop_oldest<T>(items: &mut VecDeque<T>, limit: usize) -> bool {
     let excess = items.len().saturating_sub(limit);
     items.drain(..excess);
     excess > 0

@@ -12,39 +12,44 @@ const ETCD: &str = include_str!("answers/etcd-3.4.ndjson");
 const OLD_NATS: &str = include_str!("answers/nats-2.9.ndjson");
 const NEW_NATS: &str = include_str!("answers/nats-2.15.ndjson");
 
-fn bodies(line: &str) -> Option<Vec<Vec<u8>>> {
+/// The number of servers in each file, and so the number of lines per round.
+const SERVER_COUNT: usize = 3;
+const MICROS_PER_SECOND: i64 = 1_000_000;
+
+/// Returns the bodies of the responses in one line, or `None` if the server did not respond.
+fn response_bodies(line: &str) -> Option<Vec<Vec<u8>>> {
     let responses: Option<Vec<Json>> = serde_json::from_str(line).unwrap();
     Some(responses?.iter().map(|response| response.to_string().into_bytes()).collect())
 }
 
-fn stream(name: &str) -> nats::Stream {
+fn default_account_stream(name: &str) -> nats::Stream {
     nats::Stream { account: "$G".into(), name: name.into() }
 }
 
-fn statuses(file: &str) -> Vec<Result<Status, String>> {
-    let parse_line = |line| match bodies(line).ok_or("connection refused")?.as_slice() {
-        [varz, jsz, raftz] => Ok(nats::status(Some(&stream("ORDERS")), varz, jsz, raftz).unwrap()),
+fn parse_statuses(file: &str) -> Vec<Result<Status, String>> {
+    let parse_line = |line| match response_bodies(line).ok_or("connection refused")?.as_slice() {
+        [varz, jsz, raftz] => Ok(nats::status(Some(&default_account_stream("ORDERS")), varz, jsz, raftz).unwrap()),
         responses => Ok(etcd::status(&responses[0], &responses[1]).unwrap()),
     };
     file.lines().map(parse_line).collect()
 }
 
-fn recording() -> Recording {
+fn new_recording() -> Recording {
     Recording::new("status", ["a", "b", "c"].map(String::from), 0)
 }
 
 /// Records the given lines of a file at times 1, 2, 3 and so on.
 fn replay(file: &str, lines: impl IntoIterator<Item = usize>) -> (Analysis, Vec<String>) {
-    let statuses = statuses(file);
-    let mut recording = recording();
+    let statuses = parse_statuses(file);
+    let mut recording = new_recording();
     let mut changes = Vec::new();
     for (at, line) in (1..).zip(lines) {
-        changes.extend(recording.take(line % 3, at, statuses[line].clone()));
+        changes.extend(recording.record_poll(line % SERVER_COUNT, at, statuses[line].clone()));
     }
     (recording.analysis(), changes)
 }
 
-fn leaders(analysis: &Analysis) -> Vec<(&str, Option<u64>)> {
+fn leaders_and_terms(analysis: &Analysis) -> Vec<(&str, Option<u64>)> {
     analysis
         .leaders
         .iter()
@@ -52,7 +57,7 @@ fn leaders(analysis: &Analysis) -> Vec<(&str, Option<u64>)> {
         .collect()
 }
 
-fn values<'a>(analysis: &'a Analysis, member: &str, name: &str) -> Vec<&'a str> {
+fn value_history<'a>(analysis: &'a Analysis, member: &str, name: &str) -> Vec<&'a str> {
     let member_values = analysis
         .values
         .iter()
@@ -69,7 +74,7 @@ fn leader_change_is_detected_with_unknown_cause() {
     ];
     for (file, expected) in cases {
         let (analysis, changes) = replay(file, 0..9);
-        assert_eq!(leaders(&analysis), expected);
+        assert_eq!(leaders_and_terms(&analysis), expected);
         assert_eq!(analysis.leaders[0].ending.as_ref().map(|ending| ending.cause), Some(Cause::Unknown));
         assert!(analysis.leaders[0].until.is_some_and(|end| end <= 3) && analysis.leaders[1].until.is_none());
         assert_eq!(changes.iter().filter(|change| change.starts_with("LEADER")).count(), 2, "{changes:?}");
@@ -78,20 +83,51 @@ fn leader_change_is_detected_with_unknown_cause() {
 
 #[test]
 fn leadership_ends_at_last_evidence() {
-    let end_second = |lines: &[(i64, usize)]| {
-        let statuses = statuses(ETCD);
-        let mut recording = recording();
-        for &(second, line) in lines {
-            recording.take(line % 3, second * 1_000_000, statuses[line].clone());
+    let leadership_end_second = |polls: &[(i64, usize)]| {
+        let statuses = parse_statuses(ETCD);
+        let mut recording = new_recording();
+        for &(second, line) in polls {
+            recording.record_poll(line % SERVER_COUNT, second * MICROS_PER_SECOND, statuses[line].clone());
         }
-        recording.analysis().leaders[0].until.map(|at| at / 1_000_000)
+        recording.analysis().leaders[0].until.map(|at| at / MICROS_PER_SECOND)
     };
-    // Line 2 is the leader, 5 its missing response, 0 a follower that names it, and 6 that follower after the election.
-    assert_eq!(end_second(&[(1, 0), (2, 2), (3, 5), (4, 0), (9, 6)]), Some(2), "a follower reports a dead leader");
-    assert_eq!(end_second(&[(1, 0), (2, 2), (3, 5), (600, 0), (609, 6)]), Some(600), "only the watcher lost contact");
-    assert_eq!(end_second(&[(1, 0), (2, 0), (600, 6)]), Some(2), "only a follower is watched");
-    assert_eq!(end_second(&[(1, 2), (2, 2), (600, 5)]), Some(2), "no member responds");
-    assert_eq!(end_second(&[(1, 2), (2, 5), (3, 2)]), None, "the member responds again");
+
+    // The lines of the file: the leader, its missing response, and a follower before and after the election.
+    let leader = 2;
+    let no_response = 5;
+    let follower = 0;
+    let follower_after_election = 6;
+
+    // Each poll is a time in seconds and a line.
+    assert_eq!(
+        leadership_end_second(&[
+            (1, follower),
+            (2, leader),
+            (3, no_response),
+            (4, follower),
+            (9, follower_after_election)
+        ]),
+        Some(2),
+        "a follower reports a dead leader"
+    );
+    assert_eq!(
+        leadership_end_second(&[
+            (1, follower),
+            (2, leader),
+            (3, no_response),
+            (600, follower),
+            (609, follower_after_election)
+        ]),
+        Some(600),
+        "only the watcher lost contact"
+    );
+    assert_eq!(
+        leadership_end_second(&[(1, follower), (2, follower), (600, follower_after_election)]),
+        Some(2),
+        "only a follower is watched"
+    );
+    assert_eq!(leadership_end_second(&[(1, leader), (2, leader), (600, no_response)]), Some(2), "no member responds");
+    assert_eq!(leadership_end_second(&[(1, leader), (2, no_response), (3, leader)]), None, "the member responds again");
 }
 
 #[test]
@@ -106,27 +142,28 @@ fn unresponsive_member_is_unknown_after_last_response() {
 #[test]
 fn stale_term_leader_is_ignored() {
     let (analysis, _) = replay(ETCD, [0, 1, 2, 6, 7, 2]);
-    assert_eq!(leaders(&analysis), [("m3", Some(2)), ("m2", Some(3))]);
-    assert_eq!(values(&analysis, "m1", "match"), ["8", "10"]);
+    assert_eq!(leaders_and_terms(&analysis), [("m3", Some(2)), ("m2", Some(3))]);
+    assert_eq!(value_history(&analysis, "m1", "match"), ["8", "10"]);
 }
 
 #[test]
 fn stale_leader_without_terms_is_outvoted() {
     let (analysis, _) = replay(OLD_NATS, [0, 1, 2, 7, 8, 0]);
-    assert_eq!(leaders(&analysis), [("n1", None), ("n3", None)]);
+    assert_eq!(leaders_and_terms(&analysis), [("n1", None), ("n3", None)]);
 }
 
 #[test]
 fn dead_member_lag_is_unknown_to_new_leader() {
     for (file, dead) in [(ETCD, "m3"), (NEW_NATS, "n1")] {
-        assert_eq!(values(&replay(file, 0..9).0, dead, "lag"), ["0", "unknown"]);
+        let (analysis, _) = replay(file, 0..9);
+        assert_eq!(value_history(&analysis, dead, "lag"), ["0", "unknown"]);
     }
 }
 
 /// The dead server had 6 of the 11 entries.
 #[test]
 fn old_nats_reports_whole_log_as_lag() {
-    let progress = statuses(OLD_NATS).remove(8).unwrap().progress;
+    let progress = parse_statuses(OLD_NATS).remove(8).unwrap().progress;
     assert_eq!(
         progress.iter().map(|replica| (replica.id.as_str(), replica.lag)).collect::<Vec<_>>(),
         [("n1", Some(11)), ("n2", Some(0))]
@@ -136,27 +173,30 @@ fn old_nats_reports_whole_log_as_lag() {
 #[test]
 fn nats_follower_lag_is_ignored() {
     assert!(OLD_NATS.lines().nth(1).unwrap().contains("\"lag\":6"));
-    assert_eq!(values(&replay(OLD_NATS, 0..3).0, "n3", "lag"), ["0"]);
+    let (analysis, _) = replay(OLD_NATS, 0..3);
+    assert_eq!(value_history(&analysis, "n3", "lag"), ["0"]);
 }
 
 #[test]
 fn single_follower_identifies_leaders() {
-    assert_eq!(leaders(&replay(ETCD, [0, 3, 6]).0), [("m3", Some(2)), ("m2", Some(3))]);
+    let (analysis, _) = replay(ETCD, [0, 3, 6]);
+    assert_eq!(leaders_and_terms(&analysis), [("m3", Some(2)), ("m2", Some(3))]);
 }
 
 #[test]
 fn etcd_command_line_is_not_recorded() {
     assert!(ETCD.contains("--logger"));
-    assert!(!serde_json::to_string(&replay(ETCD, 0..9).0).unwrap().contains("--logger"));
+    let (analysis, _) = replay(ETCD, 0..9);
+    assert!(!serde_json::to_string(&analysis).unwrap().contains("--logger"));
 }
 
 #[test]
 fn member_of_other_cluster_is_ignored() {
-    let status = statuses(ETCD).remove(0).unwrap();
-    let mut recording = recording();
-    let other = Status { id: "1".into(), cluster: Some("2".into()), term: Some(9), ..status.clone() };
-    recording.take(0, 1, Ok(status));
-    recording.take(1, 2, Ok(other));
+    let status = parse_statuses(ETCD).remove(0).unwrap();
+    let mut recording = new_recording();
+    let foreign_status = Status { id: "1".into(), cluster: Some("2".into()), term: Some(9), ..status.clone() };
+    recording.record_poll(0, 1, Ok(status));
+    recording.record_poll(1, 2, Ok(foreign_status));
     let analysis = recording.analysis();
     assert_eq!((analysis.lanes.len(), analysis.leaders.len()), (3, 1));
     assert!(analysis.problems[0].contains("one cluster at a time"));
@@ -164,21 +204,21 @@ fn member_of_other_cluster_is_ignored() {
 
 #[test]
 fn wrong_server_or_stream_is_an_error() {
-    let nats = bodies(NEW_NATS.lines().next().unwrap()).unwrap();
-    let etcd = bodies(ETCD.lines().next().unwrap()).unwrap();
+    let nats = response_bodies(NEW_NATS.lines().next().unwrap()).unwrap();
+    let etcd = response_bodies(ETCD.lines().next().unwrap()).unwrap();
     assert_eq!(etcd::status(&nats[0], b""), Err(ResponseError::NotEtcd));
     assert_eq!(nats::status(None, &etcd[0], &etcd[0], b""), Err(ResponseError::NotNats));
-    let other = nats::status(Some(&stream("OTHER")), &nats[0], &nats[1], &nats[2]);
-    assert!(matches!(other, Err(ResponseError::NoStream { .. })));
+    let unknown_stream = nats::status(Some(&default_account_stream("OTHER")), &nats[0], &nats[1], &nats[2]);
+    assert!(matches!(unknown_stream, Err(ResponseError::NoStream { .. })));
 }
 
 #[test]
 fn recording_size_is_bounded() {
-    let status = statuses(ETCD).remove(2).unwrap();
-    let mut recording = recording();
+    let status = parse_statuses(ETCD).remove(2).unwrap();
+    let mut recording = new_recording();
     let mut sizes = Vec::new();
     for term in 1..=40_000 {
-        recording.take(0, term as i64, Ok(Status { term: Some(term), commit: Some(term), ..status.clone() }));
+        recording.record_poll(0, term as i64, Ok(Status { term: Some(term), commit: Some(term), ..status.clone() }));
         if term % 20_000 == 0 {
             let analysis = recording.analysis();
             sizes.push([analysis.values.len(), analysis.spans.len(), analysis.leaders.len(), analysis.lines.len()]);

@@ -42,10 +42,10 @@ fn etcd_faults_yield_cause_and_sides() {
         let leadership = analysis.leaders.iter().find(|leadership| leadership.term == truth["term"].as_u64()).unwrap();
         let (cause, sure, sides) = if deposes {
             let ending = leadership.ending.as_ref().expect(run);
-            (ending.cause, ending.sure, &ending.sides)
+            (ending.cause, ending.is_confirmed, &ending.sides)
         } else {
             let impairment = analysis.impairments.first().expect(run);
-            (impairment.cause, impairment.sure, &impairment.sides)
+            (impairment.cause, impairment.is_confirmed, &impairment.sides)
         };
         let true_sides: Vec<Vec<String>> = serde_json::from_value(truth["sides"].clone()).unwrap_or_default();
         assert_eq!((cause, sure, side_names(&analysis, sides)), (expected, true, true_sides), "{run}");
@@ -74,7 +74,7 @@ fn newer_versions_yield_true_leaders_and_causes() {
                 // NATS 2.15.1 transfers leadership when its leader is removed, and logs nothing else.
                 _ => {
                     ending.cause == Cause::ConfigurationChange
-                        || (!ending.sure && ending.explanation.contains("removal"))
+                        || (!ending.is_confirmed && ending.explanation.contains("removal"))
                 }
             };
             assert!(is_consistent, "{run}: {next} is not {ending:?}");

@@ -149,9 +149,9 @@ impl Sample {
                 return Err(format!("the leader of term {:?} is invented", leadership.term));
             }
 
-            let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.sure) else { continue };
+            let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.is_confirmed) else { continue };
             let mut real_endings = counterparts.iter().filter_map(|(_, real)| real.ending.as_ref());
-            if !real_endings.any(|real| real.cause == ending.cause || !real.sure) {
+            if !real_endings.any(|real| real.cause == ending.cause || !real.is_confirmed) {
                 return Err(format!("the sure cause {:?} is wrong", ending.cause));
             }
         }

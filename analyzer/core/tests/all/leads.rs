@@ -138,7 +138,7 @@ fn timestamp_within_a_quoted_message_starts_no_record() {
     ];
     let analysis = open(&lines.map(|line| format!("Feb 17 08:00:00 oak k3s[7]: {line}\n")).concat());
     assert_reports(&analysis, &["a certificate error"]);
-    assert_eq!(quorumscope_analysis::time::of_day(analysis.impairments[0].at), "15:00:01.000");
+    assert_eq!(quorumscope_analysis::time::format_time_of_day(analysis.impairments[0].at), "15:00:01.000");
 }
 
 #[test]

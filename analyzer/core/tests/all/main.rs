@@ -89,7 +89,7 @@ fn rows(analysis: &Analysis) -> Vec<Row> {
     let mut rows = Vec::new();
     for leadership in &analysis.leaders {
         let leader = analysis.lanes[leadership.leader.0 as usize].name.clone();
-        let ending = leadership.ending.as_ref().map(|ending| (ending.cause, ending.sure));
+        let ending = leadership.ending.as_ref().map(|ending| (ending.cause, ending.is_confirmed));
         rows.push(Row { term: leadership.term, leader, ending });
     }
     rows

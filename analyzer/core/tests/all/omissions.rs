@@ -81,7 +81,7 @@ fn contradictions(part: &Analysis, whole: &Analysis) -> Vec<String> {
         if truths.peek().is_none() {
             statements
                 .push(format!("{} leads term {:?}", part.lanes[leadership.leader.0 as usize].name, leadership.term));
-        } else if let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.sure) {
+        } else if let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.is_confirmed) {
             let mut true_endings = truths.filter_map(|truth| truth.ending.as_ref());
             let agrees = true_endings
                 .any(|truth| is_implied(ending.cause, truth.cause) && !has_wrong_side(part, ending, whole, truth));

@@ -53,8 +53,8 @@ fn end_before(mut files: Files, member: usize, text: &str) -> Files {
 fn log_collected_before_shutdown_makes_kill_uncertain() {
     let analysis = read(&end_before(hashicorp(), 0, "T23:29:43"));
     let ending = analysis.leaders[4].ending.as_ref().unwrap();
-    assert_eq!((ending.cause, ending.sure), (Cause::ProcessEnded, false));
-    assert!(ending.next.starts_with("The log of n1 ends at 23:29:4") && ending.next.contains("add the rest"));
+    assert_eq!((ending.cause, ending.is_confirmed), (Cause::ProcessEnded, false));
+    assert!(ending.advice.starts_with("The log of n1 ends at 23:29:4") && ending.advice.contains("add the rest"));
 }
 
 /// A reconnection in the other logs shows that the killed member's log is incomplete.

@@ -67,7 +67,7 @@ fn leaderless_report_explains_connection_error() {
     for (error, reason, advice) in errors {
         let leaderless =
             open(&sample("no-leader.log").replace("connect: connection refused", error)).leaderless.unwrap();
-        assert!(leaderless.explanation.contains(reason) && leaderless.next.contains(advice), "{leaderless:?}");
+        assert!(leaderless.explanation.contains(reason) && leaderless.advice.contains(advice), "{leaderless:?}");
         assert!(leaderless.explanation.ends_with("may have a leader."));
     }
 }
@@ -127,7 +127,7 @@ fn higher_term_identifies_disruptive_member() {
         &analysis,
         &["the higher term 43", "lagged behind and was denied a vote 3 times", "Next: Find out why e7305b6a"],
     );
-    assert!(analysis.to_settle.starts_with("Add the log of e7305b6a"));
+    assert!(analysis.confirmation_advice.starts_with("Add the log of e7305b6a"));
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn advice_names_product_specific_command() {
     let timeout = ["01.000 Election timeout reached, restarting election"];
     for (module, command) in [("nomad.raft", "`nomad "), ("storage.raft", "`vault "), ("agent.server.raft", "`consul ")]
     {
-        assert!(open(&hclog(module, &timeout)).to_settle.contains(command), "{module}");
+        assert!(open(&hclog(module, &timeout)).confirmation_advice.contains(command), "{module}");
     }
     assert!(!report_text(&read(&nomad())).contains("defragmentation"));
 }
@@ -311,7 +311,7 @@ fn later_campaign_is_not_evidence_of_isolation() {
     });
     let analysis = read(&files);
     let ending = analysis.leaders[2].ending.as_ref().unwrap();
-    assert_eq!((ending.cause, ending.sure), (Cause::NetworkCut, false));
+    assert_eq!((ending.cause, ending.is_confirmed), (Cause::NetworkCut, false));
     assert!(!ending.explanation.contains("still isolated"));
     assert!(ending.lines.iter().all(|id| !analysis.lines[id.0 as usize].text.contains("T13:21:4")));
 }
@@ -343,7 +343,7 @@ fn summary_without_leader_change_names_main_problem() {
         &analysis,
         &["u2 logged at least 3 times that it cannot replicate with 5d8e2f90: the cluster ids differ."],
     );
-    assert!(analysis.impairments[0].next.contains("different cluster"));
+    assert!(analysis.impairments[0].advice.contains("different cluster"));
     let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
     assert_reports(&open(&(sample("no-leader.log") + won)), &["in term 13.", "The election took 8.0 s."]);
 }
@@ -359,7 +359,7 @@ fn distant_campaigns_are_separate_leaderless_periods() {
 fn vote_rejections_identify_member_to_inspect() {
     let analysis = open(&String::from_iter(sample("higher-term.log").split_inclusive('\n').take(3)));
     assert!(
-        analysis.to_settle.starts_with("Add the log of e7305b6a.") && !report_text(&analysis).contains("level INFO")
+        analysis.confirmation_advice.starts_with("Add the log of e7305b6a.") && !report_text(&analysis).contains("level INFO")
     );
 }
 
@@ -368,7 +368,7 @@ fn application_level_leadership_loss_is_reported() {
     let lines = ["01.000 cluster leadership lost", "02.000 heartbeat timeout reached, starting election: last-leader="];
     let analysis = open(&each_line(&hclog("server", &lines), |line| format!("May 6 07:08:02 elm nomad[7]: {line}")));
     assert_eq!(rows(&analysis), [row_without_term("elm", Some((Cause::Unknown, false)))]);
-    assert!(analysis.leaderless.unwrap().next.contains("`nomad "));
+    assert!(analysis.leaderless.unwrap().advice.contains("`nomad "));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests that each sample yields the result documented in `tests/samples/README.md`.
 
-use quorumscope_analysis::time::{self, of_day};
+use quorumscope_analysis::time::{self, format_time_of_day};
 use quorumscope_analysis::{Analysis, Axis, Cause, LaneId, MarkKind, SpanKind};
 
 use crate::{etcd, fault, filter_lines, hashicorp, map_lines, read, row, rows};
@@ -26,7 +26,7 @@ fn ending(analysis: &Analysis, term: u64) -> Option<(Cause, bool)> {
 }
 
 fn role(analysis: &Analysis, lane: u32, time: &str) -> SpanKind {
-    let holds = |from, until| of_day(from).as_str() <= time && time < of_day(until).as_str();
+    let holds = |from, until| format_time_of_day(from).as_str() <= time && time < format_time_of_day(until).as_str();
     let mut spans = analysis.spans.iter().filter(|span| span.lane == LaneId(lane) && span.kind != SpanKind::Fault);
     spans.find(|span| holds(span.from, span.until)).unwrap().kind
 }
@@ -45,7 +45,7 @@ fn hashicorp_sample_yields_six_causes() {
         ];
 
         assert_eq!(rows(&analysis), expected);
-        let election_times: Vec<String> = analysis.leaders.iter().map(|leadership| of_day(leadership.from)).collect();
+        let election_times: Vec<String> = analysis.leaders.iter().map(|leadership| format_time_of_day(leadership.from)).collect();
         assert_eq!(
             election_times,
             ["23:28:44.203", "23:28:50.450", "23:29:11.169", "23:29:21.937", "23:29:33.327", "23:29:45.184"]

@@ -88,7 +88,7 @@ fn causes(analysis: &Analysis) -> Vec<(Cause, bool)> {
         .leaders
         .iter()
         .filter_map(|leadership| leadership.ending.as_ref())
-        .map(|ending| (ending.cause, ending.sure))
+        .map(|ending| (ending.cause, ending.is_confirmed))
         .collect()
 }
 
@@ -104,7 +104,7 @@ fn each_system_matches_recorded_leaders_and_causes() {
             for (leadership, row) in analysis.leaders.iter().zip(&rows) {
                 assert!(row.is_called(name(analysis, leadership)), "{system} {word} {}", row.term);
                 assert_eq!(leadership.term, if system == "nats" { None } else { Some(row.term) });
-                assert_eq!(time::of_day(leadership.from)[..11], row.since[..11], "{system} {word} {}", row.term);
+                assert_eq!(time::format_time_of_day(leadership.from)[..11], row.since[..11], "{system} {word} {}", row.term);
             }
             let named = causes(analysis).into_iter().zip(&rows[1..]).filter(|((cause, _), _)| *cause != Cause::Unknown);
             for ((cause, _), row) in named.clone() {
@@ -148,7 +148,7 @@ fn assert_agrees_with_full_logs(system: &str, files: &[(String, String)], whole:
         for leadership in analysis
             .leaders
             .iter()
-            .filter(|leadership| word != "metadata" || time::of_day(leadership.from).as_str() > "13:36")
+            .filter(|leadership| word != "metadata" || time::format_time_of_day(leadership.from).as_str() > "13:36")
         {
             let lane = &analysis.lanes[leadership.leader.0 as usize];
             let texts = [Some(&lane.name), lane.id.as_ref(), lane.address.as_ref()];
@@ -179,7 +179,7 @@ fn assert_agrees_with_full_logs(system: &str, files: &[(String, String)], whole:
             let mut counterparts =
                 counterparts.iter().filter(|candidate| leadership.term.is_some() || is_recent(candidate)).peekable();
             assert!(counterparts.peek().is_some(), "{} did not lead: {}", lane.name, context());
-            if let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.sure) {
+            if let Some(ending) = leadership.ending.as_ref().filter(|ending| ending.is_confirmed) {
                 let is_true =
                     counterparts.any(|(index, _)| rows.get(index + 1).is_some_and(|row| row.allows(ending.cause)));
                 assert!(is_true, "{:?} is false: {}", ending.cause, context());

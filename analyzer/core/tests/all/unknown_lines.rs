@@ -144,7 +144,7 @@ fn zoneless_lines_take_their_writers_zone() {
     let in_utc = log.replace("T10:", "T08:").replace("+0200", "Z");
     for text in [log.clone() + &padding(), log, in_utc] {
         let analysis = open(&text);
-        assert_eq!(time::duration(analysis.end - analysis.leaders[0].from), "8.0 s");
+        assert_eq!(time::format_duration(analysis.end - analysis.leaders[0].from), "8.0 s");
     }
 }
 
@@ -208,7 +208,7 @@ fn unusual_clocks_keep_durations() {
         format!("2032-02-17 08:00:00 AM {won}\n2032-02-17 09:00:00 PM {lost}\n"),
     ] {
         let leadership = &open(&text).leaders[0];
-        assert_eq!(time::duration(leadership.until.unwrap() - leadership.from), "13 h 0 min", "{text}");
+        assert_eq!(time::format_duration(leadership.until.unwrap() - leadership.from), "13 h 0 min", "{text}");
     }
 
     assert_reports(

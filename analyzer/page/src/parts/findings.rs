@@ -33,7 +33,7 @@ pub fn Findings(props: &Props) -> Html {
             { groups(props) }
             <h2>{ words::headline(analysis) }</h2>
             if !analysis.coverage.is_empty() { <p data-testid="coverage">{ &analysis.coverage }</p> }
-            { for report::troubles(analysis).into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
+            { for report::stable_leader_notes(analysis).into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
             <p class="quiet">{ words::extent(analysis) }</p>
             if let Some(is_kept) = props.stored {
                 <p class="quiet kept" data-testid="kept" role="status">{ if is_kept { words::KEPT } else { words::NOT_KEPT } }
@@ -48,7 +48,7 @@ pub fn Findings(props: &Props) -> Html {
             { checks(props, words::CHECKS, false) }
             { warnings(analysis) }
             { sentences(words::MISSING, "missing", &analysis.missing) }
-            if !analysis.to_settle.is_empty() { { sentences(words::TO_SETTLE, "to-settle", std::slice::from_ref(&analysis.to_settle)) } }
+            if !analysis.confirmation_advice.is_empty() { { sentences(words::TO_SETTLE, "to-settle", std::slice::from_ref(&analysis.confirmation_advice)) } }
             { sentences(words::CLOCKS, "clocks", &clocks) }
             <details>
                 <summary>{ words::files(analysis.files.len()) }</summary>
@@ -164,7 +164,7 @@ fn leaderless(analysis: &Analysis) -> Html {
             <div class="finding leaderless" data-testid="leaderless">
                 <p class="cause">{ &leaderless.explanation }</p>
                 <ul>{ listed(leaderless.facts.iter().map(fact)) }</ul>
-                if !leaderless.next.is_empty() { <p><b>{ words::NEXT_STEP }</b>{ &leaderless.next }</p> }
+                if !leaderless.advice.is_empty() { <p><b>{ words::NEXT_STEP }</b>{ &leaderless.advice }</p> }
             </div>
         </>
     }
@@ -186,15 +186,15 @@ fn impairments(analysis: &Analysis) -> Html {
     let group = |impairments: &[Impairment]| {
         html! {
             <div class="finding leaderless" data-testid="impairment">
-                <ul>{ listed(impairments.iter().map(|item| statement(analysis, &report::impairment(item), &item.lines))) }</ul>
-                <p><b>{ words::NEXT_STEP }</b>{ &impairments[0].next }</p>
+                <ul>{ listed(impairments.iter().map(|item| statement(analysis, &report::describe_impairment(item), &item.lines))) }</ul>
+                <p><b>{ words::NEXT_STEP }</b>{ &impairments[0].advice }</p>
             </div>
         }
     };
     html! {
         if !analysis.impairments.is_empty() {
             <h3>{ words::IMPAIRMENTS }</h3>
-            { for analysis.impairments.chunk_by(|left, right| left.next == right.next).take(MAX_LISTED).map(group) }
+            { for analysis.impairments.chunk_by(|left, right| left.advice == right.advice).take(MAX_LISTED).map(group) }
         }
     }
 }
@@ -202,7 +202,7 @@ fn impairments(analysis: &Analysis) -> Html {
 fn warnings(analysis: &Analysis) -> Html {
     let is_summary_only = report::is_summary_only(analysis);
     let statements =
-        analysis.warnings.iter().map(|warning| statement(analysis, &report::warning(warning), &warning.lines));
+        analysis.warnings.iter().map(|warning| statement(analysis, &report::describe_warning(warning), &warning.lines));
     html! {
         if !analysis.warnings.is_empty() {
             <details class="warnings" data-testid="warnings" open={analysis.leaders.is_empty()}>
@@ -271,7 +271,7 @@ fn leader(props: &Props, position: usize, leadership: &Leadership) -> Html {
         html! {
             <>
                 if let Some(ending) = ending {
-                    if !ending.next.is_empty() { <p><b>{ words::NEXT }</b>{ &ending.next }</p> }
+                    if !ending.advice.is_empty() { <p><b>{ words::NEXT }</b>{ &ending.advice }</p> }
                     { proof(analysis, words::ENDING_LINES, &ending.lines) }
                     { proof(analysis, words::NEARBY_LINES, &ending.nearby) }
                 }

@@ -6,7 +6,7 @@ use quorumscope_maelstrom::journal::{Entry, Event, NodeIndex, Operation as Reque
 
 use crate::import::history::{Action, NIL, Operation, Outcome, Point};
 use crate::import::linearizability;
-use crate::time::{self, count};
+use crate::time::{self, pluralize};
 use crate::{Axis, Check, LaneId, LineId};
 
 use super::coverage::{Coverage, Evaluation, Obstacle};
@@ -194,7 +194,7 @@ fn judge_progress(entries: &[Entry], requests: &[Operation], subject: &str, mut 
     let served = requests.iter().filter(|operation| is_served(entries, operation)).count();
     let is_finished = requests.last().is_some_and(|last| is_served(entries, last));
     let qualification = if served > 0 && !is_finished { ", but none of the retries of the last one" } else { "" };
-    let text = format!("{subject} serve {served} of {}{qualification}.", count(requests.len(), "request"));
+    let text = format!("{subject} serve {served} of {}{qualification}.", pluralize(requests.len(), "request"));
     let mut check = Check { name: coverage.check.into(), holds: None, text, at: None, lines: Vec::new() };
     let was_stopped = entries.iter().any(|entry| matches!(entry.event, Event::Misbehaviour { .. } | Event::Aborted(_)));
     let end = entries.last().filter(|last| matches!(last.event, Event::End) && !was_stopped);

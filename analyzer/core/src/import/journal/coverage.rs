@@ -3,7 +3,7 @@
 use quorumscope_maelstrom::Field;
 
 use crate::Check;
-use crate::time::count;
+use crate::time::pluralize;
 
 /// The work of one check on one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Coverage {
     /// Returns the amount compared, such as `12 votes`, or else the reason and its remedy.
     pub fn describe(&self) -> String {
         match self.obstacle {
-            _ if self.compared > 0 => count(self.compared, self.unit),
+            _ if self.compared > 0 => pluralize(self.compared, self.unit),
             Obstacle::NoMessages => "the nodes sent each other no messages".into(),
             Obstacle::MissingField(field) => {
                 format!("found no {0}; if this is Raft, put {0} = \"YOUR_NAME\" in a file for --fields", field.name())

@@ -6,7 +6,7 @@ use quorumscope_maelstrom::journal::{Entry, Event, Fate, Fault, Message, NodeInd
 use crate::Axis;
 use crate::import::slices::Notation::Json;
 use crate::import::slices::bare;
-use crate::time::{self, count};
+use crate::time::{self, pluralize};
 
 use super::body::MessageKind;
 use super::fields::{Fields, plain_name};
@@ -39,7 +39,7 @@ pub(super) fn evidence(entries: &[Entry], index: usize) -> Option<String> {
 }
 
 pub(super) fn data_loss(node: NodeIndex, file: &str, bytes: u64) -> String {
-    format!("{node} lost {} of {}, which it had not synced", count(bytes as usize, "byte"), abridged(file))
+    format!("{node} lost {} of {}, which it had not synced", pluralize(bytes as usize, "byte"), abridged(file))
 }
 
 pub(super) fn request(operation: Operation) -> String {
@@ -80,7 +80,7 @@ pub(super) fn message(entry: &Entry, message: &Message) -> String {
 
     let fate = match message.fate {
         Fate::Delivered(at) => {
-            format!("arrives after {}", time::duration(timestamp(at).saturating_sub(timestamp(entry.at))))
+            format!("arrives after {}", time::format_duration(timestamp(at).saturating_sub(timestamp(entry.at))))
         }
         Fate::InFlight => "in flight when the run ends".into(),
         Fate::Lost => "lost".into(),
@@ -132,7 +132,7 @@ pub(super) fn abridged_line(line: &str) -> Option<String> {
 
 fn abridged(value: &str) -> String {
     match value.floor_char_boundary(MAX_FIELD_BYTES) {
-        end if end < value.len() => format!("{}… ({})", &value[..end], count(value.len(), "byte")),
+        end if end < value.len() => format!("{}… ({})", &value[..end], pluralize(value.len(), "byte")),
         _ => value.to_owned(),
     }
 }

@@ -165,7 +165,7 @@ fn related_crashes(entries: &[Entry], evidence: &[usize]) -> Vec<usize> {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let head = format!("Violated: {}, at {}.", self.check, time::format(Axis::Elapsed, timestamp(self.at)));
-        f.write_str(&crate::report::finding(&head, &self.text, &self.evidence))
+        f.write_str(&crate::report::render_finding(&head, &self.text, &self.evidence))
     }
 }
 

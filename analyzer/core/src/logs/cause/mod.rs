@@ -13,9 +13,9 @@ mod peers;
 use super::advice::COMPLETE_LOGS_ADVICE;
 use super::detail::Detail;
 use super::event::{Event, EventKind, Failure, MemberIndex};
-use super::graph::{Graph, Sides};
+use super::graph::{ConnectivityGraph, PartitionSides};
 use super::hints;
-use super::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED, TOLERANCE};
+use super::incident::{CLOCK_TOLERANCE, Incident, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use super::stamp::SECOND;
 use crate::{Cause, Timestamp};
 
@@ -38,7 +38,7 @@ pub(super) struct Finding<'a> {
     pub suspect: Option<MemberIndex>,
     /// A slow fsync just before the leader change, even if the diagnosis does not depend on it.
     pub slow_sync: Option<&'a Event>,
-    pub sides: Option<Sides>,
+    pub sides: Option<PartitionSides>,
     /// Advice that replaces the usual one for the cause.
     pub advice: Option<&'static str>,
 }
@@ -75,32 +75,34 @@ impl<'a> Finding<'a> {
 }
 
 /// Diagnoses the end of a leadership. `lease` is the shortest loss of contact that any leader has logged.
-pub(super) fn explain<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Finding<'a> {
+pub(super) fn diagnose_leadership_end<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Finding<'a> {
     let Incident { cluster, leadership, successor, .. } = *incident;
     // A leader names its silent followers just before it steps down.
     let earliest_start =
-        if leadership.is_win_logged { leadership.started_at + TOLERANCE } else { leadership.started_at };
-    let graph = Graph::new(cluster, leadership, successor, (incident.onset - SECOND / 2).max(earliest_start));
-    let are_writers_known = !cluster.is_mixed && !incident.may_have_two_lanes();
-    let sides = if are_writers_known && !cluster.has_rough_clocks { graph.sides() } else { None };
+        if leadership.is_win_logged { leadership.started_at + CLOCK_TOLERANCE } else { leadership.started_at };
+    let graph =
+        ConnectivityGraph::new(cluster, leadership, successor, (incident.onset - SECOND / 2).max(earliest_start));
+    let are_writers_known = !cluster.has_interleaved_logs && !incident.may_have_two_lanes();
+    let sides = if are_writers_known && !cluster.has_rough_clocks { graph.partition_sides() } else { None };
 
     // 1. Take the best candidate that no line contradicts.
-    let mut candidates = candidates(incident, &graph, sides.as_ref(), lease)
+    let mut candidates = candidate_findings(incident, &graph, sides.as_ref(), lease)
         .into_iter()
-        .filter(|candidate| !evidence::refutes(incident, &graph, sides.as_ref(), candidate));
-    let mut finding = candidates.next().unwrap_or_else(|| unknown(incident));
+        .filter(|candidate| !evidence::is_refuted(incident, &graph, sides.as_ref(), candidate));
+    let mut finding = candidates.next().unwrap_or_else(|| unknown_cause_finding(incident));
     if cluster.is_untimed {
         return without_timestamps(finding);
     }
 
     // 2. Add the other evidence.
-    if !is_stated(finding.cause)
-        && let Some(other) =
-            candidates.find(|other| other.is_confirmed && evidence::conflict(finding.cause, other.cause))
+    if !is_stated_in_logs(finding.cause)
+        && let Some(alternative) = candidates.find(|alternative| {
+            alternative.is_confirmed && evidence::are_distinct_faults(finding.cause, alternative.cause)
+        })
     {
         finding.is_confirmed = false;
-        finding.explanation += &format!(" The lines also fit another cause: {}.", other.cause.name());
-        finding.lines.extend(other.lines);
+        finding.explanation += &format!(" The lines also fit another cause: {}.", alternative.cause.name());
+        finding.lines.extend(alternative.lines);
     }
 
     if matches!(finding.cause, Cause::NetworkCut | Cause::OneWayCut)
@@ -112,17 +114,17 @@ pub(super) fn explain<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Findin
 
     note_refused_connections(incident, &mut finding);
     note_missing_info_lines(incident, &mut finding);
-    hints::add(incident, &mut finding);
+    hints::add_nearby_stalls(incident, &mut finding);
 
     // 3. Withdraw what the input cannot support.
     let is_evidence_dropped =
-        cluster.evidence_horizon.is_some_and(|horizon| incident.onset - MAX_DETECTION_TIME <= horizon);
-    if is_evidence_dropped && !is_stated(finding.cause) {
+        cluster.evidence_evicted_until.is_some_and(|horizon| incident.onset - MAX_DETECTION_TIME <= horizon);
+    if is_evidence_dropped && !is_stated_in_logs(finding.cause) {
         let explanation = "The relevant lines were dropped because the input is too large; open a shorter period.";
         finding = Finding::new(Cause::Unknown, false, explanation.into(), []);
     }
 
-    if !are_writers_known || (cluster.has_rough_clocks && !is_stated(finding.cause)) {
+    if !are_writers_known || (cluster.has_rough_clocks && !is_stated_in_logs(finding.cause)) {
         finding.is_confirmed = false;
     }
 
@@ -154,9 +156,10 @@ fn note_refused_connections<'a>(incident: &Incident<'a>, finding: &mut Finding<'
     if finding.is_confirmed || !matches!(finding.cause, Cause::Unknown | Cause::NetworkCut) {
         return;
     }
-    let Some(step_down) = incident.step_down() else { return };
-    let Some(refusal) =
-        incident.failures_from(Failure::Closed).find(|line| line.is_refused && line.at <= step_down.latest())
+    let Some(step_down) = incident.step_down_line() else { return };
+    let Some(refusal) = incident
+        .failures_from_leader(Failure::Closed)
+        .find(|line| line.is_refused && line.at <= step_down.latest_possible_at())
     else {
         return;
     };
@@ -170,10 +173,10 @@ fn note_refused_connections<'a>(incident: &Incident<'a>, finding: &mut Finding<'
 
 /// Marks an inferred cause as unconfirmed if the leader's log has no INFO lines.
 fn note_missing_info_lines(incident: &Incident, finding: &mut Finding) {
-    if !incident.lacks_info() || is_stated(finding.cause) {
+    if !incident.leader_lacks_info_lines() || is_stated_in_logs(finding.cause) {
         return;
     }
-    if finding.cause == Cause::Unknown && incident.step_down().is_none() {
+    if finding.cause == Cause::Unknown && incident.step_down_line().is_none() {
         UNEXPLAINED.clone_into(&mut finding.explanation);
         finding.advice = Some(COMPLETE_LOGS_ADVICE);
     }
@@ -182,39 +185,39 @@ fn note_missing_info_lines(incident: &Incident, finding: &mut Finding) {
 }
 
 /// Runs every rule, and returns the proposed causes with the most direct evidence first.
-fn candidates<'a>(
+fn candidate_findings<'a>(
     incident: &Incident<'a>,
-    graph: &Graph<'a>,
-    sides: Option<&Sides>,
+    graph: &ConnectivityGraph<'a>,
+    sides: Option<&PartitionSides>,
     lease: Option<i64>,
 ) -> Vec<Finding<'a>> {
     let mut candidates = match incident.cluster.format.server {
-        Some(server) => super::servers::candidates(server, incident),
+        Some(server) => super::servers::candidate_findings(server, incident),
         None => Vec::from_iter(
             [
-                leader::stopped_or_removed(incident),
-                leader::initialised(incident),
-                leader::transfer(incident),
-                leader::asked_to_step_down(incident),
-                leader::left_after_election(incident),
-                leader::slow_disk(incident),
-                leader::process_ended(incident),
-                leader::stalled(incident),
-                peers::disrupted(incident),
-                leader::silent_pause(incident, lease),
-                peers::quorum_lost(incident),
-                partition::two_sided_partition(incident, graph, sides),
-                partition::one_way_partition(incident, sides),
-                partition::isolated_leader(incident, sides),
-                hints::clock(incident),
-                hints::higher_term(incident),
+                leader::diagnose_shutdown_or_removal(incident),
+                leader::diagnose_bootstrap_restart(incident),
+                leader::diagnose_transfer(incident),
+                leader::diagnose_requested_step_down(incident),
+                leader::diagnose_exit_after_election(incident),
+                leader::diagnose_slow_disk(incident),
+                leader::diagnose_process_exit(incident),
+                leader::diagnose_stall(incident),
+                peers::diagnose_disruptive_member(incident),
+                leader::diagnose_silent_pause(incident, lease),
+                peers::diagnose_quorum_loss(incident),
+                partition::diagnose_two_sided_partition(incident, graph, sides),
+                partition::diagnose_one_way_partition(incident, sides),
+                partition::diagnose_isolated_leader(incident, sides),
+                hints::diagnose_clock_jump(incident),
+                hints::diagnose_higher_term(incident),
             ]
             .into_iter()
             .flatten(),
         ),
     };
 
-    if let Some(error) = leader::logged_error(incident) {
+    if let Some(error) = leader::diagnose_logged_error(incident) {
         let rank = candidates.iter().take_while(|candidate| outranks_error(candidate, &error)).count();
         candidates.insert(rank, error);
     }
@@ -232,11 +235,11 @@ fn outranks_error(candidate: &Finding, error: &Finding) -> bool {
 
     // A fatal error outranks every inference, but an error during a requested shutdown is not its cause.
     let start_of = |finding: &Finding| finding.lines.first().map(|line| line.at);
-    is_stated(candidate.cause) && start_of(candidate) < start_of(error)
+    is_stated_in_logs(candidate.cause) && start_of(candidate) < start_of(error)
 }
 
 /// Whether the evidence for this cause is a line that states it.
-fn is_stated(cause: Cause) -> bool {
+fn is_stated_in_logs(cause: Cause) -> bool {
     matches!(
         cause,
         Cause::Shutdown | Cause::Transfer | Cause::ConfigurationChange | Cause::DiskFull | Cause::FatalError
@@ -245,7 +248,7 @@ fn is_stated(cause: Cause) -> bool {
 
 /// Reduces a finding to what holds without timestamps. Every inference depends on them.
 fn without_timestamps(finding: Finding<'_>) -> Finding<'_> {
-    let (cause, explanation) = if is_stated(finding.cause) {
+    let (cause, explanation) = if is_stated_in_logs(finding.cause) {
         (finding.cause, "The lines suggest this cause, but have no timestamps to confirm it.")
     } else {
         (Cause::Unknown, "The cause cannot be inferred without timestamps.")
@@ -257,9 +260,9 @@ fn without_timestamps(finding: Finding<'_>) -> Finding<'_> {
 }
 
 /// Describes a leader without a log whose messages arrive after its successor's election, so it had not exited.
-fn late_leader_messages<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+fn diagnose_late_leader_messages<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let successor = incident.successor?;
-    if successor.leader == incident.leader || incident.has_log() {
+    if successor.leader == incident.leader || incident.has_leader_log() {
         return None;
     }
 
@@ -267,7 +270,7 @@ fn late_leader_messages<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let start = events.partition_point(|event| event.at < successor.started_at);
     let mut later_events = events[start..]
         .iter()
-        .take(MAX_SCANNED)
+        .take(MAX_SCANNED_EVENTS)
         .take_while(|event| event.at < successor.started_at + MAX_DETECTION_TIME);
     let late_message = later_events.find(|event| {
         event.kind == EventKind::LowerTerm && event.detail == Detail::FromLeader && event.peer == Some(incident.leader)
@@ -283,16 +286,16 @@ fn late_leader_messages<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
 }
 
 /// Explains why no rule applies.
-fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
-    if !incident.cluster.is_mixed
-        && let Some(finding) = late_leader_messages(incident)
+fn unknown_cause_finding<'a>(incident: &Incident<'a>) -> Finding<'a> {
+    if !incident.cluster.has_interleaved_logs
+        && let Some(finding) = diagnose_late_leader_messages(incident)
     {
         return finding;
     }
     let name = incident.leader_name;
-    let timeout = incident.failures_to(Failure::TimedOut).next();
-    let explanation = match (incident.has_log(), incident.leader_events_after().next()) {
-        _ if incident.cluster.is_mixed => {
+    let timeout = incident.failures_to_leader(Failure::TimedOut).next();
+    let explanation = match (incident.has_leader_log(), incident.leader_events_after().next()) {
+        _ if incident.cluster.has_interleaved_logs => {
             "A file mixes logs of several members, so the relevant lines were skipped.".to_owned()
         }
         _ if incident.cluster.is_excerpt() => UNEXPLAINED.to_owned(),
@@ -303,13 +306,13 @@ fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
         (true, None) => format!(
             "The log of {name} ends before the leader change. Its host may have failed, or the process may be hung."
         ),
-        (true, Some(_)) if !incident.has_log_for(SECOND) => {
+        (true, Some(_)) if !incident.has_leader_log_for(SECOND) => {
             format!("The log of {name} begins at the leader change, so the relevant lines are missing.")
         }
-        (true, Some(first)) if first.at > incident.lost_at + 2 * SECOND => format!(
+        (true, Some(first_later_line)) if first_later_line.at > incident.lost_at + 2 * SECOND => format!(
             "{name} logged no Raft activity until {}. The cause may be a pause or, if its clock is ahead, a brief \
              stall.",
-            crate::time::of_day(first.at)
+            crate::time::format_time_of_day(first_later_line.at)
         ),
         (true, Some(_)) if incident.longest_stall(incident.leader).is_some() => {
             format!("{name} logged neither a shutdown nor a loss of quorum.")

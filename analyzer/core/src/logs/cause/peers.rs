@@ -5,18 +5,19 @@ use std::collections::BTreeSet;
 use super::Finding;
 use crate::logs::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use crate::logs::hints;
-use crate::logs::incident::{Incident, MAX_DETECTION_TIME, MAX_SCANNED, TOLERANCE};
-
+use crate::logs::incident::{CLOCK_TOLERANCE, Incident, MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use crate::logs::stamp::SECOND;
-use crate::time::{count, of_day};
+use crate::time::{format_time_of_day, pluralize};
 use crate::{Cause, Timestamp};
 
 /// Rule: the leader stepped down because its followers had exited or their disks had stalled.
-pub(super) fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+pub(super) fn diagnose_quorum_loss<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let cluster = incident.cluster;
-    let step_down = incident.step_down()?;
-    let voter_list =
-        cluster.events_before(incident.leader, step_down.at).take(MAX_SCANNED).find(|event| !event.voters.is_empty());
+    let step_down = incident.step_down_line()?;
+    let voter_list = cluster
+        .events_before(incident.leader, step_down.at)
+        .take(MAX_SCANNED_EVENTS)
+        .find(|event| !event.voters.is_empty());
     let voters: Vec<MemberIndex> = match voter_list {
         Some(list) => list.voters.to_vec(),
         None => (0..cluster.members.len()).collect(),
@@ -39,30 +40,33 @@ pub(super) fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
         }
     }
 
-    let summary = format!("{} stepped down at {} without a quorum", incident.leader_name, of_day(step_down.at));
+    let summary =
+        format!("{} stepped down at {} without a quorum", incident.leader_name, format_time_of_day(step_down.at));
     let lines = exit_lines.into_iter().chain(slow_syncs.iter().copied()).chain([step_down]).map(Some);
 
-    if !exited_followers.is_empty() && 2 * exited_followers.len() >= voters.len() {
+    let exits_break_quorum = !exited_followers.is_empty() && 2 * exited_followers.len() >= voters.len();
+    if exits_break_quorum {
         let is_confirmed = exited_followers.iter().all(|&follower| cluster.has_log(follower));
-        let explanation = format!("{summary}: {} had exited.", cluster.names(exited_followers));
+        let explanation = format!("{summary}: {} had exited.", cluster.join_names(exited_followers));
         return Some(Finding::new(Cause::QuorumLost, is_confirmed, explanation, lines));
     }
 
     // An excerpt may not list the voters, but the leader names each follower that it misses.
     let silences = incident
         .leader_events_before()
-        .filter(|event| event.kind == EventKind::Silent && event.last_at > step_down.at - SECOND);
+        .filter(|event| event.kind == EventKind::PeerSilent && event.last_at > step_down.at - SECOND);
     let silent_followers = BTreeSet::from_iter(silences.filter_map(|event| event.peer));
     let refusals_explain_silence = (1..=refusing_followers.len()).contains(&silent_followers.len());
     if voter_list.is_none() && incident.successor.is_none() && refusals_explain_silence {
-        let explanation = format!("{summary}: {} refused its connections.", cluster.names(refusing_followers));
+        let explanation = format!("{summary}: {} refused its connections.", cluster.join_names(refusing_followers));
         return Some(Finding::new(Cause::QuorumLost, false, explanation, lines));
     }
 
-    if slow_syncs.is_empty() || 2 * (exited_followers.len() + slow_syncs.len()) < voters.len() {
+    let unavailable_count = exited_followers.len() + slow_syncs.len();
+    if slow_syncs.is_empty() || 2 * unavailable_count < voters.len() {
         return None;
     }
-    let slow_followers = cluster.names(slow_syncs.iter().map(|sync| sync.writer));
+    let slow_followers = cluster.join_names(slow_syncs.iter().map(|sync| sync.writer));
     let explanation = format!("{summary}, while {slow_followers} waited for slow disks.");
     Some(Finding::new(Cause::SlowDisk, false, explanation, lines))
 }
@@ -71,7 +75,7 @@ pub(super) fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
 fn find_exit<'a>(incident: &Incident<'a>, follower: MemberIndex, step_down: &Event) -> Option<&'a Event> {
     let cluster = incident.cluster;
     let last_role_change =
-        cluster.events_before(follower, step_down.at).take(MAX_SCANNED).find(|event| event.kind.sets_role());
+        cluster.events_before(follower, step_down.at).take(MAX_SCANNED_EVENTS).find(|event| event.kind.sets_role());
     if last_role_change.is_some_and(|line| line.kind == EventKind::Stopping) {
         return last_role_change;
     }
@@ -87,15 +91,15 @@ fn find_exit<'a>(incident: &Incident<'a>, follower: MemberIndex, step_down: &Eve
     let is_reached_after = |at: Timestamp| {
         let mut leader_events = cluster
             .events_before(incident.leader, step_down.at)
-            .take(MAX_SCANNED)
+            .take(MAX_SCANNED_EVENTS)
             .take_while(|event| event.at >= at - MAX_MERGE_WINDOW);
         leader_events
-            .any(|event| event.kind == EventKind::Reached && event.peer == Some(follower) && event.last_at >= at)
+            .any(|event| event.kind == EventKind::PeerConnected && event.peer == Some(follower) && event.last_at >= at)
     };
 
-    incident.failures_from(Failure::Closed).find(|closure| {
+    incident.failures_from_leader(Failure::Closed).find(|closure| {
         closure.peer == Some(follower)
-            && closure.at <= step_down.latest() + SECOND
+            && closure.at <= step_down.latest_possible_at() + SECOND
             && !is_reached_after(closure.last_at)
     })
 }
@@ -109,21 +113,24 @@ fn find_blocking_sync<'a>(incident: &Incident<'a>, follower: MemberIndex, step_d
 }
 
 /// Rule: an isolated member increased its term, which forces the leader to step down when it sees that term.
-pub(super) fn disrupted<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
+pub(super) fn diagnose_disruptive_member<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let end_line = incident.leadership.end_line.filter(|line| line.kind == EventKind::HigherTerm)?;
     let sender = end_line.peer?;
     let was_replaced = incident.successor.is_some_and(|successor| match end_line.term.zip(successor.term) {
         Some((received_term, successor_term)) => successor_term <= received_term,
-        None => successor.started_at <= end_line.latest(),
+        None => successor.started_at <= end_line.latest_possible_at(),
     });
     if was_replaced && !incident.precedes_election(end_line) {
         return None;
     }
 
     // The sender's campaigns since it last had a leader, latest first.
-    let earlier_events = incident.cluster.events_before(sender, end_line.latest() + TOLERANCE).take(MAX_SCANNED);
+    let earlier_events = incident
+        .cluster
+        .events_before(sender, end_line.latest_possible_at() + CLOCK_TOLERANCE)
+        .take(MAX_SCANNED_EVENTS);
     let leaderless_events =
-        earlier_events.take_while(|event| !matches!(event.kind, EventKind::Follows | EventKind::Won));
+        earlier_events.take_while(|event| !matches!(event.kind, EventKind::FollowsLeader | EventKind::WonElection));
     let campaigns: Vec<&Event> = leaderless_events
         .filter(|event| event.kind == EventKind::Candidate && event.term > incident.leadership.term)
         .collect();
@@ -132,7 +139,7 @@ pub(super) fn disrupted<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
         if end_line.term.is_none() || incident.successor.is_none() {
             return None;
         }
-        return hints::higher_term(incident);
+        return hints::diagnose_higher_term(incident);
     };
 
     let sender_name = incident.cluster.name(sender);
@@ -140,12 +147,12 @@ pub(super) fn disrupted<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let mut explanation = format!(
         "{sender_name} sent {} a message with {term} at {}, which ended its leadership.",
         incident.leader_name,
-        of_day(end_line.at)
+        format_time_of_day(end_line.at)
     );
     explanation += &format!(
         " {sender_name} had started {} on its own since {}.",
-        count(campaigns.len(), "election"),
-        of_day(first_campaign.at)
+        pluralize(campaigns.len(), "election"),
+        format_time_of_day(first_campaign.at)
     );
     let is_confirmed = campaigns.len() > 1 || first_campaign.at < incident.leadership.started_at + 2 * SECOND;
     Some(Finding {

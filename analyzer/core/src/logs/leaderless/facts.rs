@@ -9,10 +9,10 @@ use crate::logs::cause::MAX_SHUTDOWN_TIME;
 use crate::logs::cluster::Cluster;
 use crate::logs::detail::Detail;
 use crate::logs::event::{Event, EventKind, Failure, MemberIndex};
-use crate::logs::incident::{MAX_DETECTION_TIME, MAX_SCANNED};
+use crate::logs::incident::{MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use crate::logs::stamp::SECOND;
 use crate::logs::system::System;
-use crate::time::{count, duration};
+use crate::time::{format_duration, pluralize};
 
 /// A few failed terms are normal after a split vote.
 const MANY_TERMS: u64 = 10;
@@ -25,27 +25,28 @@ pub(super) fn member_facts<'a>(
     system: &System,
 ) -> Vec<MemberFinding<'a>> {
     let events: Vec<&Event> = cluster.events_since(period.member, period.first_line.at).collect();
-    let voters = voters(cluster, period, &events);
+    let voters = infer_voters(cluster, period, &events);
     let failures = unreachable_peers(cluster, period.member, start);
-    let mut facts = vec![campaigns(cluster, period, &events)];
-    facts.extend(connection_failures(cluster, period.member, &failures, voters.as_ref(), system));
-    facts.extend(problems(cluster, period.member, start, system));
+    let mut facts = vec![describe_campaigns(cluster, period, &events)];
+    facts.extend(describe_connection_failures(cluster, period.member, &failures, voters.as_ref(), system));
+    facts.extend(describe_problems(cluster, period.member, start, system));
     let other_facts = [
-        missing_votes(cluster, period.member, &events, voters.as_ref(), &failures),
-        term_gap(cluster, &events),
-        loopback_voter(cluster, &events),
-        campaign_during_shutdown(cluster, period),
+        describe_missing_votes(cluster, period.member, &events, voters.as_ref(), &failures),
+        describe_term_gap(cluster, &events),
+        describe_loopback_voter(cluster, &events),
+        describe_campaign_during_shutdown(cluster, period),
     ];
     facts.extend(other_facts.into_iter().flatten());
     facts
 }
 
-pub(in crate::logs) fn times(count: usize) -> String {
+/// Formats a number of occurrences: `once`, `3 times`.
+pub(in crate::logs) fn format_occurrences(count: usize) -> String {
     if count == 1 { "once".to_owned() } else { format!("{count} times") }
 }
 
 /// Describes how the member lost its leader and campaigned. `events` are its own, from the start of `period` on.
-pub(super) fn campaigns<'a>(
+pub(super) fn describe_campaigns<'a>(
     cluster: &Cluster,
     period: &LeaderlessPeriod<'a>,
     events: &[&'a Event],
@@ -54,8 +55,9 @@ pub(super) fn campaigns<'a>(
     let mut clauses = Vec::new();
     let mut lines = vec![period.first_line, period.last_line];
 
-    let is_loss =
-        |event: &&Event| matches!(event.kind, EventKind::LostLeader | EventKind::TimedOut) && event.leader.is_some();
+    let is_loss = |event: &&Event| {
+        matches!(event.kind, EventKind::LostLeader | EventKind::ElectionTimeout) && event.leader.is_some()
+    };
     if let Some(loss) = events.iter().copied().find(is_loss) {
         lines.push(loss);
         if let Some(leader) = loss.leader
@@ -80,13 +82,13 @@ pub(super) fn campaigns<'a>(
     // If the losers of an election log no result, a period covers only the campaigns that are close together.
     let earlier_roles = cluster
         .events_before(member, period.first_line.at - 1)
-        .take(MAX_SCANNED)
+        .take(MAX_SCANNED_EVENTS)
         .filter(|event| event.kind.sets_role());
     let earlier_campaigns: Vec<_> = earlier_roles.take_while(|event| event.kind.is_campaign()).collect();
     if let Some(earliest) = earlier_campaigns.last() {
         text += &format!(
             ", after {} since {}",
-            count(earlier_campaigns.len(), "earlier campaign"),
+            pluralize(earlier_campaigns.len(), "earlier campaign"),
             cluster.format_time(earliest.at)
         );
     }
@@ -100,7 +102,7 @@ fn campaign_clauses(period: &LeaderlessPeriod, events: &[&Event]) -> Vec<String>
     let pre_votes = events_of(EventKind::PreCandidate).count();
     let elections = events_of(EventKind::Candidate).count();
     // An excerpt may have the timeout of a campaign but not its start.
-    let timeouts = events_of(EventKind::TimedOut).count();
+    let timeouts = events_of(EventKind::ElectionTimeout).count();
     let terms =
         || events_of(EventKind::Candidate).chain(events_of(EventKind::RequestedVote)).filter_map(|event| event.term);
 
@@ -108,7 +110,7 @@ fn campaign_clauses(period: &LeaderlessPeriod, events: &[&Event]) -> Vec<String>
     if pre_votes > 0 {
         let is_clipped = period.first_line.kind == EventKind::RequestedVote || timeouts > pre_votes;
         let bound = if is_clipped { "at least " } else { "" };
-        clauses.push(format!("requested pre-votes {bound}{}", times(pre_votes)));
+        clauses.push(format!("requested pre-votes {bound}{}", format_occurrences(pre_votes)));
     }
 
     match terms().min().zip(terms().max()) {
@@ -116,7 +118,7 @@ fn campaign_clauses(period: &LeaderlessPeriod, events: &[&Event]) -> Vec<String>
         Some((term, _)) => clauses.push(format!("campaigned in term {term}")),
         None if elections > 0 => {
             let bound = if timeouts >= pre_votes + elections { "at least " } else { "" };
-            clauses.push(format!("campaigned {bound}{}", times(elections)));
+            clauses.push(format!("campaigned {bound}{}", format_occurrences(elections)));
         }
         None => {}
     }
@@ -127,9 +129,9 @@ fn campaign_clauses(period: &LeaderlessPeriod, events: &[&Event]) -> Vec<String>
 
     let complaints: usize = events_of(EventKind::NoLeader).map(|event| event.count as usize).sum();
     let clause = if timeouts > 0 {
-        format!("started an election {}", times(timeouts))
+        format!("started an election {}", format_occurrences(timeouts))
     } else if complaints > 0 && period.last_line.text.contains("leader") {
-        format!("logged at least {} that it has no leader", times(complaints))
+        format!("logged at least {} that it has no leader", format_occurrences(complaints))
     } else {
         "had no working leader".to_owned()
     };
@@ -138,14 +140,15 @@ fn campaign_clauses(period: &LeaderlessPeriod, events: &[&Event]) -> Vec<String>
 
 /// Whether the campaign of `member` at this time follows a leadership transfer rather than a timeout.
 fn is_takeover(cluster: &Cluster, member: MemberIndex, at: Timestamp) -> bool {
-    let mut recent = cluster.events_before(member, at).take_while(|event| event.at >= at - SECOND);
-    let trigger = recent.find(|event| matches!(event.kind, EventKind::TakesOver | EventKind::TimedOut));
-    trigger.is_some_and(|event| event.kind == EventKind::TakesOver)
+    let mut recent_events = cluster.events_before(member, at).take_while(|event| event.at >= at - SECOND);
+    let trigger =
+        recent_events.find(|event| matches!(event.kind, EventKind::AskedToTakeOver | EventKind::ElectionTimeout));
+    trigger.is_some_and(|event| event.kind == EventKind::AskedToTakeOver)
 }
 
 /// Reports a member that campaigns during its own shutdown, which says nothing about the leader.
-fn campaign_during_shutdown<'a>(cluster: &'a Cluster, period: &LeaderlessPeriod) -> Option<MemberFinding<'a>> {
-    let earlier_events = cluster.events_before(period.member, period.first_line.at - 1).take(MAX_SCANNED);
+fn describe_campaign_during_shutdown<'a>(cluster: &'a Cluster, period: &LeaderlessPeriod) -> Option<MemberFinding<'a>> {
+    let earlier_events = cluster.events_before(period.member, period.first_line.at - 1).take(MAX_SCANNED_EVENTS);
     let line = earlier_events
         .take_while(|event| event.at > period.last_line.at - MAX_SHUTDOWN_TIME)
         .find(|event| event.kind.sets_role())?;
@@ -163,7 +166,7 @@ fn campaign_during_shutdown<'a>(cluster: &'a Cluster, period: &LeaderlessPeriod)
 }
 
 /// Reports a candidate whose term is far ahead of its last log entry. Every leader appends an entry in its term.
-fn term_gap<'a>(cluster: &Cluster, events: &[&'a Event]) -> Option<MemberFinding<'a>> {
+fn describe_term_gap<'a>(cluster: &Cluster, events: &[&'a Event]) -> Option<MemberFinding<'a>> {
     let &line = events.iter().rfind(|event| event.kind == EventKind::RequestedVote)?;
     let (_, log_end) = line.text.split_once("[logterm: ")?;
     let log_term: u64 = log_end.split(',').next()?.parse().ok()?;
@@ -179,7 +182,7 @@ fn term_gap<'a>(cluster: &Cluster, events: &[&'a Event]) -> Option<MemberFinding
 }
 
 /// Reports a candidate that asks one voter at a loopback address, although another voter is remote.
-fn loopback_voter<'a>(cluster: &Cluster, events: &[&'a Event]) -> Option<MemberFinding<'a>> {
+fn describe_loopback_voter<'a>(cluster: &Cluster, events: &[&'a Event]) -> Option<MemberFinding<'a>> {
     let is_loopback = |line: &Event| Some(cluster.members[line.peer?].lane.address.as_ref()?.starts_with("127."));
     let mut requests = events.iter().copied().filter(|event| event.kind == EventKind::RequestedVote);
     let line = requests.clone().find(|line| is_loopback(line) == Some(true))?;
@@ -194,7 +197,11 @@ fn loopback_voter<'a>(cluster: &Cluster, events: &[&'a Event]) -> Option<MemberF
 }
 
 /// Infers the voters from a candidate's vote requests, or else from its latest configuration.
-pub(super) fn voters(cluster: &Cluster, period: &LeaderlessPeriod, events: &[&Event]) -> Option<BTreeSet<MemberIndex>> {
+pub(super) fn infer_voters(
+    cluster: &Cluster,
+    period: &LeaderlessPeriod,
+    events: &[&Event],
+) -> Option<BTreeSet<MemberIndex>> {
     let is_request = |kind: EventKind| kind == EventKind::RequestedVote;
 
     // The log may begin within the first round, and end within the last.
@@ -208,7 +215,7 @@ pub(super) fn voters(cluster: &Cluster, period: &LeaderlessPeriod, events: &[&Ev
 
     let voter_list = cluster
         .events_before(period.member, Timestamp::MAX)
-        .take(MAX_SCANNED)
+        .take(MAX_SCANNED_EVENTS)
         .find(|event| !event.voters.is_empty())?;
     Some(voter_list.voters.iter().copied().collect())
 }
@@ -237,14 +244,16 @@ pub(in crate::logs) fn unreachable_peers(
         let Some(peer) = event.peer else { continue };
         let known_failure = failures.get(&peer).copied();
         // Members of different clusters connect successfully but then drop every message.
-        if known_failure.is_some_and(|known_failure| known_failure.failure == Failure::ClusterId) {
+        if known_failure.is_some_and(|known_failure| known_failure.failure == Failure::ClusterIdMismatch) {
             continue;
         }
         match event.kind {
-            EventKind::Unreachable if known_failure.is_none_or(|known_failure| supersedes(event, known_failure)) => {
+            EventKind::PeerUnreachable
+                if known_failure.is_none_or(|known_failure| supersedes(event, known_failure)) =>
+            {
                 failures.insert(peer, event);
             }
-            EventKind::Reached | EventKind::GotVote | EventKind::GotPreVote | EventKind::VoteRejected => {
+            EventKind::PeerConnected | EventKind::GotVote | EventKind::GotPreVote | EventKind::VoteRejected => {
                 failures.remove(&peer);
             }
             _ => {}
@@ -263,7 +272,7 @@ fn supersedes(later: &Event, earlier: &Event) -> bool {
 }
 
 /// Reports the `failures` of the member's connections, grouped by error, with the most frequent error first.
-fn connection_failures<'a>(
+fn describe_connection_failures<'a>(
     cluster: &Cluster,
     member: MemberIndex,
     failures: &BTreeMap<MemberIndex, &'a Event>,
@@ -272,7 +281,10 @@ fn connection_failures<'a>(
 ) -> Vec<MemberFinding<'a>> {
     let mut failures_by_error = BTreeMap::<_, BTreeMap<MemberIndex, &Event>>::new();
     for (&peer, &line) in failures {
-        failures_by_error.entry((line.failure, line.is_refused, line.error())).or_default().insert(peer, line);
+        failures_by_error
+            .entry((line.failure, line.is_refused, line.describe_failure()))
+            .or_default()
+            .insert(peer, line);
     }
     let mut groups: Vec<_> = failures_by_error.into_iter().collect();
     groups.sort_by_key(|(_, line_by_peer)| Reverse(line_by_peer.len()));
@@ -280,7 +292,7 @@ fn connection_failures<'a>(
     let name = cluster.name(member);
     let mut findings = Vec::new();
     for ((failure, is_refused, error), line_by_peer) in groups {
-        let peer_names = cluster.names(line_by_peer.keys().copied());
+        let peer_names = cluster.join_names(line_by_peer.keys().copied());
         let are_both_other_voters = line_by_peer.len() == 2
             && voters.is_some_and(|voters| {
                 voters.len() == 3 && voters.iter().all(|voter| *voter == member || line_by_peer.contains_key(voter))
@@ -294,27 +306,27 @@ fn connection_failures<'a>(
             Failure::Closed => format!("{peers} close{verb_ending} its connections"),
             Failure::TimedOut if lines[0].is_unroutable() => format!("it has no route to {peers}"),
             Failure::TimedOut => format!("its connections to {peers} time out"),
-            Failure::Name => format!("it cannot resolve the name of {peers}"),
+            Failure::NameResolution => format!("it cannot resolve the name of {peers}"),
             Failure::Certificate => format!("TLS with {peers} fails with a certificate error"),
-            Failure::ClusterId => format!("its cluster id differs from that of {peers}"),
+            Failure::ClusterIdMismatch => format!("its cluster id differs from that of {peers}"),
             Failure::Other => format!("its requests to {peers} fail"),
         };
 
         let significance = match failure {
-            Failure::Name | Failure::Certificate | Failure::ClusterId => Significance::Misconfigured,
+            Failure::NameResolution | Failure::Certificate | Failure::ClusterIdMismatch => Significance::Misconfigured,
             Failure::Closed if !is_refused => Significance::Stalled,
             Failure::Closed | Failure::TimedOut => Significance::Unreachable,
             Failure::Other => Significance::Stalled,
         };
-        let advice = system.remedy(failure, is_refused, name, &peer_names);
-        let text = format!("{name} {} {peer_names}: {error}.", failure.consequence(is_refused));
+        let advice = system.connection_advice(failure, is_refused, name, &peer_names);
+        let text = format!("{name} {} {peer_names}: {error}.", failure.verb_phrase(is_refused));
         findings.push(MemberFinding { member, text, lines, reason: Some(Reason { significance, clause, advice }) });
     }
     findings
 }
 
 /// Returns the first occurrence of each remaining kind of problem that prevents a member from winning.
-fn problems<'a>(
+fn describe_problems<'a>(
     cluster: &'a Cluster,
     member: MemberIndex,
     start: Timestamp,
@@ -343,17 +355,17 @@ fn describe_problem<'a>(
 ) -> Option<MemberFinding<'a>> {
     let name = cluster.name(event.writer);
     let (significance, clause, advice) = match (event.kind, event.failure) {
-        (EventKind::Rejected, Failure::ClusterId) => (
+        (EventKind::RejectedInbound, Failure::ClusterIdMismatch) => (
             Significance::Misconfigured,
             "rejects requests with a different cluster id".to_owned(),
-            system.remedy(Failure::ClusterId, false, name, "the sender"),
+            system.connection_advice(Failure::ClusterIdMismatch, false, name, "the sender"),
         ),
-        (EventKind::Rejected, Failure::Certificate) => (
+        (EventKind::RejectedInbound, Failure::Certificate) => (
             Significance::Rejected,
             "has inbound connections of peers or clients that fail with TLS certificate errors".to_owned(),
-            system.remedy(Failure::Certificate, false, name, "the sender"),
+            system.connection_advice(Failure::Certificate, false, name, "the sender"),
         ),
-        (EventKind::NoVoter, _) => (
+        (EventKind::NotAVoter, _) => (
             Significance::Misconfigured,
             format!("does not campaign because {}", event.abstention_reason()),
             format!("Check that the cluster was bootstrapped, and that {name} has joined it as a voter."),
@@ -378,15 +390,15 @@ fn describe_problem<'a>(
                      in its monmap, and that {name} can reach them on ports 3300 and 6789."
             ),
         ),
-        (EventKind::TimedOut, _) if event.text.contains("lease_timeout") => (
+        (EventKind::ElectionTimeout, _) if event.text.contains("lease_timeout") => (
             Significance::NoResponse,
             "had a lease from the leader that expired".to_owned(),
             format!("Check the leader for an outage or a slow disk, then the network and the load on {name}."),
         ),
         (EventKind::SlowSync, _) => (
             Significance::Stalled,
-            format!("waited {} for a disk sync", duration(event.duration)),
-            format!("Look at {} on the host of {name}.", system.disk),
+            format!("waited {} for a disk sync", format_duration(event.duration)),
+            format!("Look at {} on the host of {name}.", system.disk_tools),
         ),
         _ => return None,
     };
@@ -401,7 +413,7 @@ fn describe_problem<'a>(
 }
 
 /// Reports how many votes were missing in the last complete election round.
-fn missing_votes<'a>(
+fn describe_missing_votes<'a>(
     cluster: &Cluster,
     member: MemberIndex,
     events: &[&'a Event],
@@ -409,7 +421,7 @@ fn missing_votes<'a>(
     failures: &BTreeMap<MemberIndex, &Event>,
 ) -> Option<MemberFinding<'a>> {
     let name = cluster.name(member);
-    if let Some(&tally) = events.iter().rfind(|event| event.kind == EventKind::Tally) {
+    if let Some(&tally) = events.iter().rfind(|event| event.kind == EventKind::VoteTally) {
         let text = describe_shortfall(name, tally.votes_received.into(), tally.votes_needed.into(), "")?;
         return Some(MemberFinding { member, text, lines: vec![tally], reason: None });
     }
@@ -429,7 +441,7 @@ fn missing_votes<'a>(
     };
 
     let quorum = voters.len() / 2 + 1;
-    let of_total = format!(" of {}", voters.len());
+    let total_suffix = format!(" of {}", voters.len());
 
     // The log may end within the last round.
     let rounds: Vec<&[&Event]> = events.chunk_by(|_, next_event| !next_event.kind.is_campaign()).collect();
@@ -437,38 +449,38 @@ fn missing_votes<'a>(
         round[0].kind != EventKind::RequestedVote && round.iter().any(|event| event.kind == EventKind::RequestedVote)
     });
     let Some(round) = complete_round else {
-        let reachable = voters.iter().filter(|voter| !failures.contains_key(voter)).count();
-        if reachable >= quorum {
+        let reachable_count = voters.iter().filter(|voter| !failures.contains_key(voter)).count();
+        if reachable_count >= quorum {
             return None;
         }
         let text = format!(
-            "{name} needs {}{of_total} but can get at most {reachable}, so it is at least {} short.",
-            count(quorum, "vote"),
-            quorum - reachable
+            "{name} needs {}{total_suffix} but can get at most {reachable_count}, so it is at least {} short.",
+            pluralize(quorum, "vote"),
+            quorum - reachable_count
         );
         return Some(MemberFinding { member, text, lines: Vec::new(), reason: None });
     };
 
     let supporters = member_and_peers(member, round, |kind| matches!(kind, EventKind::GotVote | EventKind::GotPreVote));
-    let text = describe_shortfall(name, supporters.len(), quorum, &of_total)?;
+    let text = describe_shortfall(name, supporters.len(), quorum, &total_suffix)?;
     let lines = round.iter().copied().filter(|event| event.kind == EventKind::RequestedVote).collect();
-    Some(MemberFinding { member, text, lines, reason: silent_voters(cluster, member, events, voters) })
+    Some(MemberFinding { member, text, lines, reason: describe_silent_voters(cluster, member, events, voters) })
 }
 
 /// States how many votes `name` lacks, or returns `None` if it has enough.
-fn describe_shortfall(name: &str, received: usize, needed: usize, of_total: &str) -> Option<String> {
+fn describe_shortfall(name: &str, received: usize, needed: usize, total_suffix: &str) -> Option<String> {
     if received >= needed {
         return None;
     }
     Some(format!(
-        "{name} needs {}{of_total} but has {received}, so it is {} short.",
-        count(needed, "vote"),
+        "{name} needs {}{total_suffix} but has {received}, so it is {} short.",
+        pluralize(needed, "vote"),
         needed - received
     ))
 }
 
 /// Reports the voters that never respond in the `events` of `member`.
-fn silent_voters(
+fn describe_silent_voters(
     cluster: &Cluster,
     member: MemberIndex,
     events: &[&Event],
@@ -477,7 +489,7 @@ fn silent_voters(
     let responders = member_and_peers(member, events, |kind| {
         matches!(kind, EventKind::GotVote | EventKind::GotPreVote | EventKind::VoteRejected)
     });
-    let silent_names = cluster.names(voters.difference(&responders).copied());
+    let silent_names = cluster.join_names(voters.difference(&responders).copied());
     if silent_names.is_empty() {
         return None;
     }
@@ -495,27 +507,27 @@ fn silent_voters(
 }
 
 /// Reports rejected votes, grouped by voter, candidate and reason. Usually only the voter logs the reason.
-pub(super) fn rejections<'a>(cluster: &'a Cluster, start: Timestamp) -> Vec<MemberFinding<'a>> {
+pub(super) fn describe_vote_rejections<'a>(cluster: &'a Cluster, start: Timestamp) -> Vec<MemberFinding<'a>> {
     let mut groups = BTreeMap::<(MemberIndex, MemberIndex, Detail), Vec<&Event>>::new();
     let mut pairs_with_reason = BTreeSet::new();
-    for event in cluster.events.iter().filter(|event| event.at >= start && event.detail != Detail::Granted) {
+    for event in cluster.events.iter().filter(|event| event.at >= start && event.detail != Detail::PreVoteGranted) {
         let (voter, candidate, detail) = match (event.kind, event.peer) {
             (EventKind::GotVoteRequest, Some(candidate)) => (event.writer, candidate, event.detail),
-            (EventKind::VoteRejected, Some(voter)) => (voter, event.writer, Detail::of_rejection(&event.text)),
+            (EventKind::VoteRejected, Some(voter)) => (voter, event.writer, Detail::from_vote_rejection(&event.text)),
             _ => continue,
         };
         groups.entry((voter, candidate, detail)).or_default().push(event);
-        if detail != Detail::Plain {
+        if detail != Detail::Unspecified {
             pairs_with_reason.insert((voter, candidate));
         }
     }
 
     groups.retain(|&(voter, candidate, detail), _| {
-        detail != Detail::Plain || !pairs_with_reason.contains(&(voter, candidate))
+        detail != Detail::Unspecified || !pairs_with_reason.contains(&(voter, candidate))
     });
 
     let mut findings = Vec::new();
-    for ((voter, candidate, detail), lines) in groups.into_iter().take(MAX_SCANNED) {
+    for ((voter, candidate, detail), lines) in groups.into_iter().take(MAX_SCANNED_EVENTS) {
         let reason = rejection_reason(cluster, voter, candidate, detail, &lines);
         let first_and_last = vec![lines[0], lines[lines.len() - 1]];
         findings.push(MemberFinding::from_reason(candidate, first_and_last, reason));
@@ -533,7 +545,7 @@ fn rejection_reason(
 ) -> Reason {
     let voter = cluster.name(voter);
     let name = cluster.name(candidate);
-    let (because, advice) = match detail {
+    let (reason_clause, advice) = match detail {
         _ if voter == name => (
             ", so its own vote request came back to it".to_owned(),
             format!("Check the member list for another voter with the address of {name}."),
@@ -560,7 +572,7 @@ fn rejection_reason(
                      lead, and that {name} then catches up."
             ),
         ),
-        Detail::VoteGiven => (
+        Detail::AlreadyVoted => (
             ", because it had already voted".to_owned(),
             "Two candidates competed. If this repeats, compare the election timeout with disk and network \
                  latency."
@@ -570,12 +582,12 @@ fn rejection_reason(
             format!(", because {name} is not among its voters"),
             format!("Compare the member lists on {name} and {voter}."),
         ),
-        Detail::Plain | Detail::AsLeader | Detail::FromLeader | Detail::Granted => {
+        Detail::Unspecified | Detail::SentAsLeader | Detail::FromLeader | Detail::PreVoteGranted => {
             (String::new(), format!("The log of {voter} has the reason. Find out also why {name} starts elections."))
         }
     };
 
     let verb = if lines.iter().all(|line| line.text.contains(" ignored ")) { "ignored" } else { "rejected" };
-    let clause = format!("{voter} {verb} {name} {}{because}", times(lines.len()));
+    let clause = format!("{voter} {verb} {name} {}{reason_clause}", format_occurrences(lines.len()));
     Reason { significance: Significance::Rejected, clause, advice }
 }

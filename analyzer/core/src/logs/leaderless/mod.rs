@@ -6,9 +6,9 @@ mod facts;
 
 use std::cmp::Reverse;
 
-use self::facts::{member_facts, rejections};
-pub(super) use self::facts::{times, unreachable_peers};
-use super::build::{Quotes, lane};
+use self::facts::{describe_vote_rejections, member_facts};
+pub(super) use self::facts::{format_occurrences, unreachable_peers};
+use super::build::{Quotes, lane_id};
 use super::cause::Finding;
 use super::cluster::Cluster;
 use super::detail::Detail;
@@ -19,7 +19,7 @@ use super::leaders::LeaderTerm;
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use super::system::System;
-use crate::time::duration;
+use crate::time::format_duration;
 use crate::{Cause, Fact, Leaderless, Timestamp};
 
 /// The maximum interval between lines that show a lack of a leader. Consul's election timeout is up to 10 s.
@@ -81,13 +81,13 @@ enum Significance {
 
 /// Returns the period at the end of the log of `member` during which it knows no leader, if there is one.
 pub(super) fn final_period(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPeriod<'_>> {
-    let mut period = scan_backwards(cluster, member)?;
+    let mut period = find_period_bounds(cluster, member)?;
     let log = cluster.members[member].log?;
     let length = period.end() - period.first_line.at;
-    let is_single_line = length < SECOND && period.last_line.kind != EventKind::NoVoter;
+    let is_single_line = length < SECOND && period.last_line.kind != EventKind::NotAVoter;
 
     // Without INFO lines, a single line counts only if it is a complaint near the end of the input.
-    let is_weak = is_single_line && cluster.lacks_info(member) && !cluster.is_untimed;
+    let is_weak = is_single_line && cluster.lacks_info_lines(member) && !cluster.is_untimed;
     let is_old =
         cluster.members.iter().filter_map(|member| member.log).any(|log| log.end > period.end() + MAX_DETECTION_TIME);
     if is_weak && (period.last_line.kind != EventKind::NoLeader || is_old) {
@@ -96,7 +96,7 @@ pub(super) fn final_period(cluster: &Cluster, member: MemberIndex) -> Option<Lea
 
     // A member without a leader keeps saying so. If it stops, it may have logged a result that is filtered or unknown.
     // Only the winner logs the election of a NATS stream.
-    let max_silence = if !cluster.members[member].has_info || period.last_line.text.contains("NO quorum") {
+    let max_silence = if !cluster.members[member].has_info_lines || period.last_line.text.contains("NO quorum") {
         0
     } else if is_single_line && period.last_line.group == 0 && period.last_line.kind != EventKind::NoLeader {
         MAX_DETECTION_TIME / 2
@@ -111,7 +111,7 @@ pub(super) fn final_period(cluster: &Cluster, member: MemberIndex) -> Option<Lea
 }
 
 /// Finds the first and the last line of the period, from the end of the log back to the last sign of a leader.
-fn scan_backwards(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPeriod<'_>> {
+fn find_period_bounds(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPeriod<'_>> {
     let mut first_line: Option<&Event> = None;
     let mut last_line: Option<&Event> = None;
     let mut lost_leader_at: Option<Timestamp> = None;
@@ -119,7 +119,8 @@ fn scan_backwards(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPe
 
     for event in cluster.events_before(member, Timestamp::MAX) {
         // A MongoDB secondary starts a takeover while it has a primary.
-        let is_takeover = matches!(event.kind, EventKind::Specific(ServerEvent::Outranks | ServerEvent::FurtherAhead));
+        let is_takeover =
+            matches!(event.kind, EventKind::Specific(ServerEvent::PriorityTakeover | ServerEvent::CatchupTakeover));
         if is_takeover && last_line.is_none_or(|line| line.last_at < event.at + MAX_DETECTION_TIME) {
             return None;
         }
@@ -134,7 +135,7 @@ fn scan_backwards(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPe
         }
 
         let shows_no_leader = event.kind.is_campaign()
-            || matches!(event.kind, EventKind::TimedOut | EventKind::NoLeader | EventKind::NoVoter)
+            || matches!(event.kind, EventKind::ElectionTimeout | EventKind::NoLeader | EventKind::NotAVoter)
             || (event.kind == EventKind::RequestedVote && is_in_period);
         let max_interval =
             if event.kind == EventKind::NoLeader { MAX_COMPLAINT_INTERVAL } else { MAX_CAMPAIGN_INTERVAL };
@@ -151,7 +152,8 @@ fn scan_backwards(cluster: &Cluster, member: MemberIndex) -> Option<LeaderlessPe
         if event.kind == EventKind::LostLeader && lost_leader_at.is_none() {
             lost_leader_at = Some(event.at);
         }
-        if event.kind == EventKind::SteppedDown || (event.kind == EventKind::TimedOut && event.leader.is_some()) {
+        if event.kind == EventKind::SteppedDown || (event.kind == EventKind::ElectionTimeout && event.leader.is_some())
+        {
             break;
         }
     }
@@ -164,11 +166,13 @@ fn shows_leader(cluster: &Cluster, event: &Event, is_in_period: bool, lost_leade
         EventKind::Follower => event.leader.is_some(),
         // In some versions of etcd's library, a pre-candidate still ignores requests under its old lease.
         EventKind::GotVoteRequest => event.detail == Detail::HasLeader && !cluster.format.logs_vote_requests,
-        EventKind::Won | EventKind::Follows | EventKind::Announced | EventKind::Stopping => true,
-        EventKind::Silent | EventKind::LateHeartbeat | EventKind::Configured => true,
+        EventKind::WonElection | EventKind::FollowsLeader | EventKind::LeaderAnnounced | EventKind::Stopping => true,
+        EventKind::PeerSilent | EventKind::LateHeartbeat | EventKind::VotersChanged => true,
         EventKind::Specific(ServerEvent::Following | ServerEvent::InSync | ServerEvent::Leading) => true,
-        EventKind::Reached | EventKind::Unreachable if event.detail == Detail::AsLeader && !is_in_period => {
-            event.kind == EventKind::Reached || event.is_refused
+        EventKind::PeerConnected | EventKind::PeerUnreachable
+            if event.detail == Detail::SentAsLeader && !is_in_period =>
+        {
+            event.kind == EventKind::PeerConnected || event.is_refused
         }
         _ => lost_leader_at.is_some_and(|at| event.at < at - SECOND),
     }
@@ -181,7 +185,10 @@ fn may_hide_leader(cluster: &Cluster, earlier: &Event, later: &Event) -> bool {
 }
 
 /// Returns the members that know no leader at the end, excluding those that merely missed the last election.
-pub(super) fn periods<'a>(cluster: &'a Cluster, last_leadership: Option<&LeaderTerm>) -> Vec<LeaderlessPeriod<'a>> {
+pub(super) fn leaderless_periods<'a>(
+    cluster: &'a Cluster,
+    last_leadership: Option<&LeaderTerm>,
+) -> Vec<LeaderlessPeriod<'a>> {
     let earliest_end = match last_leadership {
         Some(leadership) => leadership.ended_at.unwrap_or(leadership.started_at + SECOND),
         None => Timestamp::MIN,
@@ -191,7 +198,7 @@ pub(super) fn periods<'a>(cluster: &'a Cluster, last_leadership: Option<&LeaderT
 }
 
 /// Explains why the logs end without a leader. The advice is empty if no consensus message gives a reason.
-pub(super) fn explain(
+pub(super) fn explain_missing_leader(
     cluster: &Cluster,
     leaders: &[LeaderTerm],
     is_partial: bool,
@@ -206,33 +213,35 @@ pub(super) fn explain(
     let end = periods.iter().map(|period| last_time_without_leader(cluster, period)).max()?.max(start);
 
     // The most significant reason selects the member that the explanation is about.
-    let system = System::of(cluster);
+    let system = System::detect(cluster);
     let mut facts: Vec<_> = periods.iter().flat_map(|period| member_facts(cluster, period, start, &system)).collect();
-    facts.extend(rejections(cluster, start));
+    facts.extend(describe_vote_rejections(cluster, start));
     let reasons = facts.iter().filter_map(|fact| Some((fact.member, fact.reason.as_ref()?)));
-    let (main_member, main_reason) = reasons.rev().max_by_key(|(_, reason)| reason.significance).unzip();
+    let most_significant = reasons.rev().max_by_key(|(_, reason)| reason.significance);
+    let main_member = most_significant.map(|(member, _)| member);
+    let main_reason = most_significant.map(|(_, reason)| reason);
     let period = periods.iter().find(|period| Some(period.member) == main_member).unwrap_or(&periods[0]);
 
     let length = end - start;
-    let extent = if cluster.is_untimed {
+    let period_text = if cluster.is_untimed {
         String::new()
     } else if length < SECOND {
         format!(" at {}", cluster.format_time(start))
     } else if is_partial && period.first_line.is_coarse && length < MAX_DETECTION_TIME {
-        format!(" for about {} or more", duration(length))
+        format!(" for about {} or more", format_duration(length))
     } else if is_partial || leaders.is_empty() {
-        format!(" for at least {}", duration(length))
+        format!(" for at least {}", format_duration(length))
     } else {
-        format!(" for {}", duration(length))
+        format!(" for {}", format_duration(length))
     };
 
     let campaigns = facts.iter().find(|fact| fact.member == period.member)?;
-    let mut explanation = format!("No leader{extent}: {}", campaigns.text);
+    let mut explanation = format!("No leader{period_text}: {}", campaigns.text);
 
     let mut advice = String::new();
     if let Some(reason) = main_reason {
         let clause = match reason.clause.strip_prefix(cluster.name(period.member)) {
-            Some(rest) if rest.starts_with(' ') => format!("it{rest}"),
+            Some(predicate) if predicate.starts_with(' ') => format!("it{predicate}"),
             _ => reason.clause.clone(),
         };
         explanation = format!("{}, and {clause}.", explanation.trim_end_matches('.'));
@@ -253,18 +262,19 @@ pub(super) fn explain(
         };
     }
 
-    let mut nearby = cluster.warnings.nearby(start - MAX_DETECTION_TIME, start + MAX_DETECTION_TIME);
-    nearby.retain(|line| facts.iter().flat_map(|fact| &fact.lines).all(|quoted| quoted.text != line.text));
-    if !nearby.is_empty() {
+    let mut nearby_warnings =
+        cluster.warnings.most_severe_between(start - MAX_DETECTION_TIME, start + MAX_DETECTION_TIME);
+    nearby_warnings.retain(|line| facts.iter().flat_map(|fact| &fact.lines).all(|quoted| quoted.text != line.text));
+    if !nearby_warnings.is_empty() {
         let text = "Other notable lines appear nearby.".to_owned();
-        facts.push(MemberFinding { member: period.member, text, lines: nearby, reason: None });
+        facts.push(MemberFinding { member: period.member, text, lines: nearby_warnings, reason: None });
     }
 
     let mut quoted_facts = Vec::new();
     for fact in facts {
-        quoted_facts.push(Fact { lane: lane(fact.member), text: fact.text, lines: quotes.all(fact.lines) });
+        quoted_facts.push(Fact { lane: lane_id(fact.member), text: fact.text, lines: quotes.quote_all(fact.lines) });
     }
-    Some(Leaderless { since: start, explanation, facts: quoted_facts, next: advice })
+    Some(Leaderless { since: start, explanation, facts: quoted_facts, advice })
 }
 
 /// Returns the members' periods that together form the last one without a leader, ordered by member, and its start.
@@ -272,7 +282,7 @@ fn adjoining_periods<'a>(
     cluster: &'a Cluster,
     leaders: &[LeaderTerm],
 ) -> Option<(Vec<LeaderlessPeriod<'a>>, Timestamp)> {
-    let mut candidates = periods(cluster, leaders.last());
+    let mut candidates = leaderless_periods(cluster, leaders.last());
     // A single campaign that ends in the follower state is just a lost election.
     candidates
         .retain(|period| !period.may_have_ended || leaders.is_empty() || period.end() > period.first_line.at + SECOND);
@@ -328,16 +338,24 @@ fn is_down(cluster: &Cluster, member: MemberIndex, periods: &[LeaderlessPeriod],
 /// Whether the member is one of only two voters.
 fn is_in_every_quorum(cluster: &Cluster, period: &LeaderlessPeriod) -> bool {
     let events: Vec<&Event> = cluster.events_since(period.member, period.first_line.at).collect();
-    facts::voters(cluster, period, &events).is_some_and(|voters| voters.len() == 2 && voters.contains(&period.member))
+    facts::infer_voters(cluster, period, &events)
+        .is_some_and(|voters| voters.len() == 2 && voters.contains(&period.member))
 }
 
 /// Diagnoses each member that has no leader although the others have one.
-pub(super) fn stuck_members<'a>(cluster: &'a Cluster, last_leadership: Option<&LeaderTerm>) -> Vec<Diagnosis<'a>> {
-    let system = System::of(cluster);
+pub(super) fn diagnose_stuck_members<'a>(
+    cluster: &'a Cluster,
+    last_leadership: Option<&LeaderTerm>,
+) -> Vec<Diagnosis<'a>> {
+    let system = System::detect(cluster);
     let mut diagnoses = Vec::new();
-    for period in periods(cluster, last_leadership).iter().filter(|period| !period.may_have_ended) {
+    for period in leaderless_periods(cluster, last_leadership).iter().filter(|period| !period.may_have_ended) {
         let mut facts = member_facts(cluster, period, period.first_line.at, &system);
-        facts.extend(rejections(cluster, period.first_line.at).into_iter().filter(|fact| fact.member == period.member));
+        facts.extend(
+            describe_vote_rejections(cluster, period.first_line.at)
+                .into_iter()
+                .filter(|fact| fact.member == period.member),
+        );
         let reasons = facts.iter().filter_map(|fact| Some((fact, fact.reason.as_ref()?)));
         let Some((main_fact, reason)) = reasons.max_by_key(|(_, reason)| reason.significance) else { continue };
 
@@ -352,15 +370,16 @@ pub(super) fn stuck_members<'a>(cluster: &'a Cluster, last_leadership: Option<&L
     diagnoses
 }
 
-/// Like [`stuck_members`], but only describes each member's campaigns, so it needs no line that gives a reason.
-pub(super) fn members_without_leader<'a>(
+/// Like [`diagnose_stuck_members`], but only describes each member's campaigns, so it needs no line that gives a
+/// reason.
+pub(super) fn diagnose_members_without_leader<'a>(
     cluster: &'a Cluster,
     last_leadership: Option<&LeaderTerm>,
 ) -> Vec<Diagnosis<'a>> {
     let mut diagnoses = Vec::new();
-    for period in periods(cluster, last_leadership).iter().filter(|period| !period.may_have_ended) {
+    for period in leaderless_periods(cluster, last_leadership).iter().filter(|period| !period.may_have_ended) {
         let events: Vec<&Event> = cluster.events_since(period.member, period.first_line.at).collect();
-        let fact = facts::campaigns(cluster, period, &events);
+        let fact = facts::describe_campaigns(cluster, period, &events);
         let name = cluster.name(period.member);
         diagnoses.push(Diagnosis {
             finding: Finding::new(Cause::Unknown, false, fact.text, fact.lines.into_iter().map(Some)),
@@ -372,7 +391,7 @@ pub(super) fn members_without_leader<'a>(
 
 /// Diagnoses each candidate whose vote requests were rejected after the last election. Unless `includes_logged` is
 /// set, only those whose log is missing.
-pub(super) fn rejected_candidates<'a>(
+pub(super) fn diagnose_rejected_candidates<'a>(
     cluster: &'a Cluster,
     last_leadership: Option<&LeaderTerm>,
     includes_logged: bool,
@@ -383,7 +402,7 @@ pub(super) fn rejected_candidates<'a>(
     };
 
     let mut diagnoses = Vec::new();
-    for fact in rejections(cluster, start) {
+    for fact in describe_vote_rejections(cluster, start) {
         let has_won = last_leadership.is_some_and(|leadership| leadership.leader == fact.member);
         if has_won || (cluster.has_log(fact.member) && !includes_logged) {
             continue;

@@ -9,18 +9,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::FORMATS;
 use super::event::{Event, EventKind, Failure, UNKNOWN_WRITER};
 use super::excerpt::Repairs;
-use super::frame::{End, Frame, Framed};
+use super::frame::{LineEnd, LineSplitter, SplitLine};
 use super::gather::{Collector, MAX_MEMBERS};
-use super::paste::{self, Cleaner};
+use super::paste::{self, LineCleaner};
 use super::record::{self, Layout, MAX_PREFIX, Record};
-use super::retime::{self, MAX_GAP, STRAY_THRESHOLD, Zones};
+use super::retime::{self, MAX_GAP, STRAY_THRESHOLD, TimeZones};
 use super::servers::{self, ParserState};
 use super::stamp::SECOND;
-use super::table::{Matched, Table};
-use super::warnings::summary::Signature;
+use super::table::{MatchedLine, Table};
+use super::warnings::summary::SystemGuess;
 use super::warnings::{self, NO_TIME, Origin, line};
-use super::wrapper::{self, Parsed, Piece};
-use crate::time::count;
+use super::wrapper::{self, ParsedLine, RecordText};
+use crate::time::pluralize;
 use crate::{Analysis, Level, Timestamp};
 
 /// If this many initial lines of a long file need no repair, later lines are repaired only if they fail to parse.
@@ -40,28 +40,29 @@ pub(super) struct LineParser {
     /// Whether the records have no timestamps, and were given times that stand for their line numbers.
     pub is_untimed: bool,
     /// The system that the first lines of the files suggest.
-    pub signature: Option<Signature>,
+    pub system_guess: Option<SystemGuess>,
     /// By file index, the message to show after the file name if the file contains no record.
-    pub guesses: BTreeMap<usize, String>,
-    file: File,
+    pub format_guesses: BTreeMap<usize, String>,
+    file: FileState,
 }
 
 /// The state of the current file.
 #[derive(Default)]
-struct File {
+struct FileState {
     index: usize,
-    cleaner: Cleaner,
+    cleaner: LineCleaner,
     /// Whether any line needed repair.
     is_damaged: bool,
     /// The tags of programs that wrap a Raft library's messages, each with that library's reader.
     wrappers: Vec<(String, usize)>,
-    records: u64,
+    record_count: u64,
     /// The number of records older than their predecessor, minus the number that are newer.
     reversal_score: i64,
-    latest: Option<Timestamp>,
+    /// The time of the latest record.
+    latest_at: Option<Timestamp>,
     highest_term: u64,
     /// The latest line whose reason is on the next line.
-    failure: Option<u64>,
+    failure_line_number: Option<u64>,
     truncated: LineTally,
     unread: LineTally,
     /// The lines that hold both a record and other text, such as an unknown prefix.
@@ -73,8 +74,8 @@ struct File {
     untimed: LineTally,
     /// The lines that have been counted as skipped, and that `unread` must not count again.
     counted_lines: BTreeSet<u64>,
-    zones: Zones,
-    signature: Option<Signature>,
+    zones: TimeZones,
+    system_guess: Option<SystemGuess>,
     /// Whether the file is short enough to be read as a whole.
     is_short: bool,
     /// Whether the lines have only a time of day.
@@ -113,11 +114,11 @@ struct SuspectRecord {
 
 /// A cleaned, buffered record.
 struct BufferedRecord {
-    piece: Piece,
+    record_text: RecordText,
     line_number: u64,
-    end: End,
+    end: LineEnd,
     is_heading: bool,
-    /// The text to quote, if `piece` has a repaired timestamp.
+    /// The text to quote, if `record_text` has a repaired timestamp.
     original: Option<String>,
 }
 
@@ -130,59 +131,63 @@ impl Default for LineParser {
             reference_time: None,
             is_year_assumed: false,
             is_untimed: false,
-            signature: None,
-            guesses: BTreeMap::new(),
-            file: File::default(),
+            system_guess: None,
+            format_guesses: BTreeMap::new(),
+            file: FileState::default(),
         }
     }
 }
 
 impl LineParser {
     pub fn begin_file(&mut self, index: usize) {
-        self.file = File { index, ..File::default() };
+        self.file = FileState { index, ..FileState::default() };
         self.collector.begin_file();
         self.state.forget_note();
     }
 
     /// Reads the next line of a long file.
-    pub fn read(&mut self, line: &Framed) {
+    pub fn read_line(&mut self, line: &SplitLine) {
         if line.line_number > PROBED_LINES
             && !self.file.is_damaged
             && let Some(parsed) = &mut wrapper::parse_known_layout(&self.tables, line.text, self.reference_time)
         {
-            return self.keep(parsed, line);
+            return self.add_streamed_record(parsed, line);
         }
 
-        for buffered in self.pieces(line) {
-            if let Some(parsed) = &mut self.parse(&buffered) {
+        for buffered in self.split_into_records(line) {
+            if let Some(parsed) = &mut self.parse_record(&buffered) {
                 self.file.is_damaged |=
-                    parsed.matched.is_some() && (parsed.is_wrapped || buffered.piece.text != line.text.trim());
-                self.learn(parsed);
-                self.keep(
+                    parsed.matched.is_some() && (parsed.is_wrapped || buffered.record_text.text != line.text.trim());
+                self.remember_wrapper(parsed);
+                self.add_streamed_record(
                     parsed,
-                    &Framed { text: &buffered.piece.text, line_number: buffered.line_number, end: buffered.end },
+                    &SplitLine {
+                        text: &buffered.record_text.text,
+                        line_number: buffered.line_number,
+                        end: buffered.end,
+                    },
                 );
             } else {
-                self.add_foreign(&buffered.piece.text, buffered.line_number, None);
+                self.add_foreign_line(&buffered.record_text.text, buffered.line_number, None);
             }
         }
     }
 
     /// Whether a known server wrote this line.
     pub fn is_record(&mut self, line: &str) -> bool {
-        let piece = Piece::new(&self.file.cleaner.clean(line));
-        piece.parse(&self.tables, Some(ASSUMED_TIME)).is_some_and(|parsed| parsed.format.is_some())
+        let record_text = RecordText::new(&self.file.cleaner.clean(line));
+        record_text.parse(&self.tables, Some(ASSUMED_TIME)).is_some_and(|parsed| parsed.format.is_some())
     }
 
     /// Cleans a line, and splits it into records if its line feeds were lost.
-    fn pieces(&mut self, line: &Framed) -> Vec<BufferedRecord> {
+    fn split_into_records(&mut self, line: &SplitLine) -> Vec<BufferedRecord> {
         let text = self.file.cleaner.clean(line.text);
         if line.line_number <= PROBED_LINES {
-            self.file.signature = most_specific(self.file.signature, Signature::of(&text));
+            self.file.system_guess = most_specific(self.file.system_guess, SystemGuess::from_line(&text));
         }
 
-        let parts = paste::split(&text, |part| self.has_message(part));
-        if parts.len() > 1 && line.end == End::Cut {
+        let parts = paste::split_joined_records(&text, |part| self.has_message(part));
+        if parts.len() > 1 && line.end == LineEnd::Truncated {
             self.file.truncated.add(line.line_number);
         }
 
@@ -190,10 +195,10 @@ impl LineParser {
         for (index, part) in parts.iter().enumerate() {
             let is_last = index + 1 == parts.len();
             records.push(BufferedRecord {
-                piece: Piece::new(part),
+                record_text: RecordText::new(part),
                 original: None,
                 line_number: line.line_number,
-                end: if is_last { line.end } else { End::LineFeed },
+                end: if is_last { line.end } else { LineEnd::LineFeed },
                 is_heading: part.len() < MAX_PREFIX && paste::is_heading(line.text, part),
             });
         }
@@ -202,26 +207,26 @@ impl LineParser {
 
     /// Whether `text` is a record with a message. Unless a known server wrote it, the message must have several words.
     fn has_message(&self, text: &str) -> bool {
-        let piece = Piece::new(text);
-        let Some(parsed) = piece.parse(&self.tables, Some(ASSUMED_TIME)) else { return false };
+        let record_text = RecordText::new(text);
+        let Some(parsed) = record_text.parse(&self.tables, Some(ASSUMED_TIME)) else { return false };
         let message = parsed.record.message.trim();
         message.contains(' ') || (parsed.format.is_some() && !message.is_empty())
     }
 
     /// Parses a record, or counts it as skipped.
-    fn parse<'a>(&mut self, buffered: &'a BufferedRecord) -> Option<Parsed<'a>> {
-        let text = &buffered.piece.text;
-        if let Some(failure) = self.file.failure.take_if(|failure| *failure < buffered.line_number) {
-            self.state.note_reason(self.file.index, failure, text);
+    fn parse_record<'a>(&mut self, buffered: &'a BufferedRecord) -> Option<ParsedLine<'a>> {
+        let text = &buffered.record_text.text;
+        if let Some(failure) = self.file.failure_line_number.take_if(|failure| *failure < buffered.line_number) {
+            self.state.store_exception(self.file.index, failure, text);
         }
         // Once line numbers stand for times, the timestamps of a later file do not fit.
         if self.is_untimed && buffered.original.is_none() {
             return None;
         }
 
-        let mut parsed = buffered.piece.parse(&self.tables, self.reference_time);
+        let mut parsed = buffered.record_text.parse(&self.tables, self.reference_time);
         if parsed.is_none() && self.reference_time.is_none() {
-            parsed = buffered.piece.parse(&self.tables, Some(ASSUMED_TIME));
+            parsed = buffered.record_text.parse(&self.tables, Some(ASSUMED_TIME));
             self.is_year_assumed |= parsed.as_ref().is_some_and(|parsed| parsed.format.is_some());
         }
 
@@ -230,8 +235,10 @@ impl LineParser {
             return None;
         }
         let Some(mut parsed) = parsed else {
-            let is_cut_object = buffered.end != End::Cut && !text.ends_with('}') && record::begins_as_json(text);
-            let is_cut_timestamp = buffered.end == End::File && buffered.line_number > 1 && text.starts_with("20");
+            let is_cut_object =
+                buffered.end != LineEnd::Truncated && !text.ends_with('}') && record::begins_as_json(text);
+            let is_cut_timestamp =
+                buffered.end == LineEnd::EndOfFile && buffered.line_number > 1 && text.starts_with("20");
             if is_cut_object || is_cut_timestamp {
                 self.file.truncated.add(buffered.line_number);
                 self.file.counted_lines.insert(buffered.line_number);
@@ -249,7 +256,7 @@ impl LineParser {
     }
 
     /// Remembers a writer that wraps a Raft library's messages. Start and stop messages are too generic to count.
-    fn learn(&mut self, parsed: &Parsed) {
+    fn remember_wrapper(&mut self, parsed: &ParsedLine) {
         let Some(format) = parsed.format else { return };
         let tag = parsed.record.tag;
         let wrappers = &mut self.file.wrappers;
@@ -260,7 +267,7 @@ impl LineParser {
     }
 
     /// Assigns the writer's format to a line that does not identify its server. Returns whether the line has a format.
-    fn assign(&mut self, parsed: &mut Parsed) -> bool {
+    fn assign_format(&mut self, parsed: &mut ParsedLine) -> bool {
         if parsed.format.is_some() && !is_generic_wrapped_message(parsed) {
             return true;
         }
@@ -279,18 +286,20 @@ impl LineParser {
 
     /// Whether the line is complete; counts it as truncated if not. Pasted text usually lacks a final line feed, so the
     /// last line is accepted if it looks complete.
-    fn is_whole(&mut self, parsed: &Parsed, line_number: u64, end: End) -> bool {
-        let Parsed { record, matched, .. } = parsed;
+    fn check_complete(&mut self, parsed: &ParsedLine, line_number: u64, end: LineEnd) -> bool {
+        let ParsedLine { record, matched, .. } = parsed;
         let term = matched.as_ref().and_then(|matched| matched.event.term.max(matched.event.old_term));
         let is_complete = match (end, matched) {
-            _ if record.text.starts_with('{') => end == End::Cut || record.text.trim_ascii_end().ends_with('}'),
-            (End::LineFeed, _) => !is_cut_by_viewer(record, matched.is_some()),
-            (End::File, Some(matched)) => is_last_line_complete(record, matched, term, self.file.highest_term),
-            (End::File | End::Cut, _) => true,
+            _ if record.text.starts_with('{') => {
+                end == LineEnd::Truncated || record.text.trim_ascii_end().ends_with('}')
+            }
+            (LineEnd::LineFeed, _) => !is_cut_by_viewer(record, matched.is_some()),
+            (LineEnd::EndOfFile, Some(matched)) => is_last_line_complete(record, matched, term, self.file.highest_term),
+            (LineEnd::EndOfFile | LineEnd::Truncated, _) => true,
         };
 
         let awaits_reason = matched.as_ref().is_some_and(|matched| servers::awaits_reason(record, matched));
-        self.file.failure = awaits_reason.then_some(line_number);
+        self.file.failure_line_number = awaits_reason.then_some(line_number);
         self.file.highest_term = self.file.highest_term.max(term.unwrap_or(0));
         if !is_complete {
             self.file.truncated.add(line_number);
@@ -300,46 +309,47 @@ impl LineParser {
     }
 
     /// Adds a record of a long file.
-    fn keep(&mut self, parsed: &mut Parsed, &Framed { text, line_number, end }: &Framed) {
+    fn add_streamed_record(&mut self, parsed: &mut ParsedLine, &SplitLine { text, line_number, end }: &SplitLine) {
         self.file.zones.apply(&mut parsed.record);
         let at = parsed.record.stamp.at;
-        if !self.is_whole(parsed, line_number, end) || !self.assign(parsed) {
-            return self.add_foreign(text, line_number, Some((at, parsed.record.tag)));
+        if !self.check_complete(parsed, line_number, end) || !self.assign_format(parsed) {
+            return self.add_foreign_line(text, line_number, Some((at, parsed.record.tag)));
         }
         if self.file.suspect.is_some() {
             self.resolve_suspect(Some((at, parsed.record.tag)));
         }
-        if self.file.latest.is_some_and(|latest| (at - latest).abs() <= STRAY_THRESHOLD) {
-            return self.add(parsed, line_number, 0);
+        if self.file.latest_at.is_some_and(|latest| (at - latest).abs() <= STRAY_THRESHOLD) {
+            return self.add_record(parsed, line_number, 0);
         }
-        let buffered = BufferedRecord { piece: Piece::new(text), original: None, line_number, end, is_heading: false };
+        let buffered =
+            BufferedRecord { record_text: RecordText::new(text), original: None, line_number, end, is_heading: false };
         self.file.suspect = Some(SuspectRecord { record: buffered, at, tag: parsed.record.tag.to_owned() });
     }
 
     /// Adds or skips the suspect record, given the time and the tag of the `next` one.
     fn resolve_suspect(&mut self, next: Option<(Timestamp, &str)>) {
         let Some(SuspectRecord { record: buffered, at, tag }) = self.file.suspect.take() else { return };
-        let is_stray = match (self.file.latest, next) {
+        let is_stray = match (self.file.latest_at, next) {
             (Some(previous_at), Some((next_at, next_tag))) => {
                 tag == next_tag && (next_at - previous_at).abs() < STRAY_THRESHOLD / 2
             }
-            (Some(other), None) | (None, Some((other, _))) => (at - other).abs() > MAX_GAP,
+            (Some(neighbour_at), None) | (None, Some((neighbour_at, _))) => (at - neighbour_at).abs() > MAX_GAP,
             (None, None) => false,
         };
         if is_stray {
             self.file.strays.add(buffered.line_number);
             self.file.counted_lines.insert(buffered.line_number);
-            self.add_foreign(&buffered.piece.text, buffered.line_number, None);
-        } else if let Some(parsed) = &mut buffered.piece.parse(&self.tables, Some(at))
-            && self.assign(parsed)
+            self.add_foreign_line(&buffered.record_text.text, buffered.line_number, None);
+        } else if let Some(parsed) = &mut buffered.record_text.parse(&self.tables, Some(at))
+            && self.assign_format(parsed)
         {
             parsed.record.stamp.at = at;
-            self.add(parsed, buffered.line_number, 0);
+            self.add_record(parsed, buffered.line_number, 0);
         }
     }
 
     /// Offers a line that is not a known server's record to the warnings. `stamp` is its time and tag, if it has any.
-    fn add_foreign(&mut self, text: &str, line_number: u64, stamp: Option<(Timestamp, &str)>) {
+    fn add_foreign_line(&mut self, text: &str, line_number: u64, stamp: Option<(Timestamp, &str)>) {
         // The line continues the latest record if it has the same tag.
         let anchor = self.file.anchor.filter(|anchor| {
             let anchor_tag = anchor.source.map_or("", |source| &self.collector.sources[source].tag);
@@ -362,12 +372,12 @@ impl LineParser {
             at,
             is_timed: stamp.is_some() && !self.is_untimed,
         };
-        if self.file.records == 0 {
+        if self.file.record_count == 0 {
             self.file.anchor = Some(origin);
         }
 
         let mut is_counted = self.file.counted_lines.remove(&line_number);
-        let lacks_timestamp = stamp.is_none() && self.file.is_short && self.file.records > 0;
+        let lacks_timestamp = stamp.is_none() && self.file.is_short && self.file.record_count > 0;
         if !is_counted && lacks_timestamp && self.is_election_message(text, line_number) {
             self.file.untimed.add(line_number);
             is_counted = true;
@@ -386,14 +396,14 @@ impl LineParser {
 
     /// Whether a line would show a change of role if it had a timestamp.
     fn is_election_message(&self, text: &str, line_number: u64) -> bool {
-        let piece = Piece::new(&retime::add_time(text, line_number));
-        let matched = piece.parse(&self.tables, None).and_then(|parsed| parsed.matched);
+        let record_text = RecordText::new(&retime::add_line_number_time(text, line_number));
+        let matched = record_text.parse(&self.tables, None).and_then(|parsed| parsed.matched);
         matched.is_some_and(|matched| matched.event.kind.sets_role())
     }
 
     /// Passes a known server's record to the collector.
-    fn add(&mut self, parsed: &mut Parsed, line_number: u64, section: usize) {
-        let Parsed { format, record, matched, is_wrapped } = parsed;
+    fn add_record(&mut self, parsed: &mut ParsedLine, line_number: u64, section: usize) {
+        let ParsedLine { format, record, matched, is_wrapped } = parsed;
         let Some(format) = *format else { return };
         if self.collector.section != section {
             self.collector.section = section;
@@ -403,12 +413,12 @@ impl LineParser {
         if let Some(matched) = matched.as_mut()
             && let Some(server) = FORMATS[format].server
         {
-            (server.amend)(&mut self.state, record, matched);
+            (server.extract_details)(&mut self.state, record, matched);
         }
 
         let at = record.stamp.at;
-        self.file.records += 1;
-        if let Some(previous_at) = self.file.latest.replace(at) {
+        self.file.record_count += 1;
+        if let Some(previous_at) = self.file.latest_at.replace(at) {
             self.file.reversal_score += (previous_at - at).signum();
         }
         self.reference_time = Some(at);
@@ -418,12 +428,13 @@ impl LineParser {
         // A program that embeds a library may log at another level than the library does.
         let is_library_line =
             !*is_wrapped || matched.as_ref().is_some_and(|matched| !is_from_application(&matched.event));
-        let Some(index) = self.collector.add(self.file.index, line_number, format, record, matched.take()) else {
+        let Some(index) = self.collector.add_record(self.file.index, line_number, format, record, matched.take())
+        else {
             return;
         };
         let source = &mut self.collector.sources[index];
-        if !source.has_info && is_library_line {
-            source.has_info = is_info(record);
+        if !source.has_info_lines && is_library_line {
+            source.has_info_lines = is_info_record(record);
         }
 
         let writer = source.writer.unwrap_or(UNKNOWN_WRITER);
@@ -435,15 +446,15 @@ impl LineParser {
         }
     }
 
-    /// Reports what was repaired or skipped in the file that `frame` has split.
-    pub fn end_file(&mut self, frame: &Frame, analysis: &mut Analysis) {
+    /// Reports what was repaired or skipped in the file that `splitter` has split.
+    pub fn end_file(&mut self, splitter: &LineSplitter, analysis: &mut Analysis) {
         self.resolve_suspect(None);
         let file = std::mem::take(&mut self.file);
-        self.signature = most_specific(self.signature, file.signature);
-        let guess = self.guesses.remove(&file.index);
+        self.system_guess = most_specific(self.system_guess, file.system_guess);
+        let guess = self.format_guesses.remove(&file.index);
 
-        if file.records == 0 {
-            self.report_unknown_format(&file, frame, guess, analysis);
+        if file.record_count == 0 {
+            self.report_unknown_format(&file, splitter, guess, analysis);
         } else {
             let name = &analysis.files[file.index];
             analysis.problems.extend(file.problems(name));
@@ -452,17 +463,23 @@ impl LineParser {
     }
 
     /// Reports a file without a record of a known server. `guess` describes what else it may be.
-    fn report_unknown_format(&mut self, file: &File, frame: &Frame, guess: Option<String>, analysis: &mut Analysis) {
+    fn report_unknown_format(
+        &mut self,
+        file: &FileState,
+        splitter: &LineSplitter,
+        guess: Option<String>,
+        analysis: &mut Analysis,
+    ) {
         let name = &analysis.files[file.index];
-        let system = file.signature.and_then(Signature::unsupported);
+        let system = file.system_guess.and_then(SystemGuess::unsupported_name);
         let unsupported = system.map(|system| format!("seems to be a log of {system}, which is unsupported"));
 
         // Files of many other kinds contain the word "error".
         let is_log = self.collector.warnings.groups().any(|(template, group)| {
-            let is_credible = !frame.is_binary && (guess.is_none() || template.level == Level::Fatal);
+            let is_credible = !splitter.is_binary && (guess.is_none() || template.level == Level::Fatal);
             group.origin.file == file.index && (group.origin.is_timed || is_credible)
         });
-        let is_known_binary = frame.is_binary && guess.is_some();
+        let is_known_binary = splitter.is_binary && guess.is_some();
         if is_log && !is_known_binary {
             let description = unsupported.as_deref().unwrap_or("is not in a recognized format");
             return analysis.missing.push(format!("{name} {description}; only its warnings and failures were read."));
@@ -473,9 +490,9 @@ impl LineParser {
             format!("{name} {guess}")
         } else if let Some(description) = unsupported {
             format!("{name} {description}, and it has no warnings or errors.")
-        } else if frame.line_count == 0 {
+        } else if splitter.line_count == 0 {
             format!("{name} is empty; check the command that collected it.")
-        } else if frame.is_binary {
+        } else if splitter.is_binary {
             format!("{name} is a binary file and was skipped; provide logs as UTF-8 text.")
         } else if let Some(truncation) = file.truncation_problem(name) {
             truncation
@@ -490,7 +507,7 @@ impl LineParser {
     }
 }
 
-impl File {
+impl FileState {
     fn truncation_problem(&self, name: &str) -> Option<String> {
         let first_line = self.truncated.first_line;
         match self.truncated.count {
@@ -498,7 +515,7 @@ impl File {
             1 => Some(format!("{name}:{first_line} is truncated, so it counts at most as a warning.")),
             lines => Some(format!(
                 "{name} has {}, the first at line {first_line}; they count at most as warnings.",
-                count(lines, "truncated line")
+                pluralize(lines, "truncated line")
             )),
         }
     }
@@ -510,7 +527,7 @@ impl File {
             problems.push(truncation);
         }
         if self.untimed.count > 0 {
-            let messages = count(self.untimed.count, "election message");
+            let messages = pluralize(self.untimed.count, "election message");
             problems.push(format!(
                 "Skipped {messages} without a timestamp in {name}, from line {}; open that part separately.",
                 self.untimed.first_line
@@ -537,7 +554,7 @@ impl File {
         }
 
         if self.partly_read.count > 0 {
-            let lines = count(self.partly_read.count, "line");
+            let lines = pluralize(self.partly_read.count, "line");
             notes.push(format!(
                 "Skipped an unrecognized part of {lines} in {name}, from line {}.",
                 self.partly_read.first_line
@@ -545,7 +562,7 @@ impl File {
         }
 
         if self.strays.count > 0 {
-            let timestamps = count(self.strays.count, "isolated timestamp");
+            let timestamps = pluralize(self.strays.count, "isolated timestamp");
             notes.push(format!(
                 "The timeline omits {timestamps} in {name}, far from the neighbouring ones, from line {}.",
                 self.strays.first_line
@@ -566,14 +583,14 @@ impl File {
     }
 }
 
-fn most_specific(signature: Option<Signature>, other: Option<Signature>) -> Option<Signature> {
-    [signature, other].into_iter().flatten().min()
+fn most_specific(system_guess: Option<SystemGuess>, other: Option<SystemGuess>) -> Option<SystemGuess> {
+    [system_guess, other].into_iter().flatten().min()
 }
 
 /// Whether a program with its own log format wrote a message that any program could write.
-fn is_generic_wrapped_message(parsed: &Parsed) -> bool {
+fn is_generic_wrapped_message(parsed: &ParsedLine) -> bool {
     let Some(matched) = &parsed.matched else { return false };
-    parsed.is_wrapped && matches!(matched.event.kind, EventKind::Stopping | EventKind::Names)
+    parsed.is_wrapped && matches!(matched.event.kind, EventKind::Stopping | EventKind::Identity)
 }
 
 /// Whether a text line was truncated although it ends with a line feed.
@@ -590,7 +607,7 @@ fn is_cut_by_viewer(record: &Record, is_matched: bool) -> bool {
 }
 
 /// Whether the last line of a file, which lacks its line feed, ends with a whole value.
-fn is_last_line_complete(record: &Record, matched: &Matched, term: Option<u64>, highest_term: u64) -> bool {
+fn is_last_line_complete(record: &Record, matched: &MatchedLine, term: Option<u64>, highest_term: u64) -> bool {
     const UUID_LENGTH: usize = 36;
 
     let last_word = record.text.rsplit([' ', '=']).next().unwrap_or_default();
@@ -609,27 +626,29 @@ fn is_last_line_complete(record: &Record, matched: &Matched, term: Option<u64>, 
 }
 
 /// Whether the event has all that its line says. If not, the line may also count as a warning.
-fn is_fully_understood(record: &Record, matched: &Matched, is_short_file: bool) -> bool {
+fn is_fully_understood(record: &Record, matched: &MatchedLine, is_short_file: bool) -> bool {
     match matched.event.kind {
-        EventKind::Names | EventKind::Rejected => false,
+        EventKind::Identity | EventKind::RejectedInbound => false,
         EventKind::Specific(_) => !is_short_file,
         EventKind::NoLeader => record.layout != Layout::Ceph,
-        EventKind::Unreachable if matched.event.failure == Failure::Other && warnings::is_blocking(record.text) => {
+        EventKind::PeerUnreachable
+            if matched.event.failure == Failure::Other && warnings::states_blocking_error(record.text) =>
+        {
             false
         }
-        EventKind::Unreachable => !matched.peer.id.is_empty() || !matched.peer.address.is_empty(),
+        EventKind::PeerUnreachable => !matched.peer.id.is_empty() || !matched.peer.address.is_empty(),
         _ => true,
     }
 }
 
 /// Whether the application, rather than its Raft library, reports this change of leadership.
 fn is_from_application(event: &Event) -> bool {
-    matches!(event.kind, EventKind::Won | EventKind::Resigned) && event.term.is_none()
+    matches!(event.kind, EventKind::WonElection | EventKind::Resigned) && event.term.is_none()
 }
 
 /// Whether a record has level INFO or below. A record without a level counts as such, except in Ceph's logs.
-fn is_info(record: &Record) -> bool {
-    match line::level(record.text) {
+fn is_info_record(record: &Record) -> bool {
+    match line::find_level(record.text) {
         Some((level, _)) => level == Level::Info,
         None => record.layout != Layout::Ceph,
     }

@@ -4,38 +4,46 @@
 
 use std::collections::BTreeSet;
 
-use super::end::{LeadershipEnd, MAX_FAILOVER_TIME, MAX_PROPAGATION_TIME};
-use super::{ParserState, Server, ServerEvent, implied_event, prefix, rules};
+use super::leader_change::{LeaderChange, MAX_FAILOVER_TIME, MAX_PROPAGATION_TIME};
+use super::{ParserState, Server, ServerEvent, implied_event, line_prefix, rules};
 use crate::Cause;
 use crate::logs::cause::Finding;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind, MemberIndex};
-use crate::logs::incident::MAX_SCANNED;
+use crate::logs::incident::MAX_SCANNED_EVENTS;
 use crate::logs::leaders::LeaderTerm;
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::{MS, SECOND};
-use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
-use crate::time::of_day;
+use crate::logs::table::{LogFormat, MatchedLine, Member, PatternRow};
+use crate::time::format_time_of_day;
 
 pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
     name: "Ceph monitor log",
     layouts: &[Layout::Ceph],
     patterns: PATTERNS,
-    member,
-    members,
+    parse_member,
+    parse_members,
     no_votes_note: "The logs contain no votes. Only the winner logs its quorum.",
     disk_metric: "",
     server: Some(&Server {
-        amend,
-        complete,
-        rules: &[rules::removed, rules::stopped, quorum_changed, rules::restarted, rules::stalled, partitioned, paused],
+        extract_details,
+        infer_missing_fields,
+        rules: &[
+            rules::diagnose_removal,
+            rules::diagnose_shutdown,
+            diagnose_quorum_change,
+            rules::diagnose_restart,
+            rules::diagnose_stall,
+            diagnose_partition,
+            diagnose_pause,
+        ],
         notices_within_us: 0,
         // The winner waits 5 s for a missing monitor, and a peon 6 s for the winner.
         elects_within_us: 7 * SECOND,
         named_by_files: false,
         has_groups: false,
         ambiguous_causes: "A monitor with a slow disk or a wrong clock calls elections, even from outside the quorum.",
-        advice,
+        advice_for_cause,
     }),
     ..super::DEFAULT_FORMAT
 };
@@ -48,6 +56,9 @@ const MAX_DUPLICATE_GAP: i64 = 10 * MS;
 /// An election round lasts at most 5 s by default. A later win belongs to an epoch whose line is missing.
 const MAX_ROUND: i64 = 8 * SECOND;
 
+/// The minimum number of hexadecimal digits in the id of a thread.
+const MIN_THREAD_ID_LENGTH: usize = 8;
+
 /// The number of leading bytes of a pattern that identify its message.
 const PATTERN_START_LENGTH: usize = 12;
 
@@ -55,17 +66,17 @@ const PATTERN_START_LENGTH: usize = 12;
 const PATTERNS: &[PatternRow] = &[
     (EventKind::Started, "starting <me> rank <_> fsid <cluster>", &[]),
     (EventKind::Stopping, "*** Got Signal <_>", &[]),
-    (EventKind::TimedOut, "lease_timeout -- calling new election", &[]),
+    (EventKind::ElectionTimeout, "lease_timeout -- calling new election", &[]),
     (EventKind::SteppedDown, "accept timeout, calling fresh election", &[]),
     (EventKind::SteppedDown, "collect timeout, calling fresh election", &[]),
     (EventKind::SteppedDown, "lease_ack_timeout -- calling new election", &[]),
     (EventKind::Candidate, "calling monitor election", &[]),
-    (EventKind::Specific(ServerEvent::Term), "init, last seen epoch <_>", &[]),
-    (EventKind::Specific(ServerEvent::Term), "init, first boot<_>", &[]),
-    (EventKind::Won, "is new leader, mons <voters> in quorum<_>", &[]),
-    (EventKind::Won, "won leader election with quorum <_>", &[]),
+    (EventKind::Specific(ServerEvent::TermKnown), "init, last seen epoch <_>", &[]),
+    (EventKind::Specific(ServerEvent::TermKnown), "init, first boot<_>", &[]),
+    (EventKind::WonElection, "is new leader, mons <voters> in quorum<_>", &[]),
+    (EventKind::WonElection, "won leader election with quorum <_>", &[]),
     (EventKind::Candidate, "calling new monitor election", &[]),
-    (EventKind::Voters, "monmap e<_> mons at {<voters>}<_>", &[]),
+    (EventKind::VotersApplied, "monmap e<_> mons at {<voters>}<_>", &[]),
     (EventKind::RemovedSelf, "removed from monmap, suicide.", &[]),
     (EventKind::Specific(ServerEvent::Stalled), "check_health: resetting beacon timeouts <_> of <took> seconds", &[]),
     // Any other line with the writer's role.
@@ -76,10 +87,11 @@ const PATTERNS: &[PatternRow] = &[
 ];
 
 /// The message of ` THREAD LEVEL text`, without the part that names its writer.
-pub(super) fn message(after_stamp: &str) -> Option<&str> {
+pub(super) fn parse_message(after_stamp: &str) -> Option<&str> {
     let (thread, rest) = after_stamp[1..].split_once(' ')?;
     let (level, text) = rest.trim_ascii_start().split_once(' ')?;
-    if thread.len() < 8 || u64::from_str_radix(thread, 16).is_err() || level.parse::<i8>().is_err() {
+    let is_thread_id = thread.len() >= MIN_THREAD_ID_LENGTH && u64::from_str_radix(thread, 16).is_ok();
+    if !is_thread_id || level.parse::<i8>().is_err() {
         return None;
     }
     if let Some(rest) = text.strip_prefix("log_channel(cluster) log ") {
@@ -104,7 +116,7 @@ pub(super) fn message(after_stamp: &str) -> Option<&str> {
 }
 
 /// The writer and the message of a line of the cluster log: ` mon.a (mon.0) 12 : cluster [INF] text`.
-pub(super) fn cluster_log(after_stamp: &str) -> Option<(&str, &str)> {
+pub(super) fn parse_cluster_log_line(after_stamp: &str) -> Option<(&str, &str)> {
     let (head, rest) = after_stamp[1..].split_once(" : cluster [")?;
     Some((head.split(' ').next()?, without_writer(rest.split_once("] ")?.1)))
 }
@@ -116,23 +128,23 @@ fn without_writer(text: &str) -> &str {
     }
 }
 
-fn member(text: &str) -> Member<'_> {
+fn parse_member(text: &str) -> Member<'_> {
     Member { id: text.into(), ..Member::default() }
 }
 
 /// `a,b,c`, or `a=[ADDRESSES],b=[ADDRESSES]`.
-fn members(text: &str) -> Vec<Member<'_>> {
+fn parse_members(text: &str) -> Vec<Member<'_>> {
     let names = text.split(',').filter_map(|item| item.split('=').next()).filter(|name| !name.contains(':'));
     names.map(|name| Member { id: format!("mon.{name}").into(), ..Member::default() }).collect()
 }
 
-pub(super) fn writer<'a>(record: &Record<'a>) -> Member<'a> {
-    member(prefix(record).split([' ', '@']).find(|word| word.starts_with("mon.")).unwrap_or_default())
+pub(super) fn parse_writer<'a>(record: &Record<'a>) -> Member<'a> {
+    parse_member(line_prefix(record).split([' ', '@']).find(|word| word.starts_with("mon.")).unwrap_or_default())
 }
 
-fn amend<'a>(_: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
+fn extract_details<'a>(_: &mut ParserState, record: &Record<'a>, matched: &mut MatchedLine<'a>) {
     let event = &mut matched.event;
-    if event.kind == EventKind::Specific(ServerEvent::Term) {
+    if event.kind == EventKind::Specific(ServerEvent::TermKnown) {
         // Starting an election makes the epoch odd, and winning it makes the epoch even.
         let last_epoch = match record.message.strip_prefix("init, last seen epoch ") {
             Some(rest) => rest.split(',').next().and_then(|epoch| epoch.parse::<u32>().ok()),
@@ -147,7 +159,7 @@ fn amend<'a>(_: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>
 }
 
 /// Assigns an epoch to each election win, and a role to each member of the new quorum.
-fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+fn infer_missing_fields(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
     let mut epoch = None;
     let mut last_role: Option<usize> = None;
     let mut last_win: Option<usize> = None;
@@ -156,24 +168,20 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
     for &index in member_events {
         let at = events[index].at;
         match events[index].kind {
-            EventKind::Specific(ServerEvent::Term) => {
+            EventKind::Specific(ServerEvent::TermKnown) => {
                 round_start = at;
                 // A restarted election logs only its epoch.
                 let has_campaign_line = last_campaign.is_some_and(|line_index| at < events[line_index].at + SECOND);
                 epoch = events[index].term.take();
-                events[index].kind = if has_campaign_line { EventKind::Names } else { EventKind::Candidate };
+                events[index].kind = if has_campaign_line { EventKind::DISCARDED } else { EventKind::Candidate };
             }
             EventKind::Started => epoch = None,
             // Each election has its own epoch. The cluster log repeats this line later, so it does not count.
             EventKind::Candidate if events[index].text.contains("log_channel") => epoch = None,
-            EventKind::Won
-                if last_win.is_some_and(|line_index| {
-                    events[line_index].source != events[index].source && at - events[line_index].at < MAX_DUPLICATE_GAP
-                }) =>
-            {
-                events[index].kind = EventKind::Names;
+            EventKind::WonElection if last_win.is_some_and(|win| is_duplicate_win(&events[win], &events[index])) => {
+                events[index].kind = EventKind::DISCARDED;
             }
-            EventKind::Won => {
+            EventKind::WonElection => {
                 events[index].term = if at - round_start < MAX_ROUND { epoch } else { None };
                 epoch = None;
                 last_win = Some(index);
@@ -189,10 +197,12 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
                     implied_events.push(Event { writer: peon, ..implied_event(EventKind::Follower, line) });
                 }
             }
-            EventKind::TimedOut => {
+            EventKind::ElectionTimeout => {
                 // A peon does not log its leader, so use the latest winner since the peon's last election.
-                let mut earlier_events = events[last_campaign.unwrap_or(0)..index].iter().rev().take(10 * MAX_SCANNED);
-                let last_winner = earlier_events.find(|event| event.kind == EventKind::Won).map(|win| win.writer);
+                let mut earlier_events =
+                    events[last_campaign.unwrap_or(0)..index].iter().rev().take(10 * MAX_SCANNED_EVENTS);
+                let last_winner =
+                    earlier_events.find(|event| event.kind == EventKind::WonElection).map(|win| win.writer);
                 events[index].leader = last_winner.filter(|&winner| winner != events[index].writer);
             }
             EventKind::Specific(ServerEvent::InSync)
@@ -204,10 +214,12 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
             EventKind::NoLeader
                 if last_role.is_some_and(|line_index| events[index].last_at < events[line_index].at + SECOND) =>
             {
-                events[index].kind = EventKind::Names
+                events[index].kind = EventKind::DISCARDED
             }
-            EventKind::Specific(ServerEvent::Leading) if last_role.is_some() => events[index].kind = EventKind::Names,
-            EventKind::Specific(ServerEvent::InSync) => events[index].kind = EventKind::Names,
+            EventKind::Specific(ServerEvent::Leading) if last_role.is_some() => {
+                events[index].kind = EventKind::DISCARDED
+            }
+            EventKind::Specific(ServerEvent::InSync) => events[index].kind = EventKind::DISCARDED,
             _ => {}
         }
 
@@ -220,13 +232,18 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
     }
 }
 
+/// Whether `win` is the line of `earlier_win` again, from another log of the same monitor.
+fn is_duplicate_win(earlier_win: &Event, win: &Event) -> bool {
+    earlier_win.source != win.source && win.at - earlier_win.at < MAX_DUPLICATE_GAP
+}
+
 /// Rule: the monitors hold an election whenever one joins or leaves the quorum. The lowest rank wins.
-fn quorum_changed<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let name = end.leader_name;
-    let (successor, _) = end.successor.zip(end.elected_at)?;
-    let old_quorum = quorum_of(end.cluster, end.leadership)?;
-    let new_quorum = quorum_of(end.cluster, successor)?;
-    if !new_quorum.contains(&end.leader) {
+fn diagnose_quorum_change<'a>(change: &LeaderChange<'_, 'a>) -> Option<Finding<'a>> {
+    let name = change.leader_name;
+    let successor = change.successor?;
+    let old_quorum = quorum_of(change.cluster, change.leadership)?;
+    let new_quorum = quorum_of(change.cluster, successor)?;
+    if change.elected_at.is_none() || !new_quorum.contains(&change.leader) {
         return None;
     }
 
@@ -235,34 +252,30 @@ fn quorum_changed<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let explanation = if new_members.contains(&successor.leader) {
         format!(
             "{} joined the quorum and took over, because the lowest rank leads. This is not a new fault.",
-            end.cluster.name(successor.leader)
+            change.cluster.name(successor.leader)
         )
     } else if !lost_members.is_empty() {
         format!(
             "{name} was running, and {} dropped out of the quorum.",
-            end.cluster.names(lost_members.iter().copied())
+            change.cluster.join_names(lost_members.iter().copied())
         )
     } else if !new_members.is_empty() {
         format!(
             "{} joined the quorum, so the monitors held a new election. This is not a new fault.",
-            end.cluster.names(new_members)
+            change.cluster.join_names(new_members)
         )
     } else {
         return None;
     };
 
-    let timeout = end.leadership.end_line.filter(|end_line| end_line.kind == EventKind::SteppedDown);
-    Some(Finding::new(
-        Cause::QuorumChanged,
-        lost_members.is_empty() || timeout.is_some(),
-        explanation,
-        [Some(end.leadership.evidence), timeout],
-    ))
+    let timeout = change.leadership.end_line.filter(|end_line| end_line.kind == EventKind::SteppedDown);
+    let is_confirmed = lost_members.is_empty() || timeout.is_some();
+    Some(Finding::new(Cause::QuorumChanged, is_confirmed, explanation, [Some(change.leadership.evidence), timeout]))
 }
 
 /// Returns the members that elected this leader, if its own log lists them.
 fn quorum_of(cluster: &Cluster, leadership: &LeaderTerm) -> Option<BTreeSet<MemberIndex>> {
-    if leadership.evidence.kind != EventKind::Won {
+    if leadership.evidence.kind != EventKind::WonElection {
         return None;
     }
     let election_events = cluster
@@ -273,12 +286,12 @@ fn quorum_of(cluster: &Cluster, leadership: &LeaderTerm) -> Option<BTreeSet<Memb
 }
 
 /// Rule: the leader timed out at the same time as its peons, then stayed silent while probing.
-fn partitioned<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let step_down = end.leadership.end_line.filter(|step_down| {
-        step_down.kind == EventKind::SteppedDown && step_down.at <= end.ended_by + MAX_PROPAGATION_TIME
+fn diagnose_partition<'a>(change: &LeaderChange<'_, 'a>) -> Option<Finding<'a>> {
+    let step_down = change.leadership.end_line.filter(|step_down| {
+        step_down.kind == EventKind::SteppedDown && step_down.at <= change.ended_by + MAX_PROPAGATION_TIME
     })?;
-    let campaign = end.leader_events_since(step_down.at).find(|event| event.kind == EventKind::Candidate);
-    let is_confirmed = end.rival().zip(end.loss).is_some_and(|(successor, loss)| {
+    let campaign = change.leader_events_since(step_down.at).find(|event| event.kind == EventKind::Candidate);
+    let is_confirmed = change.rival().zip(change.loss).is_some_and(|(successor, loss)| {
         (loss.at - MAX_FAILOVER_TIME / 5..=loss.at + MAX_TIMEOUT_LAG).contains(&step_down.at)
             && campaign.is_some_and(|campaign| campaign.at > successor.started_at + MAX_PROPAGATION_TIME)
     });
@@ -291,38 +304,34 @@ fn partitioned<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
 
     let explanation = format!(
         "{} was running, got no response from a peon, and stepped down at {}. {doubt}",
-        end.leader_name,
-        of_day(step_down.at)
+        change.leader_name,
+        format_time_of_day(step_down.at)
     );
 
     // A monitor that calls an election immediately has reached a quorum.
     let was_isolated = campaign.is_none_or(|campaign| campaign.at > step_down.at + SECOND);
-    Some(Finding::new(
-        if was_isolated { Cause::NetworkCut } else { Cause::Unknown },
-        is_confirmed && was_isolated,
-        explanation,
-        [Some(step_down), campaign],
-    ))
+    let cause = if was_isolated { Cause::NetworkCut } else { Cause::Unknown };
+    Some(Finding::new(cause, is_confirmed && was_isolated, explanation, [Some(step_down), campaign]))
 }
 
 /// Rule: the leader logged no timeout during the entire election.
-fn paused<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let successor = end.rival()?;
-    if !end.is_logged(end.onset - SECOND, end.ended_by) {
+fn diagnose_pause<'a>(change: &LeaderChange<'_, 'a>) -> Option<Finding<'a>> {
+    let successor = change.rival()?;
+    if !change.leader_log_covers(change.onset - SECOND, change.ended_by) {
         return None;
     }
-    let end_line = end.leadership.end_line.filter(|end_line| {
+    let end_line = change.leadership.end_line.filter(|end_line| {
         end_line.at > successor.started_at + MAX_PROPAGATION_TIME && end_line.kind != EventKind::Started
     })?;
     let explanation = format!(
         "{} logged no timeout during the election, and stepped down at {}. A slow disk is also possible.",
-        end.leader_name,
-        of_day(end_line.at)
+        change.leader_name,
+        format_time_of_day(end_line.at)
     );
     Some(Finding::new(Cause::Paused, false, explanation, [Some(end_line)]))
 }
 
-fn advice(cause: Cause, name: &str) -> Option<String> {
+fn advice_for_cause(cause: Cause, name: &str) -> Option<String> {
     Some(match cause {
         Cause::ProcessEnded => format!(
             "Run ceph crash ls. On the host of {name}, look for an out-of-memory kill (journalctl -k) or a reboot."

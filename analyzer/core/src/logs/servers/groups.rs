@@ -10,20 +10,20 @@ use super::{MAX_GROUPS, ParserState};
 use crate::import::merge::each_line;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind};
-use crate::logs::incident::{MAX_DETECTION_TIME, MAX_SCANNED};
+use crate::logs::incident::{MAX_DETECTION_TIME, MAX_SCANNED_EVENTS};
 use crate::logs::{build, complete};
-use crate::time::count;
-use crate::{Analysis, Cause, LineId, Mark, MarkKind};
+use crate::time::pluralize;
+use crate::{Analysis, Cause, LaneId, LineId, Mark, MarkKind, Timestamp};
 
 /// The maximum number of groups that get an analysis. Each needs a copy of the server-wide lines.
-const MAX_ANALYZED: usize = 24;
+const MAX_ANALYZED_GROUPS: usize = 24;
 /// The maximum number of marks per secondary group. In total, about twice the limit of a single analysis.
 const MAX_MARKS: usize = 400;
 /// The group number of a line about the whole server.
 const WHOLE_SERVER: u16 = 0;
 
 /// Builds the analyses of all groups. `base` supplies the input's files and problems.
-pub(in crate::logs) fn analyze(mut cluster: Cluster, state: &ParserState, base: Analysis) -> Analysis {
+pub(in crate::logs) fn analyze_groups(mut cluster: Cluster, state: &ParserState, base: Analysis) -> Analysis {
     let events = std::mem::take(&mut cluster.events);
     let mut event_counts = BTreeMap::<u16, usize>::new();
     for event in &events {
@@ -34,8 +34,8 @@ pub(in crate::logs) fn analyze(mut cluster: Cluster, state: &ParserState, base: 
     let mut groups: Vec<(&str, u16)> = state.groups.iter().map(|(name, &group_id)| (name.as_str(), group_id)).collect();
     groups.retain(|(_, group_id)| event_counts.contains_key(group_id));
     groups.sort_by_key(|&(_, group_id)| (Reverse(event_counts[&group_id]), group_id));
-    let skipped_groups = groups.len().saturating_sub(MAX_ANALYZED);
-    groups.truncate(MAX_ANALYZED);
+    let skipped_groups = groups.len().saturating_sub(MAX_ANALYZED_GROUPS);
+    groups.truncate(MAX_ANALYZED_GROUPS);
     if groups.is_empty() {
         groups.push(("", WHOLE_SERVER));
     }
@@ -57,18 +57,18 @@ pub(in crate::logs) fn analyze(mut cluster: Cluster, state: &ParserState, base: 
     let mut main_analysis = analyses.remove(0);
 
     for mut analysis in analyses {
-        main_analysis.marks.extend(analysis.leaders.iter().map(|leadership| {
+        for leadership in &analysis.leaders {
             let text = format!("{} led {}.", analysis.lanes[leadership.leader.0 as usize].name, analysis.group);
-            Mark {
+            main_analysis.marks.push(Mark {
                 lane: Some(leadership.leader),
                 at: leadership.from,
                 kind: MarkKind::Step,
                 text,
                 count: 1,
                 lines: Vec::new(),
-            }
-        }));
-        shorten(&mut analysis);
+            });
+        }
+        trim_secondary_analysis(&mut analysis);
         main_analysis.other_groups.push(analysis);
     }
 
@@ -78,13 +78,13 @@ pub(in crate::logs) fn analyze(mut cluster: Cluster, state: &ParserState, base: 
     }
     if skipped_groups > 0 || state.has_overflowed {
         let skipped_groups = if state.has_overflowed {
-            format!("Over {} groups", MAX_GROUPS - MAX_ANALYZED)
+            format!("Over {} groups", MAX_GROUPS - MAX_ANALYZED_GROUPS)
         } else {
-            count(skipped_groups, "group")
+            pluralize(skipped_groups, "group")
         };
         main_analysis.problems.push(format!(
-            "{skipped_groups} with fewer lines than these {MAX_ANALYZED} could not be analyzed; filter the logs to \
-             one group to see it."
+            "{skipped_groups} with fewer lines than these {MAX_ANALYZED_GROUPS} could not be analyzed; filter \
+             the logs to one group to see it."
         ));
     }
     main_analysis
@@ -92,41 +92,50 @@ pub(in crate::logs) fn analyze(mut cluster: Cluster, state: &ParserState, base: 
 
 /// Builds the analysis of the group `name`, whose events `cluster` holds.
 fn analyze_group(cluster: &mut Cluster, name: &str, base: &Analysis) -> Analysis {
-    cluster.sort();
-    complete::complete(cluster);
-    super::complete(cluster);
+    cluster.sort_events();
+    complete::infer_missing_fields(cluster);
+    super::infer_missing_fields(cluster);
     drop_first_terms(&mut cluster.events, name);
-    cluster.sort();
+    cluster.sort_events();
 
     let mut analysis = Analysis { group: name.to_owned(), ..base.clone() };
-    build::build(cluster, &mut analysis);
-    doubt_unseen_leaders(cluster, &mut analysis);
+    build::build_analysis(cluster, &mut analysis);
+    unconfirm_if_logs_are_missing(cluster, &mut analysis);
     analysis
+}
+
+/// The end of a leadership whose leader was found to be paused.
+struct Pause {
+    leader: LaneId,
+    at: Timestamp,
+    advice: String,
 }
 
 /// Replaces a guessed partition by a pause if another group shows that the same process was paused at that time.
 fn share_pauses(analyses: &mut [Analysis]) {
-    let leaders = analyses.iter().flat_map(|analysis| &analysis.leaders);
-    let pauses: Vec<_> = leaders
-        .filter_map(|leadership| {
-            let ending = leadership.ending.as_ref().filter(|ending| ending.cause == Cause::Paused)?;
-            Some((leadership.leader, leadership.until?, ending.next.clone()))
-        })
-        .take(MAX_SCANNED)
-        .collect();
+    let mut pauses = Vec::new();
+    for leadership in analyses.iter().flat_map(|analysis| &analysis.leaders) {
+        if let Some(ending) = &leadership.ending
+            && ending.cause == Cause::Paused
+            && let Some(at) = leadership.until
+            && pauses.len() < MAX_SCANNED_EVENTS
+        {
+            pauses.push(Pause { leader: leadership.leader, at, advice: ending.advice.clone() });
+        }
+    }
 
     for leadership in analyses.iter_mut().flat_map(|analysis| &mut analysis.leaders) {
         if let Some(ending) = &mut leadership.ending
             && ending.cause == Cause::NetworkCut
-            && !ending.sure
+            && !ending.is_confirmed
             && let Some(end) = leadership.until
-            && let Some((_, _, advice)) = pauses
+            && let Some(pause) = pauses
                 .iter()
-                .find(|(leader, at, _)| *leader == leadership.leader && (at - end).abs() < MAX_DETECTION_TIME)
+                .find(|pause| pause.leader == leadership.leader && (pause.at - end).abs() < MAX_DETECTION_TIME)
         {
             ending.cause = Cause::Paused;
             ending.explanation += " Its lines in another group suggest a pause.";
-            ending.next.clone_from(advice);
+            ending.advice.clone_from(&pause.advice);
             ending.sides.clear();
         }
     }
@@ -134,7 +143,7 @@ fn share_pauses(analyses: &mut [Analysis]) {
 
 /// Marks causes as uncertain if only winners log a group's leader, because a member without a log may have led in
 /// between.
-fn doubt_unseen_leaders(cluster: &Cluster, analysis: &mut Analysis) {
+fn unconfirm_if_logs_are_missing(cluster: &Cluster, analysis: &mut Analysis) {
     let log_count = cluster.members.iter().filter(|member| member.log.is_some()).count();
     let has_all_logs =
         log_count > 2 && cluster.members.iter().all(|member| member.log.is_some() || member.lane.address.is_some());
@@ -142,7 +151,7 @@ fn doubt_unseen_leaders(cluster: &Cluster, analysis: &mut Analysis) {
         return;
     }
     for ending in analysis.leaders.iter_mut().filter_map(|leadership| leadership.ending.as_mut()) {
-        ending.sure = false;
+        ending.is_confirmed = false;
         ending.explanation +=
             " Only the winner logs an election, so a member whose log is missing may have led in between.";
     }
@@ -153,13 +162,14 @@ fn doubt_unseen_leaders(cluster: &Cluster, analysis: &mut Analysis) {
 fn drop_first_terms(events: &mut Vec<Event>, group: &str) {
     let mut founder = None;
     events.retain(|event| {
-        let is_first = event.kind == EventKind::Won && event.term == Some(1) && group.contains("metadata store");
+        let is_first =
+            event.kind == EventKind::WonElection && event.term == Some(1) && group.contains("metadata store");
         !is_first || *founder.get_or_insert(event.writer) == event.writer
     });
 }
 
 /// Keeps only the latest marks and the quoted lines. Only the first analysis reports what concerns whole servers.
-fn shorten(analysis: &mut Analysis) {
+fn trim_secondary_analysis(analysis: &mut Analysis) {
     analysis.marks.drain(..analysis.marks.len().saturating_sub(MAX_MARKS));
     analysis.problems.clear();
     analysis.warnings.clear();

@@ -9,26 +9,26 @@ use crate::logs::FORMATS;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind, MemberIndex};
 use crate::logs::gather::Collector;
-use crate::logs::incident::MAX_SCANNED;
+use crate::logs::incident::MAX_SCANNED_EVENTS;
 use crate::logs::stamp::SECOND;
-use crate::logs::writers::{family, resolve};
+use crate::logs::writers::{resolve_to_id, source_family};
 
 /// The sources that share a file name and a tag, and therefore a writer.
 #[derive(Default)]
-struct Family {
+struct SourceFamily {
     sources: Vec<usize>,
     writer: Option<MemberIndex>,
     peers: BTreeSet<MemberIndex>,
 }
 
 /// Assigns writers to these servers' sources, and addresses to the writers.
-pub(in crate::logs) fn identify(collector: &mut Collector, files: &[String]) {
+pub(in crate::logs) fn infer_writers_and_addresses(collector: &mut Collector, files: &[String]) {
     let formats: BTreeSet<usize> = collector.sources.iter().map(|source| source.format).collect();
     for format in formats.into_iter().filter(|&format| FORMATS[format].server.is_some()) {
         let mut families = group_into_families(collector, format, files);
         for index in 0..families.len() {
-            let id = by_exclusion(collector, &families, index, false);
-            let address = by_exclusion(collector, &families, index, true);
+            let id = identify_by_exclusion(collector, &families, index, false);
+            let address = identify_by_exclusion(collector, &families, index, true);
             let Some(writer) = families[index].writer.or(id).or(address) else { continue };
             families[index].writer = Some(writer);
             let names = &mut collector.names;
@@ -45,27 +45,28 @@ pub(in crate::logs) fn identify(collector: &mut Collector, files: &[String]) {
     }
 }
 
-fn group_into_families(collector: &Collector, format: usize, files: &[String]) -> Vec<Family> {
+fn group_into_families(collector: &Collector, format: usize, files: &[String]) -> Vec<SourceFamily> {
     let Collector { sources, events, names, .. } = collector;
-    let mut families = Vec::<Family>::new();
+    let mut families = Vec::<SourceFamily>::new();
     let mut family_by_key = BTreeMap::new();
     let mut family_by_source = BTreeMap::new();
     for (source_index, source) in sources.iter().enumerate().filter(|(_, source)| source.format == format) {
         // A jump back in time may begin another member's section.
-        let index = *family_by_key.entry((family(source, files), source.predecessor)).or_insert(families.len());
-        families.resize_with(families.len().max(index + 1), Family::default);
+        let index = *family_by_key.entry((source_family(source, files), source.predecessor)).or_insert(families.len());
+        families.resize_with(families.len().max(index + 1), SourceFamily::default);
         families[index].sources.push(source_index);
         families[index].writer = families[index].writer.or(source.writers.first().copied());
         family_by_source.insert(source_index, index);
     }
 
     let mut leader_reports: Vec<&Event> = Vec::new();
-    for event in events.iter().filter(|event| !matches!(event.kind, EventKind::Added | EventKind::Removed)) {
+    for event in events.iter().filter(|event| !matches!(event.kind, EventKind::MemberAdded | EventKind::MemberRemoved))
+    {
         let Some(&index) = family_by_source.get(&event.source) else { continue };
         for member in [event.peer, event.leader].into_iter().flatten() {
-            families[index].peers.insert(resolve(names, member, event.at));
+            families[index].peers.insert(resolve_to_id(names, member, event.at));
         }
-        if event.leader.is_some() && matches!(event.kind, EventKind::Follows | EventKind::Follower) {
+        if event.leader.is_some() && matches!(event.kind, EventKind::FollowsLeader | EventKind::Follower) {
             leader_reports.push(event);
         }
     }
@@ -73,11 +74,11 @@ fn group_into_families(collector: &Collector, format: usize, files: &[String]) -
     leader_reports.sort_by_key(|event| event.at);
 
     // The writer of an election win is the leader that the other logs name at that time.
-    for win in events.iter().filter(|event| event.kind == EventKind::Won) {
+    for win in events.iter().filter(|event| event.kind == EventKind::WonElection) {
         let Some(family) = family_by_source.get(&win.source).map(|&index| &mut families[index]) else { continue };
         let later_reports = leader_reports[leader_reports.partition_point(|event| event.at < win.at - SECOND)..]
             .iter()
-            .take(MAX_SCANNED);
+            .take(MAX_SCANNED_EVENTS);
         let matching_reports = later_reports.take_while(|event| event.at < win.at + SECOND).filter(|event| {
             event.group == win.group
                 && event.source != win.source
@@ -93,7 +94,12 @@ fn group_into_families(collector: &Collector, format: usize, files: &[String]) -
 }
 
 /// Returns the only id or address that all other logs mention as a peer and this one does not. Needs two other logs.
-fn by_exclusion(collector: &Collector, families: &[Family], index: usize, is_address: bool) -> Option<MemberIndex> {
+fn identify_by_exclusion(
+    collector: &Collector,
+    families: &[SourceFamily],
+    index: usize,
+    is_address: bool,
+) -> Option<MemberIndex> {
     if families.len() <= 2 {
         return None;
     }

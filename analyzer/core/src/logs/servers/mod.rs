@@ -6,9 +6,9 @@
 //! `identity` infers writers that no line names. `groups` separates the consensus groups that one server runs.
 
 mod ceph;
-mod end;
 pub(super) mod groups;
 pub(super) mod identity;
+mod leader_change;
 mod mongodb;
 pub(super) mod mongodb_text;
 mod nats;
@@ -21,8 +21,8 @@ mod zookeeper;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 pub(super) use self::ceph::FORMAT as CEPH;
-use self::end::LeadershipEnd;
-pub(super) use self::mongodb::{FORMAT as MONGODB, record as mongodb_record};
+use self::leader_change::LeaderChange;
+pub(super) use self::mongodb::{FORMAT as MONGODB, parse_record as mongodb_record};
 pub(super) use self::nats::FORMAT as NATS;
 pub(super) use self::ovsdb::FORMAT as OVSDB;
 pub(super) use self::rabbitmq::FORMAT as RABBITMQ;
@@ -36,7 +36,7 @@ use super::gather::Collector;
 use super::incident::Incident;
 use super::record::{Layout, Record};
 use super::stamp::{self, Stamp};
-use super::table::{LogFormat, Matched};
+use super::table::{LogFormat, MatchedLine};
 use crate::Cause;
 
 /// The maximum number of groups. Lines of additional groups are dropped.
@@ -50,14 +50,14 @@ const MAX_EXCEPTION: usize = 200;
 const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
 /// A diagnosis rule, which looks for evidence of one cause.
-type Rule = for<'a> fn(&LeadershipEnd<'_, 'a>) -> Option<Finding<'a>>;
+type Rule = for<'a> fn(&LeaderChange<'_, 'a>) -> Option<Finding<'a>>;
 
 /// The parts of a reader that only these servers need.
 pub(super) struct Server {
     /// Extracts what a pattern cannot capture: the line's prefix, hexadecimal numbers, or data from the previous line.
-    pub amend: for<'a> fn(&mut ParserState, &Record<'a>, &mut Matched<'a>),
+    pub extract_details: for<'a> fn(&mut ParserState, &Record<'a>, &mut MatchedLine<'a>),
     /// Infers missing fields in one member's events, given by index, from their neighbours. May add events.
-    complete: fn(&mut [Event], &[usize], &mut Vec<Event>),
+    infer_missing_fields: fn(&mut [Event], &[usize], &mut Vec<Event>),
     /// The diagnosis rules, those with the most direct evidence first.
     rules: &'static [Rule],
     /// With default settings, the maximum time from the election until a running but partitioned leader logs a problem.
@@ -71,7 +71,7 @@ pub(super) struct Server {
     /// A message that lists the possible causes if the old leader's log shows none.
     ambiguous_causes: &'static str,
     /// Server-specific advice for a cause. `None` selects the generic advice for Raft libraries.
-    pub advice: fn(Cause, &str) -> Option<String>,
+    pub advice_for_cause: fn(Cause, &str) -> Option<String>,
 }
 
 /// Default values shared by most of these servers.
@@ -79,8 +79,8 @@ const DEFAULT_FORMAT: LogFormat = LogFormat {
     name: "",
     layouts: &[],
     patterns: &[],
-    member: |_| super::table::Member::default(),
-    members: |_| Vec::new(),
+    parse_member: |_| super::table::Member::default(),
+    parse_members: |_| Vec::new(),
     steps_down_within_us: 0,
     logs_silence: false,
     // These leaders keep sending heartbeats during fsync, so a slow fsync is never the cause.
@@ -98,7 +98,6 @@ const DEFAULT_FORMAT: LogFormat = LogFormat {
 pub(super) struct ParserState {
     /// The ports that an ovsdb-server has dialed.
     peer_ports: BTreeSet<u16>,
-
     note: Note,
     /// The number of each group, from 1.
     groups: BTreeMap<String, u16>,
@@ -124,8 +123,8 @@ impl ParserState {
     }
 
     /// Stores `line`, which follows the failure at line number `failure`, if it is an exception.
-    pub fn note_reason(&mut self, file: usize, failure: u64, line: &str) {
-        let Some(exception) = zookeeper::exception(line) else { return };
+    pub fn store_exception(&mut self, file: usize, failure: u64, line: &str) {
+        let Some(exception) = zookeeper::find_exception(line) else { return };
         if self.exceptions.len() == MAX_EXCEPTIONS {
             self.exceptions.pop_front();
         }
@@ -133,11 +132,11 @@ impl ParserState {
     }
 
     /// Attaches the stored exceptions to their failure events.
-    pub fn attach_reasons(&mut self, collector: &mut Collector) {
+    pub fn attach_exceptions(&mut self, collector: &mut Collector) {
         let exceptions: BTreeMap<_, _> = self.exceptions.drain(..).collect();
         for event in &mut collector.events {
             if let Some(exception) = exceptions.get(&(collector.sources[event.source].file, event.line_number)) {
-                zookeeper::explain(event, exception);
+                zookeeper::attach_exception(event, exception);
             }
         }
     }
@@ -151,30 +150,35 @@ impl ParserState {
             self.groups.insert(name.to_owned(), event.group);
         } else {
             self.has_overflowed = true;
-            event.kind = EventKind::Names;
+            event.kind = EventKind::DISCARDED;
         }
     }
 }
 
 /// Parses a text line after its timestamp. `after_stamp` is the rest of `line`; its first two bytes rule out most other
 /// formats.
-pub(super) fn record<'a>(stamp: Stamp, after_stamp: &'a str, line: &'a str, tag: &'a str) -> Option<Record<'a>> {
+pub(super) fn parse_text_record<'a>(
+    stamp: Stamp,
+    after_stamp: &'a str,
+    line: &'a str,
+    tag: &'a str,
+) -> Option<Record<'a>> {
     let new_record = |layout, message| Record { layout, stamp, message, fields: Fields::Text(""), tag, text: line };
     match after_stamp.as_bytes() {
-        [b'|', ..] => Some(new_record(Layout::Vlog, ovsdb::message(after_stamp)?)),
+        [b'|', ..] => Some(new_record(Layout::Vlog, ovsdb::parse_message(after_stamp)?)),
         [b' ', b'[', b'A'..=b'Z', _, _, b']', b' ', ..] => {
-            Some(Record { tag: nats::without_pid(tag), ..new_record(Layout::Nats, nats::message(after_stamp)?) })
+            Some(Record { tag: nats::without_pid(tag), ..new_record(Layout::Nats, nats::parse_message(after_stamp)?) })
         }
         [b' ', b'[', b'a'..=b'z', ..] if !after_stamp.starts_with(" [myid:") => {
-            Some(new_record(Layout::Erlang, rabbitmq::message(after_stamp)?))
+            Some(new_record(Layout::Erlang, rabbitmq::parse_message(after_stamp)?))
         }
-        [b' ', b'0'..=b'9' | b'a'..=b'f', ..] => Some(new_record(Layout::Ceph, ceph::message(after_stamp)?)),
+        [b' ', b'0'..=b'9' | b'a'..=b'f', ..] => Some(new_record(Layout::Ceph, ceph::parse_message(after_stamp)?)),
         [b' ', b'm', b'o', b'n', b'.', ..] => {
-            let (writer, message) = ceph::cluster_log(after_stamp)?;
+            let (writer, message) = ceph::parse_cluster_log_line(after_stamp)?;
             Some(Record { tag: writer, ..new_record(Layout::Ceph, message) })
         }
         [b',', ..] | [b' ', b'-', ..] | [b' ', b'[', b'm', ..] => {
-            let (stamp, message) = zookeeper::message(stamp, after_stamp)?;
+            let (stamp, message) = zookeeper::parse_message(stamp, after_stamp)?;
             Some(Record { stamp, ..new_record(Layout::Log4j, message) })
         }
         _ => None,
@@ -182,25 +186,25 @@ pub(super) fn record<'a>(stamp: Stamp, after_stamp: &'a str, line: &'a str, tag:
 }
 
 /// Parses a ZooKeeper line in Kafka's log format, which has the timestamp in brackets.
-pub(super) fn bracketed<'a>(line: &'a str, tag: &'a str) -> Option<Record<'a>> {
+pub(super) fn parse_bracketed_record<'a>(line: &'a str, tag: &'a str) -> Option<Record<'a>> {
     let (stamp, after_stamp) =
-        stamp::leading(line.strip_prefix('[')?).filter(|(_, after_stamp)| after_stamp.starts_with(','))?;
-    record(stamp, after_stamp, line, tag)
+        stamp::parse_leading(line.strip_prefix('[')?).filter(|(_, after_stamp)| after_stamp.starts_with(','))?;
+    parse_text_record(stamp, after_stamp, line, tag)
 }
 
 /// Takes the writer from the prefix of a line, for the servers that write it there.
-pub(super) fn attribute_writer<'a>(record: &Record<'a>, matched: &mut Matched<'a>) {
+pub(super) fn attribute_writer<'a>(record: &Record<'a>, matched: &mut MatchedLine<'a>) {
     if matched.writer.id.is_empty() && record.layout == Layout::Log4j {
-        matched.writer = zookeeper::writer(record);
+        matched.writer = zookeeper::parse_writer(record);
     } else if matched.writer.id.is_empty() && record.layout == Layout::Ceph {
-        matched.writer = ceph::writer(record);
+        matched.writer = ceph::parse_writer(record);
     }
 }
 
 /// Whether the reason for this failure is on the next line.
-pub(super) fn awaits_reason(record: &Record, matched: &Matched) -> bool {
+pub(super) fn awaits_reason(record: &Record, matched: &MatchedLine) -> bool {
     record.layout == Layout::Log4j
-        && matches!(matched.event.kind, EventKind::LostLeader | EventKind::Specific(ServerEvent::Failed))
+        && matches!(matched.event.kind, EventKind::LostLeader | EventKind::Specific(ServerEvent::ConnectionFailed))
 }
 
 /// Whether a line is a part of a Java stack trace.
@@ -208,30 +212,30 @@ pub(super) fn is_stack_trace(line: &str) -> bool {
     line.contains(".java:")
         || line.contains("(Native Method)")
         || line.contains("(Unknown Source)")
-        || zookeeper::exception(line).is_some()
+        || zookeeper::find_exception(line).is_some()
 }
 
 /// Completes the events of one group.
-pub(super) fn complete(cluster: &mut Cluster) {
+pub(super) fn infer_missing_fields(cluster: &mut Cluster) {
     let Some(server) = cluster.format.server else { return };
     let mut implied_events = Vec::new();
     for member in &cluster.members {
-        (server.complete)(&mut cluster.events, &member.events, &mut implied_events);
+        (server.infer_missing_fields)(&mut cluster.events, &member.events, &mut implied_events);
     }
     // The stable sort keeps each added event before the line that implies it.
     implied_events.retain(|event| cluster.members[event.writer].log.is_some());
     cluster.events.splice(0..0, implied_events);
-    trust_winners(cluster);
-    cluster.events.retain(|event| event.kind != EventKind::Names);
-    cluster.sort();
+    drop_contradicted_reports(cluster);
+    cluster.events.retain(|event| event.kind != EventKind::DISCARDED);
+    cluster.sort_events();
 }
 
 /// Drops followers' lines that contradict the winner's own line, because they may pair a stale leader with a new term.
-fn trust_winners(cluster: &mut Cluster) {
+fn drop_contradicted_reports(cluster: &mut Cluster) {
     let wins = cluster
         .events
         .iter()
-        .filter(|event| event.kind == EventKind::Won && !cluster.members[event.writer].is_anonymous);
+        .filter(|event| event.kind == EventKind::WonElection && !cluster.members[event.writer].is_anonymous);
     let mut winners_by_term = BTreeMap::<u64, Vec<_>>::new();
     for win in wins {
         if let Some(term) = win.term {
@@ -239,27 +243,30 @@ fn trust_winners(cluster: &mut Cluster) {
         }
     }
 
-    for event in cluster.events.iter_mut().filter(|event| event.kind == EventKind::Follows) {
-        let term_winners = event.term.and_then(|term| winners_by_term.get(&term));
-        if term_winners.zip(event.leader).is_some_and(|(winners_by_term, leader)| !winners_by_term.contains(&leader)) {
-            event.kind = EventKind::Names;
+    for event in cluster.events.iter_mut().filter(|event| event.kind == EventKind::FollowsLeader) {
+        if let Some(term) = event.term
+            && let Some(leader) = event.leader
+            && let Some(winners) = winners_by_term.get(&term)
+            && !winners.contains(&leader)
+        {
+            event.kind = EventKind::DISCARDED;
         }
     }
 }
 
 /// Returns the candidate causes for the end of one leadership. The last one is [`Cause::Unknown`].
-pub(super) fn candidates<'a>(server: &'static Server, incident: &Incident<'a>) -> Vec<Finding<'a>> {
-    let end = LeadershipEnd::new(server, incident);
-    server.rules.iter().filter_map(|rule| rule(&end)).chain([rules::unknown(&end)]).collect()
+pub(super) fn candidate_findings<'a>(server: &'static Server, incident: &Incident<'a>) -> Vec<Finding<'a>> {
+    let change = LeaderChange::new(server, incident);
+    server.rules.iter().filter_map(|rule| rule(&change)).chain([rules::unknown_cause_finding(&change)]).collect()
 }
 
 /// The part of a line before its message.
-fn prefix<'a>(record: &Record<'a>) -> &'a str {
+fn line_prefix<'a>(record: &Record<'a>) -> &'a str {
     record.text.rfind(record.message).map_or("", |start| &record.text[..start])
 }
 
 /// Whether `address` can identify a member: it is not a wildcard and its port is not ephemeral.
-fn is_listener(address: &str) -> bool {
+fn is_listen_address(address: &str) -> bool {
     address.rsplit_once(':').is_some_and(|(host, port)| {
         !matches!(host, "" | "0.0.0.0" | "[::]" | "[0:0:0:0:0:0:0:0]")
             && port.parse::<u16>().is_ok_and(|port| port < FIRST_EPHEMERAL_PORT)

@@ -42,7 +42,7 @@ const PATTERNS: &[PatternRow] = &[
 ];
 
 /// Converts `TIME I REPL [context] message`, preceded by any prefix, to JSON.
-pub(in crate::logs) fn as_json(line: &str) -> Option<String> {
+pub(in crate::logs) fn convert_to_json(line: &str) -> Option<String> {
     let mut starts = line.match_indices("20").map(|(start, _)| start).take_while(|&start| start < MAX_PREFIX);
     let (start, (time, message)) = starts.find_map(|start| Some((start, split_record(&line[start..])?)))?;
     let matched =
@@ -56,7 +56,7 @@ pub(in crate::logs) fn as_json(line: &str) -> Option<String> {
 
 /// Returns the time and the message of `TIME I REPL [context] message`.
 fn split_record(text: &str) -> Option<(&str, &str)> {
-    let (_, after_time) = stamp::leading(text)?;
+    let (_, after_time) = stamp::parse_leading(text)?;
     let time = &text[..text.len() - after_time.len()];
     let (head, message) = after_time.split_once("] ")?;
     let after_level = head.strip_prefix(' ')?.strip_prefix(['F', 'E', 'W', 'I', 'D'])?;

@@ -2,43 +2,43 @@
 //!
 //! Candidates are not logged, and a leader never steps down on its own, so a pause and a partition look the same.
 
-use super::end::{LeadershipEnd, MAX_FAILOVER_TIME};
+use super::leader_change::{LeaderChange, MAX_FAILOVER_TIME};
 use super::rules::{self, MAX_TRANSFER_TIME};
-use super::{ParserState, Server, ServerEvent, implied_event, prefix};
+use super::{ParserState, Server, ServerEvent, implied_event, line_prefix};
 use crate::Cause;
 use crate::logs::cause::Finding;
 use crate::logs::event::{Event, EventKind, Failure};
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::SECOND;
-use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
-use crate::time::of_day;
+use crate::logs::table::{LogFormat, MatchedLine, Member, PatternRow};
+use crate::time::format_time_of_day;
 
 pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
     name: "RabbitMQ log",
     layouts: &[Layout::Erlang],
     patterns: PATTERNS,
-    member,
+    parse_member,
     no_votes_note: "The logs contain no votes. Only voters log them.",
     disk_metric: "",
     server: Some(&Server {
-        amend,
-        complete,
+        extract_details,
+        infer_missing_fields,
         rules: &[
-            rules::removed,
-            drained,
-            rules::stopped,
-            rules::transferred,
-            monitored,
-            rules::process_ended,
-            rules::restarted,
-            partitioned,
+            rules::diagnose_removal,
+            diagnose_drain,
+            rules::diagnose_shutdown,
+            rules::diagnose_transfer,
+            diagnose_monitored_exit,
+            rules::diagnose_process_exit,
+            rules::diagnose_restart,
+            diagnose_partition,
         ],
         notices_within_us: 0,
         elects_within_us: 0,
         named_by_files: false,
         has_groups: true,
         ambiguous_causes: "The logs cannot distinguish a pause from a partition shorter than 45 s.",
-        advice,
+        advice_for_cause,
     }),
     ..super::DEFAULT_FORMAT
 };
@@ -47,24 +47,29 @@ const METADATA: &str = "RabbitMQ metadata store";
 /// How long a voter may keep naming a leader that it has lost.
 const MAX_STALE_TIME: i64 = 5 * SECOND;
 
+/// The number of events on either side of a reported leader that are searched for a correction.
+const CORRECTION_RADIUS: usize = 4;
+/// The number of events on either side of a lost leader that are searched for the node that went down.
+const NODE_DOWN_RADIUS: usize = 2;
+
 #[rustfmt::skip]
 const PATTERNS: &[PatternRow] = &[
     // The banner comes after the first lines of Raft, so it cannot mark the start.
     (EventKind::Started, "starting Ra system: quorum_queues in directory: <_>", &[]),
-    (EventKind::Names, "node           : <me>", &[]),
+    (EventKind::Identity, "node           : <me>", &[]),
     (EventKind::Stopping, "SIGTERM received<_>", &[]),
     (EventKind::Stopping, "RabbitMQ is asked to stop<_>", &[]),
     (EventKind::Specific(ServerEvent::Draining), "This node is being put into maintenance<_>", &[]),
-    (EventKind::Specific(ServerEvent::Joins), "Khepri clustering: Attempt to add node <_>", &[]),
-    (EventKind::Unreachable, "node <peer> down: <error>", &[]),
-    (EventKind::Reached, "node <peer> up", &[]),
+    (EventKind::Specific(ServerEvent::JoinsCluster), "Khepri clustering: Attempt to add node <_>", &[]),
+    (EventKind::PeerUnreachable, "node <peer> down: <error>", &[]),
+    (EventKind::PeerConnected, "node <peer> up", &[]),
     // These messages are prefixed with a group.
-    (EventKind::Won, "candidate -> leader in term: <term> <_>", &[]),
+    (EventKind::WonElection, "candidate -> leader in term: <term> <_>", &[]),
     (EventKind::Follower, "leader -> follower in term: <term> <_>", &[]),
     (EventKind::Transferring, "leader -> await_condition in term: <was> <_>", &[]),
     (EventKind::Voted, "granting vote for <peer> with <_> for term <term> <_>", &[]),
     (EventKind::GotVoteRequest, "declining vote for <peer> for term <_>", &[]),
-    (EventKind::Follows, "detected a new leader <leader> in term <term>", &[]),
+    (EventKind::FollowsLeader, "detected a new leader <leader> in term <term>", &[]),
     (EventKind::HigherTerm, "leader saw <_> for term <term> abdicates term: <was>!", &[]),
     (EventKind::Specific(ServerEvent::LeaderStopped), "Leader monitor down with shutdown<_>", &[]),
     (EventKind::Specific(ServerEvent::LeaderLeft), "Leader monitor down with normal<_>", &[]),
@@ -73,7 +78,7 @@ const PATTERNS: &[PatternRow] = &[
 ];
 
 /// Returns the text of ` [info] <0.1.0> text`, without any leading group.
-pub(super) fn message(after_stamp: &str) -> Option<&str> {
+pub(super) fn parse_message(after_stamp: &str) -> Option<&str> {
     let (_, after_level) = after_stamp.split_once("] <")?;
     let (pid, text) = after_level.split_once('>')?;
     if !pid.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
@@ -94,32 +99,35 @@ fn strip_group(text: &str) -> Option<&str> {
 }
 
 /// A node, or `{'%2F_orders',rabbit@m1}`.
-fn member(text: &str) -> Member<'_> {
+fn parse_member(text: &str) -> Member<'_> {
     let node = text.rsplit(',').next().unwrap_or_default().trim_matches(['\'', '}', ' ']);
-    Member { id: if node.contains('@') { node } else { "" }.into(), ..Member::default() }
+    let id = if node.contains('@') { node } else { "" };
+    Member { id: id.into(), ..Member::default() }
 }
 
-fn amend<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
-    let group = prefix(record).split_once("> ").map_or("", |(_, group)| group.trim_ascii().trim_end_matches(':'));
+fn extract_details<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut MatchedLine<'a>) {
+    let group = line_prefix(record).split_once("> ").map_or("", |(_, group)| group.trim_ascii().trim_end_matches(':'));
     match matched.event.kind {
-        EventKind::Started => matched.writer = member(record.message.rsplit(['/', '\\']).next().unwrap_or_default()),
-        EventKind::Specific(ServerEvent::Joins) => state.put_in_group(&mut matched.event, "the metadata store"),
+        EventKind::Started => {
+            matched.writer = parse_member(record.message.rsplit(['/', '\\']).next().unwrap_or_default())
+        }
+        EventKind::Specific(ServerEvent::JoinsCluster) => state.put_in_group(&mut matched.event, "the metadata store"),
         _ if group == METADATA => state.put_in_group(&mut matched.event, "the metadata store"),
         _ if !group.is_empty() => state.put_in_group(&mut matched.event, group),
         _ => {}
     }
     if matched.event.kind == EventKind::HigherTerm {
-        matched.peer = member(record.message.split_once('}').map_or("", |(sender, _)| sender));
+        matched.peer = parse_member(record.message.split_once('}').map_or("", |(sender, _)| sender));
     }
 }
 
 /// Returns up to `2 * radius + 1` of `member_events`, starting `radius` before `position` or at the first event.
-fn around(member_events: &[usize], position: usize, radius: usize) -> impl Iterator<Item = &usize> {
+fn indexes_around(member_events: &[usize], position: usize, radius: usize) -> impl Iterator<Item = &usize> {
     member_events[position.saturating_sub(radius)..].iter().take(2 * radius + 1)
 }
 
 /// Identifies lost leaders. Drops stale reports of them, and the terms that a node led before it joined the cluster.
-fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+fn infer_missing_fields(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
     let mut leader_line: Option<usize> = None;
     let mut last_loss: Option<usize> = None;
     let mut solitary_wins = Vec::<usize>::new();
@@ -128,7 +136,7 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
         let kind = events[index].kind;
         let at = events[index].at;
         match kind {
-            EventKind::Won => {
+            EventKind::WonElection => {
                 leader_line = None;
                 solitary_wins.push(index);
             }
@@ -136,30 +144,33 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
                 leader_line = None;
                 last_loss = None;
             }
-            EventKind::Specific(ServerEvent::Joins) => {
+            EventKind::Specific(ServerEvent::JoinsCluster) => {
                 for win in solitary_wins.drain(..) {
-                    events[win].kind = EventKind::Names;
+                    events[win].kind = EventKind::DISCARDED;
                 }
             }
             EventKind::Voted => solitary_wins.clear(),
-            EventKind::Follows => {
+            EventKind::FollowsLeader => {
                 solitary_wins.clear();
                 let line = &events[index];
                 let is_stale = last_loss
                     .is_some_and(|loss| events[loss].leader == line.leader && at < events[loss].at + MAX_STALE_TIME);
-                let mut nearby_events = around(member_events, position, 4).map(|&index| &events[index]);
+                let mut nearby_events =
+                    indexes_around(member_events, position, CORRECTION_RADIUS).map(|&index| &events[index]);
                 // Between its vote and the correct line, a voter logs its old leader with the new term.
-                let is_corrected = nearby_events.any(|other| match other.kind {
-                    EventKind::Follows => other.at > at && other.term == line.term && other.leader != line.leader,
+                let is_corrected = nearby_events.any(|neighbour| match neighbour.kind {
+                    EventKind::FollowsLeader => {
+                        neighbour.at > at && neighbour.term == line.term && neighbour.leader != line.leader
+                    }
                     EventKind::Voted => {
-                        other.term == line.term
-                            && other.peer != line.leader
+                        neighbour.term == line.term
+                            && neighbour.peer != line.leader
                             && last_loss.is_some_and(|loss| events[loss].leader.is_none())
                     }
                     _ => false,
                 });
                 if is_stale || is_corrected {
-                    events[index].kind = EventKind::Names;
+                    events[index].kind = EventKind::DISCARDED;
                 } else {
                     implied_events.push(implied_event(EventKind::Follower, line));
                     leader_line = Some(index);
@@ -170,13 +181,14 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
                     events[index].leader = events[line].leader;
                     events[index].old_term = events[line].term;
                 } else if last_loss.is_some_and(|loss| at < events[loss].at + MAX_STALE_TIME) {
-                    events[index].kind = EventKind::Names;
+                    events[index].kind = EventKind::DISCARDED;
                     continue;
                 } else {
                     // In an excerpt, the node that went down at that moment was the leader.
-                    let mut nearby_events = around(member_events, position, 2).map(|&index| &events[index]);
+                    let mut nearby_events =
+                        indexes_around(member_events, position, NODE_DOWN_RADIUS).map(|&index| &events[index]);
                     let node_down = nearby_events
-                        .find(|event| event.kind == EventKind::Unreachable && (event.at - at).abs() < SECOND / 2);
+                        .find(|event| event.kind == EventKind::PeerUnreachable && (event.at - at).abs() < SECOND / 2);
                     events[index].leader = node_down.and_then(|node_down| node_down.peer);
                     events[index].old_term = None;
                 }
@@ -198,51 +210,62 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
             }
             _ => {}
         }
-        has_role |= kind.sets_role() || matches!(kind, EventKind::HigherTerm | EventKind::Follows);
+        has_role |= kind.sets_role() || matches!(kind, EventKind::HigherTerm | EventKind::FollowsLeader);
     }
 }
 
-fn drained<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let line = end
-        .shortly_before(EventKind::Specific(ServerEvent::Draining), MAX_FAILOVER_TIME, |member| member == end.leader)?;
-    let explanation =
-        format!("{} was drained for maintenance at {} and gave up leadership.", end.leader_name, of_day(line.at));
-    Some(Finding::new(Cause::Transfer, true, explanation, [Some(line), end.loss]))
+/// Rule: the leader's node was drained for maintenance.
+fn diagnose_drain<'a>(change: &LeaderChange<'_, 'a>) -> Option<Finding<'a>> {
+    let line =
+        change.find_event_before_end(EventKind::Specific(ServerEvent::Draining), MAX_FAILOVER_TIME, |member| {
+            member == change.leader
+        })?;
+    let explanation = format!(
+        "{} was drained for maintenance at {} and gave up leadership.",
+        change.leader_name,
+        format_time_of_day(line.at)
+    );
+    Some(Finding::new(Cause::Transfer, true, explanation, [Some(line), change.loss]))
 }
 
 /// Rule: each follower monitors the leader's process and logs its exit reason.
-fn monitored<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
+fn diagnose_monitored_exit<'a>(change: &LeaderChange<'_, 'a>) -> Option<Finding<'a>> {
     let reasons = [
         (ServerEvent::LeaderStopped, Cause::Shutdown, "was stopped, by either a shutdown or a drain of its node"),
         (ServerEvent::LeaderLeft, Cause::ConfigurationChange, "exited normally, which suggests that it was removed"),
     ];
-    reasons.into_iter().find_map(|(server_event, cause, reason)| {
-        let line =
-            end.shortly_before(EventKind::Specific(server_event), MAX_TRANSFER_TIME, |member| member != end.leader)?;
-        let witness = end.cluster.name(line.writer);
-        let at = of_day(line.at);
-        let explanation = format!("{witness} saw at {at} that the group's process on {} {reason}.", end.leader_name);
-        Some(Finding::new(cause, false, explanation, [Some(line)]))
-    })
+    for (server_event, cause, reason) in reasons {
+        let kind = EventKind::Specific(server_event);
+        let Some(line) = change.find_event_before_end(kind, MAX_TRANSFER_TIME, |member| member != change.leader) else {
+            continue;
+        };
+
+        let witness = change.cluster.name(line.writer);
+        let at = format_time_of_day(line.at);
+        let explanation = format!("{witness} saw at {at} that the group's process on {} {reason}.", change.leader_name);
+        return Some(Finding::new(cause, false, explanation, [Some(line)]));
+    }
+    None
 }
 
 /// Rule: a leader whose peer connection timed out long before it saw the new term was running, not paused.
-fn partitioned<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let end_line = end.leadership.end_line.filter(|end_line| end_line.kind == EventKind::HigherTerm)?;
-    let mut isolated_events =
-        end.leader_events_since(end.rival()?.started_at).take_while(|event| event.at < end_line.at - MAX_STALE_TIME);
+fn diagnose_partition<'a>(change: &LeaderChange<'_, 'a>) -> Option<Finding<'a>> {
+    let end_line = change.leadership.end_line.filter(|end_line| end_line.kind == EventKind::HigherTerm)?;
+    let mut isolated_events = change
+        .leader_events_since(change.rival()?.started_at)
+        .take_while(|event| event.at < end_line.at - MAX_STALE_TIME);
     let timeout =
-        isolated_events.find(|event| event.kind == EventKind::Unreachable && event.failure == Failure::TimedOut)?;
-    let at = of_day(timeout.at);
-    let learned_at = of_day(end_line.at);
+        isolated_events.find(|event| event.kind == EventKind::PeerUnreachable && event.failure == Failure::TimedOut)?;
+    let at = format_time_of_day(timeout.at);
+    let learned_at = format_time_of_day(end_line.at);
     let explanation = format!(
         "{} was running, lost a peer at {at}, and learned of the new term only at {learned_at}.",
-        end.leader_name
+        change.leader_name
     );
     Some(Finding::new(Cause::NetworkCut, false, explanation, [Some(timeout), Some(end_line)]))
 }
 
-fn advice(cause: Cause, name: &str) -> Option<String> {
+fn advice_for_cause(cause: Cause, name: &str) -> Option<String> {
     Some(match cause {
         Cause::Transfer => {
             format!("Find the rabbitmq-upgrade drain or the rebalance that moved the leader off {name}.")

@@ -5,37 +5,37 @@
 
 use std::borrow::Cow;
 
-use super::end::LeadershipEnd;
+use super::leader_change::LeaderChange;
 use super::rules::{self, MAX_TRANSFER_TIME};
-use super::{Note, ParserState, Server, ServerEvent, implied_event, is_listener, prefix};
+use super::{Note, ParserState, Server, ServerEvent, implied_event, is_listen_address, line_prefix};
 use crate::Cause;
 use crate::logs::cause::Finding;
 use crate::logs::event::{Event, EventKind, Failure};
-use crate::logs::incident::MAX_SCANNED;
+use crate::logs::incident::MAX_SCANNED_EVENTS;
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::{MS, SECOND, Stamp};
-use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
-use crate::time::of_day;
+use crate::logs::table::{LogFormat, MatchedLine, Member, PatternRow};
+use crate::time::format_time_of_day;
 
 pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
     name: "ZooKeeper log",
     layouts: &[Layout::Log4j],
     patterns: PATTERNS,
-    member,
+    parse_member,
     no_votes_note: "Votes are not shown, because a ZooKeeper server changes its vote until all agree.",
     disk_metric: "the \"fsync-ing the write ahead log\" warnings",
     server: Some(&Server {
-        amend,
-        complete,
+        extract_details,
+        infer_missing_fields,
         rules: &[
-            reconfigured,
-            rules::process_ended,
-            rules::restarted,
-            rules::stalled,
-            rules::quorum_lost,
-            rules::partitioned,
-            rules::one_way_partition,
-            rules::paused,
+            diagnose_reconfiguration,
+            rules::diagnose_process_exit,
+            rules::diagnose_restart,
+            rules::diagnose_stall,
+            rules::diagnose_quorum_loss,
+            rules::diagnose_partition,
+            rules::diagnose_one_way_partition,
+            rules::diagnose_pause,
         ],
         // Both sides wait for syncLimit ticks, and the leader checks its quorum once per tick of 2 s.
         notices_within_us: 2500 * MS,
@@ -43,7 +43,7 @@ pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
         named_by_files: true,
         has_groups: false,
         ambiguous_causes: "The cause may be a stall of syncLimit ticks or packet loss.",
-        advice,
+        advice_for_cause,
     }),
     ..super::DEFAULT_FORMAT
 };
@@ -52,13 +52,13 @@ pub(in crate::logs) const FORMAT: LogFormat = LogFormat {
 const PATTERNS: &[PatternRow] = &[
     (EventKind::Started, "Starting quorum peer, myid=<me>", &[]),
     (EventKind::Started, "Starting quorum peer", &[]),
-    (EventKind::Names, "<me> is accepting connections now, my election bind port: <me>", &[]),
-    (EventKind::Names, "Follower sid: <peer> : info : <peer>", &[]),
+    (EventKind::Identity, "<me> is accepting connections now, my election bind port: <me>", &[]),
+    (EventKind::Identity, "Follower sid: <peer> : info : <peer>", &[]),
     (EventKind::Candidate, "New election. My id = <me>, <_>", &[]),
     (EventKind::NoLeader, "Notification time out: <_>", &[]),
-    (EventKind::Names, "Notification: my state:<_>", &[]),
-    (EventKind::Names, "Suggested leader: <leader>", &[]),
-    (EventKind::Won, "Have quorum of supporters<_>", &[]),
+    (EventKind::Identity, "Notification: my state:<_>", &[]),
+    (EventKind::Identity, "Suggested leader: <leader>", &[]),
+    (EventKind::WonElection, "Have quorum of supporters<_>", &[]),
     (EventKind::Specific(ServerEvent::Elected), "LEADING<_>", &[]),
     (EventKind::Specific(ServerEvent::Following), "FOLLOWING<_>", &[]),
     (EventKind::Specific(ServerEvent::Following), "OBSERVING", &[]),
@@ -68,27 +68,30 @@ const PATTERNS: &[PatternRow] = &[
     (EventKind::Specific(ServerEvent::Connected), "Successfully connected to leader, using address: <leader>", &[]),
     (EventKind::Specific(ServerEvent::InSync), "Learner received UPTODATE message", &[]),
     (EventKind::Specific(ServerEvent::InSync), "Peer state changed: following - broadcast", &[]),
-    (EventKind::Specific(ServerEvent::Term), "Got zxid <_>", &[]),
+    (EventKind::Specific(ServerEvent::TermKnown), "Got zxid <_>", &[]),
     (EventKind::LostLeader, "Exception when following the leader", &[]),
     (EventKind::Specific(ServerEvent::Disconnected), "Disconnected from leader (with address: <leader>). <_>Sync state: true", &[]),
     (EventKind::SteppedDown, "Shutdown called. For the reason Not sufficient followers<_>", &[]),
     (EventKind::Specific(ServerEvent::Reconfigured), "Committing a reconfiguration <_>not the designated leader<_>", &[]),
-    (EventKind::Specific(ServerEvent::Failed), "Unexpected exception in LearnerHandler<_>", &[]),
-    (EventKind::Specific(ServerEvent::Failed), "Unexpected exception causing shutdown while sock still open", &[]),
-    (EventKind::Specific(ServerEvent::Failed), "Cannot open <_>channel to <peer> at election address <peer>", &[]),
+    (EventKind::Specific(ServerEvent::ConnectionFailed), "Unexpected exception in LearnerHandler<_>", &[]),
+    (EventKind::Specific(ServerEvent::ConnectionFailed),
+        "Unexpected exception causing shutdown while sock still open", &[]),
+    (EventKind::Specific(ServerEvent::ConnectionFailed),
+        "Cannot open <_>channel to <peer> at election address <peer>", &[]),
     (EventKind::SlowSync, "fsync-ing the write ahead log in <_> took <took> which<_>", &[]),
     (EventKind::Specific(ServerEvent::Stalled), "Detected pause in JVM <_>approximately <index> ms<_>", &[]),
 ];
 
 /// The message of `,131 [myid:] - INFO  [THREAD@1549] - message`, or of Kafka's `,131] INFO message (LOGGER)`.
-pub(super) fn message(mut stamp: Stamp, mut after_stamp: &str) -> Option<(Stamp, &str)> {
+pub(super) fn parse_message(mut stamp: Stamp, mut after_stamp: &str) -> Option<(Stamp, &str)> {
     if let Some(rest) = after_stamp.strip_prefix(',') {
         let millis = rest.get(..3)?.parse::<u16>().ok()?;
         stamp = Stamp { at: stamp.at + i64::from(millis) * MS, is_coarse: false, ..stamp };
         after_stamp = &rest[3..];
     }
     if let Some((level_and_message, _)) = after_stamp.rsplit_once(" (org.apache.zookeeper.") {
-        return Some((stamp, level_and_message.trim_start_matches([']', ' ']).split_once(' ')?.1.trim_ascii()));
+        let (_level, message) = level_and_message.trim_start_matches([']', ' ']).split_once(' ')?;
+        return Some((stamp, message.trim_ascii()));
     }
 
     let (head, after_id) = after_stamp.split_once(" - ")?;
@@ -100,14 +103,14 @@ pub(super) fn message(mut stamp: Stamp, mut after_stamp: &str) -> Option<(Stamp,
 }
 
 /// Returns the Java exception that starts on this line, after any collector prefix.
-pub(super) fn exception(line: &str) -> Option<&str> {
+pub(super) fn find_exception(line: &str) -> Option<&str> {
     let mut starts = line.match_indices("java").map(|(start, _)| &line[start..]);
     starts.find(|rest| rest.split(':').next().is_some_and(|name| name.ends_with("Exception") && !name.contains(' ')))
 }
 
 /// Sets a failure event's reason from the exception on the following line.
-pub(super) fn explain(event: &mut Event, exception: &str) {
-    event.failure = Failure::of(exception);
+pub(super) fn attach_exception(event: &mut Event, exception: &str) {
+    event.failure = Failure::classify(exception);
     event.is_refused = exception.contains("refused");
     event.text = format!("{} {exception}", event.text).into();
     if exception.contains("changes proposed in reconfig") {
@@ -116,22 +119,25 @@ pub(super) fn explain(event: &mut Event, exception: &str) {
 }
 
 /// Takes the writer from the name of the thread, or from the field `myid`.
-pub(super) fn writer<'a>(record: &Record<'a>) -> Member<'a> {
-    let ids = [word_after(record.text, "[myid="), word_after(prefix(record), "[myid:")];
-    member(ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default())
+pub(super) fn parse_writer<'a>(record: &Record<'a>) -> Member<'a> {
+    let ids = [word_after(record.text, "[myid="), word_after(line_prefix(record), "[myid:")];
+    parse_member(ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default())
 }
 
 /// Parses an id, `name/IP:PORT` or `HOST:2888:3888:participant`. The election port is mapped to the quorum port.
-fn member(text: &str) -> Member<'_> {
+fn parse_member(text: &str) -> Member<'_> {
     let text = text.trim_ascii();
     if text.parse::<u32>().is_ok() {
         return Member { id: format!("server.{text}").into(), ..Member::default() };
     }
     let (name, rest) = text.split_once('/').unwrap_or(("", text));
-    let host =
-        rest.split_once(":2888").or(rest.split_once(":3888")).map(|(ip, _)| if name.is_empty() { ip } else { name });
-    let address = host.map(|host| format!("{host}:2888")).filter(|address| is_listener(address));
-    Member { address: address.map_or(Cow::Borrowed(""), Cow::Owned), ..Member::default() }
+    let Some((ip, _)) = rest.split_once(":2888").or(rest.split_once(":3888")) else { return Member::default() };
+    let host = if name.is_empty() { ip } else { name };
+    let address = format!("{host}:2888");
+    if !is_listen_address(&address) {
+        return Member::default();
+    }
+    Member { address: Cow::Owned(address), ..Member::default() }
 }
 
 /// The letters and digits that follow `key`.
@@ -149,14 +155,14 @@ fn epoch_of(zxid: u64) -> u64 {
 }
 
 /// Extracts epochs and votes. `state.note` holds the id of the voting server and the id that it votes for.
-fn amend<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
+fn extract_details<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut MatchedLine<'a>) {
     let message = record.message;
     let event = &mut matched.event;
     let Note { subject: voter, member: choice } = &mut state.note;
     let is_voter = matched.writer.id.is_empty() || matched.writer.id == *voter;
     match event.kind {
-        EventKind::Won => event.term = hex_after(message, "zxid: ").map(epoch_of),
-        EventKind::Specific(ServerEvent::Term) => event.term = hex_after(message, "zxid ").map(epoch_of),
+        EventKind::WonElection => event.term = hex_after(message, "zxid: ").map(epoch_of),
+        EventKind::Specific(ServerEvent::TermKnown) => event.term = hex_after(message, "zxid ").map(epoch_of),
         EventKind::Specific(ServerEvent::Stalled) => {
             event.duration = event.index.take().map_or(0, |ms| i64::from(ms as u32) * MS)
         }
@@ -167,22 +173,22 @@ fn amend<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut Matched
         EventKind::Specific(ServerEvent::Connected) if is_voter && choice != voter => {
             matched.leader.id = std::mem::take(choice).into()
         }
-        EventKind::Names if !matched.leader.id.is_empty() => {
+        EventKind::Identity if !matched.leader.id.is_empty() => {
             *voter = matched.writer.id.to_string();
             *choice = matched.leader.id.to_string();
         }
-        EventKind::Names => {
-            let sender = member(word_after(message, "n.sid:")).id;
-            let vote = member(word_after(message, "n.leader:")).id;
+        EventKind::Identity => {
+            let sender = parse_member(word_after(message, "n.sid:")).id;
+            let vote = parse_member(word_after(message, "n.leader:")).id;
             match (word_after(message, "my state:"), word_after(message, "n.state:")) {
                 ("LEADING", "LOOKING") if sender != matched.writer.id => {
-                    event.kind = EventKind::Specific(ServerEvent::HearsElection)
+                    event.kind = EventKind::Specific(ServerEvent::NoticedElection)
                 }
                 ("LOOKING", "LEADING") if is_voter => *choice = vote.into_owned(),
                 ("LOOKING", "LOOKING") if is_voter && sender == *voter => {
                     // A server first votes for itself, with the epoch that it last followed.
                     if choice.is_empty() && vote == sender {
-                        event.kind = EventKind::Specific(ServerEvent::Term);
+                        event.kind = EventKind::Specific(ServerEvent::TermKnown);
                         event.term = hex_after(message, "n.peerEpoch:");
                     }
                     *choice = vote.into_owned();
@@ -195,7 +201,7 @@ fn amend<'a>(state: &mut ParserState, record: &Record<'a>, matched: &mut Matched
 }
 
 /// Assigns a leader and an epoch to each follower event.
-fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
+fn infer_missing_fields(events: &mut [Event], member_events: &[usize], implied_events: &mut Vec<Event>) {
     let mut connected_leader = None;
     let mut leader_line: Option<usize> = None;
     let mut last_loss: Option<usize> = None;
@@ -212,14 +218,14 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
         }
 
         match events[index].kind {
-            EventKind::Specific(ServerEvent::Failed) if events[index].peer.is_some() => {
-                events[index].kind = EventKind::Unreachable
+            EventKind::Specific(ServerEvent::ConnectionFailed) if events[index].peer.is_some() => {
+                events[index].kind = EventKind::PeerUnreachable
             }
-            EventKind::Specific(ServerEvent::HearsElection | ServerEvent::Failed) if !has_role => {
+            EventKind::Specific(ServerEvent::NoticedElection | ServerEvent::ConnectionFailed) if !has_role => {
                 implied_events.push(implied_event(EventKind::Specific(ServerEvent::Leading), &events[index]));
                 has_role = true;
             }
-            EventKind::Started | EventKind::Won => {
+            EventKind::Started | EventKind::WonElection => {
                 connected_leader = None;
                 leader_line = None;
                 last_loss = None;
@@ -246,20 +252,20 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
                     events[loss].leader = events[loss].leader.or(events[index].leader);
                 }
             }
-            EventKind::Specific(ServerEvent::Term) => {
+            EventKind::Specific(ServerEvent::TermKnown) => {
                 let term = events[index].term;
                 if let Some(line) = leader_line
                     && events[line].term.is_none()
                     && term.is_some()
                 {
-                    events[line].kind = EventKind::Follows;
+                    events[line].kind = EventKind::FollowsLeader;
                     events[line].term = term;
                     implied_events.push(implied_event(EventKind::Follower, &events[line]));
                 }
                 if let Some(loss) = last_loss.take() {
                     events[loss].old_term = term;
                 }
-                events[index].kind = EventKind::Names;
+                events[index].kind = EventKind::DISCARDED;
             }
             EventKind::Specific(ServerEvent::Reconfigured) => is_reconfigured = true,
             // The same message is logged after a reconfiguration, when no quorum was lost.
@@ -271,30 +277,38 @@ fn complete(events: &mut [Event], member_events: &[usize], implied_events: &mut 
 
     // If two servers consider themselves elected at once, only a later line shows which one has a quorum.
     let has_rival = |index: usize| {
-        let mut nearby_events = events.iter().skip(index.saturating_sub(MAX_SCANNED)).take(2 * MAX_SCANNED);
-        nearby_events.any(|other| {
-            other.kind == events[index].kind
-                && other.writer != events[index].writer
-                && (other.at - events[index].at).abs() < SECOND
+        let mut nearby_events =
+            events.iter().skip(index.saturating_sub(MAX_SCANNED_EVENTS)).take(2 * MAX_SCANNED_EVENTS);
+        nearby_events.any(|neighbour| {
+            neighbour.kind == events[index].kind
+                && neighbour.writer != events[index].writer
+                && (neighbour.at - events[index].at).abs() < SECOND
         })
     };
 
     if let Some(index) = pending_win
         && !has_rival(index)
     {
-        events[index].kind = EventKind::Won;
+        events[index].kind = EventKind::WonElection;
     }
 }
 
-fn reconfigured<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let line =
-        end.shortly_before(EventKind::Specific(ServerEvent::Reconfigured), MAX_TRANSFER_TIME + SECOND, |_| true)?;
-    let explanation =
-        format!("A reconfiguration at {} removed {} or changed its address.", of_day(line.at), end.leader_name);
+/// Rule: a reconfiguration removed the leader or changed its address.
+fn diagnose_reconfiguration<'a>(change: &LeaderChange<'_, 'a>) -> Option<Finding<'a>> {
+    let line = change.find_event_before_end(
+        EventKind::Specific(ServerEvent::Reconfigured),
+        MAX_TRANSFER_TIME + SECOND,
+        |_| true,
+    )?;
+    let explanation = format!(
+        "A reconfiguration at {} removed {} or changed its address.",
+        format_time_of_day(line.at),
+        change.leader_name
+    );
     Some(Finding::new(Cause::ConfigurationChange, true, explanation, [Some(line)]))
 }
 
-fn advice(cause: Cause, name: &str) -> Option<String> {
+fn advice_for_cause(cause: Cause, name: &str) -> Option<String> {
     Some(match cause {
         Cause::ProcessEnded => format!(
             "On the host of {name}, look for a shutdown or deployment, an out-of-memory kill (journalctl -k), or \

@@ -25,7 +25,7 @@ const MESSAGE_KEYS: [&str; 4] = ["msg", "@message", "message", "log"];
 const ERROR_KEYS: [&str; 6] = ["error", "err", "alarm", "reason", "exception", "attr"];
 
 /// Returns the level that `line` states, and the text that holds its message.
-pub(in crate::logs) fn level(line: &str) -> Option<(Level, &str)> {
+pub(in crate::logs) fn find_level(line: &str) -> Option<(Level, &str)> {
     // This is most of a large etcd log.
     if line.starts_with("{\"level\":\"info\"") {
         return Some((Level::Info, line));
@@ -78,8 +78,9 @@ fn is_delimited(before: &str, word: &str, after: &str) -> bool {
     if word.len() == 1 {
         let rest = after.trim_start_matches(|c: char| c.is_ascii_digit());
         let is_klog = starts_word && after.len() - rest.len() >= 4 && rest.as_bytes().get(3) == Some(&b':');
-        return is_upper
-            && (is_klog || (starts_word && after.starts_with(" | ")) || (after.starts_with(' ') && follows_time()));
+        let is_capnslog = starts_word && after.starts_with(" | ");
+        let is_after_timestamp = after.starts_with(' ') && follows_time();
+        return is_upper && (is_klog || is_capnslog || is_after_timestamp);
     }
 
     let is_name = before.ends_with(['_', '.', '/']) || after.starts_with(['_', '=', '.', '/']);
@@ -87,12 +88,11 @@ fn is_delimited(before: &str, word: &str, after: &str) -> bool {
     let is_label = (after.starts_with([':', '\t']) || after.starts_with(" error:")) && starts_word && is_first();
     let is_prose = || before.contains(char::is_alphabetic) && !before.contains([':', '[', '|', '=', '\t']);
     let is_value = || ["level=", "level=\"", "lvl="].iter().any(|key| before.ends_with(key));
-    !is_name
-        && ((is_upper && !is_prose())
-            || is_enclosed
-            || is_label
-            || is_value()
-            || (after.starts_with(' ') && follows_time()))
+    if is_name {
+        return false;
+    }
+    let is_upper_case_level = is_upper && !is_prose();
+    is_upper_case_level || is_enclosed || is_label || is_value() || (after.starts_with(' ') && follows_time())
 }
 
 /// The message of a line.
@@ -109,13 +109,13 @@ impl<'a> Message<'a> {
     }
 
     /// Returns the text, followed by any error.
-    pub fn join(self) -> String {
+    pub fn with_error(self) -> String {
         if self.error.is_empty() { self.text.to_owned() } else { [self.text, ": ", self.error].concat() }
     }
 }
 
 /// Returns the message in `text`.
-pub(super) fn message(text: &str) -> Message<'_> {
+pub(super) fn extract_message(text: &str) -> Message<'_> {
     let fields = if text.starts_with("{\"") {
         Fields::Json(text)
     } else if let Some(start) = text.find(" msg=") {
@@ -149,7 +149,7 @@ fn without_decoration(text: &str) -> &str {
     }
 
     if let Some((journal_prefix, after)) = rest.split_once("]: ")
-        && has_clock(journal_prefix)
+        && has_time_of_day(journal_prefix)
         && journal_prefix.split_whitespace().count() <= 5
     {
         rest = after;
@@ -187,7 +187,7 @@ pub(super) fn reports_failure(line: &str) -> bool {
         "mismatch",
         "not ready",
     ];
-    contains_any(line, WORDS) || super::condition::find(line).is_some()
+    contains_any(line, WORDS) || super::condition::find_in_message(line).is_some()
 }
 
 /// Whether a message is about replication or membership, rather than about a client or another subsystem.
@@ -204,7 +204,7 @@ fn contains_any(text: &str, words: &[&str]) -> bool {
 }
 
 /// Whether a line has a time of day near its start, as a log line in an unknown format does.
-pub(super) fn has_clock(line: &str) -> bool {
+pub(super) fn has_time_of_day(line: &str) -> bool {
     line.as_bytes()
         .windows(8)
         .take(MAX_HEAD / 4)
@@ -236,8 +236,8 @@ mod tests {
             ("[INFO] it broke", Level::Info),
             ("Jan 02 03:04:05 oak etcd[7]: panic: it broke", Level::Fatal),
         ] {
-            let (parsed_level, rest) = level(line).expect(line);
-            assert_eq!((parsed_level, message(rest).text), (expected, "it broke"), "{line}");
+            let (parsed_level, rest) = find_level(line).expect(line);
+            assert_eq!((parsed_level, extract_message(rest).text), (expected, "it broke"), "{line}");
         }
     }
 
@@ -251,7 +251,7 @@ mod tests {
             "node C is down",
             "DO NOT PANIC yet",
         ] {
-            assert_eq!(level(line), None, "{line}");
+            assert_eq!(find_level(line), None, "{line}");
         }
     }
 }

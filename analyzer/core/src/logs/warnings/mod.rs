@@ -17,10 +17,10 @@ use self::template::Templates;
 use super::build::Quotes;
 use super::cluster::Cluster;
 use super::event::{Event, EventKind, MemberIndex};
-use super::gather::{MAX_QUOTE, shorten};
+use super::gather::{MAX_QUOTE_BYTES, truncate_with_ellipsis};
 use super::persistence::has_passed;
 use super::stamp::SECOND;
-use crate::time::count;
+use crate::time::pluralize;
 use crate::{Analysis, Level, Timestamp, Warning};
 
 /// The maximum number of groups and of bursts, about 15 MB together. Severe lines may use as many groups again.
@@ -54,7 +54,7 @@ pub(super) struct Origin {
 }
 
 /// The lines of one source that share a template.
-pub(super) struct Group {
+pub(super) struct WarningGroup {
     pub template: usize,
     pub origin: Origin,
     pub count: u64,
@@ -65,12 +65,11 @@ pub(super) struct Group {
 #[derive(Default)]
 pub(super) struct Warnings {
     templates: Templates,
-
-    groups: BTreeMap<GroupKey, Group>,
-    /// The first line of each burst. Sorted by time once [`Self::visit`] has run.
+    groups: BTreeMap<GroupKey, WarningGroup>,
+    /// The first line of each burst. Sorted by time once [`Self::update_lines`] has run.
     bursts: Vec<(GroupKey, Event)>,
     /// The number of lines that exceeded `MAX_GROUPS`.
-    dropped: usize,
+    dropped_line_count: usize,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,13 +83,15 @@ impl Warnings {
     /// Keeps `text` if it is a warning or worse, and returns whether it did. If `is_thorough` is set, also keeps other
     /// lines that report a failure.
     pub fn add(&mut self, text: &str, origin: Origin, is_thorough: bool) -> bool {
-        let (level, rest) = match line::level(text) {
-            Some((Level::Info, rest)) if !is_thorough || !line::reports_failure(line::message(rest).text) => {
+        let (level, after_level) = match line::find_level(text) {
+            Some((Level::Info, after_level))
+                if !is_thorough || !line::reports_failure(line::extract_message(after_level).text) =>
+            {
                 return false;
             }
             Some(level_and_rest) => level_and_rest,
             None if line::is_exception(text)
-                || ((origin.is_timed || line::has_clock(text)) && line::reports_failure(text)) =>
+                || ((origin.is_timed || line::has_time_of_day(text)) && line::reports_failure(text)) =>
             {
                 (Level::Unstated, text)
             }
@@ -99,15 +100,15 @@ impl Warnings {
         };
 
         // Open vSwitch logs its rate limit at the level of the lines that it suppresses.
-        if rest.trim().is_empty() || rest.trim_end().ends_with("due to excessive rate") {
+        if after_level.trim().is_empty() || after_level.trim_end().ends_with("due to excessive rate") {
             return false;
         }
-        let template = self.templates.index(level, line::message(rest));
+        let template = self.templates.find_or_add(level, line::extract_message(after_level));
         let is_severe = self.templates.all[template].is_blocking();
         let key = GroupKey { file: origin.file, source: origin.source, template };
         let max_groups = if is_severe { 2 * MAX_GROUPS } else { MAX_GROUPS };
         if self.groups.len() >= max_groups && !self.groups.contains_key(&key) {
-            self.dropped += 1;
+            self.dropped_line_count += 1;
             return true;
         }
 
@@ -115,10 +116,15 @@ impl Warnings {
             writer: origin.writer,
             line_number: origin.line_number,
             // The cause of an error is often at the end of a long line.
-            text: shorten(text, if is_severe || is_thorough { 2 * MAX_QUOTE } else { MAX_QUOTE }).into(),
-            ..Event::new(EventKind::Names, origin.at)
+            text: truncate_with_ellipsis(
+                text,
+                if is_severe || is_thorough { 2 * MAX_QUOTE_BYTES } else { MAX_QUOTE_BYTES },
+            )
+            .into(),
+            ..Event::new(EventKind::Identity, origin.at)
         };
-        let new_group = || Group { template, origin, count: 0, first_line: event.clone(), last_line: event.clone() };
+        let new_group =
+            || WarningGroup { template, origin, count: 0, first_line: event.clone(), last_line: event.clone() };
         let group = self.groups.entry(key).or_insert_with(new_group);
         if group.count == 0 || level == Level::Fatal || event.at - group.last_line.at > BURST_GAP {
             self.bursts.push((key, event.clone()));
@@ -133,7 +139,7 @@ impl Warnings {
         true
     }
 
-    pub fn groups(&self) -> impl Iterator<Item = (&Template, &Group)> + Clone {
+    pub fn groups(&self) -> impl Iterator<Item = (&Template, &WarningGroup)> + Clone {
         self.groups.values().map(|group| (&self.templates.all[group.template], group))
     }
 
@@ -148,7 +154,7 @@ impl Warnings {
     }
 
     /// Calls `change` with each stored line, its file and its source.
-    pub fn visit(&mut self, change: &mut dyn FnMut(&mut Event, usize, Option<usize>)) {
+    pub fn update_lines(&mut self, change: &mut dyn FnMut(&mut Event, usize, Option<usize>)) {
         for (key, group) in &mut self.groups {
             change(&mut group.first_line, key.file, key.source);
             change(&mut group.last_line, key.file, key.source);
@@ -160,16 +166,20 @@ impl Warnings {
     }
 
     /// Returns the first line of each burst that starts in `from..=until`, with its template and its group.
-    pub fn between(&self, from: Timestamp, until: Timestamp) -> impl Iterator<Item = (&Template, &Group, &Event)> {
+    pub fn bursts_between(
+        &self,
+        from: Timestamp,
+        until: Timestamp,
+    ) -> impl Iterator<Item = (&Template, &WarningGroup, &Event)> {
         let later_bursts = &self.bursts[self.bursts.partition_point(|(_, line)| line.at < from)..];
         let bursts_in_range = later_bursts.iter().take_while(move |(_, line)| line.at <= until);
         bursts_in_range.filter_map(|(key, line)| Some((&self.templates.all[key.template], self.groups.get(key)?, line)))
     }
 
     /// Returns the most severe lines that start a burst in `from..=until`, one per template.
-    pub fn nearby(&self, from: Timestamp, until: Timestamp) -> Vec<&Event> {
+    pub fn most_severe_between(&self, from: Timestamp, until: Timestamp) -> Vec<&Event> {
         let mut lines = BTreeMap::new();
-        for (template, group, line) in self.between(from, until) {
+        for (template, group, line) in self.bursts_between(from, until) {
             lines.entry((template.rank(), group.template)).or_insert(line);
         }
         lines.into_values().take(MAX_NEARBY).collect()
@@ -179,7 +189,7 @@ impl Warnings {
 /// Whether a line without a level states a known condition and is not prose, which starts with a capital.
 fn states_condition(text: &str, origin: Origin, is_thorough: bool) -> bool {
     let is_lowercase = text.starts_with(char::is_lowercase);
-    let minimum = if is_lowercase && origin.source.is_some() && text.contains('/') {
+    let min_weight = if is_lowercase && origin.source.is_some() && text.contains('/') {
         // A start script or a tool writes plain lines between the server's.
         Weight::Symptom
     } else if is_thorough && (is_lowercase || text.starts_with("Failed ")) {
@@ -188,60 +198,61 @@ fn states_condition(text: &str, origin: Origin, is_thorough: bool) -> bool {
     } else {
         return false;
     };
-    condition::find(text).is_some_and(|condition| condition.weight >= minimum)
+    condition::find_in_message(text).is_some_and(|condition| condition.weight >= min_weight)
 }
 
 /// Whether a line states an error that affects a member as a whole.
-pub(super) fn is_blocking(line: &str) -> bool {
-    condition::find(line).is_some_and(|condition| condition.weight == Weight::Blocking)
+pub(super) fn states_blocking_error(line: &str) -> bool {
+    condition::find_in_message(line).is_some_and(|condition| condition.weight == Weight::Blocking)
 }
 
 /// Returns the message of a line, for quoting within a sentence.
-pub(super) fn message(event: &Event) -> String {
-    let rest = line::level(&event.text).map_or(&*event.text, |(_, rest)| rest);
-    let message = line::message(rest).join();
+pub(super) fn quotable_message(event: &Event) -> String {
+    let rest = line::find_level(&event.text).map_or(&*event.text, |(_, rest)| rest);
+    let message = line::extract_message(rest).with_error();
     if message.len() <= MAX_MESSAGE {
         return message;
     }
     // A chain of errors ends with its cause.
-    shorten(&message, MAX_MESSAGE / 2) + &message[message.floor_char_boundary(message.len() - MAX_MESSAGE / 2)..]
+    let tail_start = message.floor_char_boundary(message.len() - MAX_MESSAGE / 2);
+    truncate_with_ellipsis(&message, MAX_MESSAGE / 2) + &message[tail_start..]
 }
 
 /// Adds the templates to the analysis, the most telling first.
-pub(super) fn list(cluster: &Cluster, quotes: &mut Quotes, analysis: &mut Analysis) {
+pub(super) fn add_to_analysis(cluster: &Cluster, quotes: &mut Quotes, analysis: &mut Analysis) {
     let warnings = &cluster.warnings;
-    let mut by_template = BTreeMap::<usize, Vec<&Group>>::new();
+    let mut by_template = BTreeMap::<usize, Vec<&WarningGroup>>::new();
     for group in warnings.groups.values() {
         by_template.entry(group.template).or_default().push(group);
     }
-    let line_count = |groups: &[&Group]| groups.iter().map(|group| group.count).sum::<u64>();
+    let line_count = |groups: &[&WarningGroup]| groups.iter().map(|group| group.count).sum::<u64>();
     let mut ranked_templates = BTreeSet::new();
     for (&index, groups) in &by_template {
         ranked_templates.insert((warnings.templates.all[index].rank(), Reverse(line_count(groups)), index));
     }
 
-    let mut unlisted_lines = warnings.dropped;
+    let mut unlisted_lines = warnings.dropped_line_count;
     for (Reverse((.., level)), Reverse(count), index) in ranked_templates {
         if analysis.warnings.len() >= MAX_LISTED {
             unlisted_lines += count as usize;
             continue;
         }
         let groups = &by_template[&index];
-        let first = groups.iter().map(|group| &group.first_line).min_by_key(|line| line.at);
-        let last = groups.iter().map(|group| &group.last_line).max_by_key(|line| line.at);
-        let Some(first) = first else { continue };
+        let first_line = groups.iter().map(|group| &group.first_line).min_by_key(|line| line.at);
+        let last_line = groups.iter().map(|group| &group.last_line).max_by_key(|line| line.at);
+        let Some(first_line) = first_line else { continue };
         analysis.warnings.push(Warning {
             level,
             template: warnings.templates.all[index].words.join(" "),
-            example: message(first),
+            example: quotable_message(first_line),
             count,
             has_passed: groups.iter().all(|group| has_passed(cluster, &warnings.templates.all[index], group)),
-            lines: quotes.all([Some(first), last].into_iter().flatten()),
+            lines: quotes.quote_all([Some(first_line), last_line].into_iter().flatten()),
         });
     }
 
     if unlisted_lines > 0 {
-        let lines = count(unlisted_lines, "line");
+        let lines = pluralize(unlisted_lines, "line");
         analysis.missing.push(format!("The list of warnings omits {lines} of the rarer kinds; open a shorter period."));
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::{NO_TIME, message};
-use crate::logs::build::{Quotes, lane};
-use crate::logs::cluster::{Cluster, Member, UNNAMED_WRITER, is_name};
+use super::{NO_TIME, quotable_message};
+use crate::logs::build::{Quotes, lane_id};
+use crate::logs::cluster::{Cluster, Member, UNNAMED_WRITER, can_name_member};
 use crate::logs::gather::{Collector, MAX_MEMBERS};
-use crate::logs::retime::LINE_STEP;
+use crate::logs::retime::MICROS_PER_LINE;
 use crate::logs::{FORMATS, impairments, writers};
 use crate::{Analysis, Lane, Level, Mark, MarkKind, Timestamp};
 
@@ -60,33 +60,37 @@ const SYSTEMS: &[(&str, bool, &[&str])] = &[
 
 /// A system that a line seems to come from. The least value is the most specific guess.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::logs) struct Signature {
+pub(in crate::logs) struct SystemGuess {
     /// An index into [`SYSTEMS`].
     system: usize,
 }
 
-impl Signature {
-    pub fn of(line: &str) -> Option<Self> {
+impl SystemGuess {
+    pub fn from_line(line: &str) -> Option<Self> {
         let system = SYSTEMS.iter().position(|(_, _, markers)| markers.iter().any(|marker| line.contains(marker)))?;
         Some(Self { system })
     }
 
     /// Returns the system's name, unless it is supported.
-    pub fn unsupported(self) -> Option<&'static str> {
+    pub fn unsupported_name(self) -> Option<&'static str> {
         let (name, is_supported, _) = SYSTEMS[self.system];
         if is_supported { None } else { Some(name) }
     }
 }
 
 /// Fills in `analysis`, or adds a problem if there are no warnings either. Returns whether the lines have no times.
-pub(in crate::logs) fn build(collector: Collector, signature: Option<Signature>, analysis: &mut Analysis) -> bool {
-    let subject = match signature.map(|signature| SYSTEMS[signature.system]) {
+pub(in crate::logs) fn summarize_warnings(
+    collector: Collector,
+    system_guess: Option<SystemGuess>,
+    analysis: &mut Analysis,
+) -> bool {
+    let subject = match system_guess.map(|system_guess| SYSTEMS[system_guess.system]) {
         Some((name, false, _)) => format!("This seems to be a log of {name}, which is unsupported"),
         // The same words occur in the logs of a system's clients.
         Some((name, true, _)) => format!("The lines seem to concern {name}, but no election message was recognized"),
         None => "No election message was recognized; the system or the format may be unsupported".to_owned(),
     };
-    let is_unsupported = signature.and_then(Signature::unsupported).is_some();
+    let is_unsupported = system_guess.and_then(SystemGuess::unsupported_name).is_some();
     let advice = "Collect the whole logs of all members for the time of the incident, at level INFO.";
     if collector.warnings.groups.is_empty() {
         if is_unsupported && !collector.sources.is_empty() {
@@ -97,53 +101,54 @@ pub(in crate::logs) fn build(collector: Collector, signature: Option<Signature>,
         return false;
     }
 
-    let cluster = assemble(collector, analysis);
+    let cluster = cluster_without_events(collector, analysis);
     let mut quotes = Quotes::new(&cluster);
     analysis.formats.push(FORMAT_NAME.to_owned());
     analysis.coverage = format!("{subject}. Only warnings and failures are summarized.");
     analysis.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
-    let bursts = cluster.warnings.between(Timestamp::MIN, Timestamp::MAX);
+    let bursts = cluster.warnings.bursts_between(Timestamp::MIN, Timestamp::MAX);
 
     for (template, _, line) in bursts.skip(cluster.warnings.bursts.len().saturating_sub(MAX_MARKS)) {
         analysis.marks.push(Mark {
-            lane: if line.writer < cluster.members.len() { Some(lane(line.writer)) } else { None },
+            lane: if line.writer < cluster.members.len() { Some(lane_id(line.writer)) } else { None },
             at: line.at,
             kind: if template.level == Level::Fatal { MarkKind::Process } else { MarkKind::Step },
-            text: message(line),
+            text: quotable_message(line),
             count: 1,
-            lines: quotes.all([line]),
+            lines: quotes.quote_all([line]),
         });
     }
 
     let times = || cluster.warnings.groups().flat_map(|(_, group)| [group.first_line.at, group.last_line.at]);
     analysis.begin = times().min().unwrap_or_default();
     analysis.end = times().max().unwrap_or_default();
-    impairments::add(&cluster, &[], &mut quotes, analysis);
-    super::list(&cluster, &mut quotes, analysis);
+    impairments::add_impairments(&cluster, &[], &mut quotes, analysis);
+    super::add_to_analysis(&cluster, &mut quotes, analysis);
     analysis.lines = quotes.lines;
     if analysis.impairments.is_empty() && cluster.warnings.has_uninterpreted(Level::Error) {
-        impairments::UNEXPLAINED_ERROR_ADVICE.clone_into(&mut analysis.to_settle);
+        impairments::UNEXPLAINED_ERROR_ADVICE.clone_into(&mut analysis.confirmation_advice);
     } else if !is_unsupported && analysis.impairments.is_empty() {
-        advice.clone_into(&mut analysis.to_settle);
+        advice.clone_into(&mut analysis.confirmation_advice);
     }
     cluster.is_untimed
 }
 
 /// Returns a cluster without events, with one member per file and tag.
-fn assemble(Collector { mut warnings, sources, .. }: Collector, analysis: &Analysis) -> Cluster {
+fn cluster_without_events(Collector { mut warnings, sources, .. }: Collector, analysis: &Analysis) -> Cluster {
     let times = warnings.groups().flat_map(|(_, group)| [group.first_line.at, group.last_line.at]);
     let begin = times.filter(|&at| at != NO_TIME).min();
     let mut members = Vec::new();
-    let mut indexes = BTreeMap::new();
-    warnings.visit(&mut |line, file, source| {
-        let (_, tag, _) = source.map(|source| writers::family(&sources[source], &analysis.files)).unwrap_or_default();
+    let mut member_by_origin = BTreeMap::new();
+    warnings.update_lines(&mut |line, file, source| {
+        let (_, tag, _) =
+            source.map(|source| writers::source_family(&sources[source], &analysis.files)).unwrap_or_default();
         line.source = file;
         if line.at == NO_TIME {
-            line.at = begin.unwrap_or(line.line_number as i64 * LINE_STEP);
+            line.at = begin.unwrap_or(line.line_number as i64 * MICROS_PER_LINE);
         }
-        line.writer = *indexes.entry((file, tag)).or_insert_with(|| {
-            let untagged = if analysis.files.len() > 1 { &analysis.files[file] } else { UNNAMED_WRITER };
-            let name = if is_name(tag) { tag } else { untagged }.to_owned();
+        line.writer = *member_by_origin.entry((file, tag)).or_insert_with(|| {
+            let fallback_name = if analysis.files.len() > 1 { &analysis.files[file] } else { UNNAMED_WRITER };
+            let name = if can_name_member(tag) { tag.to_owned() } else { fallback_name.to_owned() };
             members.push(Member { lane: Lane { name, ..Lane::default() }, ..Member::default() });
             members.len() - 1
         });

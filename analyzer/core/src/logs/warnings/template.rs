@@ -65,7 +65,7 @@ pub(in crate::logs) struct Templates {
 
 impl Templates {
     /// Returns the index of the template for a message and its error.
-    pub(super) fn index(&mut self, level: Level, message: Message) -> usize {
+    pub(super) fn find_or_add(&mut self, level: Level, message: Message) -> usize {
         self.cache.resize(CACHE_SLOTS, None);
         let hash = fingerprint(level, message);
         let slot = (hash >> 32) as usize % CACHE_SLOTS;
@@ -74,9 +74,9 @@ impl Templates {
         {
             return index;
         }
-        let message = message.join();
-        let words: Vec<&str> = message.split_ascii_whitespace().take(MAX_WORDS).map(masked).collect();
-        let index = self.insert(level, condition::find(&message), &words);
+        let message = message.with_error();
+        let words: Vec<&str> = message.split_ascii_whitespace().take(MAX_WORDS).map(mask_variable_word).collect();
+        let index = self.insert(level, condition::find_in_message(&message), &words);
         self.cache[slot] = Some((hash, index));
         index
     }
@@ -112,7 +112,7 @@ impl Templates {
     }
 }
 
-fn masked(word: &str) -> &str {
+fn mask_variable_word(word: &str) -> &str {
     if word.len() > MAX_WORD || word.bytes().any(|byte| byte.is_ascii_digit()) { WILDCARD } else { word }
 }
 
@@ -134,7 +134,7 @@ mod tests {
     fn similar_messages_share_a_template() {
         let mut templates = Templates::default();
         let messages = ["lease 7 of ann has expired", "lease 9f of bob has expired", "lease 7 was never granted here"];
-        assert_eq!(messages.map(|message| templates.index(Level::Warning, Message::new(message))), [0, 0, 1]);
+        assert_eq!(messages.map(|message| templates.find_or_add(Level::Warning, Message::new(message))), [0, 0, 1]);
         assert_eq!(templates.all[0].words.join(" "), "lease <*> of <*> has expired");
     }
 
@@ -143,10 +143,11 @@ mod tests {
         let mut templates = Templates::default();
         for index in 0..3 * MAX_TEMPLATES {
             let word: String = index.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect();
-            templates.index(Level::Warning, Message::new(&word));
+            templates.find_or_add(Level::Warning, Message::new(&word));
         }
         assert_eq!(templates.all.len(), MAX_TEMPLATES + 1);
-        let index = templates.index(Level::Warning, Message { text: "write failed", error: "no space left on device" });
+        let index =
+            templates.find_or_add(Level::Warning, Message { text: "write failed", error: "no space left on device" });
         assert_eq!(templates.all[index].words[0], "write");
     }
 }

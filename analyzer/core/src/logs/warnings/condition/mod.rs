@@ -48,12 +48,12 @@ pub(in crate::logs) enum Weight {
 }
 
 /// Returns the first condition that `message` states. The tables list causes before their effects.
-pub(in crate::logs) fn find(message: &str) -> Option<&'static Condition> {
+pub(in crate::logs) fn find_in_message(message: &str) -> Option<&'static Condition> {
     let message = message.to_ascii_lowercase();
     // Linux reports its limit on file watches as a full disk.
     if message.contains("inotify") {
         return None;
     }
-    let mut all = [blocking::ALL, faults::ALL, symptoms::ALL].into_iter().flatten();
-    all.find(|condition| condition.phrases.iter().any(|phrase| message.contains(phrase)))
+    let mut conditions = [blocking::ALL, faults::ALL, symptoms::ALL].into_iter().flatten();
+    conditions.find(|condition| condition.phrases.iter().any(|phrase| message.contains(phrase)))
 }
