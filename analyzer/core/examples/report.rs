@@ -8,17 +8,18 @@ use quorumscope_analysis::{LogReader, report};
 const CHUNK_BYTES: usize = 64 << 10;
 
 fn main() -> std::io::Result<()> {
-    let (flags, files): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|arg| arg.starts_with("--"));
-    let mut logs = LogReader::default();
+    let (flags, paths): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|arg| arg.starts_with("--"));
+    let mut reader = LogReader::default();
     let mut chunk = vec![0; CHUNK_BYTES];
-    for name in files {
-        logs.begin_file(&name);
-        let mut file = File::open(name)?;
+    for path in paths {
+        reader.begin_file(&path);
+        let mut file = File::open(path)?;
         while let length @ 1.. = file.read(&mut chunk)? {
-            logs.push(&chunk[..length]);
+            reader.push(&chunk[..length]);
         }
     }
-    let analysis = logs.finish();
+
+    let analysis = reader.finish();
     let output = match flags.first().map(String::as_str) {
         Some("--json") => serde_json::to_string(&analysis)?,
         Some("--report") => report::markdown(&analysis),

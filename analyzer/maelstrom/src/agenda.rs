@@ -24,7 +24,7 @@ pub(super) enum Transition {
     Begin,
 }
 
-pub(super) struct Agenda {
+pub(super) struct StepQueue {
     /// A cancelled step is `None`.
     steps: Vec<Option<Step>>,
     /// The number of steps in the original scenario.
@@ -34,14 +34,14 @@ pub(super) struct Agenda {
     pub(super) suppresses_load: bool,
 }
 
-impl Agenda {
+impl StepQueue {
     pub(super) fn new(steps: &[Step]) -> Self {
         let original_len = steps.len();
-        let mut agenda = Self { steps: Vec::new(), original_len, pending: BTreeSet::new(), suppresses_load: false };
+        let mut step_queue = Self { steps: Vec::new(), original_len, pending: BTreeSet::new(), suppresses_load: false };
         for step in steps {
-            agenda.add(step.at, step.action.clone());
+            step_queue.add(step.at, step.action.clone());
         }
-        agenda
+        step_queue
     }
 
     pub(super) fn add(&mut self, at: Time, action: Action) -> StepId {
@@ -72,6 +72,7 @@ impl Agenda {
         if self.suppresses_load && id.index < self.original_len {
             step.take_if(|step| matches!(step.action, Action::Request(..)));
         }
+
         let mut action = step.as_ref()?.action.clone();
         if transition == Transition::Begin
             && let Some(duration) = action.duration_mut()

@@ -7,7 +7,7 @@ use super::scenario::{Action, Step};
 use super::wire::INIT_ID;
 
 /// Maelstrom's error for a key that does not exist.
-const NO_SUCH_KEY: u64 = 20;
+const KEY_DOES_NOT_EXIST: u64 = 20;
 
 /// Each client has at most one pending request. A new request goes to the first idle client.
 #[derive(Default)]
@@ -24,7 +24,7 @@ struct PendingRequest {
 
 impl Clients {
     /// Assigns a client and a `msg_id` to a request.
-    pub(super) fn begin(&mut self, operation: Operation) -> (ClientIndex, u64) {
+    pub(super) fn begin_request(&mut self, operation: Operation) -> (ClientIndex, u64) {
         self.request_count += 1;
         let id = INIT_ID + self.request_count;
         let request = Some(PendingRequest { id, operation });
@@ -38,7 +38,7 @@ impl Clients {
     }
 
     /// Completes a request and returns its operation, if the client is still waiting for it.
-    pub(super) fn end(&mut self, client: ClientIndex, id: u64) -> Option<Operation> {
+    pub(super) fn end_request(&mut self, client: ClientIndex, id: u64) -> Option<Operation> {
         let slot = self.pending.get_mut(client.0 as usize)?;
         let request = slot.take_if(|request| request.id == id)?;
         Some(request.operation)
@@ -69,7 +69,7 @@ pub(super) fn closing_requests<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec
 pub(super) fn is_success(operation: Operation, response: &Response) -> bool {
     match response {
         Response::Value(_) | Response::Ok => true,
-        Response::Error { code, .. } => *code == NO_SUCH_KEY && matches!(operation, Operation::Read { .. }),
+        Response::Error { code, .. } => *code == KEY_DOES_NOT_EXIST && matches!(operation, Operation::Read { .. }),
         Response::Timeout => false,
     }
 }

@@ -14,7 +14,7 @@ const WORKLOAD: &str = "lin-kv";
 const ACTIONS: [&str; 9] = ["read", "write", "cas", "cut", "pause", "crash", "hold", "lose", "delay"];
 
 /// The largest integer that JavaScript represents exactly.
-const MAX_NUMBER: u64 = (1 << 53) - 1;
+const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
 impl Scenario {
     /// Parses a scenario from TOML.
@@ -62,7 +62,7 @@ fn read_scenario(document: Value<'_>) -> Result<Scenario> {
     let latency = document.require("latency")?;
     let mut scenario = Scenario {
         nodes: nodes.count()?,
-        seed: document.require("seed")?.integer(MAX_NUMBER)?,
+        seed: document.require("seed")?.integer(MAX_SAFE_INTEGER)?,
         until: Time(until.duration()?.0),
         latency: latency.duration()?,
         crashes: CrashMode::None,
@@ -112,7 +112,7 @@ fn read_step(step: Value<'_>, scenario: &Scenario) -> Result<Step> {
     }
 }
 
-fn read_action<'a>(name: &'a str, action: Value<'a>, nodes: u32) -> Result<Action> {
+fn read_action<'a>(name: &'a str, action: Value<'a>, node_count: u32) -> Result<Action> {
     let keys: &[&str] = match name {
         "read" => &["node", "key"],
         "write" => &["node", "key", "value"],
@@ -126,52 +126,59 @@ fn read_action<'a>(name: &'a str, action: Value<'a>, nodes: u32) -> Result<Actio
     };
     let action = action.table(name, keys)?;
 
-    let number = |key| action.require(key)?.integer(MAX_NUMBER);
-    let duration = |key| action.require(key)?.duration();
-    let request = |operation| Ok(Action::Request(read_node(action.require("node")?, nodes)?, operation));
-    let targets = || read_nodes(action.require("nodes")?, nodes);
-    let links =
-        || action.require("links")?.items().into_iter().map(|link| read_link(link, nodes)).collect::<Result<_>>();
+    let required_number = |key| action.require(key)?.integer(MAX_SAFE_INTEGER);
+    let required_duration = |key| action.require(key)?.duration();
+    let request = |operation| Ok(Action::Request(read_node(action.require("node")?, node_count)?, operation));
+    let targets = || read_nodes(action.require("nodes")?, node_count);
+    let links = || read_links(action.require("links")?, node_count);
     let message_fault = |delay| {
         let skip = action.read("skip", Value::count)?.unwrap_or(0);
-        let link = read_link(action.require("link")?, nodes)?;
+        let link = read_link(action.require("link")?, node_count)?;
         Ok(Action::MessageFault(MessageFault { link, skip, delay }))
     };
 
     match name {
-        "read" => request(Operation::Read { key: number("key")? }),
-        "write" => request(Operation::Write { key: number("key")?, value: number("value")? }),
-        "cas" => request(Operation::Cas { key: number("key")?, from: number("from")?, to: number("to")? }),
-        "cut" => Ok(Action::Cut(links()?, duration("for")?)),
-        "pause" => Ok(Action::Pause(targets()?, duration("for")?)),
+        "read" => request(Operation::Read { key: required_number("key")? }),
+        "write" => request(Operation::Write { key: required_number("key")?, value: required_number("value")? }),
+        "cas" => request(Operation::Cas {
+            key: required_number("key")?,
+            from: required_number("from")?,
+            to: required_number("to")?,
+        }),
+        "cut" => Ok(Action::Cut(links()?, required_duration("for")?)),
+        "pause" => Ok(Action::Pause(targets()?, required_duration("for")?)),
         "crash" => {
             let at_sync = action.read("at_sync", Value::flag)?.unwrap_or(false);
-            Ok(Action::Crash { nodes: targets()?, at_sync, lasts: duration("for")? })
+            Ok(Action::Crash { nodes: targets()?, at_sync, duration: required_duration("for")? })
         }
         "hold" => {
-            let lasts = duration("for")?;
+            let duration = required_duration("for")?;
             let links = links()?;
-            let window = action.read("window", Value::duration)?.unwrap_or(lasts);
-            Ok(Action::Hold { links, window, lasts })
+            let window = action.read("window", Value::duration)?.unwrap_or(duration);
+            Ok(Action::Hold { links, window, duration })
         }
         "lose" => message_fault(None),
-        _ => message_fault(Some(duration("by")?)),
+        _ => message_fault(Some(required_duration("by")?)),
     }
 }
 
-fn read_node(value: Value<'_>, nodes: u32) -> Result<NodeIndex> {
+fn read_node(value: Value<'_>, node_count: u32) -> Result<NodeIndex> {
     value.parse(|name| {
-        let node = (0..nodes).map(NodeIndex).find(|node| node.to_string() == name);
-        node.ok_or_else(|| format!("unknown node \"{name}\": the nodes are n0 to {}", NodeIndex(nodes - 1)))
+        let node = (0..node_count).map(NodeIndex).find(|node| node.to_string() == name);
+        node.ok_or_else(|| format!("unknown node \"{name}\": the nodes are n0 to {}", NodeIndex(node_count - 1)))
     })
 }
 
-fn read_nodes(value: Value<'_>, nodes: u32) -> Result<Vec<NodeIndex>> {
-    value.items().into_iter().map(|node| read_node(node, nodes)).collect()
+fn read_nodes(value: Value<'_>, node_count: u32) -> Result<Vec<NodeIndex>> {
+    value.items().into_iter().map(|node| read_node(node, node_count)).collect()
 }
 
-fn read_link(value: Value<'_>, nodes: u32) -> Result<(NodeIndex, NodeIndex)> {
-    match read_nodes(value, nodes)?[..] {
+fn read_links(value: Value<'_>, node_count: u32) -> Result<Vec<(NodeIndex, NodeIndex)>> {
+    value.items().into_iter().map(|link| read_link(link, node_count)).collect()
+}
+
+fn read_link(value: Value<'_>, node_count: u32) -> Result<(NodeIndex, NodeIndex)> {
+    match read_nodes(value, node_count)?[..] {
         [from, to] if from != to => Ok((from, to)),
         _ => Err(value.error("expected a link as two different nodes, sender first, such as [\"n0\", \"n1\"]")),
     }
@@ -194,20 +201,20 @@ fn format_action(action: &Action) -> String {
         Action::Request(node, Operation::Cas { key, from, to }) => {
             format!("cas = {{ node = \"{node}\", key = {key}, from = {from}, to = {to} }}")
         }
-        Action::Cut(links, lasts) => {
-            format!("cut = {{ links = [{}], for = \"{}\" }}", format_links(links), format_duration(*lasts))
+        Action::Cut(links, duration) => {
+            format!("cut = {{ links = [{}], for = \"{}\" }}", format_links(links), format_duration(*duration))
         }
-        Action::Hold { links, window, lasts } => {
+        Action::Hold { links, window, duration } => {
             let window =
-                if window < lasts { format!(", window = \"{}\"", format_duration(*window)) } else { String::new() };
-            format!("hold = {{ links = [{}], for = \"{}\"{window} }}", format_links(links), format_duration(*lasts))
+                if window < duration { format!(", window = \"{}\"", format_duration(*window)) } else { String::new() };
+            format!("hold = {{ links = [{}], for = \"{}\"{window} }}", format_links(links), format_duration(*duration))
         }
-        Action::Pause(nodes, lasts) => {
-            format!("pause = {{ nodes = {}, for = \"{}\" }}", format_nodes(nodes), format_duration(*lasts))
+        Action::Pause(nodes, duration) => {
+            format!("pause = {{ nodes = {}, for = \"{}\" }}", format_nodes(nodes), format_duration(*duration))
         }
-        Action::Crash { nodes, at_sync, lasts } => {
+        Action::Crash { nodes, at_sync, duration } => {
             let at_sync = if *at_sync { ", at_sync = true" } else { "" };
-            format!("crash = {{ nodes = {}, for = \"{}\"{at_sync} }}", format_nodes(nodes), format_duration(*lasts))
+            format!("crash = {{ nodes = {}, for = \"{}\"{at_sync} }}", format_nodes(nodes), format_duration(*duration))
         }
         Action::MessageFault(MessageFault { link, skip, delay }) => {
             let link = format_link(link);

@@ -10,7 +10,7 @@ use quorumscope_lab::scenario::{self as simulator, Groups, Selector, StepCommand
 use strum::IntoStaticStr;
 
 use super::journal::{NodeIndex, Operation};
-use super::network::partition;
+use super::network::partition_links;
 use super::scenario::{Action, CrashMode, Scenario, Step};
 use super::schedules::{Cluster, Instruction};
 
@@ -18,7 +18,7 @@ use super::schedules::{Cluster, Instruction};
 const RNG_STREAM: u64 = 0x_6E57;
 
 /// The number of keys.
-pub(super) const KEYS: usize = 10;
+pub(super) const KEY_COUNT: usize = 10;
 
 /// The pause between two requests, for an average of 15 requests per second.
 const THINK_TIME: (TimeDelta, TimeDelta) = (TimeDelta(1), TimeDelta(133_333));
@@ -27,8 +27,11 @@ const THINK_TIME: (TimeDelta, TimeDelta) = (TimeDelta(1), TimeDelta(133_333));
 const MIN_LATENCY_MS: u64 = 1;
 const MAX_LATENCY_MS: u64 = 20;
 
-/// The number of cuts in a period of random faults. Each has three election times.
+/// The number of cuts in a period of random faults.
 const CUTS_PER_PERIOD: u32 = 3;
+
+/// The number of election times that a period allows for each cut.
+const ELECTIONS_PER_CUT: u64 = 3;
 
 /// The number of crashes in a period of random faults.
 const CRASHES_PER_PERIOD: usize = 2;
@@ -63,12 +66,14 @@ impl Scenario {
         let mut rng = Rng::new(seed, RNG_STREAM);
         let latency = TimeDelta::from_millis(MIN_LATENCY_MS + rng.below(MAX_LATENCY_MS - MIN_LATENCY_MS + 1));
         let mut steps = Vec::new();
-        let mut last_written = [0; KEYS];
+        let mut last_written = [0; KEY_COUNT];
         let mut at = Time(0) + rng.duration(THINK_TIME);
         while at < until {
-            let key = rng.below(KEYS as u64);
+            let key = rng.below(KEY_COUNT as u64);
             let value = steps.len() as u64 + 1;
             let last_value = &mut last_written[key as usize];
+
+            // Of five requests, two are reads, two are writes and one is a compare-and-set.
             let operation = match rng.below(5) {
                 0 | 1 => Operation::Read { key },
                 2 | 3 => Operation::Write { key, value },
@@ -102,38 +107,39 @@ pub(super) fn random_period(
     rng: &mut Rng,
 ) -> Vec<Instruction> {
     let nodes = cluster.nodes as u32;
-    let length = cluster.elections(3 * u64::from(CUTS_PER_PERIOD));
+    let period_length = cluster.election_times(ELECTIONS_PER_CUT * u64::from(CUTS_PER_PERIOD));
     let mut planned = Vec::new();
     if faults != FaultLevel::None {
         let plan = FaultPlan {
             partitions: CUTS_PER_PERIOD - 1,
             one_way_cuts: 1,
             pauses: if faults == FaultLevel::Heavy { 1 } else { 0 },
-            cut_time: (TimeDelta(cluster.election.0 / 2), cluster.elections(3)),
+            cut_time: (TimeDelta(cluster.election_time.0 / 2), cluster.election_times(ELECTIONS_PER_CUT)),
             at_leader_percent: 70,
             ..FaultPlan::default()
         };
-        let steps = cuts_and_pauses(nodes, rng.bits(), &plan, Time(0), Time(length.0));
+        let steps = cuts_and_pauses(nodes, rng.bits(), &plan, Time(0), Time(period_length.0));
         let (step_pairs, _) = steps.as_chunks();
         for [begin, end] in step_pairs {
             planned.push((begin.at, PlannedFault::Targeted(Box::new(begin.clone()), end.at - begin.at)));
         }
     }
+
     if crashes != CrashMode::None {
         for _ in 0..CRASHES_PER_PERIOD {
             let crash = random_crash(cluster, rng);
-            planned.push((Time(rng.below(length.0)), PlannedFault::Fixed(crash)));
+            planned.push((Time(rng.below(period_length.0)), PlannedFault::Fixed(crash)));
         }
     }
 
     planned.sort_by_key(|(at, _)| *at);
     let mut instructions = Vec::new();
-    let mut previous = Time(0);
+    let mut previous_time = Time(0);
     for (at, fault) in planned {
-        instructions.extend([Instruction::Wait(at - previous), Instruction::Inject(fault)]);
-        previous = at;
+        instructions.extend([Instruction::Wait(at - previous_time), Instruction::Inject(fault)]);
+        previous_time = at;
     }
-    instructions.push(Instruction::Wait(Time(length.0) - previous));
+    instructions.push(Instruction::Wait(Time(period_length.0) - previous_time));
     instructions
 }
 
@@ -147,34 +153,34 @@ fn random_crash(cluster: Cluster, rng: &mut Rng) -> Action {
         }
     }
     let at_sync = rng.below(2) == 0;
-    let lasts = rng.duration((TimeDelta(1), cluster.elections(2)));
-    Action::Crash { nodes, at_sync, lasts }
+    let duration = rng.duration((TimeDelta(1), cluster.election_times(2)));
+    Action::Crash { nodes, at_sync, duration }
 }
 
 impl PlannedFault {
     /// Chooses the targets, given the current leader.
     pub(super) fn resolve(self, nodes: u32, leader: NodeIndex) -> Option<Action> {
-        let (step, lasts) = match self {
-            Self::Targeted(step, lasts) => (step, lasts),
+        let (step, duration) = match self {
+            Self::Targeted(step, duration) => (step, duration),
             Self::Fixed(action) => return Some(action),
         };
         match step.command.as_ref()? {
             StepCommand::Partition(Groups::Listed(groups)) => {
                 let side = select_nodes(&step, groups.first()?, leader);
-                Some(Action::Cut(partition(nodes, &side), lasts))
+                Some(Action::Cut(partition_links(nodes, &side), duration))
             }
             StepCommand::Cut(direction) => {
                 let side = select_nodes(&step, &[], leader);
                 let is_outbound = direction.to == [Selector::Rest];
-                let mut links = partition(nodes, &side);
+                let mut links = partition_links(nodes, &side);
                 links.retain(|(from, _)| side.contains(from) == is_outbound);
-                Some(Action::Cut(links, lasts))
+                Some(Action::Cut(links, duration))
             }
             StepCommand::Pause(_) if select_nodes(&step, &[], leader) == [leader] => {
-                Some(Action::Pause(vec![leader], lasts))
+                Some(Action::Pause(vec![leader], duration))
             }
             // Nodes that resume together all time out at once and campaign in the same term.
-            StepCommand::Pause(_) => Some(Action::Pause((0..nodes).map(NodeIndex).collect(), lasts)),
+            StepCommand::Pause(_) => Some(Action::Pause((0..nodes).map(NodeIndex).collect(), duration)),
             _ => None,
         }
     }

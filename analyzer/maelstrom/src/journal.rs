@@ -84,7 +84,7 @@ pub enum Event {
         /// The response.
         response: Response,
     },
-    /// A single fault began or ended. Message loss and delay are recorded in the message's [`Fate`] instead.
+    /// A single fault began or ended. Message loss and delay are recorded in the message's [`DeliveryStatus`] instead.
     Fault(Fault),
     /// The preceding crash discarded unsynced data.
     DataLoss {
@@ -138,15 +138,15 @@ pub struct Message {
     /// The line's `body`: a valid single-line JSON object, as produced by `Value::to_string`. It is written to the file
     /// verbatim.
     pub body: String,
-    /// The delivery status. [`Journal::settle`] updates it later.
-    pub fate: Fate,
+    /// The delivery status. [`Journal::set_delivery_status`] updates it later.
+    pub status: DeliveryStatus,
     /// Whether this is a duplicate made by the network. A duplicate has its own entry, directly after the original.
-    pub is_copy: bool,
+    pub is_duplicate: bool,
 }
 
 /// The delivery status of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum DeliveryStatus {
     /// The message was still in flight, or queued for a paused node, when the run ended.
     InFlight,
     /// The message was delivered at this time.
@@ -230,10 +230,10 @@ impl Journal {
         self.entries.len() - 1
     }
 
-    /// Sets the fate of the message at this index. Does nothing if that entry is not a message.
-    pub fn settle(&mut self, index: usize, fate: Fate) {
+    /// Sets the delivery status of the message at this index. Does nothing if that entry is not a message.
+    pub fn set_delivery_status(&mut self, index: usize, status: DeliveryStatus) {
         if let Some(Entry { event: Event::Message(message), .. }) = self.entries.get_mut(index) {
-            message.fate = fate;
+            message.status = status;
         }
     }
 }
@@ -277,15 +277,15 @@ impl Display for Entry {
             }
             Event::Fault(fault) => write_fault(f, fault),
             Event::Heal => f.write_str(r#""heal""#),
-            Event::Stderr { node, text } => write!(f, r#""stderr","node":"{node}","text":{}"#, quoted(text)),
+            Event::Stderr { node, text } => write!(f, r#""stderr","node":"{node}","text":{}"#, json_string(text)),
             Event::Misbehaviour { node, text, is_restarting } => {
-                write!(f, r#""misbehaviour","node":"{node}","restarting":{is_restarting},"text":{}"#, quoted(text))
+                write!(f, r#""misbehaviour","node":"{node}","restarting":{is_restarting},"text":{}"#, json_string(text))
             }
             Event::DataLoss { node, file, bytes } => {
-                write!(f, r#""data_loss","node":"{node}","file":{},"bytes":{bytes}"#, quoted(file))
+                write!(f, r#""data_loss","node":"{node}","file":{},"bytes":{bytes}"#, json_string(file))
             }
             Event::Outage(nodes) => write!(f, r#""outage","nodes":{}"#, format_nodes(nodes)),
-            Event::Aborted(text) => write!(f, r#""aborted","text":{}"#, quoted(text)),
+            Event::Aborted(text) => write!(f, r#""aborted","text":{}"#, json_string(text)),
             Event::End => f.write_str(r#""end""#),
         }?;
         f.write_str("}")
@@ -305,16 +305,16 @@ impl Display for ClientIndex {
 }
 
 fn write_message(f: &mut Formatter<'_>, message: &Message) -> fmt::Result {
-    let Message { from, to, body, fate, is_copy } = message;
+    let Message { from, to, body, status, is_duplicate } = message;
     write!(f, r#""message","from":"{from}","to":"{to}","fate":"#)?;
-    match fate {
-        Fate::InFlight => f.write_str(r#""in_flight""#),
-        Fate::Delivered(at) => write!(f, r#""delivered","arrived":{}"#, at.0),
-        Fate::Lost => f.write_str(r#""lost""#),
-        Fate::Cut => f.write_str(r#""cut""#),
-        Fate::Down => f.write_str(r#""down""#),
+    match status {
+        DeliveryStatus::InFlight => f.write_str(r#""in_flight""#),
+        DeliveryStatus::Delivered(at) => write!(f, r#""delivered","arrived":{}"#, at.0),
+        DeliveryStatus::Lost => f.write_str(r#""lost""#),
+        DeliveryStatus::Cut => f.write_str(r#""cut""#),
+        DeliveryStatus::Down => f.write_str(r#""down""#),
     }?;
-    if *is_copy {
+    if *is_duplicate {
         f.write_str(r#","copy":true"#)?;
     }
     write!(f, r#","body":{body}"#)
@@ -332,7 +332,7 @@ fn write_response(f: &mut Formatter<'_>, response: &Response) -> fmt::Result {
     match response {
         Response::Value(value) => write!(f, r#""type":"value","value":{value}"#),
         Response::Ok => f.write_str(r#""type":"ok""#),
-        Response::Error { code, text } => write!(f, r#""type":"error","code":{code},"text":{}"#, quoted(text)),
+        Response::Error { code, text } => write!(f, r#""type":"error","code":{code},"text":{}"#, json_string(text)),
         Response::Timeout => f.write_str(r#""type":"timeout""#),
     }
 }
@@ -350,7 +350,7 @@ fn write_fault(f: &mut Formatter<'_>, fault: &Fault) -> fmt::Result {
     }
 }
 
-/// Displays as a JSON string.
-fn quoted(text: &str) -> Value {
+/// Returns a value that displays as a JSON string.
+fn json_string(text: &str) -> Value {
     text.into()
 }

@@ -33,7 +33,7 @@ use journal::NodeIndex;
 pub use nemesis::{Episode, FaultSource};
 pub use run::{FinishedRun, RunOptions, run};
 pub use scenario::{Action, CrashMode, MAX_NODES, MAX_UNTIL, MessageFault, Scenario, Step};
-pub use shrink::{Trial, shrink};
+pub use shrink::{TrialOutcome, shrink};
 
 /// The maximum number of bytes that a node may write in one step or in one second. A [`NodeUnderTest`] need not buffer
 /// more.
@@ -117,7 +117,7 @@ pub struct Output {
     /// New bytes on stderr. They may end inside a line.
     pub stderr: Vec<u8>,
     /// The time at which the node must be stepped again, even without input.
-    pub next: Option<Time>,
+    pub next_wakeup: Option<Time>,
     /// Whether the node began to sync a file. The sync completes after [`SYNC_TIME`].
     pub began_sync: bool,
     /// The failure that stopped the node, if any.
@@ -132,15 +132,15 @@ pub enum NodeFailure {
     /// The process was killed by this signal.
     Killed(i32),
     /// The process used this many seconds of CPU time without blocking or reading a clock.
-    Loops(u64),
+    BusyLoop(u64),
     /// The process made this many system calls in one step without blocking.
-    NeverWaits(u64),
+    NeverBlocks(u64),
     /// The process wrote more than [`FLOOD_BYTES`] in one step.
-    Floods,
+    OutputFlood,
     /// The process did something that is not supported in virtual time. The text completes a sentence that begins with
     /// the node's name.
     Unsupported(String),
     /// The process did something else that prevents a verdict. The text completes a sentence in the same way, and
     /// suggests a remedy.
-    Unjudgeable(String),
+    Inconclusive(String),
 }

@@ -2,8 +2,8 @@
 //!
 //! The nemesis starts when the first request succeeds, and scales its faults with the time that this took. It then
 //! plays `schedules` and periods of random faults in a random order, and lets the cluster recover after each. It acts
-//! only by adding steps to the agenda and by dropping messages, so a replay does not need it. All times are relative to
-//! the start of the scenario.
+//! only by adding steps to the step queue and by dropping messages, so a replay does not need it. All times are
+//! relative to the start of the scenario.
 
 use std::collections::VecDeque;
 
@@ -12,10 +12,10 @@ use quorumscope_core::types::{Time, TimeDelta};
 use strum::IntoEnumIterator as _;
 
 use super::RaftRequest;
-use super::agenda::{Agenda, StepId};
-use super::generate::{self, FaultLevel, KEYS};
+use super::agenda::{StepId, StepQueue};
+use super::generate::{self, FaultLevel, KEY_COUNT};
 use super::journal::{NodeIndex, Operation};
-use super::network::{Link, partition};
+use super::network::{Link, partition_links};
 use super::scenario::{Action, CrashMode, Scenario};
 use super::schedules::{Cluster, Instruction, LEADER, Role, Schedule};
 
@@ -29,13 +29,13 @@ const MAX_ELECTION_TIME: TimeDelta = TimeDelta::from_secs(3);
 const SYNC_ALLOWANCE: TimeDelta = TimeDelta::from_millis(20);
 
 /// How long an instruction waits for a candidate or a leader, in election times.
-const ELECTION_TIMEOUT: u64 = 8;
+const LEADER_WAIT_ELECTIONS: u64 = 8;
 
 /// How long the same instructions wait if the nemesis cannot recognize elections, in election times.
-const BLIND_ELECTION_TIMEOUT: u64 = 2;
+const BLIND_WAIT_ELECTIONS: u64 = 2;
 
 /// How long a majority may fail to commit before the nemesis ends the scenario, in election times.
-const COMMIT_TIMEOUT: u64 = 30;
+const COMMIT_WAIT_ELECTIONS: u64 = 30;
 
 /// The number of random periods per round of schedules. They take about a third of the time.
 const RANDOM_PERIODS: usize = 3;
@@ -85,7 +85,7 @@ pub(super) struct Nemesis {
     instructions: VecDeque<Instruction>,
     /// The instruction that waits for the cluster, with its deadline.
     blocked: Option<(Instruction, Time)>,
-    /// When `act` must be called next. `None` until the first request has succeeded.
+    /// When `advance` must be called next. `None` until the first request has succeeded.
     pub(super) wake_at: Option<Time>,
     /// The nodes, indexed by role.
     nodes: Vec<NodeIndex>,
@@ -136,6 +136,7 @@ impl Nemesis {
         if faults == FaultLevel::None && scenario.crashes == CrashMode::None {
             return None;
         }
+
         let nodes = scenario.nodes as usize;
         let round_trip = TimeDelta(2 * scenario.latency.0 + SYNC_ALLOWANCE.0);
         let schedules = Schedule::iter().filter(|schedule| schedule.is_enabled(scenario, faults));
@@ -143,7 +144,7 @@ impl Nemesis {
             faults,
             crashes: scenario.crashes,
             until: scenario.until,
-            cluster: Cluster { nodes, election: MIN_ELECTION_TIME, round_trip },
+            cluster: Cluster { nodes, election_time: MIN_ELECTION_TIME, round_trip },
             rng: Rng::new(scenario.seed, RNG_STREAM),
             round: schedules.map(EpisodeKind::Scheduled).chain([EpisodeKind::Random; RANDOM_PERIODS]).collect(),
             upcoming_episodes: Vec::new(),
@@ -155,7 +156,7 @@ impl Nemesis {
             wake_at: None,
             nodes: (0..scenario.nodes).map(NodeIndex).collect(),
             active_faults: Vec::new(),
-            keys: KEYS as u64..=KEYS as u64,
+            keys: KEY_COUNT as u64..=KEY_COUNT as u64,
             write_count: 0,
             observations: Observations { traffic: vec![0; nodes], ..Observations::default() },
         })
@@ -168,24 +169,24 @@ impl Nemesis {
 
     /// Observes a message. Returns whether it must be dropped.
     pub(super) fn on_message(&mut self, now: Time, (from, to): Link, request: Option<RaftRequest>) -> bool {
-        self.observations.add(from, request);
+        self.observations.record_message(from, request);
         let Some((instruction, _)) = &self.blocked else { return false };
         let Some(request) = request else { return false };
 
         let initial_term = self.observations.initial_term;
         match (instruction, request) {
             (Instruction::Elect(_), RaftRequest::Append { term }) if Some(term) > initial_term => {
-                self.satisfy(now);
+                self.mark_satisfied(now);
                 true
             }
             (Instruction::Transfer(role), RaftRequest::Append { term })
                 if from == self.nodes[*role] && Some(term) >= initial_term =>
             {
-                self.satisfy(now);
+                self.mark_satisfied(now);
                 true
             }
             (Instruction::AwaitCandidate(role), RaftRequest::Vote) if from == self.nodes[*role] => {
-                self.satisfy(now);
+                self.mark_satisfied(now);
                 false
             }
             // The successor times out first. With pre-votes, it wins only after the others have lost the leader too.
@@ -207,27 +208,27 @@ impl Nemesis {
     pub(super) fn on_success(&mut self, now: Time, operation: Operation) {
         let is_awaited = matches!(operation, Operation::Write { key, .. } if key == *self.keys.end());
         if self.wake_at.is_none() {
-            self.cluster.election = TimeDelta(now.0).clamp(MIN_ELECTION_TIME, MAX_ELECTION_TIME);
-            self.wake_at = Some(now + self.cluster.election);
+            self.cluster.election_time = TimeDelta(now.0).clamp(MIN_ELECTION_TIME, MAX_ELECTION_TIME);
+            self.wake_at = Some(now + self.cluster.election_time);
         } else if is_awaited && matches!(self.blocked, Some((Instruction::Commit(_), _))) {
-            self.satisfy(now);
+            self.mark_satisfied(now);
         }
     }
 
     /// Executes instructions until one has to wait.
-    pub(super) fn act(&mut self, now: Time, agenda: &mut Agenda) -> Result<(), EarlyEnd> {
+    pub(super) fn advance(&mut self, now: Time, step_queue: &mut StepQueue) -> Result<(), EarlyEnd> {
         loop {
-            if let Some(wake_at) = self.poll(now, agenda)? {
+            if let Some(wake_at) = self.poll_blocked_instruction(now, step_queue)? {
                 self.wake_at = Some(wake_at);
                 return Ok(());
             }
             match self.instructions.pop_front() {
-                Some(instruction) => self.execute(now, instruction, agenda),
-                None if self.episode.is_some() => self.begin_recovery(now, agenda),
+                Some(instruction) => self.execute(now, instruction, step_queue),
+                None if self.episode.is_some() => self.begin_recovery(now, step_queue),
                 None if self.sole_episode.is_some() && !self.played_episodes.is_empty() => {
                     return Err(EarlyEnd { outage: self.choose_outage() });
                 }
-                None => self.begin_episode(now, agenda),
+                None => self.begin_episode(now, step_queue),
             }
         }
     }
@@ -241,37 +242,37 @@ impl Nemesis {
         if let Some((Instruction::Commit(majority), _)) = &self.blocked
             && majority.len() < self.cluster.nodes
         {
-            return self.resolve(&self.cluster.except(majority));
+            return self.nodes_in_roles(&self.cluster.roles_except(majority));
         }
-        self.assign_leader(LEADER);
-        self.resolve(&self.cluster.minority())
+        self.assign_role_to_leader(LEADER);
+        self.nodes_in_roles(&self.cluster.minority())
     }
 
-    fn satisfy(&mut self, now: Time) {
+    fn mark_satisfied(&mut self, now: Time) {
         self.observations.is_satisfied = true;
         // The steps of the current instant have already begun.
         self.wake_at = Some(now + TimeDelta(1));
     }
 
     /// Advances the blocked instruction. Returns the time of the next poll, or `None` once it has completed.
-    fn poll(&mut self, now: Time, agenda: &mut Agenda) -> Result<Option<Time>, EarlyEnd> {
+    fn poll_blocked_instruction(&mut self, now: Time, step_queue: &mut StepQueue) -> Result<Option<Time>, EarlyEnd> {
         let Some((instruction, deadline)) = self.blocked.clone() else { return Ok(None) };
         match instruction {
-            Instruction::Elect(role) if self.observations.is_satisfied => self.assign_leader(role),
+            Instruction::Elect(role) if self.observations.is_satisfied => self.assign_role_to_leader(role),
             _ if self.observations.is_satisfied => {}
             Instruction::Commit(majority) if now >= deadline => {
                 // The majority may be stuck. The closing phase gives it much more time, and decides.
-                return Err(EarlyEnd { outage: self.resolve(&self.cluster.except(&majority)) });
+                return Err(EarlyEnd { outage: self.nodes_in_roles(&self.cluster.roles_except(&majority)) });
             }
             Instruction::Commit(majority) => {
                 // Followers need not forward requests, and the presumed leader may be wrong, so all nodes get a turn.
-                let members = self.resolve(&majority);
+                let members = self.nodes_in_roles(&majority);
                 let leader = self.observations.presumed_leader();
                 let random_member = members[self.rng.below(members.len() as u64) as usize];
                 let prefers_leader = members.contains(&leader) && self.rng.below(4) > 0;
                 let node = if prefers_leader { leader } else { random_member };
-                self.send_write(now, node, *self.keys.end(), agenda);
-                return Ok(Some(now + self.cluster.heartbeat()));
+                self.send_write(now, node, *self.keys.end(), step_queue);
+                return Ok(Some(now + self.cluster.heartbeat_time()));
             }
             _ if now < deadline => return Ok(Some(deadline)),
             _ => {}
@@ -280,56 +281,64 @@ impl Nemesis {
         Ok(None)
     }
 
-    fn execute(&mut self, now: Time, instruction: Instruction, agenda: &mut Agenda) {
-        let lasts = self.until - now;
+    fn execute(&mut self, now: Time, instruction: Instruction, step_queue: &mut StepQueue) {
+        let duration = self.until - now;
         match instruction {
-            Instruction::Wait(duration) => self.block(instruction, now + duration),
+            Instruction::Wait(duration) => self.block_until(instruction, now + duration),
             Instruction::Partition(side) => {
-                self.execute(now, Instruction::Heal, agenda);
-                let links = partition(self.nodes.len() as u32, &self.resolve(&side));
-                self.start_fault(now, Action::Cut(links, lasts), agenda);
+                self.execute(now, Instruction::Heal, step_queue);
+                let links = partition_links(self.nodes.len() as u32, &self.nodes_in_roles(&side));
+                self.start_fault(now, Action::Cut(links, duration), step_queue);
             }
-            Instruction::Heal => self.end_faults(now, agenda, |fault| matches!(fault, Action::Cut(..))),
+            Instruction::Heal => self.end_faults(now, step_queue, |fault| matches!(fault, Action::Cut(..))),
             Instruction::Hold { from, to, window } => {
-                let pairs = from.iter().flat_map(|from| to.iter().map(|to| (self.nodes[*from], self.nodes[*to])));
-                self.start_fault(now, Action::Hold { links: pairs.collect(), window, lasts }, agenda);
+                let mut links = Vec::new();
+                for sender in &from {
+                    for receiver in &to {
+                        links.push((self.nodes[*sender], self.nodes[*receiver]));
+                    }
+                }
+                self.start_fault(now, Action::Hold { links, window, duration }, step_queue);
             }
-            Instruction::Release => self.end_faults(now, agenda, |fault| matches!(fault, Action::Hold { .. })),
-            Instruction::Pause(nodes) => self.start_fault(now, Action::Pause(self.resolve(&nodes), lasts), agenda),
+            Instruction::Release => self.end_faults(now, step_queue, |fault| matches!(fault, Action::Hold { .. })),
+            Instruction::Pause(nodes) => {
+                self.start_fault(now, Action::Pause(self.nodes_in_roles(&nodes), duration), step_queue)
+            }
             Instruction::Crash { nodes, at_sync } => {
-                self.start_fault(now, Action::Crash { nodes: self.resolve(&nodes), at_sync, lasts }, agenda);
+                let nodes = self.nodes_in_roles(&nodes);
+                self.start_fault(now, Action::Crash { nodes, at_sync, duration }, step_queue);
             }
             Instruction::Recover(role) => {
                 let node = self.nodes[role];
-                self.end_faults(now, agenda, |fault| match fault {
+                self.end_faults(now, step_queue, |fault| match fault {
                     Action::Pause(nodes, _) | Action::Crash { nodes, .. } => nodes.contains(&node),
                     _ => false,
                 });
             }
-            Instruction::Write(role) => self.send_write(now, self.nodes[role], *self.keys.start(), agenda),
+            Instruction::Write(role) => self.send_write(now, self.nodes[role], *self.keys.start(), step_queue),
             Instruction::Read(role) => {
                 for key in self.keys.clone() {
-                    agenda.add(now, Action::Request(self.nodes[role], Operation::Read { key }));
+                    step_queue.add(now, Action::Request(self.nodes[role], Operation::Read { key }));
                 }
             }
             Instruction::Commit(_) => {
                 self.keys = *self.keys.start()..=self.keys.end() + 1;
-                self.block(instruction, now + self.cluster.elections(COMMIT_TIMEOUT));
+                self.block_until(instruction, now + self.cluster.election_times(COMMIT_WAIT_ELECTIONS));
             }
             Instruction::AwaitCandidate(_) | Instruction::Elect(_) | Instruction::Transfer(_) => {
                 let timeout =
-                    if self.observations.leader.is_some() { ELECTION_TIMEOUT } else { BLIND_ELECTION_TIMEOUT };
-                self.block(instruction, now + self.cluster.elections(timeout));
+                    if self.observations.leader.is_some() { LEADER_WAIT_ELECTIONS } else { BLIND_WAIT_ELECTIONS };
+                self.block_until(instruction, now + self.cluster.election_times(timeout));
             }
             Instruction::Inject(fault) => {
                 if let Some(action) = fault.resolve(self.nodes.len() as u32, self.observations.presumed_leader()) {
-                    self.start_fault(now, action, agenda);
+                    self.start_fault(now, action, step_queue);
                 }
             }
         }
     }
 
-    fn begin_episode(&mut self, now: Time, agenda: &mut Agenda) {
+    fn begin_episode(&mut self, now: Time, step_queue: &mut StepQueue) {
         if self.upcoming_episodes.is_empty() {
             self.upcoming_episodes.clone_from(&self.round);
             shuffle(&mut self.upcoming_episodes, &mut self.rng);
@@ -338,7 +347,7 @@ impl Nemesis {
         }
 
         shuffle(&mut self.nodes, &mut self.rng);
-        self.assign_leader(LEADER);
+        self.assign_role_to_leader(LEADER);
         let first_key = self.keys.end() + 1;
         self.keys = first_key..=first_key;
 
@@ -349,57 +358,57 @@ impl Nemesis {
         self.episode = Some(episode.kind);
 
         if let EpisodeKind::Scheduled(schedule) = episode.kind {
-            agenda.suppresses_load = true;
+            step_queue.suppresses_load = true;
             // Requests in flight complete before the schedule, and its last instruction has time to take effect.
-            let settle = Instruction::Wait(self.cluster.heartbeat());
-            self.instructions.push_back(settle.clone());
+            let settling_wait = Instruction::Wait(self.cluster.heartbeat_time());
+            self.instructions.push_back(settling_wait.clone());
             self.instructions.extend(schedule.instructions(self.cluster, &mut rng));
-            self.instructions.push_back(settle);
+            self.instructions.push_back(settling_wait);
         } else {
             self.instructions.extend(generate::random_period(self.cluster, self.faults, self.crashes, &mut rng));
         }
     }
 
-    fn begin_recovery(&mut self, now: Time, agenda: &mut Agenda) {
-        self.end_faults(now, agenda, |_| true);
+    fn begin_recovery(&mut self, now: Time, step_queue: &mut StepQueue) {
+        self.end_faults(now, step_queue, |_| true);
         self.episode = None;
-        agenda.suppresses_load = false;
+        step_queue.suppresses_load = false;
         // A member that returns with a higher term deposes the leader, so an immediate commit would prove little.
-        self.instructions.push_back(Instruction::Wait(self.cluster.heartbeat()));
-        self.instructions.push_back(Instruction::Commit(self.cluster.all()));
+        self.instructions.push_back(Instruction::Wait(self.cluster.heartbeat_time()));
+        self.instructions.push_back(Instruction::Commit(self.cluster.all_roles()));
     }
 
-    fn block(&mut self, instruction: Instruction, deadline: Time) {
+    fn block_until(&mut self, instruction: Instruction, deadline: Time) {
         self.blocked = Some((instruction, deadline));
         self.observations.initial_term = self.observations.leader.map(|(term, _)| term);
         self.observations.has_campaigned = false;
         self.observations.is_satisfied = false;
     }
 
-    fn start_fault(&mut self, now: Time, fault: Action, agenda: &mut Agenda) {
-        let id = agenda.add(now, fault.clone());
+    fn start_fault(&mut self, now: Time, fault: Action, step_queue: &mut StepQueue) {
+        let id = step_queue.add(now, fault.clone());
         self.active_faults.push((id, fault));
     }
 
-    fn end_faults(&mut self, now: Time, agenda: &mut Agenda, is_selected: impl Fn(&Action) -> bool) {
+    fn end_faults(&mut self, now: Time, step_queue: &mut StepQueue, is_selected: impl Fn(&Action) -> bool) {
         for (id, _) in self.active_faults.extract_if(.., |(_, fault)| is_selected(fault)) {
-            agenda.end_early(id, now);
+            step_queue.end_early(id, now);
         }
     }
 
-    fn send_write(&mut self, now: Time, node: NodeIndex, key: u64, agenda: &mut Agenda) {
-        agenda.add(now, Action::Request(node, Operation::Write { key, value: FIRST_VALUE + self.write_count }));
+    fn send_write(&mut self, now: Time, node: NodeIndex, key: u64, step_queue: &mut StepQueue) {
+        step_queue.add(now, Action::Request(node, Operation::Write { key, value: FIRST_VALUE + self.write_count }));
         self.write_count += 1;
     }
 
-    fn assign_leader(&mut self, role: Role) {
+    fn assign_role_to_leader(&mut self, role: Role) {
         let leader = self.observations.presumed_leader();
         if let Some(position) = self.nodes.iter().position(|node| *node == leader) {
             self.nodes.swap(position, role);
         }
     }
 
-    fn resolve(&self, roles: &[Role]) -> Vec<NodeIndex> {
+    fn nodes_in_roles(&self, roles: &[Role]) -> Vec<NodeIndex> {
         let mut nodes: Vec<_> = roles.iter().map(|role| self.nodes[*role]).collect();
         nodes.sort_unstable();
         nodes
@@ -407,7 +416,7 @@ impl Nemesis {
 }
 
 impl Observations {
-    fn add(&mut self, from: NodeIndex, request: Option<RaftRequest>) {
+    fn record_message(&mut self, from: NodeIndex, request: Option<RaftRequest>) {
         if let Some(RaftRequest::Append { term }) = request
             && self.leader.is_none_or(|(highest, _)| term > highest)
         {

@@ -8,7 +8,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Time, TimeDelta};
 
 use super::agenda::StepId;
-use super::journal::{Fate, NodeIndex};
+use super::journal::{DeliveryStatus, NodeIndex};
 use super::scenario::{Action, MessageFault, Scenario, Step};
 
 /// The RNG stream for losses and delays.
@@ -46,11 +46,11 @@ pub(super) struct Network {
     /// The number of active faults that cut each link.
     cuts: BTreeMap<Link, u32>,
     /// The scenario's losses and delays that have not been applied to a message yet, sorted by time.
-    planned: Vec<(Time, MessageFault)>,
+    planned_faults: Vec<(Time, MessageFault)>,
     /// When each link was last used, and by how many messages at that instant.
     last_use: BTreeMap<Link, (Time, u32)>,
     /// The randomly generated losses and delays.
-    pub(super) generated: Vec<Step>,
+    pub(super) generated_steps: Vec<Step>,
 }
 
 struct Hold {
@@ -61,10 +61,10 @@ struct Hold {
 
 impl Network {
     pub(super) fn new(scenario: &Scenario) -> Self {
-        let mut planned = Vec::new();
+        let mut planned_faults = Vec::new();
         for step in &scenario.steps {
             if let Action::MessageFault(fault) = step.action {
-                planned.push((step.at, fault));
+                planned_faults.push((step.at, fault));
             }
         }
         Self {
@@ -73,19 +73,19 @@ impl Network {
             is_lossy: false,
             holds: BTreeMap::new(),
             cuts: BTreeMap::new(),
-            planned,
+            planned_faults,
             last_use: BTreeMap::new(),
-            generated: Vec::new(),
+            generated_steps: Vec::new(),
         }
     }
 
     /// Begins or ends one fault that cuts these links. Returns all links that are cut now.
     pub(super) fn set_cut(&mut self, links: &[Link], is_cut: bool) -> Vec<Link> {
         for link in links {
-            let faults = self.cuts.entry(*link).or_default();
-            *faults = if is_cut { *faults + 1 } else { faults.saturating_sub(1) };
+            let fault_count = self.cuts.entry(*link).or_default();
+            *fault_count = if is_cut { *fault_count + 1 } else { fault_count.saturating_sub(1) };
         }
-        self.cuts.retain(|_, faults| *faults > 0);
+        self.cuts.retain(|_, fault_count| *fault_count > 0);
         self.cuts.keys().copied().collect()
     }
 
@@ -99,9 +99,9 @@ impl Network {
 
     /// Returns a message's route, or the reason why it is dropped. `now` is `None` before and after the scenario, when
     /// only cuts apply. `is_dropped` requests the loss of a message that would otherwise be in flight.
-    pub(super) fn send(&mut self, now: Option<Time>, link: Link, is_dropped: bool) -> Result<Route, Fate> {
+    pub(super) fn send(&mut self, now: Option<Time>, link: Link, is_dropped: bool) -> Result<Route, DeliveryStatus> {
         let normal_route =
-            if self.cuts.contains_key(&link) { Err(Fate::Cut) } else { Ok(Route::Arrives(self.latency)) };
+            if self.cuts.contains_key(&link) { Err(DeliveryStatus::Cut) } else { Ok(Route::Arrives(self.latency)) };
         let Some(now) = now else { return normal_route };
         let (from, to) = link;
         if from == to {
@@ -110,7 +110,7 @@ impl Network {
 
         // A message on a cut link is counted too, and uses up its planned fault.
         let skip = self.count_message(now, link);
-        let planned_fault = self.take_planned(now, link);
+        let planned_fault = self.take_planned_fault(now, link);
         let normal_route = normal_route?;
 
         if planned_fault.is_none()
@@ -121,13 +121,13 @@ impl Network {
 
         let generated_fault = self.generate_fault(link, skip, is_dropped);
         if let Some(fault) = generated_fault {
-            self.generated.push(Step { at: now, action: Action::MessageFault(fault) });
+            self.generated_steps.push(Step { at: now, action: Action::MessageFault(fault) });
         }
 
         let Some(fault) = planned_fault.or(generated_fault) else { return Ok(normal_route) };
         match fault.delay {
             Some(delay) => Ok(Route::Arrives(TimeDelta(self.latency.0 + delay.0))),
-            None => Err(Fate::Lost),
+            None => Err(DeliveryStatus::Lost),
         }
     }
 
@@ -161,12 +161,12 @@ impl Network {
 
     /// Removes the planned faults that apply to the next message on `link`, and returns the last of them. The link's
     /// other due faults skip this message.
-    fn take_planned(&mut self, now: Time, link: Link) -> Option<MessageFault> {
-        let mut due_count = self.planned.partition_point(|(at, _)| *at <= now);
+    fn take_planned_fault(&mut self, now: Time, link: Link) -> Option<MessageFault> {
+        let mut due_count = self.planned_faults.partition_point(|(at, _)| *at <= now);
         let mut last_match = None;
         let mut index = 0;
         while index < due_count {
-            let (_, fault) = &mut self.planned[index];
+            let (_, fault) = &mut self.planned_faults[index];
             if fault.link != link {
                 index += 1;
             } else if fault.skip > 0 {
@@ -174,7 +174,7 @@ impl Network {
                 index += 1;
             } else {
                 last_match = Some(*fault);
-                self.planned.remove(index);
+                self.planned_faults.remove(index);
                 due_count -= 1;
             }
         }
@@ -183,7 +183,7 @@ impl Network {
 }
 
 /// Returns the links between `side` and the other nodes, in both directions.
-pub(super) fn partition(nodes: u32, side: &[NodeIndex]) -> Vec<Link> {
-    let links = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (NodeIndex(from), NodeIndex(to))));
+pub(super) fn partition_links(node_count: u32, side: &[NodeIndex]) -> Vec<Link> {
+    let links = (0..node_count).flat_map(|from| (0..node_count).map(move |to| (NodeIndex(from), NodeIndex(to))));
     links.filter(|(from, to)| side.contains(from) != side.contains(to)).collect()
 }

@@ -3,31 +3,31 @@
 use quorumscope_core::types::{Time, TimeDelta};
 
 use super::journal::NodeIndex;
-use super::wire::shortened;
+use super::wire::sanitize_for_quote;
 use super::{FLOOD_BYTES, NodeFailure};
 
 /// The maximum number of stdout lines per node and second. A leader with eight followers needs a few hundred.
-const FLOOD_LINES: usize = 20_000;
+const MAX_LINES_PER_SECOND: usize = 20_000;
 
 /// The maximum length of a stderr line in the journal.
-const LOG_LINE_BYTES: usize = 4_096;
+const MAX_STDERR_LINE_BYTES: usize = 4_096;
 
 /// The maximum size of one node's stderr in the journal. Each line is also charged [`ENTRY_BYTES`].
-const LOG_BYTES: usize = 16 << 20;
+const MAX_STDERR_BYTES: usize = 16 << 20;
 
 /// The approximate size of a journal entry, excluding its text.
 pub(super) const ENTRY_BYTES: usize = 100;
 
 /// The stdout and stderr of one node.
 #[derive(Default)]
-pub(super) struct Streams {
+pub(super) struct OutputStreams {
     /// The bytes after the last line feed of stdout.
-    partial_line: Vec<u8>,
+    partial_stdout_line: Vec<u8>,
     window: RateWindow,
     /// The bytes after the last line feed of stderr.
-    partial_log_line: Vec<u8>,
-    log_bytes: usize,
-    last_log_line: Option<String>,
+    partial_stderr_line: Vec<u8>,
+    stderr_bytes: usize,
+    last_stderr_line: Option<String>,
 }
 
 /// The output on stdout within the current second.
@@ -38,22 +38,22 @@ struct RateWindow {
     bytes: usize,
 }
 
-impl Streams {
+impl OutputStreams {
     /// Appends bytes from stdout and returns the completed lines, or `None` if the node exceeded its output limit.
     pub(super) fn push_stdout(&mut self, now: Time, bytes: &[u8]) -> Option<Vec<String>> {
         if now - self.window.start >= TimeDelta::from_secs(1) {
-            self.window = RateWindow { start: now, lines: 0, bytes: self.partial_line.len() };
+            self.window = RateWindow { start: now, lines: 0, bytes: self.partial_stdout_line.len() };
         }
         let mut lines = Vec::new();
         for chunk in bytes.split_inclusive(|byte| *byte == b'\n') {
-            self.partial_line.extend_from_slice(chunk);
+            self.partial_stdout_line.extend_from_slice(chunk);
             self.window.bytes += chunk.len();
-            if self.window.lines >= FLOOD_LINES || self.window.bytes > FLOOD_BYTES {
+            if self.window.lines >= MAX_LINES_PER_SECOND || self.window.bytes > FLOOD_BYTES {
                 return None;
             }
             if chunk.ends_with(b"\n") {
                 self.window.lines += 1;
-                lines.push(take_line(&mut self.partial_line));
+                lines.push(take_line(&mut self.partial_stdout_line));
             }
         }
         Some(lines)
@@ -63,34 +63,34 @@ impl Streams {
     pub(super) fn push_stderr(&mut self, bytes: &[u8], is_last: bool) -> Vec<String> {
         let mut lines = Vec::new();
         for chunk in bytes.split_inclusive(|byte| *byte == b'\n') {
-            let free_bytes = LOG_LINE_BYTES - self.partial_log_line.len();
-            self.partial_log_line.extend_from_slice(&chunk[..chunk.len().min(free_bytes)]);
+            let free_bytes = MAX_STDERR_LINE_BYTES - self.partial_stderr_line.len();
+            self.partial_stderr_line.extend_from_slice(&chunk[..chunk.len().min(free_bytes)]);
             if chunk.ends_with(b"\n") {
-                self.end_log_line(&mut lines);
+                self.end_stderr_line(&mut lines);
             }
         }
-        if is_last && !self.partial_log_line.is_empty() {
-            self.end_log_line(&mut lines);
+        if is_last && !self.partial_stderr_line.is_empty() {
+            self.end_stderr_line(&mut lines);
         }
         lines
     }
 
     /// Forgets the incomplete lines of a process that has crashed.
     pub(super) fn discard_partial_lines(&mut self) {
-        self.partial_line.clear();
-        self.partial_log_line.clear();
-        self.last_log_line = None;
+        self.partial_stdout_line.clear();
+        self.partial_stderr_line.clear();
+        self.last_stderr_line = None;
     }
 
-    fn end_log_line(&mut self, lines: &mut Vec<String>) {
-        let line = take_line(&mut self.partial_log_line);
-        if self.log_bytes <= LOG_BYTES {
-            self.log_bytes += line.len() + ENTRY_BYTES;
-            let is_full = self.log_bytes > LOG_BYTES;
+    fn end_stderr_line(&mut self, lines: &mut Vec<String>) {
+        let line = take_line(&mut self.partial_stderr_line);
+        if self.stderr_bytes <= MAX_STDERR_BYTES {
+            self.stderr_bytes += line.len() + ENTRY_BYTES;
+            let is_full = self.stderr_bytes > MAX_STDERR_BYTES;
             lines.push(if is_full { "(Further stderr output of this node is omitted.)".into() } else { line.clone() });
         }
         if !line.is_empty() {
-            self.last_log_line = Some(line);
+            self.last_stderr_line = Some(line);
         }
     }
 
@@ -101,17 +101,18 @@ impl Streams {
             NodeFailure::Killed(signal) => {
                 format!("was killed by signal {signal}. A node must run until its stdin is closed")
             }
-            NodeFailure::Loops(seconds) => {
+            NodeFailure::BusyLoop(seconds) => {
                 format!("ran for {seconds} s without blocking. Look for an infinite loop")
             }
-            NodeFailure::NeverWaits(calls) => {
+            NodeFailure::NeverBlocks(calls) => {
                 format!("made {calls} system calls without blocking. Look for an infinite loop")
             }
-            NodeFailure::Floods => format!(
-                "wrote more than {FLOOD_LINES} messages or {} MiB in one second. Look for an infinite loop that writes",
+            NodeFailure::OutputFlood => format!(
+                "wrote more than {MAX_LINES_PER_SECOND} messages or {} MiB in one second. \
+                 Look for an infinite loop that writes",
                 FLOOD_BYTES >> 20
             ),
-            NodeFailure::Unjudgeable(description) => return format!("{node} {description}."),
+            NodeFailure::Inconclusive(description) => return format!("{node} {description}."),
             NodeFailure::Unsupported(description) => {
                 format!("{description}. Virtual time does not support this: add --real-time")
             }
@@ -120,10 +121,10 @@ impl Streams {
     }
 
     /// Describes why a node did not respond to `init`. `output_at_exit` is its output after stdin was closed.
-    pub(super) fn describe_silence(&self, node: NodeIndex, seconds: u64, output_at_exit: &[u8]) -> String {
-        let first_line = |bytes| shortened(String::from_utf8_lossy(bytes).lines().next().unwrap_or_default());
-        if !self.partial_line.is_empty() {
-            let line = first_line(&self.partial_line);
+    pub(super) fn describe_init_timeout(&self, node: NodeIndex, seconds: u64, output_at_exit: &[u8]) -> String {
+        let first_line = |bytes| sanitize_for_quote(String::from_utf8_lossy(bytes).lines().next().unwrap_or_default());
+        if !self.partial_stdout_line.is_empty() {
+            let line = first_line(&self.partial_stdout_line);
             format!("{node} wrote an unterminated line. End each message with a newline. The line: {line}")
         } else if !output_at_exit.is_empty() {
             let line = first_line(output_at_exit);
@@ -138,8 +139,8 @@ impl Streams {
     }
 
     fn stderr_tail(&self) -> String {
-        match &self.last_log_line {
-            Some(line) => format!(" Its last line on stderr: {}", shortened(line)),
+        match &self.last_stderr_line {
+            Some(line) => format!(" Its last line on stderr: {}", sanitize_for_quote(line)),
             None => String::new(),
         }
     }

@@ -80,7 +80,7 @@ pub enum Action {
         /// Only messages sent within this time after the start are held. Later ones overtake them.
         window: TimeDelta,
         /// The duration of the step.
-        lasts: TimeDelta,
+        duration: TimeDelta,
     },
     /// Nodes crash, and restart when the step ends.
     Crash {
@@ -89,7 +89,7 @@ pub enum Action {
         /// If set, each node crashes during its next sync, or not at all if it does not sync before the step ends.
         at_sync: bool,
         /// The duration of the step.
-        lasts: TimeDelta,
+        duration: TimeDelta,
     },
 }
 
@@ -98,9 +98,10 @@ impl Action {
     pub(super) fn duration_mut(&mut self) -> Option<&mut TimeDelta> {
         match self {
             Self::Request(..) | Self::MessageFault(_) => None,
-            Self::Cut(_, lasts) | Self::Pause(_, lasts) | Self::Hold { lasts, .. } | Self::Crash { lasts, .. } => {
-                Some(lasts)
-            }
+            Self::Cut(_, duration)
+            | Self::Pause(_, duration)
+            | Self::Hold { duration, .. }
+            | Self::Crash { duration, .. } => Some(duration),
         }
     }
 }
@@ -119,14 +120,14 @@ pub struct MessageFault {
 impl Scenario {
     /// The number of request steps.
     #[must_use]
-    pub fn requests(&self) -> usize {
+    pub fn request_count(&self) -> usize {
         self.steps.iter().filter(|step| matches!(step.action, Action::Request(..))).count()
     }
 
     /// The number of faults, including the outage.
     #[must_use]
-    pub fn faults(&self) -> usize {
-        let fault_steps = self.steps.len() - self.requests();
+    pub fn fault_count(&self) -> usize {
+        let fault_steps = self.steps.len() - self.request_count();
         if self.outage.is_empty() { fault_steps } else { fault_steps + 1 }
     }
 

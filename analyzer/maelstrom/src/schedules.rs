@@ -19,12 +19,18 @@ pub(super) type Role = usize;
 
 /// The node that leads when the schedule starts.
 pub(super) const LEADER: Role = 0;
+/// The node that competes with `LEADER`.
 const RIVAL: Role = 1;
+/// The first of the remaining nodes, which mostly just vote.
 const VOTER: Role = 2;
 
 /// The sizes of a burst of writes. The larger ones exceed common limits on the entries per message.
-const BURSTS: [usize; 4] = [3, 12, 40, 72];
+const BURST_SIZES: [usize; 4] = [3, 12, 40, 72];
 
+/// The number of writes whose responses `Schedule::OldResponses` holds back.
+const HELD_WRITES: usize = 8;
+
+/// One step of a schedule.
 #[derive(Clone, Debug)]
 pub(super) enum Instruction {
     Wait(TimeDelta),
@@ -97,7 +103,7 @@ pub(super) enum Schedule {
 pub(super) struct Cluster {
     pub(super) nodes: usize,
     /// An estimate of the time that an election takes.
-    pub(super) election: TimeDelta,
+    pub(super) election_time: TimeDelta,
     /// The time for a request and its response, including a few syncs.
     pub(super) round_trip: TimeDelta,
 }
@@ -127,15 +133,21 @@ impl Schedule {
         match self {
             Self::ChangingSides => cluster.changing_sides(),
             Self::LaggingMember => {
-                let burst = BURSTS[rng.below(BURSTS.len() as u64) as usize];
+                let burst = BURST_SIZES[rng.below(BURST_SIZES.len() as u64) as usize];
                 cluster.lagging_member(burst, false)
             }
-            Self::RestartedMember => cluster.lagging_member(rng.below(2) as usize, true),
+            Self::RestartedMember => {
+                let burst = rng.below(2) as usize;
+                cluster.lagging_member(burst, true)
+            }
             Self::SuccessorRead => cluster.successor_read(),
             Self::OldResponses => cluster.old_responses(),
             Self::OldVotes => cluster.old_votes(),
             Self::OldRequests => cluster.old_requests(),
-            Self::DeposedRead => cluster.deposed_read(rng.below(2) == 0),
+            Self::DeposedRead => {
+                let is_paused = rng.below(2) == 0;
+                cluster.deposed_read(is_paused)
+            }
             Self::Figure8 => cluster.figure_8(),
             Self::RivalCandidates => cluster.rival_candidates(false),
             Self::RestartedVoters => cluster.rival_candidates(true),
@@ -146,68 +158,68 @@ impl Schedule {
 }
 
 impl Cluster {
-    pub(super) fn all(self) -> Vec<Role> {
+    pub(super) fn all_roles(self) -> Vec<Role> {
         (0..self.nodes).collect()
     }
 
-    pub(super) fn except(self, excluded: &[Role]) -> Vec<Role> {
+    pub(super) fn roles_except(self, excluded: &[Role]) -> Vec<Role> {
         (0..self.nodes).filter(|role| !excluded.contains(role)).collect()
     }
 
     /// The largest minority that includes `LEADER`.
     pub(super) fn minority(self) -> Vec<Role> {
-        self.except(&self.quorum_with(RIVAL))
+        self.roles_except(&self.majority_with(RIVAL))
     }
 
     /// Long enough for a heartbeat and its response, and too short for an election timeout.
-    pub(super) fn heartbeat(self) -> TimeDelta {
-        TimeDelta(self.election.0 / 4 + self.round_trip.0)
+    pub(super) fn heartbeat_time(self) -> TimeDelta {
+        TimeDelta(self.election_time.0 / 4 + self.round_trip.0)
     }
 
     /// The smallest majority that consists of `first` and voters.
-    fn quorum_with(self, first: Role) -> Vec<Role> {
+    fn majority_with(self, first: Role) -> Vec<Role> {
         [first].into_iter().chain((VOTER..).take(self.nodes / 2)).collect()
     }
 
-    pub(super) fn elections(self, count: u64) -> TimeDelta {
-        TimeDelta(self.election.0 * count)
+    pub(super) fn election_times(self, count: u64) -> TimeDelta {
+        TimeDelta(self.election_time.0 * count)
     }
 
     /// Crashes and restarts `nodes`, which must include `LEADER`.
-    fn restart(self, nodes: Vec<Role>) -> [Instruction; 3] {
+    fn crash_and_restart(self, nodes: Vec<Role>) -> [Instruction; 3] {
         [Crash { nodes, at_sync: false }, Wait(self.round_trip), Recover(LEADER)]
     }
 
     fn changing_sides(self) -> Vec<Instruction> {
         vec![
-            Partition(self.quorum_with(LEADER)),
-            Commit(self.quorum_with(LEADER)),
-            Wait(self.elections(2)),
-            Partition(self.quorum_with(RIVAL)),
-            Commit(self.quorum_with(RIVAL)),
-            Partition(self.quorum_with(LEADER)),
-            Commit(self.quorum_with(LEADER)),
+            Partition(self.majority_with(LEADER)),
+            Commit(self.majority_with(LEADER)),
+            Wait(self.election_times(2)),
+            Partition(self.majority_with(RIVAL)),
+            Commit(self.majority_with(RIVAL)),
+            Partition(self.majority_with(LEADER)),
+            Commit(self.majority_with(LEADER)),
         ]
     }
 
-    fn lagging_member(self, burst: usize, restarts: bool) -> Vec<Instruction> {
-        let followers = self.except(&[LEADER]);
+    fn lagging_member(self, burst_size: usize, restarts: bool) -> Vec<Instruction> {
+        let followers = self.roles_except(&[LEADER]);
         // Without responses, the leader replicates a prefix of the burst and commits none of it.
         let mut instructions = vec![Hold { from: followers.clone(), to: vec![LEADER], window: self.round_trip }];
-        instructions.extend(vec![Write(LEADER); burst]);
+        instructions.extend(vec![Write(LEADER); burst_size]);
         instructions.extend([Wait(self.round_trip), Partition(vec![LEADER]), Write(LEADER), Elect(RIVAL)]);
         if restarts {
-            instructions.extend(self.restart(vec![LEADER]));
+            instructions.extend(self.crash_and_restart(vec![LEADER]));
         }
         instructions.extend([
             Commit(followers),
-            Wait(self.heartbeat()),
-            Partition(self.quorum_with(LEADER)),
-            Commit(self.quorum_with(LEADER)),
-            Wait(self.heartbeat()),
+            Wait(self.heartbeat_time()),
+            Partition(self.majority_with(LEADER)),
+            Commit(self.majority_with(LEADER)),
+            Wait(self.heartbeat_time()),
             // Clients see the state of a repaired member only if it leads.
             Transfer(LEADER),
-            Wait(self.heartbeat()),
+            Wait(self.heartbeat_time()),
             Read(LEADER),
         ]);
         instructions
@@ -216,34 +228,35 @@ impl Cluster {
     fn old_responses(self) -> Vec<Instruction> {
         // With five nodes, one old and one new response make a false majority.
         let second_minority: Vec<Role> = (0..self.minority().len()).collect();
-        let mut instructions = vec![Hold { from: self.except(&[LEADER]), to: vec![LEADER], window: self.round_trip }];
+        let mut instructions =
+            vec![Hold { from: self.roles_except(&[LEADER]), to: vec![LEADER], window: self.round_trip }];
         if second_minority.len() > 1 {
             instructions.push(Partition(self.minority()));
         }
-        instructions.extend(vec![Write(LEADER); 8]);
+        instructions.extend(vec![Write(LEADER); HELD_WRITES]);
         instructions.extend([
             Wait(self.round_trip),
             Partition(self.minority()),
-            Commit(self.quorum_with(RIVAL)),
+            Commit(self.majority_with(RIVAL)),
             Heal,
-            Wait(self.election),
+            Wait(self.election_time),
             Transfer(LEADER),
             Partition(second_minority.clone()),
             Write(LEADER),
-            Wait(self.heartbeat()),
+            Wait(self.heartbeat_time()),
             Release,
-            Commit(self.except(&second_minority)),
+            Commit(self.roles_except(&second_minority)),
         ]);
         instructions
     }
 
     fn old_votes(self) -> Vec<Instruction> {
         vec![
-            Hold { from: self.except(&[RIVAL]), to: vec![RIVAL], window: self.elections(10) },
+            Hold { from: self.roles_except(&[RIVAL]), to: vec![RIVAL], window: self.election_times(10) },
             AwaitCandidate(RIVAL),
             Wait(self.round_trip),
             Partition(vec![RIVAL]),
-            Commit(self.except(&[RIVAL])),
+            Commit(self.roles_except(&[RIVAL])),
             AwaitCandidate(RIVAL),
             Release,
             Write(RIVAL),
@@ -251,12 +264,12 @@ impl Cluster {
     }
 
     fn old_requests(self) -> Vec<Instruction> {
-        let followers = self.except(&[LEADER]);
+        let followers = self.roles_except(&[LEADER]);
         vec![
-            Hold { from: vec![LEADER], to: followers.clone(), window: self.heartbeat() },
+            Hold { from: vec![LEADER], to: followers.clone(), window: self.heartbeat_time() },
             Write(LEADER),
-            Wait(self.heartbeat()),
-            Commit(self.all()),
+            Wait(self.heartbeat_time()),
+            Commit(self.all_roles()),
             Partition(vec![LEADER]),
             Wait(self.round_trip),
             Release,
@@ -265,13 +278,16 @@ impl Cluster {
     }
 
     fn deposed_read(self, is_paused: bool) -> Vec<Instruction> {
-        let followers = self.except(&[LEADER]);
+        let followers = self.roles_except(&[LEADER]);
         let mut instructions = if is_paused {
             // The followers do not learn of this commit, and the leader does not notice that time passes.
-            vec![Commit(self.all()), Pause(vec![LEADER])]
+            vec![Commit(self.all_roles()), Pause(vec![LEADER])]
         } else {
             // These responses must not confirm the leadership for a later read.
-            vec![Hold { from: followers.clone(), to: vec![LEADER], window: self.heartbeat() }, Wait(self.heartbeat())]
+            vec![
+                Hold { from: followers.clone(), to: vec![LEADER], window: self.heartbeat_time() },
+                Wait(self.heartbeat_time()),
+            ]
         };
         instructions.extend([
             Partition(vec![LEADER]),
@@ -289,11 +305,11 @@ impl Cluster {
     fn successor_read(self) -> Vec<Instruction> {
         vec![
             // A follower that lacks the entry confirms the new leader before it can acknowledge a no-op.
-            Partition(self.quorum_with(LEADER)),
+            Partition(self.majority_with(LEADER)),
             Write(LEADER),
             // The entry is in flight, and no response has arrived yet.
             Wait(TimeDelta::from_millis(1)),
-            Hold { from: vec![LEADER], to: self.except(&[LEADER]), window: self.round_trip },
+            Hold { from: vec![LEADER], to: self.roles_except(&[LEADER]), window: self.round_trip },
             Wait(self.round_trip),
             Partition(vec![LEADER]),
             Elect(RIVAL),
@@ -307,20 +323,20 @@ impl Cluster {
             Partition(vec![LEADER]),
             Write(LEADER),
             Elect(RIVAL),
-            Partition(self.quorum_with(LEADER)),
+            Partition(self.majority_with(LEADER)),
             Write(RIVAL),
             Elect(LEADER),
-            Wait(self.election),
-            Partition(self.quorum_with(RIVAL)),
-            Commit(self.quorum_with(RIVAL)),
+            Wait(self.election_time),
+            Partition(self.majority_with(RIVAL)),
+            Commit(self.majority_with(RIVAL)),
         ]
     }
 
     fn rival_candidates(self, restarts_voters: bool) -> Vec<Instruction> {
         // An even cluster splits into halves, neither of which may elect a leader.
         let rivals: Vec<Role> = [RIVAL].into_iter().chain(VOTER + 1..).take(self.nodes / 2).collect();
-        let others = self.except(&rivals);
-        let window = self.elections(20);
+        let others = self.roles_except(&rivals);
+        let window = self.election_times(20);
         let mut instructions = vec![
             Hold { from: rivals.clone(), to: others.clone(), window },
             Hold { from: others.clone(), to: rivals, window },
@@ -328,22 +344,22 @@ impl Cluster {
             Transfer(VOTER),
         ];
         if restarts_voters {
-            instructions.extend(self.restart(others));
+            instructions.extend(self.crash_and_restart(others));
         }
-        instructions.extend([Wait(self.heartbeat()), Release]);
+        instructions.extend([Wait(self.heartbeat_time()), Release]);
         instructions
     }
 
     fn blackout(self) -> Vec<Instruction> {
-        vec![Commit(self.all()), Crash { nodes: self.all(), at_sync: false }]
+        vec![Commit(self.all_roles()), Crash { nodes: self.all_roles(), at_sync: false }]
     }
 
     fn crash_during_sync(self) -> Vec<Instruction> {
-        let followers = self.except(&[LEADER]);
+        let followers = self.roles_except(&[LEADER]);
         vec![
             Crash { nodes: followers.clone(), at_sync: true },
             Write(LEADER),
-            Wait(self.heartbeat()),
+            Wait(self.heartbeat_time()),
             Crash { nodes: vec![LEADER], at_sync: false },
             Wait(self.round_trip),
             Recover(RIVAL),

@@ -9,7 +9,7 @@ use super::scenario::{Action, Scenario, Step};
 
 /// The result of one candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trial {
+pub enum TrialOutcome {
     /// The candidate fails the same check, at this time.
     Fails(Time),
     /// The candidate passes, or fails a different check.
@@ -21,21 +21,21 @@ pub enum Trial {
 /// Shrinks a scenario that fails at `failed_at`. Returns the last failing candidate, or else the original.
 ///
 /// Each round removes everything after the failure, and then groups of steps, from halves down to single steps.
-pub fn shrink(scenario: &Scenario, failed_at: Time, trial: impl FnMut(&Scenario) -> Trial) -> Scenario {
-    let mut search = Search { best: scenario.clone(), failed_at, trial };
-    while search.round() == Some(true) {}
-    search.best
+pub fn shrink(scenario: &Scenario, failed_at: Time, run_candidate: impl FnMut(&Scenario) -> TrialOutcome) -> Scenario {
+    let mut shrinker = Shrinker { best: scenario.clone(), failed_at, run_candidate };
+    while shrinker.shrink_once() == Some(true) {}
+    shrinker.best
 }
 
-struct Search<F> {
+struct Shrinker<F> {
     best: Scenario,
     failed_at: Time,
-    trial: F,
+    run_candidate: F,
 }
 
-impl<F: FnMut(&Scenario) -> Trial> Search<F> {
-    /// Whether the round dropped a step. `None` if the caller ends the search.
-    fn round(&mut self) -> Option<bool> {
+impl<F: FnMut(&Scenario) -> TrialOutcome> Shrinker<F> {
+    /// Runs one round, and returns whether it removed a step. Returns `None` if the caller ends the search.
+    fn shrink_once(&mut self) -> Option<bool> {
         let initial_len = self.best.steps.len();
         self.truncate_after_failure()?;
         if !self.best.outage.is_empty() {
@@ -46,9 +46,10 @@ impl<F: FnMut(&Scenario) -> Trial> Search<F> {
         while let Some(part) = bisection.next(self.best.steps.len()) {
             // Group steps by kind, because a failure often needs no losses at all, or only a few requests.
             let mut indexes: Vec<usize> = (0..self.best.steps.len()).collect();
-            indexes.sort_by_key(|index| sort_rank(&self.best.steps[*index]));
+            indexes.sort_by_key(|index| kind_rank(&self.best.steps[*index]));
             let dropped_indexes = &mut indexes[part];
             dropped_indexes.sort_unstable();
+
             let mut candidate = self.best.clone();
             for index in dropped_indexes.iter().rev() {
                 candidate.steps.remove(*index);
@@ -72,21 +73,21 @@ impl<F: FnMut(&Scenario) -> Trial> Search<F> {
         Some(())
     }
 
-    /// Accepts a candidate if it still fails.
+    /// Accepts a candidate if it still fails, and returns whether it did. Returns `None` if the caller ends the search.
     fn try_candidate(&mut self, candidate: Scenario) -> Option<bool> {
-        match (self.trial)(&candidate) {
-            Trial::Fails(at) => {
+        match (self.run_candidate)(&candidate) {
+            TrialOutcome::Fails(at) => {
                 self.best = candidate;
                 self.failed_at = at;
                 Some(true)
             }
-            Trial::Passes => Some(false),
-            Trial::Stop => None,
+            TrialOutcome::Passes => Some(false),
+            TrialOutcome::Stop => None,
         }
     }
 }
 
-fn sort_rank(step: &Step) -> u8 {
+fn kind_rank(step: &Step) -> u8 {
     match step.action {
         Action::Request(..) => 0,
         Action::MessageFault(fault) if fault.delay.is_none() => 1,

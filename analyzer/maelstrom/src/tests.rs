@@ -3,15 +3,15 @@
 use quorumscope_core::types::{Time, TimeDelta};
 use serde_json::{Value, json};
 
-use super::journal::{Event, Fate, Header, NodeIndex};
+use super::journal::{DeliveryStatus, Event, Header, NodeIndex};
 use super::{
     Action, CrashMode, FaultLevel, FaultSource, FieldMap, FinishedRun, HostError, Hosts, Input, NodeUnderTest, Output,
-    PowerLoss, RunOptions, Scenario, Trial, run, shrink,
+    PowerLoss, RunOptions, Scenario, TrialOutcome, run, shrink,
 };
 
-const HEAVY: FaultSource = FaultSource::Generate(FaultLevel::Heavy);
+const HEAVY_FAULTS: FaultSource = FaultSource::Generate(FaultLevel::Heavy);
 
-const HEADER: &str = "workload = \"lin-kv\"\nnodes = 3\nseed = 1\nuntil = \"1s\"\nlatency = \"1ms\"\n";
+const SCENARIO_HEADER: &str = "workload = \"lin-kv\"\nnodes = 3\nseed = 1\nuntil = \"1s\"\nlatency = \"1ms\"\n";
 
 /// A node that acknowledges every request and sends three messages to `n0` for each.
 struct EchoNode;
@@ -40,7 +40,7 @@ impl Hosts for EchoNode {
     }
 }
 
-fn play(scenario: &Scenario, faults: FaultSource) -> FinishedRun {
+fn run_on_echo_nodes(scenario: &Scenario, faults: FaultSource) -> FinishedRun {
     let options = RunOptions { faults, max_messages: None, recognize: &|_| None };
     run(Header::default(), scenario, options, &mut EchoNode).expect("the nodes start")
 }
@@ -50,21 +50,23 @@ fn recorded_scenario_replays_run_exactly() {
     let mut files = String::new();
     for nodes in 1..=9 {
         let load = Scenario { crashes: CrashMode::Power, ..Scenario::generate(nodes, nodes.into(), Time(25_000_000)) };
-        let generated = play(&load, HEAVY);
+        let generated = run_on_echo_nodes(&load, HEAVY_FAULTS);
         let file = generated.scenario.to_toml();
         assert!(generated.journal.entries.iter().any(|entry| entry.event == Event::Heal));
         let parsed = Scenario::from_toml(&file).expect("a scenario");
-        assert_eq!(play(&parsed, FaultSource::Replay).journal, generated.journal);
-        assert_ne!(play(&load, FaultSource::Replay).digest(), generated.digest());
+        assert_eq!(run_on_echo_nodes(&parsed, FaultSource::Replay).journal, generated.journal);
+        assert_ne!(run_on_echo_nodes(&load, FaultSource::Replay).digest(), generated.digest());
         files += &file;
     }
+
+    // Together, the scenarios use every kind of fault.
     for key in ["cut", "pause", "lose", "delay", "skip", "hold", "window", "crash", "at_sync", "outage"] {
         assert!(files.contains(&format!("{key} = ")), "{key}");
     }
 }
 
 #[test]
-fn hold_and_crash_decide_message_fates() {
+fn hold_and_crash_set_delivery_status() {
     let steps = r#"crashes = "kill"
         step = [
             { at = "10ms", hold = { links = [["n1", "n0"]], window = "10ms", for = "90ms" } },
@@ -75,27 +77,35 @@ fn hold_and_crash_decide_message_fates() {
             { at = "320ms", read = { node = "n1", key = 0 } },
             { at = "360ms", read = { node = "n1", key = 0 } },
         ]"#;
-    let run = play(&Scenario::from_toml(&format!("{HEADER}{steps}")).expect("a scenario"), FaultSource::Replay);
-    let fate = |sent_ms: u64| {
+
+    let run = run_on_echo_nodes(
+        &Scenario::from_toml(&format!("{SCENARIO_HEADER}{steps}")).expect("a scenario"),
+        FaultSource::Replay,
+    );
+    let status_of_message_sent_at = |sent_ms: u64| {
         run.journal.entries.iter().find_map(|entry| match &entry.event {
-            Event::Message(message) if entry.at == Time(sent_ms * 1_000) => Some(message.fate),
+            Event::Message(message) if entry.at == Time(sent_ms * 1_000) => Some(message.status),
             _ => None,
         })
     };
-    let delivered = |ms: u64| Some(Fate::Delivered(Time(ms * 1_000)));
-    assert_eq!([15, 25, 320, 360].map(fate), [delivered(100), delivered(26), Some(Fate::Down), delivered(361)]);
+    let delivered_at_ms = |ms: u64| Some(DeliveryStatus::Delivered(Time(ms * 1_000)));
+    assert_eq!(
+        [15, 25, 320, 360].map(status_of_message_sent_at),
+        [delivered_at_ms(100), delivered_at_ms(26), Some(DeliveryStatus::Down), delivered_at_ms(361)]
+    );
 }
 
 #[test]
 fn shrink_keeps_only_required_steps() {
-    let scenario = play(&Scenario::generate(3, 1, Time(10_000_000)), HEAVY).scenario;
+    let scenario = run_on_echo_nodes(&Scenario::generate(3, 1, Time(10_000_000)), HEAVY_FAULTS).scenario;
     let cut = scenario.steps.iter().rfind(|step| matches!(step.action, Action::Cut(..))).expect("a cut");
     let required_steps = [scenario.steps[3].clone(), cut.clone()];
+
     let shrunk = shrink(&scenario, cut.at, |candidate| {
         if required_steps.iter().all(|step| candidate.steps.contains(step)) {
-            Trial::Fails(cut.at)
+            TrialOutcome::Fails(cut.at)
         } else {
-            Trial::Passes
+            TrialOutcome::Passes
         }
     });
     assert_eq!((shrunk.steps, shrunk.until), (required_steps.to_vec(), cut.at + TimeDelta(1)));
@@ -109,15 +119,15 @@ fn invalid_step_is_rejected_with_line_number() {
         ("lose = { link = [\"n1\", \"n2\"], by = \"1s\" }", "unknown key"),
         ("crash = { nodes = [\"n1\"], for = \"1s\" }", "needs crashes = "),
     ] {
-        let rejection =
-            Scenario::from_toml(&format!("{HEADER}[[step]]\nat = \"0s\"\n{step}")).expect_err("the step is invalid");
+        let rejection = Scenario::from_toml(&format!("{SCENARIO_HEADER}[[step]]\nat = \"0s\"\n{step}"))
+            .expect_err("the step is invalid");
         assert!(rejection.line == Some(8) && rejection.message.contains(error), "{rejection}");
     }
 }
 
 #[test]
 fn outage_must_leave_a_majority() {
-    let error = Scenario::from_toml(&format!("{HEADER}outage = [\"n0\", \"n1\"]")).expect_err("two of three");
+    let error = Scenario::from_toml(&format!("{SCENARIO_HEADER}outage = [\"n0\", \"n1\"]")).expect_err("two of three");
     assert!(error.message.contains("fewer than half"), "{error}");
 }
 

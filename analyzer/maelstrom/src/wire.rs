@@ -13,24 +13,24 @@ pub(super) const INIT_ID: u64 = 1;
 const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
 /// The maximum number of characters of node output quoted in a message.
-const QUOTED_CHARS: usize = 200;
+const MAX_QUOTED_CHARS: usize = 200;
 
 /// A parsed line of a node's output.
 pub(super) struct Line {
     /// The `src` field. A node that forwards a request may put the client's name here.
     pub(super) src: String,
-    pub(super) dest: Dest,
+    pub(super) dest: Destination,
     pub(super) body: Value,
 }
 
 /// The receiver of a line.
-pub(super) enum Dest {
+pub(super) enum Destination {
     Node(NodeIndex),
     Client(ClientIndex),
 }
 
 /// Parses a line of a node's output.
-pub(super) fn parse_line(text: &str, nodes: u32) -> Result<Line, String> {
+pub(super) fn parse_line(text: &str, node_count: u32) -> Result<Line, String> {
     let Ok(mut line) = serde_json::from_str::<Value>(text) else {
         return Err("wrote a line to stdout that is not JSON. Write one message per line, and log to stderr".into());
     };
@@ -40,10 +40,11 @@ pub(super) fn parse_line(text: &str, nodes: u32) -> Result<Line, String> {
             "wrote a line that is not a message. A message needs the strings src and dest, and the object body".into(),
         );
     };
+
     let number_after = |prefix| dest.strip_prefix(prefix).and_then(|number| number.parse::<u32>().ok());
     let dest = match (number_after('n'), number_after('c')) {
-        (Some(node), _) if node < nodes => Dest::Node(NodeIndex(node)),
-        (_, Some(client)) => Dest::Client(ClientIndex(client)),
+        (Some(node), _) if node < node_count => Destination::Node(NodeIndex(node)),
+        (_, Some(client)) => Destination::Client(ClientIndex(client)),
         _ if SERVICES.contains(&dest) => {
             return Err(format!(
                 "called the Maelstrom service {dest}, which is not supported. Store the data in the nodes"
@@ -55,18 +56,18 @@ pub(super) fn parse_line(text: &str, nodes: u32) -> Result<Line, String> {
 }
 
 /// Formats a line to send to a node. As in Maelstrom, it includes an `id`.
-pub(super) fn envelope(id: usize, src: &str, dest: NodeIndex, body: &str) -> String {
+pub(super) fn format_envelope(id: usize, src: &str, dest: NodeIndex, body: &str) -> String {
     format!(r#"{{"id":{id},"src":{},"dest":"{dest}","body":{body}}}"#, Value::from(src))
 }
 
 /// The body of `init`.
-pub(super) fn init(node: NodeIndex, nodes: u32) -> String {
-    let node_ids: Vec<_> = (0..nodes).map(|number| NodeIndex(number).to_string()).collect();
+pub(super) fn init_body(node: NodeIndex, node_count: u32) -> String {
+    let node_ids: Vec<_> = (0..node_count).map(|number| NodeIndex(number).to_string()).collect();
     json!({ "type": "init", "msg_id": INIT_ID, "node_id": node.to_string(), "node_ids": node_ids }).to_string()
 }
 
 /// The body of a request.
-pub(super) fn request(id: u64, operation: Operation) -> String {
+pub(super) fn request_body(id: u64, operation: Operation) -> String {
     let body = match operation {
         Operation::Read { key } => json!({ "type": "read", "msg_id": id, "key": key }),
         Operation::Write { key, value } => json!({ "type": "write", "msg_id": id, "key": key, "value": value }),
@@ -84,7 +85,7 @@ pub(super) fn parse_response(body: &Value, operation: Operation) -> Result<Respo
     };
     match (body["type"].as_str().unwrap_or_default(), body["code"].as_u64()) {
         ("error", Some(code)) => {
-            Ok(Response::Error { code, text: shortened(body["text"].as_str().unwrap_or_default()) })
+            Ok(Response::Error { code, text: sanitize_for_quote(body["text"].as_str().unwrap_or_default()) })
         }
         ("error", None) => Err("replied with an error that has no code. Set code to an integer".into()),
         ("read_ok", _) if request_type == "read" => Ok(Response::Value(body["value"].to_string())),
@@ -94,8 +95,8 @@ pub(super) fn parse_response(body: &Value, operation: Operation) -> Result<Respo
 }
 
 /// Truncates node output and replaces control characters, so that it can be quoted in a message.
-pub(super) fn shortened(text: &str) -> String {
+pub(super) fn sanitize_for_quote(text: &str) -> String {
     let mut characters = text.chars().map(|character| if character.is_control() { ' ' } else { character });
-    let start: String = characters.by_ref().take(QUOTED_CHARS).collect();
+    let start: String = characters.by_ref().take(MAX_QUOTED_CHARS).collect();
     if characters.next().is_some() { start + "…" } else { start }
 }

@@ -11,31 +11,31 @@ use crate::{js, parts, words};
 /// A request from a component or from the browser.
 #[derive(Clone)]
 pub enum Message {
-    Act(Action),
+    Apply(Action),
     SaveAnalysis,
     SaveReport,
     /// Opens the laboratory with the cluster at the cursor.
-    Continue,
+    ContinueInLaboratory,
     CancelReading,
 }
 
 impl From<Action> for Message {
     fn from(action: Action) -> Self {
-        Self::Act(action)
+        Self::Apply(action)
     }
 }
 
 pub struct App {
     model: Model,
-    on: Callback<Message>,
+    dispatch: Callback<Message>,
     /// Whether the selection has changed since the last render and must be scrolled into view.
-    must_reveal: bool,
+    must_scroll_to_selection: bool,
     /// The element that gets the focus after the next render.
     pending_focus: Option<&'static str>,
 }
 
 impl App {
-    fn act(&mut self, action: Action) {
+    fn apply_action(&mut self, action: Action) {
         let old_tick_ms = self.tick_ms();
         let old_selection = self.selection();
         let showed_paste_box = self.shows_paste_box();
@@ -53,7 +53,7 @@ impl App {
             js::tick_every(tick_ms);
         }
         if self.selection() != old_selection {
-            self.must_reveal = true;
+            self.must_scroll_to_selection = true;
         }
     }
 
@@ -66,12 +66,12 @@ impl App {
     }
 
     fn shows_paste_box(&self) -> bool {
-        self.model.pasting || self.model.view.is_none()
+        self.model.is_paste_box_open || self.model.view.is_none()
     }
 
     /// The analysis with all its groups, if one is open.
     fn full_analysis(&self) -> Option<&Analysis> {
-        self.model.whole.as_ref().map(|index| &index.analysis)
+        self.model.all_groups.as_ref().map(|index| &index.analysis)
     }
 
     fn continue_in_laboratory(&mut self) {
@@ -81,9 +81,9 @@ impl App {
                 js::open_tab(&url);
                 Notice::Continued(description)
             }
-            Err(reason) => Notice::Problems(vec![words::no_what_if(&reason)]),
+            Err(reason) => Notice::Problems(vec![words::what_if_error(&reason)]),
         };
-        self.act(Action::SetNotice(Some(notice)));
+        self.apply_action(Action::SetNotice(Some(notice)));
     }
 }
 
@@ -94,18 +94,18 @@ impl Component for App {
     fn create(context: &Context<Self>) -> Self {
         Self {
             model: Model::default(),
-            on: context.link().callback(|message| message),
-            must_reveal: false,
+            dispatch: context.link().callback(|message| message),
+            must_scroll_to_selection: false,
             pending_focus: None,
         }
     }
 
     fn update(&mut self, _: &Context<Self>, message: Message) -> bool {
         match message {
-            Message::Act(action) => self.act(action),
+            Message::Apply(action) => self.apply_action(action),
             Message::CancelReading => {
                 js::cancel();
-                self.act(Action::SetNotice(None));
+                self.apply_action(Action::SetNotice(None));
             }
             Message::SaveAnalysis => {
                 if let Some(analysis) = self.full_analysis() {
@@ -117,17 +117,17 @@ impl Component for App {
                     js::save("report.md", &report::markdown(analysis));
                 }
             }
-            Message::Continue => self.continue_in_laboratory(),
+            Message::ContinueInLaboratory => self.continue_in_laboratory(),
         }
         true
     }
 
     fn view(&self, _: &Context<Self>) -> Html {
-        parts::page(&self.model, &self.on)
+        parts::page(&self.model, &self.dispatch)
     }
 
     fn rendered(&mut self, _: &Context<Self>, _: bool) {
-        if std::mem::take(&mut self.must_reveal) {
+        if std::mem::take(&mut self.must_scroll_to_selection) {
             js::reveal();
         }
         if let Some(selector) = self.pending_focus.take() {

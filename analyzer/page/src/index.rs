@@ -158,9 +158,11 @@ impl Index {
         let failed_checks = analysis.checks.iter().filter(|check| check.holds == Some(false));
         let mut violating_lines: Vec<LineId> = failed_checks.flat_map(|check| check.lines.iter().copied()).collect();
         violating_lines.sort();
-        let violates = |lines: &[LineId]| lines.iter().any(|line| violating_lines.binary_search(line).is_ok());
-        let violating_spans = (0..analysis.spans.len()).filter(|n| violates(&analysis.spans[*n].lines)).collect();
-        let violating_arrows = (0..analysis.arrows.len()).filter(|n| violates(&analysis.arrows[*n].lines)).collect();
+        let cites_violation = |lines: &[LineId]| lines.iter().any(|line| violating_lines.binary_search(line).is_ok());
+        let violating_spans =
+            (0..analysis.spans.len()).filter(|position| cites_violation(&analysis.spans[*position].lines)).collect();
+        let violating_arrows =
+            (0..analysis.arrows.len()).filter(|position| cites_violation(&analysis.arrows[*position].lines)).collect();
 
         Self(Rc::new(Lookups { analysis, events, stops, lanes, tracks, violating_spans, violating_arrows, variables }))
     }
@@ -204,12 +206,12 @@ impl Lookups {
         self.analysis.lanes.is_empty() && self.analysis.values.is_empty() && self.analysis.marks.is_empty()
     }
 
-    pub fn name(&self, lane: LaneId) -> &str {
+    pub fn lane_name(&self, lane: LaneId) -> &str {
         self.analysis.lanes.get(lane.0 as usize).map_or("", |lane| &lane.name)
     }
 
-    /// The last point that the cursor reaches.
-    pub fn last(&self) -> Timestamp {
+    /// Returns the last point that the cursor can reach.
+    pub fn last_stop(&self) -> Timestamp {
         self.stop_before(self.analysis.end.saturating_add(1)).unwrap_or(self.analysis.end)
     }
 
@@ -223,12 +225,12 @@ impl Lookups {
         self.stops[..earlier_count].last().copied()
     }
 
-    /// Snaps `point` to the nearest stop within `reach`, if there is one. On a step axis it always snaps.
-    pub fn snap(&self, point: f64, reach: f64) -> Timestamp {
+    /// Snaps `point` to the nearest stop within `max_distance`, if there is one. On a step axis it always snaps.
+    pub fn snap(&self, point: f64, max_distance: f64) -> Timestamp {
         let at = (point.round() as Timestamp).min(self.analysis.end).max(self.analysis.begin);
         let neighbours = [self.stop_before(at), self.stop_after(at.saturating_sub(1))].into_iter().flatten();
-        let is_in_reach = |stop: &Timestamp| self.analysis.axis == Axis::Step || stop.abs_diff(at) as f64 <= reach;
-        neighbours.filter(is_in_reach).min_by_key(|stop| stop.abs_diff(at)).unwrap_or(at)
+        let is_near = |stop: &Timestamp| self.analysis.axis == Axis::Step || stop.abs_diff(at) as f64 <= max_distance;
+        neighbours.filter(is_near).min_by_key(|stop| stop.abs_diff(at)).unwrap_or(at)
     }
 
     /// Returns the spans of a lane that are active at `at`. The final spans are still active when the analysis ends.
@@ -258,9 +260,9 @@ impl Lookups {
         spans
     }
 
-    /// The messages that show a violation.
-    pub fn arrows_of<'a>(&'a self, check: &'a Check) -> impl Iterator<Item = &'a Arrow> {
-        let arrows = self.violating_arrows.iter().map(|n| &self.analysis.arrows[*n]);
+    /// Returns the messages that are evidence for the violation of `check`.
+    pub fn violating_arrows_of<'a>(&'a self, check: &'a Check) -> impl Iterator<Item = &'a Arrow> {
+        let arrows = self.violating_arrows.iter().map(|position| &self.analysis.arrows[*position]);
         arrows.filter(|arrow| arrow.lines.iter().any(|line| check.lines.contains(line)))
     }
 

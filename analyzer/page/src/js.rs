@@ -87,17 +87,17 @@ pub fn start(root: Element) -> Page {
 
 #[wasm_bindgen]
 impl Page {
-    fn act(&self, action: Action) {
-        self.0.send_message(Message::Act(action));
+    fn dispatch(&self, action: Action) {
+        self.0.send_message(Message::Apply(action));
     }
 
     fn report_problem(&self, text: String) {
-        self.act(Action::SetNotice(Some(Notice::Problems(vec![text]))));
+        self.dispatch(Action::SetNotice(Some(Notice::Problems(vec![text]))));
     }
 
     /// Reports that the worker has read `done` of `total` bytes.
     pub fn progress(&self, done: f64, total: f64) {
-        self.act(Action::SetNotice(Some(Notice::Reading { done, total })));
+        self.dispatch(Action::SetNotice(Some(Notice::Reading { done, total })));
     }
 
     /// Shows an `Analysis` given as JSON and returns whether it has any content. With `update`, the user's view is
@@ -105,44 +105,44 @@ impl Page {
     pub fn show(&self, json: &[u8], live: bool, update: bool) -> Result<bool, JsError> {
         let index = Index::new(serde_json::from_slice(json)?);
         let has_content = !index.is_empty();
-        self.act(Action::Show { index, live, update });
+        self.dispatch(Action::Show { index, live, update });
         Ok(has_content)
     }
 
     /// Reports whether the browser has stored a copy of the input files.
     pub fn kept(&self, is_kept: bool) {
-        self.act(Action::Stored(is_kept));
+        self.dispatch(Action::SetStored(is_kept));
     }
 
     /// Reports that the file `name` is a Quorumscope trace, which belongs in the laboratory.
     pub fn trace(&self, name: String) {
-        self.act(Action::SetNotice(Some(Notice::Trace(name))));
+        self.dispatch(Action::SetNotice(Some(Notice::Trace(name))));
     }
 
     /// Reports that the user supplied more than `max_files` files.
     pub fn too_many(&self, max_files: u32) {
-        self.report_problem(words::too_many(max_files));
+        self.report_problem(words::too_many_files(max_files));
     }
 
     /// Reports that the browser could not read the files.
     pub fn unreadable(&self, reason: &str) {
-        self.report_problem(words::unreadable(reason));
+        self.report_problem(words::read_error(reason));
     }
 
     /// Reports that the analysis could not be fetched from the server.
     pub fn unreachable(&self, address: &str, reason: &str, live: bool) {
-        let text = if live { words::OFFLINE.into() } else { words::unreachable(address, reason) };
-        self.act(Action::Offline(text));
+        let text = if live { words::OFFLINE.into() } else { words::fetch_error(address, reason) };
+        self.dispatch(Action::Offline(text));
     }
 
     /// Reports that the URL refers to a file on another origin.
     pub fn foreign(&self) {
-        self.report_problem(words::FOREIGN.into());
+        self.report_problem(words::FOREIGN_ORIGIN.into());
     }
 
     /// Reports that the laboratory could not pass its files to this page.
     pub fn not_handed(&self) {
-        self.report_problem(words::NOT_HANDED.into());
+        self.report_problem(words::TRANSFER_FAILED.into());
     }
 
     /// Executes a shell command. Unknown commands are ignored.
@@ -150,7 +150,7 @@ impl Page {
         let message = match name {
             "save-report" => Some(Message::SaveReport),
             "save-analysis" => Some(Message::SaveAnalysis),
-            _ => Action::of_command(name, value).map(Message::Act),
+            _ => Action::from_command(name, value).map(Message::Apply),
         };
         if let Some(message) = message {
             self.0.send_message(message);
@@ -159,16 +159,16 @@ impl Page {
 
     /// Sets the timeline's width in pixels.
     pub fn resize_strip(&self, width: f64) {
-        self.act(Action::ResizeStrip(width));
+        self.dispatch(Action::ResizeStrip(width));
     }
 
     /// Advances playback by one tick.
     pub fn tick(&self) {
-        self.act(Action::Tick);
+        self.dispatch(Action::Tick);
     }
 
     /// Sets the picture's width in pixels.
     pub fn resize(&self, width: f64) {
-        self.act(Action::Resize(width));
+        self.dispatch(Action::Resize(width));
     }
 }

@@ -32,9 +32,9 @@ pub struct Model {
     pub view: Option<View>,
     pub notice: Option<Notice>,
     /// The analysis with all its groups. The view shows one of them.
-    pub whole: Option<Index>,
+    pub all_groups: Option<Index>,
     /// Whether the box for pasted lines is open above an analysis. Without an analysis it always shows.
-    pub pasting: bool,
+    pub is_paste_box_open: bool,
 }
 
 /// The content of the banner.
@@ -58,12 +58,12 @@ pub enum Notice {
 #[derive(Clone, PartialEq)]
 pub struct View {
     pub index: Index,
-    pub live: bool,
+    pub is_live: bool,
     /// Whether the browser holds a copy of its files. `None` while it stores them, and for an analysis from a server.
-    pub stored: Option<bool>,
+    pub is_stored: Option<bool>,
     pub window: Window,
     pub cursor: Timestamp,
-    pub playing: bool,
+    pub is_playing: bool,
     /// The position in [`SPEEDS`].
     pub speed: usize,
     /// The index of the leader at whose change playback will stop.
@@ -82,6 +82,13 @@ pub struct View {
 pub enum Finding {
     Leader(usize),
     Check(usize),
+}
+
+/// A direction along the time axis.
+#[derive(Clone, Copy)]
+enum Direction {
+    Forward,
+    Backward,
 }
 
 /// The part of the axis that a selected finding occupies.
@@ -118,22 +125,22 @@ pub enum Action {
         live: bool,
         update: bool,
     },
-    Stored(bool),
+    SetStored(bool),
     TogglePaste,
     /// Shows a consensus group: 0 is the main one, and `n` is `other_groups[n - 1]`.
-    Group(usize),
+    ShowGroup(usize),
     Resize(f64),
     ResizeStrip(f64),
     Select(Finding),
     NextLeader,
     PreviousLeader,
     Seek(Timestamp),
-    Forward,
-    Back,
+    StepForward,
+    StepBack,
     TogglePlay,
     /// Plays to the next leader change, or jumps there if already doing so.
-    PlayToMark,
-    Speed(usize),
+    PlayToNextLeader,
+    SetSpeed(usize),
     Faster,
     Slower,
     Tick,
@@ -141,7 +148,7 @@ pub enum Action {
     Zoom(f64, Option<f64>),
     /// Moves the window by pixels.
     Pan(f64),
-    Fit,
+    ZoomToFit,
     Press {
         id: i32,
         surface: Surface,
@@ -163,22 +170,22 @@ impl Action {
     pub const ZOOM_OUT: Self = Self::Zoom(2.0, None);
 
     /// Maps a shell command to an action. `web/static/shell/keys.js` lists the keys.
-    pub fn of_command(name: &str, value: &str) -> Option<Self> {
+    pub fn from_command(name: &str, value: &str) -> Option<Self> {
         Some(match name {
-            "step-back" => Self::Back,
-            "step-forward" => Self::Forward,
+            "step-back" => Self::StepBack,
+            "step-forward" => Self::StepForward,
             "start" => Self::Seek(Timestamp::MIN),
             "end" => Self::Seek(Timestamp::MAX),
             "play" => Self::TogglePlay,
             "less-time" => Self::ZOOM_IN,
             "more-time" => Self::ZOOM_OUT,
-            "all-time" => Self::Fit,
+            "all-time" => Self::ZoomToFit,
             "next-mark" => Self::NextLeader,
             "previous-mark" | "lead-back" => Self::PreviousLeader,
-            "lead-on" => Self::PlayToMark,
+            "lead-on" => Self::PlayToNextLeader,
             "faster" => Self::Faster,
             "slower" => Self::Slower,
-            "speed" => Self::Speed(value.parse().ok()?),
+            "speed" => Self::SetSpeed(value.parse().ok()?),
             _ => return None,
         })
     }
@@ -203,15 +210,16 @@ impl Model {
     pub fn apply(&mut self, action: Action) {
         match action {
             Action::SetNotice(notice) => self.notice = notice,
-            Action::TogglePaste => self.pasting = !self.pasting,
+            Action::TogglePaste => self.is_paste_box_open = !self.is_paste_box_open,
             Action::Offline(text) => self.notice = Some(Notice::Offline(text)),
             Action::Show { index, .. } if index.is_empty() => {
                 let problems = &index.analysis.problems;
-                let problems = if problems.is_empty() { vec![words::NOTHING.into()] } else { problems.clone() };
+                let problems =
+                    if problems.is_empty() { vec![words::UNSUPPORTED_FORMAT.into()] } else { problems.clone() };
                 self.notice = Some(Notice::Problems(problems));
             }
             Action::Show { index, live, update } => self.show(index, live, update),
-            Action::Group(group) => self.show_group(group),
+            Action::ShowGroup(group) => self.show_group(group),
             other => {
                 if let Some(view) = &mut self.view {
                     view.apply(&other);
@@ -221,7 +229,7 @@ impl Model {
     }
 
     fn show(&mut self, index: Index, live: bool, is_update: bool) {
-        self.whole = Some(index.clone());
+        self.all_groups = Some(index.clone());
         if is_update && let Some(view) = &mut self.view {
             view.update(index, live);
             if !matches!(self.notice, Some(Notice::Trace(_) | Notice::Continued(_))) {
@@ -236,18 +244,18 @@ impl Model {
         };
         self.view = Some(view);
         self.notice = None;
-        self.pasting = false;
+        self.is_paste_box_open = false;
     }
 
     fn show_group(&mut self, group: usize) {
-        let Some(whole) = &self.whole else { return };
+        let Some(all_groups) = &self.all_groups else { return };
         let Some(view) = &mut self.view else { return };
-        let other_group = group.checked_sub(1).and_then(|position| whole.analysis.other_groups.get(position));
+        let other_group = group.checked_sub(1).and_then(|position| all_groups.analysis.other_groups.get(position));
         let index = match other_group {
             Some(analysis) => Index::new(analysis.clone()),
-            None => whole.clone(),
+            None => all_groups.clone(),
         };
-        *view = View { stored: view.stored, ..View::new(index, view.live, view.width, view.strip_width) };
+        *view = View { is_stored: view.is_stored, ..View::new(index, view.is_live, view.width, view.strip_width) };
     }
 }
 
@@ -259,14 +267,14 @@ impl View {
         let first_election = analysis.leaders.first().map_or(analysis.begin, |first| first.from);
         let cursor = if live || analysis.leaderless.is_some() { analysis.end } else { first_election };
         let violation = analysis.checks.iter().position(|check| check.holds == Some(false));
-        let window = Window::whole(analysis);
+        let window = Window::full_range(analysis);
         let mut view = Self {
             index,
-            live,
-            stored: None,
+            is_live: live,
+            is_stored: None,
             window,
             cursor,
-            playing: false,
+            is_playing: false,
             speed: NORMAL_SPEED,
             target_leader: None,
             selected: None,
@@ -285,16 +293,16 @@ impl View {
     fn update(&mut self, index: Index, live: bool) {
         let old = &self.index.analysis;
         let new = &index.analysis;
-        if self.window == Window::whole(old) {
-            self.window = Window::whole(new);
+        if self.window == Window::full_range(old) {
+            self.window = Window::full_range(new);
         } else if self.cursor == old.end && self.window.contains(old.end) {
             self.window = self.window.shifted(new.end as f64 - old.end as f64);
         }
-        self.window = self.window.within(new);
+        self.window = self.window.clamped_to(new);
         self.cursor = if self.cursor == old.end { new.end } else { self.cursor.min(new.end).max(new.begin) };
         self.selected = self.selected.and_then(|finding| finding.relocate(old, new));
         self.index = index;
-        self.live = live;
+        self.is_live = live;
     }
 
     pub fn analysis(&self) -> &Analysis {
@@ -307,12 +315,12 @@ impl View {
 
     pub fn overview(&self) -> Scale {
         let right = (self.strip_width - STRIP_MARGIN_PX).max(STRIP_MARGIN_PX + 1.0);
-        Scale { window: Window::whole(self.analysis()), left: STRIP_MARGIN_PX, right }
+        Scale { window: Window::full_range(self.analysis()), left: STRIP_MARGIN_PX, right }
     }
 
     /// The period of [`Action::Tick`] in milliseconds, or 0 while paused.
     pub fn tick_ms(&self) -> u32 {
-        match (self.playing, self.analysis().axis) {
+        match (self.is_playing, self.analysis().axis) {
             (false, _) => 0,
             (true, Axis::Step) => (f64::from(STEP_MS) / self.speed_factor()) as u32,
             (true, Axis::Wall | Axis::Elapsed) => FRAME_MS,
@@ -325,37 +333,39 @@ impl View {
             | Action::Offline(_)
             | Action::Show { .. }
             | Action::TogglePaste
-            | Action::Group(_) => {}
-            Action::Stored(is_kept) => self.stored = Some(is_kept),
+            | Action::ShowGroup(_) => {}
+            Action::SetStored(is_kept) => self.is_stored = Some(is_kept),
             Action::Resize(width) => self.width = width,
             Action::ResizeStrip(width) => self.strip_width = width,
-            Action::Speed(speed) => self.speed = speed.min(SPEEDS.len() - 1),
-            Action::Faster => self.apply(&Action::Speed(self.speed + 1)),
+            Action::SetSpeed(speed) => self.speed = speed.min(SPEEDS.len() - 1),
+            Action::Faster => self.apply(&Action::SetSpeed(self.speed + 1)),
             Action::Slower => self.speed = self.speed.saturating_sub(1),
-            Action::PlayToMark if self.playing && self.target_leader.is_some() => self.select_neighbour(true),
-            Action::PlayToMark => {
+            Action::PlayToNextLeader if self.is_playing && self.target_leader.is_some() => {
+                self.select_adjacent_leader(Direction::Forward)
+            }
+            Action::PlayToNextLeader => {
                 let analysis = self.analysis();
                 self.target_leader =
-                    (0..analysis.leaders.len()).find(|n| leader_change_time(analysis, *n) > self.cursor);
-                self.playing = self.cursor < self.index.last();
+                    (0..analysis.leaders.len()).find(|leader| leader_change_time(analysis, *leader) > self.cursor);
+                self.is_playing = self.cursor < self.index.last_stop();
             }
             Action::Select(finding) => self.select(finding),
-            Action::NextLeader => self.select_neighbour(true),
-            Action::PreviousLeader => self.select_neighbour(false),
+            Action::NextLeader => self.select_adjacent_leader(Direction::Forward),
+            Action::PreviousLeader => self.select_adjacent_leader(Direction::Backward),
             Action::Seek(at) => self.pause_at(at),
-            Action::Forward => self.pause_at(self.index.stop_after(self.cursor).unwrap_or(self.cursor)),
-            Action::Back => self.pause_at(self.index.stop_before(self.cursor).unwrap_or(self.cursor)),
+            Action::StepForward => self.pause_at(self.index.stop_after(self.cursor).unwrap_or(self.cursor)),
+            Action::StepBack => self.pause_at(self.index.stop_before(self.cursor).unwrap_or(self.cursor)),
             Action::TogglePlay => {
-                self.playing = !self.playing;
+                self.is_playing = !self.is_playing;
                 self.target_leader = None;
-                if self.playing && self.cursor >= self.index.last() {
+                if self.is_playing && self.cursor >= self.index.last_stop() {
                     self.seek(Timestamp::MIN);
                 }
             }
             Action::Tick => self.tick(),
             Action::Zoom(factor, x) => self.zoom(factor, x),
-            Action::Pan(pixels) => self.set_window(self.window.shifted(pixels * self.scale().per_pixel())),
-            Action::Fit => self.window = Window::whole(self.analysis()),
+            Action::Pan(pixels) => self.set_window(self.window.shifted(pixels * self.scale().time_per_pixel())),
+            Action::ZoomToFit => self.window = Window::full_range(self.analysis()),
             Action::Press { id, surface, x } => {
                 self.pointers.retain(|other| other.id != id && other.surface == surface);
                 self.pointers.push(Pointer { id, surface, x, is_dragging: false });
@@ -380,24 +390,24 @@ impl View {
     }
 
     fn set_window(&mut self, window: Window) {
-        self.window = window.within(self.analysis());
+        self.window = window.clamped_to(self.analysis());
     }
 
     /// Moves the cursor, and the window if the cursor leaves it.
     fn seek(&mut self, at: Timestamp) {
-        self.cursor = at.min(self.index.last()).max(self.analysis().begin);
+        self.cursor = at.min(self.index.last_stop()).max(self.analysis().begin);
         if !self.window.contains(self.cursor) {
             self.set_window(self.window.centred(self.cursor as f64));
         }
     }
 
     fn pause_at(&mut self, at: Timestamp) {
-        self.playing = false;
+        self.is_playing = false;
         self.seek(at);
     }
 
     fn tick(&mut self) {
-        if !self.playing {
+        if !self.is_playing {
             return;
         }
         let next = match self.analysis().axis {
@@ -408,7 +418,7 @@ impl View {
             }
         };
         self.seek(next);
-        self.playing = self.cursor < self.index.last();
+        self.is_playing = self.cursor < self.index.last_stop();
         if let Some(leader) = self.target_leader
             && leader_change_time(self.analysis(), leader) <= self.cursor
         {
@@ -418,7 +428,7 @@ impl View {
 
     fn zoom(&mut self, factor: f64, x: Option<f64>) {
         let anchor = match x {
-            Some(x) => self.scale().at(x.max(self.scale().left)),
+            Some(x) => self.scale().time_at(x.max(self.scale().left)),
             None if self.window.contains(self.cursor) => self.cursor as f64,
             None => self.window.from + self.window.length() / 2.0,
         };
@@ -428,7 +438,7 @@ impl View {
     fn seek_to_pixel(&mut self, surface: Surface, x: f64) {
         let scale = if surface == Surface::Overview { self.overview() } else { self.scale() };
         let x = x.max(scale.left).min(scale.right);
-        let at = self.index.snap(scale.at(x), SNAP_PX * scale.per_pixel());
+        let at = self.index.snap(scale.time_at(x), SNAP_PX * scale.time_per_pixel());
         if surface == Surface::Overview {
             self.set_window(self.window.centred(at as f64));
         }
@@ -498,7 +508,7 @@ impl View {
                 until = until.max(span.until);
             }
         }
-        for arrow in self.index.arrows_of(check) {
+        for arrow in self.index.violating_arrows_of(check) {
             from = from.min(arrow.sent);
             until = until.max(arrow.received.unwrap_or(arrow.sent));
         }
@@ -506,14 +516,21 @@ impl View {
         Some(Extent { cursor, from, until, min_context_us })
     }
 
-    fn select_neighbour(&mut self, forward: bool) {
+    /// Selects the leader change after or before the cursor.
+    fn select_adjacent_leader(&mut self, direction: Direction) {
         let analysis = self.analysis();
+        let change_time = |leader: usize| leader_change_time(analysis, leader);
+        let selected_at_cursor = match self.selected {
+            Some(Finding::Leader(leader)) if change_time(leader) == self.cursor => Some(leader),
+            _ => None,
+        };
+
         let mut leaders = 0..analysis.leaders.len();
-        let neighbour = match (self.selected, forward) {
-            (Some(Finding::Leader(n)), true) if leader_change_time(analysis, n) == self.cursor => leaders.nth(n + 1),
-            (Some(Finding::Leader(n)), false) if leader_change_time(analysis, n) == self.cursor => n.checked_sub(1),
-            (_, true) => leaders.find(|n| leader_change_time(analysis, *n) > self.cursor),
-            (_, false) => leaders.rfind(|n| leader_change_time(analysis, *n) < self.cursor),
+        let neighbour = match (selected_at_cursor, direction) {
+            (Some(leader), Direction::Forward) => leaders.nth(leader + 1),
+            (Some(leader), Direction::Backward) => leader.checked_sub(1),
+            (None, Direction::Forward) => leaders.find(|leader| change_time(*leader) > self.cursor),
+            (None, Direction::Backward) => leaders.rfind(|leader| change_time(*leader) < self.cursor),
         };
         if let Some(leader) = neighbour {
             self.select(Finding::Leader(leader));

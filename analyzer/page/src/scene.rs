@@ -3,27 +3,27 @@
 use quorumscope_analysis::{Arrow, LaneId, LaneKind, MarkKind, Span, SpanKind, Timestamp};
 
 use crate::index::{Index, is_role};
-use crate::window::Scale;
+use crate::window::{RIGHT_MARGIN_PX, Scale};
 use crate::words;
 
 /// The maximum number of lanes, which is more than fit on two screens. Beyond it, clients without activity in the
 /// window are hidden.
 pub const MAX_LANES: usize = 40;
-/// The most bars, flags, arrows and outlines of a picture. A browser redraws that many within a frame or two.
+/// The maximum number of bars, flags, arrows and outlines. A browser redraws that many within a frame or two.
 pub const MAX_SHAPES: usize = 1200;
 /// The minimum width of a bar.
-const BAR_PX: f64 = 2.0;
+const MIN_BAR_PX: f64 = 2.0;
 /// The minimum distance between two flags.
-const FLAG_PX: f64 = 9.0;
+const MIN_FLAG_DISTANCE_PX: f64 = 9.0;
 /// A lost message ends this far before its receiver, and is offset sideways by twice as much so that the cursor does
 /// not hide it.
-const LOST_PX: f64 = 7.0;
+const LOST_ARROW_GAP_PX: f64 = 7.0;
 /// The width of a letter in a label, a little above the average.
 const LETTER_PX: f64 = 6.6;
 /// A label that must be truncated to fewer characters than this is omitted.
 const MIN_LETTERS: usize = 7;
 /// The minimum width at which a truncated sentence is still shown.
-const SENTENCE_PX: f64 = 220.0;
+const MIN_SENTENCE_PX: f64 = 220.0;
 const FLAGS_HEIGHT: f64 = 17.0;
 const TRACK_HEIGHT: f64 = 19.0;
 /// Up to this many lanes get tall rows in a wide picture.
@@ -37,6 +37,12 @@ const ARROW_INSET_PX: f64 = 5.0;
 const LABEL_PADDING_PX: f64 = 8.0;
 /// The width of bold text relative to normal text.
 const BOLD_FACTOR: f64 = 1.35;
+/// The width of the text of a cause relative to normal text.
+const CAUSE_LABEL_FACTOR: f64 = 1.15;
+/// The space that a flag and its padding take from the width of its label.
+const FLAG_LABEL_GAP_PX: f64 = 14.0;
+/// The distance between a flag and the top of the bars below it.
+const FLAG_RISE_PX: f64 = 8.0;
 
 /// The subject of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +94,7 @@ pub struct Flag {
     /// `None` for a change of leader.
     pub kind: Option<MarkKind>,
     /// Whether the flag sits on its lane's line, in which case its label goes above.
-    pub on_line: bool,
+    pub is_on_line: bool,
     pub label: String,
     pub title: String,
     pub count: usize,
@@ -102,14 +108,14 @@ pub struct Point {
 
 /// The arrow of a message.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Stroke {
+pub struct ArrowShape {
     pub from: Point,
     pub to: Point,
-    pub received: bool,
+    pub is_received: bool,
     /// Whether the message was lost, in which case the arrow stops short of the receiver.
     pub is_lost: bool,
     /// Whether the message is evidence of a violation.
-    pub violates: bool,
+    pub is_violating: bool,
     pub title: String,
 }
 
@@ -118,10 +124,10 @@ pub struct Scene {
     pub height: f64,
     pub rows: Vec<Row>,
     /// The number of lanes that are not shown.
-    pub hidden: usize,
+    pub hidden_lane_count: usize,
     pub bars: Vec<Bar>,
     pub flags: Vec<Flag>,
-    pub strokes: Vec<Stroke>,
+    pub arrow_shapes: Vec<ArrowShape>,
     /// The outlines of the spans involved in a violation.
     pub outlines: Vec<Area>,
 }
@@ -130,7 +136,7 @@ impl Scene {
     pub fn new(index: &Index, scale: Scale) -> Self {
         let lanes = shown_lanes(index, scale);
         let is_tall = lanes.len() <= MAX_TALL_LANES && scale.right > WIDE_PX;
-        let (rows, height) = rows(index, &lanes, is_tall);
+        let (rows, height) = lay_out_rows(index, &lanes, is_tall);
         let mut positions = vec![None; index.lanes.len()];
         for (position, row) in rows.iter().enumerate() {
             if let RowSubject::Lane(lane) = row.subject {
@@ -138,12 +144,12 @@ impl Scene {
             }
         }
         let layout = Layout { index, scale, rows: &rows, positions };
-        let violating_areas = index.violating_spans.iter().filter_map(|position| layout.area(*position));
+        let violating_areas = index.violating_spans.iter().filter_map(|position| layout.span_area(*position));
         let outlines = violating_areas.map(|(_, area)| area).take(MAX_SHAPES).collect();
         let bars = layout.bars();
         let flags = layout.flags();
-        let strokes = layout.strokes();
-        Self { height, hidden: index.lanes.len() - lanes.len(), bars, flags, strokes, outlines, rows }
+        let arrow_shapes = layout.arrow_shapes();
+        Self { height, hidden_lane_count: index.lanes.len() - lanes.len(), bars, flags, arrow_shapes, outlines, rows }
     }
 }
 
@@ -161,19 +167,20 @@ pub fn shown_lanes(index: &Index, scale: Scale) -> Vec<LaneId> {
         lanes.sort_by_key(|lane| (relevance(lane) != Relevance::Violating, kind(lane) == LaneKind::Client));
         lanes.truncate(MAX_LANES);
     }
-    let violates = |lane: &LaneId| index.violating_spans.iter().any(|n| analysis.spans[*n].lane == *lane);
+    let is_violating =
+        |lane: &LaneId| index.violating_spans.iter().any(|position| analysis.spans[*position].lane == *lane);
     let rank = |lane: &LaneId| match kind(lane) {
         LaneKind::Faults => 0,
         LaneKind::Member => 2,
         LaneKind::Client if analysis.arrows.is_empty() => 1,
-        LaneKind::Client if violates(lane) => 3,
+        LaneKind::Client if is_violating(lane) => 3,
         LaneKind::Client => 4,
     };
     lanes.sort_by_key(|lane| (rank(lane), *lane));
     lanes
 }
 
-/// What a lane shows within the window.
+/// How much a lane matters within the window, which decides whether it gets a row.
 #[derive(Clone, Copy, PartialEq)]
 enum Relevance {
     Idle,
@@ -199,8 +206,8 @@ fn lane_relevances(index: &Index, scale: Scale) -> Vec<Relevance> {
     relevances
 }
 
-/// The rows and their total height.
-fn rows(index: &Index, lanes: &[LaneId], is_tall: bool) -> (Vec<Row>, f64) {
+/// Returns the rows and their total height.
+fn lay_out_rows(index: &Index, lanes: &[LaneId], is_tall: bool) -> (Vec<Row>, f64) {
     let role_bar_height = if is_tall { 32.0 } else { 24.0 };
     let gap = if is_tall { 14.0 } else { 6.0 };
 
@@ -227,7 +234,7 @@ fn rows(index: &Index, lanes: &[LaneId], is_tall: bool) -> (Vec<Row>, f64) {
             2.0 * FLAGS_HEIGHT
         };
         let middle = body_top + first_line_height / 2.0;
-        let flags_y = if has_bars { body_top - 8.0 } else { middle };
+        let flags_y = if has_bars { body_top - FLAG_RISE_PX } else { middle };
         rows.push(Row { subject, middle, flags_y, role_height, tracks_top: body_top + role_height });
 
         let body_height = f64::max(first_line_height, role_height + track_count as f64 * TRACK_HEIGHT);
@@ -267,13 +274,13 @@ impl Layout<'_> {
     }
 
     /// Returns the minimum shape width at which `lines` full lines stay within `MAX_SHAPES`.
-    fn grain(&self, lines: usize, min_width: f64) -> f64 {
+    fn min_shape_width(&self, lines: usize, min_width: f64) -> f64 {
         let shapes_per_line = MAX_SHAPES / lines.max(1) - 1;
         min_width.max((self.scale.right - self.scale.left) / shapes_per_line as f64)
     }
 
     /// Returns a span's row index and area, if it is visible.
-    fn area(&self, position: usize) -> Option<(usize, Area)> {
+    fn span_area(&self, position: usize) -> Option<(usize, Area)> {
         let span = &self.index.analysis.spans[position];
         let row_index = self.row_index(span.lane)?;
         if !self.scale.window.overlaps(span.from, span.until) {
@@ -285,8 +292,8 @@ impl Layout<'_> {
             None => (row.middle - row.role_height / 2.0, row.role_height),
             Some(track) => (row.tracks_top + f64::from(track) * TRACK_HEIGHT + 2.0, TRACK_HEIGHT - 3.0),
         };
-        let left = self.scale.clipped(span.from);
-        let right = self.scale.clipped(span.until);
+        let left = self.scale.clamped_x(span.from);
+        let right = self.scale.clamped_x(span.until);
         Some((row_index, Area { left, right, top, height }))
     }
 
@@ -294,7 +301,7 @@ impl Layout<'_> {
         let per_row = usize::from(crate::index::MAX_TRACKS) + 1;
         let mut lines: Vec<Vec<(Area, &Span)>> = vec![Vec::new(); self.rows.len() * per_row];
         for (position, span) in self.index.analysis.spans.iter().enumerate() {
-            if let Some((row, area)) = self.area(position) {
+            if let Some((row, area)) = self.span_area(position) {
                 let track = self.index.tracks[position].map_or(0, |track| usize::from(track) + 1);
                 lines[row * per_row + track].push((area, span));
             }
@@ -306,9 +313,9 @@ impl Layout<'_> {
         for line in &lines {
             // Lines with few spans keep their detail, however crowded the others are.
             let keeps_detail = span_count <= MAX_SHAPES || line.len() <= MAX_SHAPES / used_lines;
-            let grain = if keeps_detail { BAR_PX } else { self.grain(used_lines, BAR_PX) };
-            for (area, span, count) in merge(line, grain, |span| span.kind) {
-                bars.push(bar(area, span, count));
+            let min_shape_width = if keeps_detail { MIN_BAR_PX } else { self.min_shape_width(used_lines, MIN_BAR_PX) };
+            for (area, span, count) in merge_overlapping(line, min_shape_width, |span| span.kind) {
+                bars.push(labelled_bar(area, span, count));
             }
         }
         bars
@@ -330,7 +337,7 @@ impl Layout<'_> {
             }
             endings.sort_by_key(|(at, _)| *at);
             for (at, ending) in endings {
-                self.add_flag(&mut lines[row], row, at, None, 1, &|| words::cause(ending));
+                self.add_flag(&mut lines[row], row, at, None, 1, &|| words::cause_label(ending));
             }
         }
 
@@ -367,9 +374,9 @@ impl Layout<'_> {
             return;
         }
 
-        let x = self.scale.x(at as f64);
+        let x = self.scale.x_of(at as f64);
         if let Some(last) = line.last_mut()
-            && x < last.x + self.grain(self.rows.len(), FLAG_PX)
+            && x < last.x + self.min_shape_width(self.rows.len(), MIN_FLAG_DISTANCE_PX)
         {
             last.count += count;
             if mark_rank(kind) > mark_rank(last.kind) {
@@ -380,58 +387,58 @@ impl Layout<'_> {
         }
 
         let Row { flags_y: y, middle, .. } = self.rows[row];
-        let on_line = kind.is_some() && y == middle;
-        line.push(Flag { x, y, kind, on_line, label: String::new(), title: title(), count });
+        let is_on_line = kind.is_some() && y == middle;
+        line.push(Flag { x, y, kind, is_on_line, label: String::new(), title: title(), count });
     }
 
     /// Gives each flag of a row the label that fits before the next flag.
     fn label_flags(&self, line: &mut [Flag]) {
-        let mut limit = self.scale.right + 16.0;
+        let mut limit = self.scale.right + RIGHT_MARGIN_PX;
         for flag in line.iter_mut().rev() {
-            let max_width = limit - flag.x - 14.0;
+            let max_width = limit - flag.x - FLAG_LABEL_GAP_PX;
             if flag.kind.is_none() {
-                flag.label = shorten(&flag.title, max_width / 1.15);
-            } else if max_width >= SENTENCE_PX || fits(&flag.title, max_width) {
-                flag.label = shorten(&flag.title, max_width);
+                flag.label = truncate_to_width(&flag.title, max_width / CAUSE_LABEL_FACTOR);
+            } else if max_width >= MIN_SENTENCE_PX || fits_width(&flag.title, max_width) {
+                flag.label = truncate_to_width(&flag.title, max_width);
             }
             limit = flag.x;
         }
     }
 
-    /// Of the messages between two lanes, one is drawn every few pixels. Those of a violation are all drawn.
-    fn strokes(&self) -> Vec<Stroke> {
+    /// Lays out the messages, at most one every few pixels for each pair of lanes. Violating ones are all kept.
+    fn arrow_shapes(&self) -> Vec<ArrowShape> {
         let arrows = &self.index.analysis.arrows;
         let row_count = self.rows.len();
 
-        // The x coordinate of the last stroke for each pair of rows, or `None` if the pair has no visible message.
+        // The x coordinate of the last arrow for each pair of rows, or `None` if the pair has no visible message.
         let mut last_xs: Vec<Option<f64>> = vec![None; row_count * row_count];
         for (sender, receiver) in arrows.iter().filter_map(|arrow| self.arrow_rows(arrow)) {
             last_xs[sender * row_count + receiver] = Some(f64::MIN);
         }
         let pair_count = last_xs.iter().flatten().count();
-        let grain = self.grain(pair_count.min(MAX_SHAPES / 2), FLAG_PX / 2.0);
+        let min_shape_width = self.min_shape_width(pair_count.min(MAX_SHAPES / 2), MIN_FLAG_DISTANCE_PX / 2.0);
 
-        let mut strokes = Vec::new();
-        let mut violating_strokes = Vec::new();
+        let mut arrow_shapes = Vec::new();
+        let mut violating_shapes = Vec::new();
         for (position, arrow) in arrows.iter().enumerate() {
             let Some((sender, receiver)) = self.arrow_rows(arrow) else { continue };
             let Some(last_x) = &mut last_xs[sender * row_count + receiver] else { continue };
-            let x = self.scale.clipped(arrow.sent);
-            let violates = self.index.violating_arrows.binary_search(&position).is_ok();
-            if violates || x >= *last_x + grain {
+            let x = self.scale.clamped_x(arrow.sent);
+            let is_violating = self.index.violating_arrows.binary_search(&position).is_ok();
+            if is_violating || x >= *last_x + min_shape_width {
                 *last_x = x;
-                let stroke = self.stroke(arrow, &self.rows[sender], &self.rows[receiver], violates);
-                if violates {
-                    violating_strokes.push(stroke);
+                let shape = self.arrow_shape(arrow, &self.rows[sender], &self.rows[receiver], is_violating);
+                if is_violating {
+                    violating_shapes.push(shape);
                 } else {
-                    strokes.push(stroke);
+                    arrow_shapes.push(shape);
                 }
             }
         }
 
-        strokes.truncate(MAX_SHAPES.saturating_sub(violating_strokes.len()));
-        strokes.extend(violating_strokes.into_iter().take(MAX_SHAPES));
-        strokes
+        arrow_shapes.truncate(MAX_SHAPES.saturating_sub(violating_shapes.len()));
+        arrow_shapes.extend(violating_shapes.into_iter().take(MAX_SHAPES));
+        arrow_shapes
     }
 
     /// Returns the row indices of a message's sender and receiver, if the message is visible.
@@ -443,7 +450,7 @@ impl Layout<'_> {
         Some((self.row_index(arrow.from)?, self.row_index(arrow.to)?))
     }
 
-    fn stroke(&self, arrow: &Arrow, sender: &Row, receiver: &Row, violates: bool) -> Stroke {
+    fn arrow_shape(&self, arrow: &Arrow, sender: &Row, receiver: &Row, is_violating: bool) -> ArrowShape {
         let sent = arrow.sent as f64;
         let received = arrow.received.unwrap_or(arrow.sent) as f64;
         let height = receiver.middle - sender.middle;
@@ -453,51 +460,58 @@ impl Layout<'_> {
         let clip = |at: f64, y: f64| {
             let clipped_at = at.max(self.scale.window.from).min(self.scale.window.until);
             let y = if clipped_at == at { y } else { sender.middle + height * (clipped_at - sent) / (received - sent) };
-            Point { x: self.scale.x(clipped_at), y }
+            Point { x: self.scale.x_of(clipped_at), y }
         };
 
-        let end_inset = if arrow.is_lost { receiver.role_height / 2.0 + LOST_PX } else { ARROW_INSET_PX };
+        let end_inset = if arrow.is_lost { receiver.role_height / 2.0 + LOST_ARROW_GAP_PX } else { ARROW_INSET_PX };
         let from = clip(sent, sender.middle + direction * ARROW_INSET_PX);
         let mut to = clip(received, receiver.middle - direction * end_inset);
         if arrow.is_lost {
-            to.x += 2.0 * LOST_PX;
+            to.x += 2.0 * LOST_ARROW_GAP_PX;
         }
         let title = arrow.text.clone();
-        Stroke { from, to, received: arrow.received.is_some(), is_lost: arrow.is_lost, violates, title }
+        ArrowShape { from, to, is_received: arrow.received.is_some(), is_lost: arrow.is_lost, is_violating, title }
     }
 }
 
-/// Lays out sorted areas side by side, each at least `grain` wide. An area that the previous one covers is merged into
-/// it.
-fn merge<T: Copy>(line: &[(Area, T)], grain: f64, kind: impl Fn(T) -> SpanKind) -> Vec<(Area, T, usize)> {
+/// Lays out sorted areas side by side, each at least `min_shape_width` wide.
+/// An area that the previous one covers is merged into it.
+fn merge_overlapping<T: Copy>(
+    line: &[(Area, T)],
+    min_shape_width: f64,
+    kind: impl Fn(T) -> SpanKind,
+) -> Vec<(Area, T, usize)> {
     let mut merged: Vec<(Area, T, usize)> = Vec::new();
     for &(area, item) in line {
         match merged.last_mut() {
             Some((last, representative, count)) if area.right <= last.right => {
                 *count += 1;
-                let is_narrow = last.right - last.left < 2.0 * grain;
+                let is_narrow = last.right - last.left < 2.0 * min_shape_width;
                 if is_narrow && span_rank(kind(item)) > span_rank(kind(*representative)) {
                     *representative = item;
                 }
             }
             last => {
                 let left = last.map_or(area.left, |(last, ..)| area.left.max(last.right));
-                merged.push((Area { left, right: area.right.max(left + grain), ..area }, item, 1));
+                merged.push((Area { left, right: area.right.max(left + min_shape_width), ..area }, item, 1));
             }
         }
     }
     merged
 }
 
-fn bar(area: Area, span: &Span, count: usize) -> Bar {
-    let title = words::span(span);
+fn labelled_bar(area: Area, span: &Span, count: usize) -> Bar {
+    let title = words::span_label(span);
     let max_width = area.right - area.left - LABEL_PADDING_PX;
     let label = if is_role(span.kind) {
-        let choices =
-            [title.clone(), words::role(span.kind).into(), span.term.map(|term| term.to_string()).unwrap_or_default()];
-        choices.into_iter().find(|label| fits(label, max_width)).unwrap_or_default()
+        let choices = [
+            title.clone(),
+            words::span_kind_name(span.kind).into(),
+            span.term.map(|term| term.to_string()).unwrap_or_default(),
+        ];
+        choices.into_iter().find(|label| fits_width(label, max_width)).unwrap_or_default()
     } else {
-        shorten(&span.text, max_width)
+        truncate_to_width(&span.text, max_width)
     };
     Bar { area, kind: span.kind, term: span.term, label, title, count }
 }
@@ -506,27 +520,27 @@ fn bar(area: Area, span: &Span, count: usize) -> Bar {
 pub fn leadership_bars(index: &Index, scale: Scale, top: f64, height: f64) -> Vec<Bar> {
     let mut line = Vec::new();
     for leadership in &index.analysis.leaders {
-        let left = scale.clipped(leadership.from);
-        let right = scale.clipped(leadership.until.unwrap_or(index.analysis.end));
+        let left = scale.clamped_x(leadership.from);
+        let right = scale.clamped_x(leadership.until.unwrap_or(index.analysis.end));
         line.push((Area { left, right, top, height }, leadership));
     }
     line.sort_by_key(|(_, leadership)| leadership.from);
 
     let mut bars = Vec::new();
-    for (area, leadership, count) in merge(&line, BAR_PX, |_| SpanKind::Leader) {
-        let name = index.name(leadership.leader);
-        let label = shorten(name, area.right - area.left - LABEL_PADDING_PX);
+    for (area, leadership, count) in merge_overlapping(&line, MIN_BAR_PX, |_| SpanKind::Leader) {
+        let name = index.lane_name(leadership.leader);
+        let label = truncate_to_width(name, area.right - area.left - LABEL_PADDING_PX);
         bars.push(Bar { area, kind: SpanKind::Leader, term: leadership.term, label, title: name.into(), count });
     }
     bars
 }
 
 /// Returns the x coordinates of the overview columns that contain events.
-pub fn activity(index: &Index, scale: Scale) -> Vec<f64> {
-    let column_count = ((scale.right - scale.left) / BAR_PX) as u32;
-    let columns = (0..column_count).map(|column| scale.left + f64::from(column) * BAR_PX);
-    let events_before = |x: f64| index.events.partition_point(|(at, _)| (*at as f64) < scale.at(x));
-    columns.filter(|x| events_before(*x) < events_before(x + BAR_PX)).collect()
+pub fn active_columns(index: &Index, scale: Scale) -> Vec<f64> {
+    let column_count = ((scale.right - scale.left) / MIN_BAR_PX) as u32;
+    let columns = (0..column_count).map(|column| scale.left + f64::from(column) * MIN_BAR_PX);
+    let events_before = |x: f64| index.events.partition_point(|(at, _)| (*at as f64) < scale.time_at(x));
+    columns.filter(|x| events_before(*x) < events_before(x + MIN_BAR_PX)).collect()
 }
 
 /// Of two merged spans, the one with the higher rank is shown.
@@ -550,13 +564,13 @@ fn mark_rank(kind: Option<MarkKind>) -> u8 {
     }
 }
 
-fn fits(text: &str, max_width: f64) -> bool {
+fn fits_width(text: &str, max_width: f64) -> bool {
     text.chars().count() as f64 * LETTER_PX <= max_width
 }
 
 /// Truncates a text to `max_width` pixels.
-pub fn shorten(text: &str, max_width: f64) -> String {
-    if fits(text, max_width) {
+pub fn truncate_to_width(text: &str, max_width: f64) -> String {
+    if fits_width(text, max_width) {
         return text.into();
     }
     let max_letters = (max_width / LETTER_PX) as usize;

@@ -12,8 +12,8 @@ pub const PASTE: (&str, &str) = ("Paste", "Paste lines");
 pub const CONTINUE: (&str, &str) = ("Continue", "Continue in the laboratory");
 pub const CONTINUE_HINT: &str = "Simulate this cluster from the cursor onwards, in a new tab";
 
-pub const QUESTION: &str = "Why did the leader change?";
-pub const PROMISE: &str =
+pub const WELCOME_HEADING: &str = "Why did the leader change?";
+pub const INTRODUCTION: &str =
     "Open the logs of your cluster's members to see who was leader, why the leader changed, or why there is none.";
 pub const DROP: &str = "Drop files or folders anywhere on this page";
 pub const CHOOSE_FILES: &str = "Choose files";
@@ -23,16 +23,16 @@ pub const PASTE_HERE: &str = "Paste log lines";
 pub const OR_PASTE_HERE: &str = "Or paste log lines";
 pub const PASTE_HINT: &str = "A few lines from one member are enough to start.";
 /// The file name given to pasted lines.
-pub const PASTED: &str = "pasted";
-pub const READ: &str = "Analyze the lines";
-pub const READ_ALONE: &str = "Start a new analysis";
-pub const READ_KEY: &str = "Ctrl+Enter";
+pub const PASTED_FILE_NAME: &str = "pasted";
+pub const ANALYZE_PASTED: &str = "Analyze the lines";
+pub const ANALYZE_AS_NEW: &str = "Start a new analysis";
+pub const ANALYZE_SHORTCUT: &str = "Ctrl+Enter";
 pub const ADD_PASTED: &str = "Add to this analysis";
 pub const MANUAL: &str = "How to collect and read logs";
-pub const PRIVATE: &str =
+pub const PRIVACY_NOTE: &str =
     "Your browser reads the files and keeps a copy until you tell it to forget them. Nothing is uploaded.";
-pub const KEPT: &str = "This browser keeps a copy of the files, so a reload opens them again.";
-pub const NOT_KEPT: &str = "This browser keeps no copy of the files. A reload closes this analysis.";
+pub const FILES_STORED: &str = "This browser keeps a copy of the files, so a reload opens them again.";
+pub const FILES_NOT_STORED: &str = "This browser keeps no copy of the files. A reload closes this analysis.";
 pub const FORGET: &str = "Forget them";
 pub const FORMATS: [(&str, &str); 6] = [
     (
@@ -51,13 +51,14 @@ pub const CLOSE: &str = "Close";
 pub const CANCEL: &str = "Cancel";
 pub const READING: &str = "Reading";
 pub const NOTICE: &str = "Notice";
-pub const NOTHING: &str = "The files are not in a supported format. Choose a log, a history or a trace.";
+pub const UNSUPPORTED_FORMAT: &str = "The files are not in a supported format. Choose a log, a history or a trace.";
 pub const OFFLINE: &str = "The server is not responding. The page shows the last analysis and keeps retrying.";
-pub const FOREIGN: &str = "This page can only open files from its own server. Download the file and drop it here.";
-pub const NOT_HANDED: &str = "The browser could not transfer the files from the laboratory. Drop them here again.";
+pub const FOREIGN_ORIGIN: &str =
+    "This page can only open files from its own server. Download the file and drop it here.";
+pub const TRANSFER_FAILED: &str = "The browser could not transfer the files from the laboratory. Drop them here again.";
 pub const OPEN_IN_LABORATORY: &str = "Open it in the laboratory.";
 
-pub const ANSWER: &str = "Findings";
+pub const FINDINGS: &str = "Findings";
 pub const PROBLEMS: &str = "Problems with the input";
 pub const VIOLATIONS: &str = "Violations";
 pub const LEADERS: &str = "Leaders, and why each stopped";
@@ -67,14 +68,14 @@ pub const WARNINGS: &str = "Warnings and errors";
 pub const OTHER_WARNINGS: &str = "Other warnings and errors";
 pub const NEARBY_LINES: &str = "Other warnings and errors around that time";
 pub const NEXT_STEP: &str = "Next: ";
-pub const TO_SETTLE: &str = "How to confirm";
+pub const HOW_TO_CONFIRM: &str = "How to confirm";
 pub const CHECKS: &str = "Checks";
 pub const MISSING: &str = "Missing information";
 pub const CLOCKS: &str = "Clocks";
 pub const ADD_FILES: &str = "Add files";
 pub const NEXT: &str = "Next step: ";
-pub const ENDING_LINES: &str = "Lines that show the cause";
-pub const WINNING_LINES: &str = "Lines that show the election";
+pub const CAUSE_LINES: &str = "Lines that show the cause";
+pub const ELECTION_LINES: &str = "Lines that show the election";
 pub const QUOTED_LINES: &str = "Input lines";
 pub const STILL_LEADS: &str = "The input shows no end of this leadership.";
 pub const EARLIER: &str = "Earlier";
@@ -107,35 +108,35 @@ pub const IDLE: &str = "Nothing is in progress.";
 
 const DAY_US: u64 = 86_400_000_000;
 
-fn count(n: usize, noun: &str) -> String {
-    format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
+fn pluralize(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-pub fn more(n: usize) -> String {
-    format!("and {n} more")
+pub fn and_more(count: usize) -> String {
+    format!("and {count} more")
 }
 
-pub fn reading(done: f64, total: f64) -> String {
+pub fn reading_progress(done: f64, total: f64) -> String {
     if total < 1e6 { format!("{READING}…") } else { format!("{READING} {:.0} of {:.0} MB", done / 1e6, total / 1e6) }
 }
 
-pub fn trace(name: &str) -> String {
+pub fn trace_notice(name: &str) -> String {
     format!("{name} is a Quorumscope trace. ")
 }
 
-pub fn too_many(max_files: u32) -> String {
+pub fn too_many_files(max_files: u32) -> String {
     format!("Too many files (more than {max_files}). Choose the folder that contains the logs.")
 }
 
-pub fn unreadable(reason: &str) -> String {
+pub fn read_error(reason: &str) -> String {
     format!("The browser could not read the files ({reason}). Try again, or run quorumscope analyze on them.")
 }
 
-pub fn unreachable(address: &str, reason: &str) -> String {
+pub fn fetch_error(address: &str, reason: &str) -> String {
     format!("Could not fetch {address} ({reason}). Check that the server is running, then reload the page.")
 }
 
-pub fn no_what_if(reason: &str) -> String {
+pub fn what_if_error(reason: &str) -> String {
     format!("The laboratory cannot continue from here: {}.", reason.trim_end_matches('.'))
 }
 
@@ -157,33 +158,33 @@ pub fn headline(analysis: &Analysis) -> String {
     }
 }
 
-pub fn groups(n: usize) -> String {
-    format!("{} in these logs", count(n, "group"))
+pub fn group_count(count: usize) -> String {
+    format!("{} in these logs", pluralize(count, "group"))
 }
 
-pub fn group(analysis: &Analysis) -> String {
+pub fn group_label(analysis: &Analysis) -> String {
     format!("{}: {}", analysis.group, headline(analysis))
 }
 
 /// Describes the input formats and the time range that they cover.
-pub fn extent(analysis: &Analysis) -> String {
+pub fn input_summary(analysis: &Analysis) -> String {
     let formats = analysis.formats.join(", ");
-    let length = length(analysis.axis, analysis.begin, analysis.end);
+    let length = format_length(analysis.axis, analysis.begin, analysis.end);
     match analysis.axis {
         Axis::Wall => format!("{formats} · {length} from {} UTC", time::format(analysis.axis, analysis.begin)),
         Axis::Elapsed | Axis::Step => format!("{formats} · {length}"),
     }
 }
 
-pub fn length(axis: Axis, from: Timestamp, until: Timestamp) -> String {
+pub fn format_length(axis: Axis, from: Timestamp, until: Timestamp) -> String {
     match axis {
-        Axis::Step => count(until.abs_diff(from) as usize, "step"),
+        Axis::Step => pluralize(until.abs_diff(from) as usize, "step"),
         Axis::Wall | Axis::Elapsed => time::duration(until.saturating_sub(from)),
     }
 }
 
 /// Formats a time, omitting the date if the analysis is shorter than a day.
-pub fn instant(analysis: &Analysis, at: Timestamp) -> String {
+pub fn format_time(analysis: &Analysis, at: Timestamp) -> String {
     let is_short = analysis.axis == Axis::Wall && analysis.end.abs_diff(analysis.begin) < DAY_US;
     if is_short { time::of_day(at) } else { time::format(analysis.axis, at) }
 }
@@ -194,22 +195,22 @@ pub fn reported_at(analysis: &Analysis, at: Timestamp, cursor: Timestamp) -> Opt
     if analysis.axis == Axis::Step || at >= cursor {
         return None;
     }
-    Some(format!(" at {}", instant(analysis, at)))
+    Some(format!(" at {}", format_time(analysis, at)))
 }
 
-pub fn reign(analysis: &Analysis, leadership: &Leadership) -> String {
+pub fn leadership_period(analysis: &Analysis, leadership: &Leadership) -> String {
     let Leadership { from, until, .. } = *leadership;
     if !report::has_known_start(analysis, leadership) {
-        return format!("by {}", instant(analysis, from));
+        return format!("by {}", format_time(analysis, from));
     }
-    format!("{} for {}", instant(analysis, from), length(analysis.axis, from, until.unwrap_or(analysis.end)))
+    format!("{} for {}", format_time(analysis, from), format_length(analysis.axis, from, until.unwrap_or(analysis.end)))
 }
 
-pub fn term(term: u64) -> String {
+pub fn term_label(term: u64) -> String {
     format!("term {term}")
 }
 
-pub fn cause(ending: &Ending) -> String {
+pub fn cause_label(ending: &Ending) -> String {
     match ending.cause {
         Cause::Unknown => "cause unknown".into(),
         cause if ending.sure => cause.name().into(),
@@ -217,15 +218,15 @@ pub fn cause(ending: &Ending) -> String {
     }
 }
 
-pub fn tally(causes: &[(Cause, usize)]) -> String {
+pub fn cause_counts(causes: &[(Cause, usize)]) -> String {
     causes.iter().map(|(cause, occurrences)| format!("{occurrences} × {}", cause.name())).collect::<Vec<_>>().join(", ")
 }
 
-pub fn page(first: usize, last: usize, total: usize) -> String {
+pub fn page_range(first: usize, last: usize, total: usize) -> String {
     format!("{first} to {last} of {total}")
 }
 
-pub fn verdict(check: &Check) -> &'static str {
+pub fn verdict_label(check: &Check) -> &'static str {
     match check.holds {
         Some(true) => "holds",
         Some(false) => "violated",
@@ -233,7 +234,7 @@ pub fn verdict(check: &Check) -> &'static str {
     }
 }
 
-pub fn offset(name: &str, clock: Offset) -> String {
+pub fn clock_offset(name: &str, clock: Offset) -> String {
     let direction = if clock.ahead_us < 0 { "behind" } else { "ahead" };
     let amount = time::duration(clock.ahead_us.saturating_abs());
     let uncertainty = time::duration(clock.uncertainty_us);
@@ -244,23 +245,23 @@ pub fn offset(name: &str, clock: Offset) -> String {
     }
 }
 
-pub fn files(n: usize) -> String {
-    count(n, "file")
+pub fn file_count(count: usize) -> String {
+    pluralize(count, "file")
 }
 
-pub fn hidden(lanes: usize) -> String {
-    format!("{} not shown; zoom in or pan", count(lanes, "lane"))
+pub fn hidden_lanes(lanes: usize) -> String {
+    format!("{} not shown; zoom in or pan", pluralize(lanes, "lane"))
 }
 
-pub fn merged(text: &str, count: usize) -> String {
-    if count > 1 { format!("{text} ({})", more(count - 1)) } else { text.into() }
+pub fn with_merged_count(text: &str, count: usize) -> String {
+    if count > 1 { format!("{text} ({})", and_more(count - 1)) } else { text.into() }
 }
 
-pub fn message(text: &str, from: &str, to: &str) -> String {
+pub fn message_label(text: &str, from: &str, to: &str) -> String {
     format!("{from} → {to}: {text}")
 }
 
-pub fn role(kind: SpanKind) -> &'static str {
+pub fn span_kind_name(kind: SpanKind) -> &'static str {
     match kind {
         SpanKind::Follower => "follower",
         SpanKind::PreCandidate => "pre-candidate",
@@ -275,16 +276,16 @@ pub fn role(kind: SpanKind) -> &'static str {
     }
 }
 
-pub fn span(span: &Span) -> String {
+pub fn span_label(span: &Span) -> String {
     match (span.text.as_str(), span.term) {
-        ("", Some(number)) => format!("{}, {}", role(span.kind), term(number)),
-        ("", None) => role(span.kind).into(),
+        ("", Some(number)) => format!("{}, {}", span_kind_name(span.kind), term_label(number)),
+        ("", None) => span_kind_name(span.kind).into(),
         (text, _) if matches!(span.kind, SpanKind::Fault | SpanKind::Done) => text.into(),
-        (text, _) => format!("{text} ({})", role(span.kind)),
+        (text, _) => format!("{text} ({})", span_kind_name(span.kind)),
     }
 }
 
-pub fn mark(kind: MarkKind) -> &'static str {
+pub fn mark_kind_name(kind: MarkKind) -> &'static str {
     match kind {
         MarkKind::Process => "start or stop",
         MarkKind::Election => "election",

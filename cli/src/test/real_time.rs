@@ -88,7 +88,7 @@ impl NodeUnderTest for RealTimeNode {
         Output {
             stdout: take(&self.stdout),
             stderr: take(&self.stderr),
-            next: Some(now + POLL_INTERVAL),
+            next_wakeup: Some(now + POLL_INTERVAL),
             began_sync: false,
             failure,
         }

@@ -245,7 +245,7 @@ impl ShrinkReport {
 
 impl Size {
     fn of(scenario: &Scenario) -> Self {
-        Self { requests: scenario.requests(), faults: scenario.faults() }
+        Self { requests: scenario.request_count(), faults: scenario.fault_count() }
     }
 
     fn describe(&self) -> String {

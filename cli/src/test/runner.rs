@@ -111,7 +111,7 @@ impl<'a> Runner<'a> {
         }
         let command = self.arguments.command.clone();
         let header = Header { nodes, seed, command, is_virtual: self.is_virtual, fields: self.fields.clone() };
-        let recognize = |body: &str| journal::recognize(body, &self.fields);
+        let recognize = |body: &str| journal::recognize_request(body, &self.fields);
         let options = RunOptions { faults, max_messages: self.arguments.max_messages, recognize: &recognize };
         let files_before = shared_files(&self.arguments.command);
         let result = quorumscope_maelstrom::run(header, scenario, options, &mut self.cluster(nodes, seed, crashes)?);
@@ -123,7 +123,7 @@ impl<'a> Runner<'a> {
             )));
         }
         match result {
-            Ok(run) => Ok(CheckedRun { verdict: journal::verdict(&run.journal), run }),
+            Ok(run) => Ok(CheckedRun { verdict: journal::check_run(&run.journal), run }),
             Err(HostError::Start(message)) => Err(Failure::input(message)),
             Err(HostError::Storage(message)) => Err(Failure::with_code(4, format!("seed {seed}: {message}"))),
         }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use indicatif::ProgressBar;
 use quorumscope_analysis::journal::Failure as Finding;
 use quorumscope_core::types::Time;
-use quorumscope_maelstrom::{FaultSource, FinishedRun, Scenario, Trial};
+use quorumscope_maelstrom::{FaultSource, FinishedRun, Scenario, TrialOutcome};
 
 use super::Arguments;
 use super::runner::{CheckedRun, Runner};
@@ -38,12 +38,12 @@ pub fn shrink(arguments: &Arguments, runner: &Runner<'_>, run: &FinishedRun, fin
     let mut last_digest = run.digest();
     let scenario = quorumscope_maelstrom::shrink(&run.scenario, failed_at, |candidate| {
         if started.elapsed() >= timeout {
-            return Trial::Stop;
+            return TrialOutcome::Stop;
         }
-        let Some((at, run)) = try_reproduce(candidate, FaultSource::Replay) else { return Trial::Passes };
-        bar.set_message(format!("shrinking: {} requests, {} faults", candidate.requests(), candidate.faults()));
+        let Some((at, run)) = try_reproduce(candidate, FaultSource::Replay) else { return TrialOutcome::Passes };
+        bar.set_message(format!("shrinking: {} requests, {} faults", candidate.request_count(), candidate.fault_count()));
         last_digest = run.digest();
-        Trial::Fails(at)
+        TrialOutcome::Fails(at)
     });
     let repeats = try_reproduce(&scenario, FaultSource::Replay).is_some_and(|(_, run)| run.digest() == last_digest);
     bar.finish_and_clear();

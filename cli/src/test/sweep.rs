@@ -89,7 +89,7 @@ impl SweepResult {
             match self.coverage.iter_mut().find(|total| total.check == coverage.check) {
                 Some(total) => {
                     total.compared += coverage.compared;
-                    total.obstacle = total.obstacle.max(coverage.obstacle);
+                    total.skip_reason = total.skip_reason.max(coverage.skip_reason);
                 }
                 None => self.coverage.push(coverage.clone()),
             }

@@ -9,20 +9,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{Analysis, Axis, Check, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Timestamp};
 use serde_json::{Map, Value};
 
-use super::draft::{Draft, number};
-use super::itf::{entries, fields, format_value, items};
+use super::draft::{Draft, parse_integer};
+use super::itf::{collection_items, format_value, function_entries, record_fields};
 use super::raft_checks::ElectionSafety;
-use super::raft_trace::{EventLocation, role};
+use super::raft_trace::{EventLocation, parse_role};
 use super::reader::Document;
 use super::slices::Notation::Json;
 
 /// Common variable names for the term, in lower case and without underscores.
-const TERMS: [&str; 8] = ["term", "terms", "currentterm", "view", "currentview", "epoch", "currentepoch", "ballot"];
+const TERM_VARIABLES: [&str; 8] =
+    ["term", "terms", "currentterm", "view", "currentview", "epoch", "currentepoch", "ballot"];
 
 /// Common field names for a message's sender, receiver and type.
-const SENDERS: [&str; 5] = ["from", "src", "source", "msource", "sender"];
-const RECEIVERS: [&str; 6] = ["to", "dst", "dest", "mdest", "receiver", "destination"];
-const KINDS: [&str; 3] = ["type", "kind", "mtype"];
+const SENDER_FIELDS: [&str; 5] = ["from", "src", "source", "msource", "sender"];
+const RECEIVER_FIELDS: [&str; 6] = ["to", "dst", "dest", "mdest", "receiver", "destination"];
+const TYPE_FIELDS: [&str; 3] = ["type", "kind", "mtype"];
 
 /// The name of the check that reports the model checker's own result.
 pub(crate) const COUNTEREXAMPLE: &str = "the model's property";
@@ -50,10 +51,10 @@ pub(crate) struct State<'a> {
 }
 
 /// Builds the analysis of a behaviour.
-pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Analysis, String> {
+pub(crate) fn to_analysis(document: &Document, behaviour: &Behaviour<'_>) -> Result<Analysis, String> {
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Step);
     for text in &behaviour.damaged {
-        draft.skip(text);
+        draft.report_unreadable(text);
     }
     let is_closed = Json.values(&document.text).next().is_some_and(|trace| Json.is_closed(trace));
     if behaviour.damaged.is_empty() && !is_closed {
@@ -63,8 +64,8 @@ pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Ana
 
     let mut lanes = BTreeMap::new();
     if let Some(first_state) = behaviour.states.first() {
-        for name in infer_nodes(&variables(first_state)) {
-            let lane = draft.lane(&name, LaneKind::Member);
+        for name in infer_nodes(&flattened_variables(first_state)) {
+            let lane = draft.ensure_lane(&name, LaneKind::Member);
             lanes.insert(name, lane);
         }
     }
@@ -81,14 +82,9 @@ pub(crate) fn draw(document: &Document, behaviour: &Behaviour<'_>) -> Result<Ana
         draft.analysis.spans[role.span].until = end;
     }
     if let Some((loop_start, text)) = behaviour.lasso {
-        let line = draft.quote(text);
-        draft.mark(
-            None,
-            end,
-            MarkKind::Step,
-            &format!("Back to state {loop_start}: the behaviour repeats forever."),
-            line,
-        );
+        let line = draft.quote_source(text);
+        let label = format!("Back to state {loop_start}: the behaviour repeats forever.");
+        draft.add_mark(None, end, MarkKind::Step, &label, line);
     }
 
     if let Some(safety) = safety {
@@ -114,29 +110,30 @@ fn tool_result(behaviour: &Behaviour<'_>, draft: &mut Draft<'_>) -> Check {
     };
 
     // A truncated file ends before its violation.
-    let is_whole = behaviour.damaged.is_empty() && draft.analysis.problems.is_empty();
+    let is_complete = behaviour.damaged.is_empty() && draft.analysis.problems.is_empty();
     let holds = behaviour.is_counterexample.map(|is_counterexample| !is_counterexample);
     let mut check = Check { name: COUNTEREXAMPLE.into(), holds, text: text.into(), at: None, lines: Vec::new() };
     if holds == Some(false)
-        && is_whole
+        && is_complete
         && let Some(last_state) = behaviour.states.last()
     {
         check.at = Some(last_state.number);
-        check.lines.push(draft.quote(last_state.text));
+        check.lines.push(draft.quote_source(last_state.text));
     }
     check
 }
 
 /// Returns the variables of a state. A record that contains functions is flattened into one variable per field.
-fn variables<'a>(state: &'a State<'_>) -> Vec<(String, &'a Value)> {
+fn flattened_variables<'a>(state: &'a State<'_>) -> Vec<(String, &'a Value)> {
     let mut variables = Vec::new();
     for (name, value) in &state.variables {
         // Quint prefixes variable names with the module path.
-        let short = name.rsplit("::").next().unwrap_or(name);
-        let is_unique = state.variables.keys().filter(|other| other.rsplit("::").next() == Some(short)).count() == 1;
-        let name = if is_unique { short } else { name };
+        let short_name = name.rsplit("::").next().unwrap_or(name);
+        let is_unique =
+            state.variables.keys().filter(|other| other.rsplit("::").next() == Some(short_name)).count() == 1;
+        let name = if is_unique { short_name } else { name };
         let is_function = |value: &Value| value.get("#map").is_some();
-        match fields(value) {
+        match record_fields(value) {
             Some(fields) if fields.values().any(is_function) && !fields.values().all(is_function) => {
                 variables.extend(fields.iter().map(|(field, value)| (format!("{name}.{field}"), value)));
             }
@@ -158,11 +155,12 @@ struct DomainScore {
 /// Infers the names of the nodes from the variables of one state.
 fn infer_nodes(variables: &[(String, &Value)]) -> BTreeSet<String> {
     let is_role = |value: &Value| role_of(value).is_some();
-    let has_role = |value: &Value| is_role(value) || fields(value).is_some_and(|fields| fields.values().any(is_role));
+    let has_role =
+        |value: &Value| is_role(value) || record_fields(value).is_some_and(|fields| fields.values().any(is_role));
 
     let mut scores: BTreeMap<BTreeSet<String>, DomainScore> = BTreeMap::new();
     for (_, value) in variables {
-        let entries = entries(value);
+        let entries = function_entries(value);
         let is_numbered = entries.iter().all(|(key, _)| key.ends_with(|c: char| c.is_ascii_digit()));
         let score = scores.entry(entries.iter().map(|(key, _)| key.clone()).collect()).or_default();
         score.has_roles |= entries.iter().all(|(_, value)| has_role(value));
@@ -173,17 +171,17 @@ fn infer_nodes(variables: &[(String, &Value)]) -> BTreeSet<String> {
     scores.retain(|domain, score| {
         !domain.is_empty() && (score.has_roles || score.is_function || score.variable_count > 1)
     });
-    let best = scores.into_iter().max_by(|(_, a), (_, b)| a.cmp(b));
+    let best = scores.into_iter().max_by(|(_, left), (_, right)| left.cmp(right));
     best.map(|(domain, _)| domain).unwrap_or_default()
 }
 
 fn role_of(value: &Value) -> Option<SpanKind> {
-    role(value.get("tag").unwrap_or(value).as_str()?.trim_end_matches("_OF_ROLE"))
+    parse_role(value.get("tag").unwrap_or(value).as_str()?.trim_end_matches("_OF_ROLE"))
 }
 
 fn is_term_name(path: &str) -> bool {
     let name = path.rsplit('.').next().unwrap_or(path);
-    TERMS.contains(&name.to_lowercase().replace('_', "").as_str())
+    TERM_VARIABLES.contains(&name.to_lowercase().replace('_', "").as_str())
 }
 
 /// A node's role, as indexes into `Analysis::spans` and `Analysis::leaders`.
@@ -206,22 +204,22 @@ struct Builder<'a> {
 impl Builder<'_> {
     fn on_state(&mut self, state: &State<'_>) {
         let at = state.number;
-        let line = self.draft.quote(state.text);
-        let variables = variables(state);
+        let line = self.draft.quote_source(state.text);
+        let variables = flattened_variables(state);
         let mut variables_by_node: BTreeMap<LaneId, Vec<(String, &Value)>> = BTreeMap::new();
         for (name, value) in &variables {
-            let entries = entries(value);
+            let entries = function_entries(value);
             // A growing sequence may have as many items as there are nodes by coincidence, so keep it global.
             let was_global = self.draft.has_value(None, name);
             let keys: BTreeSet<&String> = entries.iter().map(|(key, _)| key).collect();
             let is_per_node = !keys.is_empty() && keys.into_iter().eq(self.nodes.keys());
             if was_global || !is_per_node {
-                self.draft.value(None, at, name, format_value(value));
+                self.draft.set_value(None, at, name, format_value(value));
                 continue;
             }
             for (node, value) in entries {
                 let node_variables = variables_by_node.entry(self.nodes[&node]).or_default();
-                match fields(value) {
+                match record_fields(value) {
                     Some(fields) => {
                         node_variables.extend(fields.iter().map(|(field, value)| (format!("{name}.{field}"), value)))
                     }
@@ -232,12 +230,18 @@ impl Builder<'_> {
 
         for (lane, variables) in variables_by_node {
             for (name, value) in variables.iter() {
-                self.draft.value(Some(lane), at, name, format_value(value));
+                self.draft.set_value(Some(lane), at, name, format_value(value));
             }
-            self.follow_role(EventLocation { lane, at, line }, &variables);
+            self.track_role(EventLocation { lane, at, line }, &variables);
         }
 
-        self.follow_messages(at, line, &variables);
+        self.track_messages(at, line, &variables);
+        self.mark_action(state, line);
+    }
+
+    /// Adds a mark for the action that led to `state`.
+    fn mark_action(&mut self, state: &State<'_>, line: LineId) {
+        let at = state.number;
         let (name, arguments) = state.action.clone().unwrap_or_else(|| (format!("State {at}"), Vec::new()));
         // The step belongs to a node if its arguments name only that one.
         let named_nodes: BTreeSet<LaneId> =
@@ -245,13 +249,13 @@ impl Builder<'_> {
         let lane = if named_nodes.len() == 1 { named_nodes.first().copied() } else { None };
         let arguments: Vec<_> = arguments.iter().map(|(name, value)| format!("{name} = {value}")).collect();
         let text = if arguments.is_empty() { name } else { format!("{name}({})", arguments.join(", ")) };
-        self.draft.mark(lane, at, MarkKind::Step, &text, line);
+        self.draft.add_mark(lane, at, MarkKind::Step, &text, line);
     }
 
-    fn follow_role(&mut self, location: EventLocation, variables: &[(String, &Value)]) {
+    fn track_role(&mut self, location: EventLocation, variables: &[(String, &Value)]) {
         let EventLocation { lane, at, line } = location;
         let term_variable = variables.iter().find(|(name, _)| is_term_name(name));
-        let term = term_variable.and_then(|(_, value)| number(value.get("#bigint").unwrap_or(value)));
+        let term = term_variable.and_then(|(_, value)| parse_integer(value.get("#bigint").unwrap_or(value)));
         let old_role = self.roles.get(&lane).copied();
         let kind = match variables.iter().find_map(|(_, value)| role_of(value)) {
             Some(kind) => kind,
@@ -288,19 +292,24 @@ impl Builder<'_> {
     }
 
     /// Tracks messages: each is sent in the state in which it appears and received in the state in which it disappears.
-    fn follow_messages(&mut self, at: Timestamp, line: LineId, variables: &[(String, &Value)]) {
+    fn track_messages(&mut self, at: Timestamp, line: LineId, variables: &[(String, &Value)]) {
         let mut previous_messages = std::mem::take(&mut self.messages);
-        for (name, message) in variables.iter().flat_map(|(name, value)| items(value).map(move |item| (name, item))) {
-            let field = |names: &[&str]| names.iter().find_map(|name| message.get(name)).map(format_value);
-            let node = |names| self.nodes.get(&field(names)?).copied();
-            let Some((from, to)) = node(&SENDERS).zip(node(&RECEIVERS)).filter(|(from, to)| from != to) else {
+        for (name, message) in
+            variables.iter().flat_map(|(name, value)| collection_items(value).map(move |item| (name, item)))
+        {
+            let first_field = |names: &[&str]| names.iter().find_map(|name| message.get(name)).map(format_value);
+            let node_in_field = |names| self.nodes.get(&first_field(names)?).copied();
+            let Some(from) = node_in_field(&SENDER_FIELDS) else { continue };
+            let Some(to) = node_in_field(&RECEIVER_FIELDS) else { continue };
+            if from == to {
                 continue;
-            };
+            }
             let key = format!("{name} {message}");
             let known_arrow = previous_messages.remove(&key).or_else(|| self.messages.get(&key).copied());
             self.messages.insert(key, known_arrow.unwrap_or(self.draft.analysis.arrows.len()));
             if known_arrow.is_none() {
-                self.draft.arrow((from, at), (to, None), &field(&KINDS).unwrap_or_else(|| name.clone()), vec![line]);
+                let label = first_field(&TYPE_FIELDS).unwrap_or_else(|| name.clone());
+                self.draft.add_arrow((from, at), (to, None), &label, vec![line]);
             }
         }
 

@@ -12,10 +12,13 @@ use super::reader::Document;
 use super::what_if::{MAX_NODES, quoted};
 
 /// The election timeout of the driver.
-const ELECTION_MS: u64 = 100;
+const ELECTION_TIMEOUT_MS: u64 = 100;
 
 /// How long messages flow for `dispatch_all`: more than one heartbeat.
 const FLOW_MS: u64 = 12;
+
+/// The number of times that messages flow for `loop_until_sync`, which lets the nodes converge.
+const SYNC_ROUNDS: usize = 3;
 
 /// The maximum run length, which is below the scenario's election timeout.
 const MAX_RUN_MS: u64 = 1_000_000;
@@ -49,7 +52,7 @@ const AFTER_STEP_DOWN: &str = "it depends on a leader stepping down without a qu
 
 /// The reason why a command produces no step.
 enum Omission {
-    NoCounterpart(&'static str),
+    Unsupported(&'static str),
     Malformed,
 }
 
@@ -92,34 +95,37 @@ struct Script<'a> {
 pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
     let name = &document.name;
     let mut script = Script::default();
-    // By command and reason.
+    // The skipped lines, keyed by command and reason.
     let mut omitted: BTreeMap<(&str, &str), SkippedLines> = BTreeMap::new();
     let mut comments = Vec::new();
-    script.hold();
+    script.begin_hold();
 
-    for (number, line) in (1..).zip(document.text.lines().take_while(|line| !line.starts_with("===="))) {
+    let lines = document.text.lines().take_while(|line| !line.starts_with("===="));
+    for (line_number, line) in (1..).zip(lines) {
         let line = line.split('#').next().unwrap_or_default().trim();
         let words: Vec<_> = line.split(',').map(str::trim).collect();
-        let mut comment = format!("# line {number}: {}", line.replace(char::is_control, " "));
-        let index = script.steps.len();
-        match script.command(words[0], &words[1..]) {
+        let mut comment = format!("# line {line_number}: {}", line.replace(char::is_control, " "));
+        let first_step = script.steps.len();
+        match script.translate_command(words[0], &words[1..]) {
             Ok(()) if line.is_empty() => continue,
             Ok(()) => {}
-            Err(Omission::NoCounterpart(reason)) => {
-                omitted.entry((words[0], reason)).or_insert(SkippedLines { count: 0, first_line: number }).count += 1;
+            Err(Omission::Unsupported(reason)) => {
+                let skipped =
+                    omitted.entry((words[0], reason)).or_insert(SkippedLines { count: 0, first_line: line_number });
+                skipped.count += 1;
                 comment += " (skipped)";
             }
             Err(Omission::Malformed) => {
                 return Err(format!(
-                    "Line {number} of {name} has invalid arguments or names an unknown node; correct it."
+                    "Line {line_number} of {name} has invalid arguments or names an unknown node; correct it."
                 ));
             }
         }
 
-        comments.push((index, comment));
+        comments.push((first_step, comment));
         if script.now_ms > MAX_RUN_MS || script.nodes.len() > MAX_NODES || comments.len() as u64 > MAX_RUN_MS {
             return Err(format!(
-                "{name} exceeds the limit of {MAX_NODES} nodes or {} s at line {number}; shorten it.",
+                "{name} exceeds the limit of {MAX_NODES} nodes or {} s at line {line_number}; shorten it.",
                 MAX_RUN_MS / 1_000
             ));
         }
@@ -134,17 +140,17 @@ pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
         notes.push(format!("Skipped {} ({count} ×, first at line {first_line}): {reason}.", quoted(command)));
     }
     notes.push(DIFFERENCES.to_owned());
-    Ok(Converted { text: script.toml(name, &notes, comments), notes })
+    Ok(Converted { text: script.into_toml(name, &notes, comments), notes })
 }
 
 impl<'a> Script<'a> {
-    fn command(&mut self, command: &str, arguments: &[&'a str]) -> Result<(), Omission> {
+    fn translate_command(&mut self, command: &str, arguments: &[&'a str]) -> Result<(), Omission> {
         match (command, arguments) {
             ("start_node" | "nodes", [_, ..]) if self.initial_voters == 0 => {
-                self.start(command == "start_node", arguments)
+                self.create_initial_nodes(command == "start_node", arguments)
             }
             ("create_new_node", [name]) => {
-                self.create(name);
+                self.create_node(name);
             }
             ("trust_node" | "trust_nodes", [term, names @ ..]) => self.change_voters(term, names, &[])?,
             ("swap_node", [term, old, new]) => self.change_voters(term, &[new], &[old])?,
@@ -157,28 +163,35 @@ impl<'a> Script<'a> {
             }
             ("replicate", [term, data]) => {
                 self.open_session();
-                let leader = self.leader(term)?;
-                self.step(format!("propose = {{ to = {leader}, set = {{ key = \"x\", value = {} }} }}", quoted(data)));
+                let leader = self.leader_selector(term)?;
+                self.add_step(format!(
+                    "propose = {{ to = {leader}, set = {{ key = \"x\", value = {} }} }}",
+                    quoted(data)
+                ));
             }
-            ("periodic_one", [name, ms]) => self.advance_clocks(&[self.node(name)?], ms)?,
+            ("periodic_one", [name, ms]) => self.advance_clocks(&[self.node_name(name)?], ms)?,
             ("periodic_all", [ms]) => self.advance_clocks(&Vec::from_iter(self.voters.clone()), ms)?,
-            ("connect" | "reconnect", [first, second]) => self.link("mend", &self.node(first)?, &self.node(second)?),
-            ("disconnect", [first, second]) => self.link("cut", &self.node(first)?, &self.node(second)?),
-            ("reconnect_node", [name]) => self.link("mend", &self.node(name)?, "\"rest\""),
-            ("disconnect_node", [name]) => self.link("cut", &self.node(name)?, "\"rest\""),
-            ("dispatch_all", []) => self.flow(),
-            ("dispatch_all_once", []) => self.messages("deliver", &[])?,
-            ("dispatch_one", [_]) | ("dispatch_single", [_, _]) => self.messages("deliver", arguments)?,
-            ("drop_pending", [_]) | ("drop_pending_to", [_, _]) => self.messages("drop", arguments)?,
-            ("loop_until_sync", []) => {
-                self.step("heal = true".into());
-                for _ in 0..3 {
-                    self.flow();
-                }
-                self.expect("agree = true")?;
+            ("connect" | "reconnect", [first, second]) => {
+                self.change_link("mend", &self.node_name(first)?, &self.node_name(second)?)
             }
-            ("assert_state_sync", []) => self.expect("agree = true")?,
-            ("assert_commit_safety", [_]) => self.step("expect = { invariant = \"any\" }".into()),
+            ("disconnect", [first, second]) => {
+                self.change_link("cut", &self.node_name(first)?, &self.node_name(second)?)
+            }
+            ("reconnect_node", [name]) => self.change_link("mend", &self.node_name(name)?, "\"rest\""),
+            ("disconnect_node", [name]) => self.change_link("cut", &self.node_name(name)?, "\"rest\""),
+            ("dispatch_all", []) => self.let_messages_flow(),
+            ("dispatch_all_once", []) => self.act_on_held_messages("deliver", &[])?,
+            ("dispatch_one", [_]) | ("dispatch_single", [_, _]) => self.act_on_held_messages("deliver", arguments)?,
+            ("drop_pending", [_]) | ("drop_pending_to", [_, _]) => self.act_on_held_messages("drop", arguments)?,
+            ("loop_until_sync", []) => {
+                self.add_step("heal = true".into());
+                for _ in 0..SYNC_ROUNDS {
+                    self.let_messages_flow();
+                }
+                self.add_expectation("agree = true")?;
+            }
+            ("assert_state_sync", []) => self.add_expectation("agree = true")?,
+            ("assert_commit_safety", [_]) => self.add_step("expect = { invariant = \"any\" }".into()),
             ("assert_is_primary", [name]) => self.expect_role(name, "leader")?,
             ("assert_is_backup", [name]) => self.expect_role(name, "follower")?,
             ("assert_is_candidate", [name]) => self.expect_role(name, "candidate")?,
@@ -187,55 +200,55 @@ impl<'a> Script<'a> {
             }
             ("pre_vote_enabled", ["true"]) => {
                 self.divergence = Some(AFTER_PRE_VOTE);
-                return Err(Omission::NoCounterpart(omission_reason(command)));
+                return Err(Omission::Unsupported(omission_reason(command)));
             }
             ("pre_vote_enabled", ["false"]) => self.lacks_pre_vote = true,
             // These commands only print output.
             ("" | "state_one" | "state_all" | "summarise_log" | "summarise_logs_all" | "summarise_messages", _) => {}
-            _ => return Err(Omission::NoCounterpart(omission_reason(command))),
+            _ => return Err(Omission::Unsupported(omission_reason(command))),
         }
         Ok(())
     }
 
     /// Creates the initial nodes. `start_node` makes its node the leader; `nodes` creates disconnected followers.
-    fn start(&mut self, first_leads: bool, names: &[&'a str]) {
-        self.voters = names.iter().map(|name| self.create(name)).collect();
+    fn create_initial_nodes(&mut self, first_leads: bool, names: &[&'a str]) {
+        self.voters = names.iter().map(|name| self.create_node(name)).collect();
         self.initial_voters = self.nodes.len();
         if first_leads {
-            self.step("timeout = \"n1\"".into());
+            self.add_step("timeout = \"n1\"".into());
             self.sole_leader = self.voters.first().cloned();
             self.open_session();
         } else if self.voters.len() > 1 {
-            self.link("cut", "\"all\"", "\"all\"");
+            self.change_link("cut", "\"all\"", "\"all\"");
         }
     }
 
-    fn create(&mut self, name: &'a str) -> String {
+    fn create_node(&mut self, name: &'a str) -> String {
         if !self.nodes.contains(&name) && self.nodes.len() <= MAX_NODES {
             self.nodes.push(name);
             if !self.lacks_pre_vote
-                && let Ok(node) = self.node(name)
+                && let Ok(node) = self.node_name(name)
             {
                 self.pre_voters.insert(node);
             }
         }
-        self.node(name).unwrap_or_default()
+        self.node_name(name).unwrap_or_default()
     }
 
     /// Returns the node's quoted name in the generated scenario.
-    fn node(&self, name: &str) -> Result<String, Omission> {
+    fn node_name(&self, name: &str) -> Result<String, Omission> {
         let index = self.nodes.iter().position(|known| *known == name).ok_or(Omission::Malformed)?;
         Ok(format!("\"n{}\"", index + 1))
     }
 
     /// Returns a selector for the leader of a CCF term, bound to the node that leads when the term is first used.
-    fn leader(&mut self, term: &str) -> Result<String, Omission> {
+    fn leader_selector(&mut self, term: &str) -> Result<String, Omission> {
         if term == "latest" {
             return Ok("\"foremost\"".into());
         }
         let term: u64 = term.parse().map_err(|_| Omission::Malformed)?;
         if self.terms.insert(term) {
-            self.step(format!("bind = {{ leader-of-{term} = \"foremost\" }}\nexpect = {{ invariant = \"any\" }}"));
+            self.add_step(format!("bind = {{ leader-of-{term} = \"foremost\" }}\nexpect = {{ invariant = \"any\" }}"));
         }
         Ok(format!("\"leader-of-{term}\""))
     }
@@ -244,14 +257,14 @@ impl<'a> Script<'a> {
     fn open_session(&mut self) {
         if !self.has_session {
             self.has_session = true;
-            self.flow_with("propose = { to = \"foremost\", get = \"x\" }".into());
+            self.let_messages_flow_during("propose = { to = \"foremost\", get = \"x\" }".into());
         }
     }
 
     fn change_voters(&mut self, term: &str, joining: &[&'a str], leaving: &[&str]) -> Result<(), Omission> {
-        let leader = self.leader(term)?;
-        let mut joining: Vec<_> = joining.iter().map(|name| self.create(name)).collect();
-        let mut leaving = leaving.iter().map(|name| self.node(name)).collect::<Result<Vec<_>, _>>()?;
+        let leader = self.leader_selector(term)?;
+        let mut joining: Vec<_> = joining.iter().map(|name| self.create_node(name)).collect();
+        let mut leaving = leaving.iter().map(|name| self.node_name(name)).collect::<Result<Vec<_>, _>>()?;
         joining.retain(|node| self.voters.insert(node.clone()));
         leaving.retain(|node| self.voters.remove(node));
         if !leaving.is_empty() {
@@ -262,10 +275,10 @@ impl<'a> Script<'a> {
         let mut change = String::new();
         if !joining.is_empty() {
             for node in &joining {
-                self.link("mend", node, "\"rest\"");
+                self.change_link("mend", node, "\"rest\"");
             }
             let nodes = joining.join(", ");
-            self.flow_with(format!("members = {{ to = {leader}, add = [{nodes}] }}"));
+            self.let_messages_flow_during(format!("members = {{ to = {leader}, add = [{nodes}] }}"));
             change += &format!(", promote = [{nodes}]");
         }
 
@@ -273,43 +286,43 @@ impl<'a> Script<'a> {
             change += &format!(", remove = [{}]", leaving.join(", "));
         }
         if !change.is_empty() {
-            self.step(format!("members = {{ to = {leader}{change} }}"));
+            self.add_step(format!("members = {{ to = {leader}{change} }}"));
         }
         Ok(())
     }
 
     /// Advances the nodes' clocks. A node times out once the election timeout has elapsed since the last dispatch.
-    fn advance_clocks(&mut self, nodes: &[String], ms: &str) -> Result<(), Omission> {
-        let ms = u64::from(ms.parse::<u32>().map_err(|_| Omission::Malformed)?);
-        self.now_ms += ms;
+    fn advance_clocks(&mut self, nodes: &[String], elapsed_ms: &str) -> Result<(), Omission> {
+        let elapsed_ms = u64::from(elapsed_ms.parse::<u32>().map_err(|_| Omission::Malformed)?);
+        self.now_ms += elapsed_ms;
         for node in nodes {
             if !self.voters.contains(node) {
-                return Err(Omission::NoCounterpart("non-voters have no election timer in Quorumscope"));
+                return Err(Omission::Unsupported("non-voters have no election timer in Quorumscope"));
             }
-            let silence = self.silence_ms.remove(node).unwrap_or(0) + ms;
-            if silence >= ELECTION_MS {
-                self.step(format!("timeout = {node}"));
+            let silence_ms = self.silence_ms.remove(node).unwrap_or(0) + elapsed_ms;
+            if silence_ms >= ELECTION_TIMEOUT_MS {
+                self.add_step(format!("timeout = {node}"));
                 if self.pre_voters.contains(node) && self.sole_leader.as_ref() != Some(node) {
                     self.pre_candidates.insert(node.clone());
                 }
                 self.sole_leader.take_if(|leader| leader != node);
                 self.last_timed_out = Some(node.clone());
             } else {
-                self.silence_ms.insert(node.clone(), silence);
+                self.silence_ms.insert(node.clone(), silence_ms);
             }
         }
         Ok(())
     }
 
-    fn link(&mut self, verb: &str, first: &str, second: &str) {
-        self.step(format!("{verb} = {{ between = {first}, and = {second} }}"));
+    fn change_link(&mut self, verb: &str, first: &str, second: &str) {
+        self.add_step(format!("{verb} = {{ between = {first}, and = {second} }}"));
     }
 
     /// Delivers or drops the held messages: all, those of a sender, or those from a sender to a receiver.
-    fn messages(&mut self, verb: &str, names: &[&str]) -> Result<(), Omission> {
+    fn act_on_held_messages(&mut self, verb: &str, names: &[&str]) -> Result<(), Omission> {
         self.note_pre_vote_divergence();
-        let end = |index: usize| names.get(index).map_or(Ok("\"all\"".into()), |name| self.node(name));
-        self.step(format!("{verb} = {{ from = {}, to = {} }}", end(0)?, end(1)?));
+        let endpoint = |index: usize| names.get(index).map_or(Ok("\"all\"".into()), |name| self.node_name(name));
+        self.add_step(format!("{verb} = {{ from = {}, to = {} }}", endpoint(0)?, endpoint(1)?));
         Ok(())
     }
 
@@ -322,7 +335,7 @@ impl<'a> Script<'a> {
     }
 
     fn expect_role(&mut self, name: &str, role: &str) -> Result<(), Omission> {
-        let node = self.node(name)?;
+        let node = self.node_name(name)?;
         if role == "candidate" && self.divergence.is_none() && self.pre_candidates.contains(&node) {
             // Becoming a candidate before any response implies that the script targets a driver without pre-vote.
             self.lacks_pre_vote = true;
@@ -337,41 +350,41 @@ impl<'a> Script<'a> {
         } else if self.sole_leader.as_ref() == Some(&node) {
             self.divergence.get_or_insert(AFTER_STEP_DOWN);
         }
-        self.expect(&format!("role = {{ node = {node}, is = \"{role}\" }}"))
+        self.add_expectation(&format!("role = {{ node = {node}, is = \"{role}\" }}"))
     }
 
-    fn expect(&mut self, fact: &str) -> Result<(), Omission> {
+    fn add_expectation(&mut self, fact: &str) -> Result<(), Omission> {
         if let Some(reason) = self.divergence {
-            return Err(Omission::NoCounterpart(reason));
+            return Err(Omission::Unsupported(reason));
         }
-        self.step(format!("expect = {{ {fact} }}"));
+        self.add_step(format!("expect = {{ {fact} }}"));
         Ok(())
     }
 
-    fn step(&mut self, toml: String) {
+    fn add_step(&mut self, toml: String) {
         self.now_ms += 1;
         self.steps.push((self.now_ms, toml));
     }
 
-    fn flow(&mut self) {
-        self.flow_with(String::new());
+    fn let_messages_flow(&mut self) {
+        self.let_messages_flow_during(String::new());
     }
 
     /// Ends the hold, delivers the held messages, and lets messages flow for `FLOW_MS`. Runs `step` during that time.
-    fn flow_with(&mut self, step: String) {
+    fn let_messages_flow_during(&mut self, step: String) {
         self.note_pre_vote_divergence();
         self.end_hold();
-        self.step("deliver = { from = \"all\", to = \"all\" }".into());
+        self.add_step("deliver = { from = \"all\", to = \"all\" }".into());
         if !step.is_empty() {
-            self.step(step);
+            self.add_step(step);
         }
         self.now_ms += FLOW_MS;
         self.silence_ms.clear();
-        self.hold();
+        self.begin_hold();
     }
 
-    fn hold(&mut self) {
-        self.step(String::new());
+    fn begin_hold(&mut self) {
+        self.add_step(String::new());
         self.holds.insert(self.now_ms, self.now_ms);
     }
 
@@ -381,7 +394,7 @@ impl<'a> Script<'a> {
         }
     }
 
-    fn toml(mut self, name: &str, notes: &[String], comments: Vec<(usize, String)>) -> String {
+    fn into_toml(mut self, name: &str, notes: &[String], comments: Vec<(usize, String)>) -> String {
         self.end_hold();
         let names: Vec<_> = (1..).zip(&self.nodes).map(|(node, name)| format!("n{node} is node {name}")).collect();
         let description = format!("Translated from a CCF scenario: {}.", names.join(", "));
@@ -396,9 +409,14 @@ impl<'a> Script<'a> {
                 let _ = writeln!(toml, "{comment}");
             }
             // A hold lasts until just before the step after its end.
-            let hold = self.holds.get(at).map(|end_ms| (end_ms - at) * 1_000 + 999);
-            let hold = hold.map(|micros| format!("hold = {{ from = \"all\", to = \"all\", for = \"{micros}us\" }}"));
-            let _ = writeln!(toml, "[[step]]\nat = \"{at}ms\"\n{}\n", hold.as_ref().unwrap_or(step));
+            let action = match self.holds.get(at) {
+                Some(end_ms) => {
+                    let duration_us = (end_ms - at) * 1_000 + 999;
+                    format!("hold = {{ from = \"all\", to = \"all\", for = \"{duration_us}us\" }}")
+                }
+                None => step.clone(),
+            };
+            let _ = writeln!(toml, "[[step]]\nat = \"{at}ms\"\n{action}\n");
         }
 
         for (_, comment) in comments {

@@ -53,11 +53,11 @@ pub struct Converted {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConvertError {
     /// No target has this name.
-    #[error("unknown format \"{0}\"; choose {all}", all = names(&Target::ALL))]
+    #[error("unknown format \"{0}\"; choose {all}", all = join_names(&Target::ALL))]
     UnknownTarget(String),
     /// The target format cannot represent the input.
-    #[error("{} cannot represent this input; convert it to {}", target.name(), names(possible))]
-    CannotHold {
+    #[error("{} cannot represent this input; convert it to {}", target.name(), join_names(possible))]
+    Unrepresentable {
         /// The requested target.
         target: Target,
         /// The targets that can represent the input.
@@ -68,7 +68,7 @@ pub enum ConvertError {
     Input(String),
 }
 
-fn names(targets: &[Target]) -> String {
+fn join_names(targets: &[Target]) -> String {
     targets.iter().map(|target| target.name()).collect::<Vec<_>>().join(" or ")
 }
 
@@ -78,8 +78,8 @@ fn names(targets: &[Target]) -> String {
 /// Fails if the input cannot be read or if `target` cannot represent it.
 pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertError> {
     let document = input.only_document();
-    let direct = document.and_then(|document| direct_target(document.format));
-    if direct == Some(target)
+    let dedicated_target = document.and_then(|document| dedicated_target_for(document.format));
+    if dedicated_target == Some(target)
         && let Some(document) = document
     {
         let mut converted = convert_directly(document, target).map_err(ConvertError::Input)?;
@@ -103,11 +103,11 @@ pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertEr
         possible.push(Target::ShiViz);
     }
 
-    if let Some(direct) = direct {
-        possible.push(direct);
+    if let Some(dedicated_target) = dedicated_target {
+        possible.push(dedicated_target);
     }
     if !possible.contains(&target) {
-        return Err(ConvertError::CannotHold { target, possible });
+        return Err(ConvertError::Unrepresentable { target, possible });
     }
 
     let text = match target {
@@ -118,7 +118,7 @@ pub fn convert(mut input: Reader, target: Target) -> Result<Converted, ConvertEr
 }
 
 /// Returns the target that preserves more of `format` than a conversion through an analysis would.
-fn direct_target(format: Format) -> Option<Target> {
+fn dedicated_target_for(format: Format) -> Option<Target> {
     match format {
         Format::Jepsen => Some(Target::Porcupine),
         Format::Porcupine => Some(Target::Jepsen),
@@ -144,15 +144,15 @@ fn convert_directly(document: &Document, target: Target) -> Result<Converted, St
         Target::Itf => {
             let behaviour = tlc::read(&document.text);
             let note = "TLC's JSON loses types, so sets become lists, and functions over names become records.";
-            (itf::write(&behaviour, name), behaviour::draw(document, &behaviour)?, note)
+            (itf::write(&behaviour, name), behaviour::to_analysis(document, &behaviour)?, note)
         }
         Target::Porcupine => {
-            let history = jepsen::operations(document);
+            let history = jepsen::read_history(document);
             let note = "Failed operations and nemesis events are omitted, and no linearization is included.";
             (porcupine::write(&history), history.draft.finish()?, note)
         }
         Target::Jepsen => {
-            let history = porcupine::operations(document);
+            let history = porcupine::read_history(document);
             let text = jepsen::write(&history);
             let analysis = history.draft.finish()?;
             let rejection =

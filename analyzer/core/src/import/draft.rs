@@ -7,7 +7,7 @@ use crate::{
     Value,
 };
 
-use super::merge::{self, MAX_AT};
+use super::merge::{self, MAX_TIMESTAMP};
 use super::reader::Document;
 
 /// The maximum number of lanes. More cannot be displayed, and vector clocks grow with the lane count.
@@ -54,7 +54,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the lane with this name, creating it if necessary.
-    pub(crate) fn lane(&mut self, name: &str, kind: LaneKind) -> LaneId {
+    pub(crate) fn ensure_lane(&mut self, name: &str, kind: LaneKind) -> LaneId {
         if let Some(lane) = self.lanes.get(name) {
             return *lane;
         }
@@ -64,7 +64,7 @@ impl<'a> Draft<'a> {
         lane
     }
 
-    pub(crate) fn name(&self, lane: LaneId) -> &str {
+    pub(crate) fn lane_name(&self, lane: LaneId) -> &str {
         &self.analysis.lanes[lane.0 as usize].name
     }
 
@@ -73,13 +73,14 @@ impl<'a> Draft<'a> {
         let contains_slice = |document: &Document| document.text.as_bytes().as_ptr_range().contains(&slice.as_ptr());
         let Some(file) = self.documents.iter().position(contains_slice) else { return (0, 1) };
         let offset = slice.as_ptr().addr() - self.documents[file].text.as_ptr().addr();
-        let lines_in_block =
-            count_newlines(&self.documents[file].text.as_bytes()[offset - offset % BLOCK_BYTES..offset]);
-        (file, (self.lines_before[file][offset / BLOCK_BYTES] + lines_in_block) as u64 + 1)
+        let block = offset / BLOCK_BYTES;
+        let lines_in_block = count_newlines(&self.documents[file].text.as_bytes()[block * BLOCK_BYTES..offset]);
+        let line_number = (self.lines_before[file][block] + lines_in_block) as u64 + 1;
+        (file, line_number)
     }
 
     /// Quotes a slice of a document. Two values on one line get separate ids so that each can be highlighted alone.
-    pub(crate) fn quote(&mut self, slice: &str) -> LineId {
+    pub(crate) fn quote_source(&mut self, slice: &str) -> LineId {
         let (file, number) = self.locate(slice);
         let text = if slice.contains('\n') {
             let lines = slice.lines().map(str::trim).take(MAX_TEXT_BYTES);
@@ -92,7 +93,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Records an unparsable slice. All such slices of a file are reported in one message.
-    pub(crate) fn skip(&mut self, slice: &str) {
+    pub(crate) fn report_unreadable(&mut self, slice: &str) {
         let (file, number) = self.locate(slice);
         let skipped = &mut self.skipped[file];
         if skipped.count == 0 || number < skipped.first_line {
@@ -101,7 +102,7 @@ impl<'a> Draft<'a> {
         skipped.count += 1;
     }
 
-    pub(crate) fn span(
+    pub(crate) fn add_span(
         &mut self,
         lane: LaneId,
         times: (Timestamp, Timestamp),
@@ -114,11 +115,11 @@ impl<'a> Draft<'a> {
         self.analysis.spans.push(Span { lane, from, until, kind, term: None, text: truncated(text), lines });
     }
 
-    pub(crate) fn mark(&mut self, lane: Option<LaneId>, at: Timestamp, kind: MarkKind, text: &str, line: LineId) {
+    pub(crate) fn add_mark(&mut self, lane: Option<LaneId>, at: Timestamp, kind: MarkKind, text: &str, line: LineId) {
         self.analysis.marks.push(Mark { lane, at, kind, text: truncated(text), count: 1, lines: vec![line] });
     }
 
-    pub(crate) fn arrow(
+    pub(crate) fn add_arrow(
         &mut self,
         from: (LaneId, Timestamp),
         to: (LaneId, Option<Timestamp>),
@@ -131,7 +132,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Records a value if it differs from the variable's previous value.
-    pub(crate) fn value(&mut self, lane: Option<LaneId>, at: Timestamp, name: &str, value: String) {
+    pub(crate) fn set_value(&mut self, lane: Option<LaneId>, at: Timestamp, name: &str, value: String) {
         let key = (lane, name.to_owned());
         if self.values.get(&key) != Some(&value) {
             self.analysis.values.push(Value { lane, at, name: truncated(name), value: truncated(&value) });
@@ -144,7 +145,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Records the result of a check. `success_text` is the text to use if there is no violation.
-    pub(crate) fn check(&mut self, name: &str, success_text: &str, violation: Option<Violation>) {
+    pub(crate) fn add_check(&mut self, name: &str, success_text: &str, violation: Option<Violation>) {
         let check =
             Check { name: name.into(), holds: Some(true), text: success_text.into(), at: None, lines: Vec::new() };
         self.analysis.checks.push(match violation {
@@ -176,8 +177,8 @@ impl<'a> Draft<'a> {
         }
 
         let mut times: Vec<Timestamp> = Vec::new();
-        merge::each_time(&mut analysis, |at| {
-            *at = (*at).clamp(-MAX_AT, MAX_AT);
+        merge::for_each_timestamp(&mut analysis, |at| {
+            *at = (*at).clamp(-MAX_TIMESTAMP, MAX_TIMESTAMP);
             times.push(*at);
         });
 
@@ -187,7 +188,7 @@ impl<'a> Draft<'a> {
         analysis.end = event_times.iter().copied().max().unwrap_or(0);
 
         // Shorter names first: n2 comes before n10.
-        merge::order_lanes(&mut analysis, |name| (name.len(), name.to_owned()));
+        merge::sort_lanes(&mut analysis, |name| (name.len(), name.to_owned()));
         merge::sort(&mut analysis);
         Ok(analysis)
     }
@@ -229,6 +230,6 @@ pub(crate) fn unquoted(value: &serde_json::Value) -> String {
 }
 
 /// Parses an integer that is encoded as a JSON number or string.
-pub(crate) fn number<N: std::str::FromStr>(value: &serde_json::Value) -> Option<N> {
+pub(crate) fn parse_integer<N: std::str::FromStr>(value: &serde_json::Value) -> Option<N> {
     unquoted(value).parse().ok()
 }

@@ -4,7 +4,7 @@ use crate::time::wall_time;
 use crate::{Analysis, Axis, Timestamp};
 use serde_json::Value;
 
-use super::draft::{number, unquoted};
+use super::draft::{parse_integer, unquoted};
 use super::raft_trace::{self, Action, Event, Message, MessageKind};
 use super::reader::Document;
 
@@ -17,18 +17,19 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
         let event = line.get("event").unwrap_or(line);
         let name = event["name"].as_str()?;
         let member = unquoted(event.get("nid")?);
-        let term: u64 = number(&event["state"]["term"])?;
+        let term: u64 = parse_integer(&event["state"]["term"])?;
         // A starting member reports term 0 until it has loaded its state.
         if name == "InitState" {
             starting_members.insert(member.clone());
         } else if term > 0 || name != "ApplyConfChange" {
             starting_members.remove(&member);
         }
+
         let event = Event {
-            role: raft_trace::role(event["role"].as_str()?)?,
+            role: raft_trace::parse_role(event["role"].as_str()?)?,
             term: if term == 0 && starting_members.contains(&member) { None } else { Some(term) },
-            last_index: number(&event["log"])?,
-            commit: number(&event["state"]["commit"])?,
+            last_index: parse_integer(&event["log"])?,
+            commit: parse_integer(&event["state"]["commit"])?,
             action: parse_action(name, event)?,
             member,
         };
@@ -60,11 +61,11 @@ fn parse_action(name: &str, event: &Value) -> Option<Action> {
 fn parse_message(message: &Value, peer: &str) -> Option<Message> {
     let name = message["type"].as_str()?;
     let kind = match name {
-        "MsgVoteResp" if message["reject"] == false => MessageKind::Vote(number(&message["term"])?),
+        "MsgVoteResp" if message["reject"] == false => MessageKind::Vote(parse_integer(&message["term"])?),
         "MsgSnap" => MessageKind::Snapshot,
         _ => MessageKind::Other,
     };
-    let content =
-        ["term", "entries", "logTerm", "index", "commit", "reject"].map(|key| unquoted(&message[key])).join(" ");
+    let identifying_fields = ["term", "entries", "logTerm", "index", "commit", "reject"];
+    let content = identifying_fields.map(|key| unquoted(&message[key])).join(" ");
     Some(Message { peer: unquoted(message.get(peer)?), name: name.to_owned(), content, kind })
 }

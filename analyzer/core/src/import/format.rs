@@ -3,7 +3,7 @@
 use crate::Analysis;
 
 use super::slices::Notation::{self, Edn, Json};
-use super::slices::bare;
+use super::slices::strip_quoting;
 
 /// Substrings that identify Jepsen output: an invocation, or a logger name in a log file or on the console.
 const JEPSEN_MARKERS: [&str; 6] =
@@ -48,24 +48,26 @@ impl Format {
     }
 
     /// Detects the format of a file that starts with `head`.
-    pub(crate) fn of(head: &str) -> Option<Self> {
+    pub(crate) fn detect(head: &str) -> Option<Self> {
         let head = head.trim_start_matches('\u{feff}');
-        Self::of_document(head).or_else(|| head.lines().find_map(Self::of_line)).or_else(|| Self::of_script(head))
+        Self::detect_from_document(head)
+            .or_else(|| head.lines().find_map(Self::detect_from_line))
+            .or_else(|| Self::detect_from_script(head))
     }
 
-    fn of_document(head: &str) -> Option<Self> {
+    fn detect_from_document(head: &str) -> Option<Self> {
         let text = head.trim_start();
         if text.starts_with('<') && text.contains("<title>Porcupine") || text.starts_with("const data = {") {
             return Some(Self::Porcupine);
         }
-        let mut first = Edn.values(text).next()?;
-        if first.starts_with(['[', '(']) {
-            first = Edn.items(first).next()?;
+        let mut first_value = Edn.values(text).next()?;
+        if first_value.starts_with(['[', '(']) {
+            first_value = Edn.items(first_value).next()?;
         }
 
         let is_operation = |notation: &Notation| {
-            let is_call = notation.field(first, "type").is_some_and(|kind| bare(kind) == "invoke");
-            is_call || ["process", "f"].iter().all(|key| notation.field(first, key).is_some())
+            let is_call = notation.field(first_value, "type").is_some_and(|kind| strip_quoting(kind) == "invoke");
+            is_call || ["process", "f"].iter().all(|key| notation.field(first_value, key).is_some())
         };
         if [Edn, Json].iter().any(is_operation) {
             return Some(Self::Jepsen);
@@ -86,7 +88,7 @@ impl Format {
     }
 
     /// Detects the format from a single line, because trace lines may be interleaved with other log lines.
-    fn of_line(line: &str) -> Option<Self> {
+    fn detect_from_line(line: &str) -> Option<Self> {
         let contains = |text| line.contains(text);
         if contains("\"nid\"") && contains("\"role\"") {
             Some(Self::EtcdTrace)
@@ -101,10 +103,12 @@ impl Format {
         }
     }
 
-    fn of_script(head: &str) -> Option<Self> {
+    fn detect_from_script(head: &str) -> Option<Self> {
         let mut lines = head.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-        let is_start = |command| ["start_node", "nodes", "pre_vote_enabled", "create_new_node"].contains(&command);
-        if lines.clone().next()?.split_once(',').is_some_and(|(command, _)| is_start(command)) {
+        let is_ccf_start_command =
+            |command| ["start_node", "nodes", "pre_vote_enabled", "create_new_node"].contains(&command);
+        let first_line = lines.clone().next()?;
+        if first_line.split_once(',').is_some_and(|(command, _)| is_ccf_start_command(command)) {
             Some(Self::CcfScenario)
         } else if lines.clone().take(2).any(is_clock_line) {
             Some(Self::ShiViz)

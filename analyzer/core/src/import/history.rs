@@ -16,9 +16,9 @@ pub(crate) struct Operation {
     /// `None` if this is not a register operation.
     pub(crate) action: Option<Action>,
     pub(crate) outcome: Outcome,
-    pub(crate) call: Point,
+    pub(crate) call: HistoryEvent,
     /// The response; `None` if the operation is still pending at the end of the history.
-    pub(crate) response: Option<Point>,
+    pub(crate) response: Option<HistoryEvent>,
 }
 
 impl Operation {
@@ -34,20 +34,20 @@ impl Operation {
     }
 
     /// Adds the operation as a span. An operation without a response lasts until `end`.
-    pub(crate) fn draw(&self, draft: &mut Draft<'_>, end: Timestamp) {
+    pub(crate) fn add_to(&self, draft: &mut Draft<'_>, end: Timestamp) {
         let kind = match self.outcome {
             Outcome::Done => SpanKind::Done,
             Outcome::Failed => SpanKind::Failed,
             Outcome::Unknown => SpanKind::Indefinite,
         };
         let times = (self.call.at, self.response.map_or(end, |response| response.at));
-        draft.span(self.lane, times, kind, &self.text, self.lines());
+        draft.add_span(self.lane, times, kind, &self.text, self.lines());
     }
 }
 
 /// An invocation or a response.
 #[derive(Clone, Copy)]
-pub(crate) struct Point {
+pub(crate) struct HistoryEvent {
     /// The position among all invocations and responses. The checker uses this order, not the timestamps.
     pub(crate) order: u64,
     pub(crate) at: Timestamp,
@@ -85,15 +85,15 @@ pub(crate) struct History<'a> {
 
 impl<'a> History<'a> {
     /// Returns the time of the last invocation or response.
-    pub(crate) fn end(&self) -> Timestamp {
+    pub(crate) fn end_time(&self) -> Timestamp {
         self.operations.iter().map(|operation| operation.response.unwrap_or(operation.call).at).max().unwrap_or(0)
     }
 
-    /// Adds the operations to the draft and checks linearizability. `caller` is the format's term for a client.
-    pub(crate) fn draw(mut self, caller: &str) -> Draft<'a> {
-        let end = self.end();
+    /// Adds the operations to the draft and checks linearizability. `client_noun` is the format's term for a client.
+    pub(crate) fn into_checked_draft(mut self, client_noun: &str) -> Draft<'a> {
+        let end = self.end_time();
         for operation in &self.operations {
-            operation.draw(&mut self.draft, end);
+            operation.add_to(&mut self.draft, end);
         }
         match self.operations.iter().find(|operation| operation.action.is_none()) {
             Some(unsupported) => {
@@ -108,7 +108,7 @@ impl<'a> History<'a> {
             }
             None if self.operations.is_empty() => {}
             None => {
-                let mut check = linearizability::check(&self.operations, caller);
+                let mut check = linearizability::check(&self.operations, client_noun);
                 if check.holds == Some(false) && !self.is_complete {
                     check.holds = None;
                     check.text += " A skipped corrupt entry may explain this.";

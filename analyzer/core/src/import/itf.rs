@@ -9,26 +9,30 @@ use super::behaviour::{Behaviour, State};
 use super::draft::unquoted;
 use super::reader::Document;
 use super::slices::Notation::Json;
-use super::slices::bare;
+use super::slices::strip_quoting;
 
 pub(crate) fn read(document: &Document) -> Behaviour<'_> {
     let trace = document.text.trim_start();
     let mut behaviour = Behaviour {
         is_counterexample: is_counterexample(trace, &document.name),
-        status: meta(trace, "status"),
+        status: meta_field(trace, "status"),
         ..Behaviour::default()
     };
 
-    for (number, text) in (0..).zip(Json.list(trace, "states")) {
+    for (number, text) in (0..).zip(Json.items_of_field(trace, "states")) {
         let Ok(mut variables) = serde_json::from_str::<Map<String, Value>>(text) else {
             behaviour.damaged.push(text);
             continue;
         };
         let meta = variables.remove("#meta").unwrap_or_default();
         // Quint stores the action and its nondeterministic picks as variables. An unused pick is `None`.
-        let picks = variables.remove("mbt::nondetPicks").unwrap_or_default();
-        let picks = picks.as_object().into_iter().flatten().filter(|(_, pick)| pick["tag"] == "Some");
-        let picks = picks.map(|(name, pick)| (name.clone(), format_value(&pick["value"]))).collect();
+        let all_picks = variables.remove("mbt::nondetPicks").unwrap_or_default();
+        let mut picks = Vec::new();
+        for (name, pick) in all_picks.as_object().into_iter().flatten() {
+            if pick["tag"] == "Some" {
+                picks.push((name.clone(), format_value(&pick["value"])));
+            }
+        }
         let action = variables.remove("mbt::actionTaken").or_else(|| meta.get("action").cloned());
         behaviour.states.push(State { number, text, variables, action: action.map(|name| (unquoted(&name), picks)) });
     }
@@ -39,22 +43,24 @@ pub(crate) fn read(document: &Document) -> Behaviour<'_> {
 /// Whether the trace is a counterexample. Quint writes a status field; for Apalache only the file name shows it.
 fn is_counterexample(trace: &str, path: &str) -> Option<bool> {
     let name = path.rsplit(['/', '\\']).next().unwrap_or(path);
-    let is_named = ["violation", "counterexample"].iter().any(|word| name.starts_with(word));
-    match meta(trace, "status") {
+    let has_violation_name = ["violation", "counterexample"].iter().any(|word| name.starts_with(word));
+    match meta_field(trace, "status") {
         // `quint test` writes "failed" and "passed". An "observed" run has reached a wanted state without a violation.
         Some("violation" | "failed") => Some(true),
         Some("ok" | "passed" | "observed") => Some(false),
-        _ if is_named && meta(trace, "description").is_some_and(|text| text.contains("Apalache")) => Some(true),
+        _ if has_violation_name && meta_field(trace, "description").is_some_and(|text| text.contains("Apalache")) => {
+            Some(true)
+        }
         _ => None,
     }
 }
 
-fn meta<'a>(trace: &'a str, key: &str) -> Option<&'a str> {
-    Json.field(Json.field(trace, "#meta")?, key).map(bare)
+fn meta_field<'a>(trace: &'a str, key: &str) -> Option<&'a str> {
+    Json.field(Json.field(trace, "#meta")?, key).map(strip_quoting)
 }
 
 pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
-    let state = |(index, state): (usize, &State<'_>)| {
+    let encode_state = |(index, state): (usize, &State<'_>)| {
         let mut meta = json!({ "index": index });
         if let Some((name, _)) = &state.action {
             meta["action"] = name.as_str().into();
@@ -64,7 +70,7 @@ pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
     let mut trace = json!({
         "#meta": { "format": "ITF", "source": source },
         "vars": behaviour.states.iter().take(1).flat_map(|state| state.variables.keys()).collect::<Vec<_>>(),
-        "states": behaviour.states.iter().enumerate().map(state).collect::<Vec<_>>(),
+        "states": behaviour.states.iter().enumerate().map(encode_state).collect::<Vec<_>>(),
     });
 
     if behaviour.is_counterexample == Some(true) {
@@ -78,8 +84,8 @@ pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
     trace.to_string()
 }
 
-/// The fields of a record.
-pub(crate) fn fields(value: &Value) -> Option<&Map<String, Value>> {
+/// Returns the fields of `value` if it is a record.
+pub(crate) fn record_fields(value: &Value) -> Option<&Map<String, Value>> {
     let fields = value.as_object()?;
     let is_variant = fields.contains_key("tag") && fields.contains_key("value");
     let is_builtin_type = fields.keys().any(|key| key.starts_with('#'));
@@ -87,10 +93,10 @@ pub(crate) fn fields(value: &Value) -> Option<&Map<String, Value>> {
 }
 
 /// Returns the key-value pairs of a value that may be a function: a map, a record or a 1-based sequence.
-pub(crate) fn entries(value: &Value) -> Vec<(String, &Value)> {
+pub(crate) fn function_entries(value: &Value) -> Vec<(String, &Value)> {
     if let Some(pairs) = value["#map"].as_array() {
         pairs.iter().map(|pair| (format_value(&pair[0]), &pair[1])).collect()
-    } else if let Some(fields) = fields(value) {
+    } else if let Some(fields) = record_fields(value) {
         fields.iter().map(|(key, value)| (key.clone(), value)).collect()
     } else if let Some(items) = value.as_array() {
         items.iter().enumerate().map(|(index, item)| ((index + 1).to_string(), item)).collect()
@@ -99,32 +105,35 @@ pub(crate) fn entries(value: &Value) -> Vec<(String, &Value)> {
     }
 }
 
-/// The items of a set or a sequence, or the keys of a map, as in a bag.
-pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
+/// Iterates over the items of a set or a sequence, or the keys of a map, as in a bag.
+pub(crate) fn collection_items(value: &Value) -> impl Iterator<Item = &Value> {
     let keys = value["#map"].as_array().into_iter().flatten().map(|pair| &pair[0]);
     value.get("#set").unwrap_or(value).as_array().into_iter().flatten().chain(keys)
 }
 
 /// Formats a value for display.
 pub(crate) fn format_value(value: &Value) -> String {
-    let list = |items: &Value| items.as_array().into_iter().flatten().map(format_value).collect::<Vec<_>>().join(", ");
-    let pairs = |separator: &str| {
-        let pairs: Vec<_> =
-            entries(value).iter().map(|(key, value)| format!("{key}{separator}{}", format_value(value))).collect();
+    let format_items =
+        |items: &Value| items.as_array().into_iter().flatten().map(format_value).collect::<Vec<_>>().join(", ");
+    let format_pairs = |separator: &str| {
+        let pairs: Vec<_> = function_entries(value)
+            .iter()
+            .map(|(key, value)| format!("{key}{separator}{}", format_value(value)))
+            .collect();
         format!("{{{}}}", pairs.join(", "))
     };
     let Some(object) = value.as_object() else {
-        return if value.is_array() { format!("[{}]", list(value)) } else { unquoted(value) };
+        return if value.is_array() { format!("[{}]", format_items(value)) } else { unquoted(value) };
     };
     match object.iter().next().map(|(key, inner)| (key.as_str(), inner)) {
         Some(("#bigint" | "#unserializable", inner)) => unquoted(inner),
-        Some(("#set", items)) => format!("{{{}}}", list(items)),
-        Some(("#tup", items)) => format!("({})", list(items)),
-        Some(("#map", _)) => pairs(" → "),
-        Some(("tag", tag)) if fields(value).is_none() => match format_value(&value["value"]).as_str() {
+        Some(("#set", items)) => format!("{{{}}}", format_items(items)),
+        Some(("#tup", items)) => format!("({})", format_items(items)),
+        Some(("#map", _)) => format_pairs(" → "),
+        Some(("tag", tag)) if record_fields(value).is_none() => match format_value(&value["value"]).as_str() {
             "()" | "{}" | "U_OF_UNIT" => unquoted(tag),
             inner => format!("{}({inner})", unquoted(tag)),
         },
-        _ => pairs(": "),
+        _ => format_pairs(": "),
     }
 }

@@ -10,11 +10,11 @@ use crate::time::wall_time;
 use crate::{Analysis, Axis, LaneKind, LineId, MarkKind, SpanKind, Timestamp};
 
 use super::draft::{Draft, MAX_LANES};
-use super::history::{Action, History, NIL, Operation, Outcome, Point};
+use super::history::{Action, History, HistoryEvent, NIL, Operation, Outcome};
 use super::merge;
 use super::reader::Document;
 use super::slices::Notation::{self, Edn, Json};
-use super::slices::bare;
+use super::slices::strip_quoting;
 
 /// The `:f` value of a transaction.
 const TRANSACTION: &str = "txn";
@@ -26,7 +26,8 @@ struct Entry<'a> {
     process: &'a str,
     /// `None` for an invocation.
     outcome: Option<Outcome>,
-    f: &'a str,
+    /// The name of the operation, which Jepsen stores under `:f`.
+    function: &'a str,
     key: Option<&'a str>,
     value: &'a str,
     elapsed: Option<Timestamp>,
@@ -51,31 +52,32 @@ impl ParsedFile<'_> {
 #[derive(Clone, Copy)]
 struct LocatedEntry<'a> {
     entry: Entry<'a>,
-    point: Point,
+    point: HistoryEvent,
 }
 
 /// Reads histories. If a test's log and its `history.edn` contain the same operations, the log supplies the wall time.
-pub(crate) fn read(documents: &[Document], start: Option<Timestamp>) -> Vec<Result<Analysis, String>> {
+pub(crate) fn read(documents: &[Document], history_start: Option<Timestamp>) -> Vec<Result<Analysis, String>> {
     let mut files: Vec<_> = documents.iter().map(|document| (document, parse_file(&document.text))).collect();
     // The last file is read first: the one with the most precise times.
     files.sort_by_key(|(_, file)| file.entries.first().map(|entry| (entry.elapsed.is_some(), entry.wall.is_some())));
 
     let mut analyses = Vec::new();
     while let Some((document, file)) = files.pop() {
-        if let Some(rejection) = rejection(&document.name, &file.entries, &file.damaged) {
+        if let Some(rejection) = rejection_reason(&document.name, &file.entries, &file.damaged) {
             analyses.push(Err(rejection));
             continue;
         }
 
-        let is_copy =
-            |other: &ParsedFile<'_>| !other.entries.is_empty() && calls(&other.entries) == calls(&file.entries);
+        let is_copy = |other: &ParsedFile<'_>| {
+            !other.entries.is_empty() && sorted_invocations(&other.entries) == sorted_invocations(&file.entries)
+        };
         let copies: Vec<_> = files.extract_if(.., |(_, other)| is_copy(other)).collect();
         let wall_start = copies.iter().find_map(|(_, copy)| copy.wall_start()).or(file.wall_start());
 
-        let mut result = build_history(document, &file.entries, &file.damaged).draw("process").finish();
+        let mut result = build_history(document, &file.entries, &file.damaged).into_checked_draft("process").finish();
         if let Ok(analysis) = &mut result
             && analysis.axis == Axis::Elapsed
-            && start.is_none()
+            && history_start.is_none()
             && let Some(wall_start) = wall_start
         {
             let elapsed_start = file.entries.first().and_then(|entry| entry.elapsed).unwrap_or(0);
@@ -88,15 +90,15 @@ pub(crate) fn read(documents: &[Document], start: Option<Timestamp>) -> Vec<Resu
 }
 
 /// The operations of one file.
-pub(crate) fn operations(document: &Document) -> History<'_> {
+pub(crate) fn read_history(document: &Document) -> History<'_> {
     let ParsedFile { entries, damaged } = parse_file(&document.text);
     build_history(document, &entries, &damaged)
 }
 
 /// Returns the invocations of all processes, sorted because threads write their log lines in no fixed order.
-fn calls<'a>(entries: &[Entry<'a>]) -> Vec<(&'a str, &'a str)> {
+fn sorted_invocations<'a>(entries: &[Entry<'a>]) -> Vec<(&'a str, &'a str)> {
     let mut calls: Vec<_> =
-        entries.iter().filter(|entry| entry.outcome.is_none()).map(|entry| (entry.process, entry.f)).collect();
+        entries.iter().filter(|entry| entry.outcome.is_none()).map(|entry| (entry.process, entry.function)).collect();
     calls.sort_unstable();
     calls
 }
@@ -111,18 +113,18 @@ fn parse_file(text: &str) -> ParsedFile<'_> {
 
     let is_json = first.trim_start_matches(['[', '{', ' ', '\n', '\t']).starts_with('"');
     let notation = if is_json { Json } else { Edn };
-    let mut rest = text;
+    let mut unparsed = text;
     if is_list {
         let opening_bracket = first.as_ptr().addr() - text.as_ptr().addr();
-        rest = &text[opening_bracket + 1..];
+        unparsed = &text[opening_bracket + 1..];
     }
 
     let mut file = ParsedFile::default();
-    while let Some((map, after)) = notation.first(rest) {
+    while let Some((map, after_map)) = notation.split_first_value(unparsed) {
         match parse_map(notation, map) {
             Some(entry) => file.entries.push(entry),
             // A truncated map swallows the following maps. Parse it line by line to keep the running time linear.
-            None if after.is_empty() && map.contains('\n') => {
+            None if after_map.is_empty() && map.contains('\n') => {
                 for line in map.lines().filter_map(|line| notation.values(line).next()) {
                     match parse_map(notation, line) {
                         Some(entry) => file.entries.push(entry),
@@ -132,14 +134,14 @@ fn parse_file(text: &str) -> ParsedFile<'_> {
             }
             None => file.damaged.push(map),
         }
-        rest = after;
+        unparsed = after_map;
     }
     file
 }
 
 /// Parses the value of `:type`. The inner `None` is an invocation.
 fn parse_type(word: &str) -> Option<Option<Outcome>> {
-    match bare(word) {
+    match strip_quoting(word) {
         "invoke" => Some(None),
         "ok" => Some(Some(Outcome::Done)),
         "fail" => Some(Some(Outcome::Failed)),
@@ -156,10 +158,12 @@ fn parse_map(notation: Notation, map: &str) -> Option<Entry<'_>> {
     }
     Some(Entry {
         text: map,
-        process: bare(field("process")?),
+        process: strip_quoting(field("process")?),
         outcome: parse_type(field("type")?)?,
         // Elle's transactions may omit `:f`.
-        f: field("f").map(bare).or_else(|| is_transaction(notation, field("value")?).then_some(TRANSACTION))?,
+        function: field("f")
+            .map(strip_quoting)
+            .or_else(|| is_transaction(notation, field("value")?).then_some(TRANSACTION))?,
         key: field("key"),
         value: field("value").unwrap_or(NIL),
         elapsed: field("time").and_then(|time| time.parse::<Timestamp>().ok()).map(|nanoseconds| nanoseconds / 1_000),
@@ -173,12 +177,12 @@ fn is_transaction(notation: Notation, value: &str) -> bool {
 }
 
 /// Returns an error message if the file looks like a history but lacks a required key or has no invocations.
-fn rejection(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<String> {
+fn rejection_reason(name: &str, entries: &[Entry<'_>], damaged: &[&str]) -> Option<String> {
     if entries.is_empty() {
         let first = damaged.first()?;
         let notation = if first.trim_start_matches(['{', ' ', '\n']).starts_with('"') { Json } else { Edn };
-        let lacks = |key: &&str| notation.is_closed(first) && notation.field(first, key).is_none();
-        let key = ["process", "type", "f"].into_iter().find(lacks)?;
+        let is_missing = |key: &&str| notation.is_closed(first) && notation.field(first, key).is_none();
+        let key = ["process", "type", "f"].into_iter().find(is_missing)?;
         return Some(format!(
             "{name} seems to be a Jepsen history, but :{key} is missing; give each entry a :process, a :type and an :f."
         ));
@@ -198,7 +202,7 @@ fn parse_log_line(line: &str) -> Option<Entry<'_>> {
         wall_time(after_bracket)
     });
     if let Some(map_start) = line.find("{:")
-        && let Some((map, _)) = Edn.first(&line[map_start..])
+        && let Some((map, _)) = Edn.split_first_value(&line[map_start..])
         && let Some(entry) = parse_map(Edn, map)
     {
         return Some(Entry { wall, text: line, ..entry });
@@ -215,66 +219,76 @@ fn parse_log_line(line: &str) -> Option<Entry<'_>> {
 
     let mut values = Edn.values(&line[type_start..]);
     let outcome = parse_type(values.next()?)?;
-    let f = bare(values.next()?);
+    let function = strip_quoting(values.next()?);
     let value = values.next().unwrap_or(NIL);
-    Some(Entry { text: line, process: bare(process), outcome, f, key: None, value, elapsed: None, wall })
+    Some(Entry {
+        text: line,
+        process: strip_quoting(process),
+        outcome,
+        function,
+        key: None,
+        value,
+        elapsed: None,
+        wall,
+    })
 }
 
 fn build_history<'a>(document: &'a Document, entries: &[Entry<'_>], damaged: &[&str]) -> History<'a> {
     let first_wall = entries.first().and_then(|entry| entry.wall);
-    let time = |entry: &Entry<'_>| entry.elapsed.or_else(|| Some(entry.wall? - first_wall?));
-    let has_time = entries.iter().all(|entry| time(entry).is_some());
+    let elapsed_time = |entry: &Entry<'_>| entry.elapsed.or_else(|| Some(entry.wall? - first_wall?));
+    let has_time = entries.iter().all(|entry| elapsed_time(entry).is_some());
     let mut draft = Draft::new(std::slice::from_ref(document), if has_time { Axis::Elapsed } else { Axis::Step });
     for part in damaged {
-        draft.skip(part);
+        draft.report_unreadable(part);
     }
 
     // Pair each completion with the pending invocation of its process.
-    let mut pairs: Vec<Pair<'_>> = Vec::new();
+    let mut exchanges: Vec<Exchange<'_>> = Vec::new();
     let mut nemesis_entries = Vec::new();
     let mut pending_calls = BTreeMap::<u64, usize>::new();
     let mut is_complete = damaged.is_empty();
     for (order, &entry) in (0_u64..).zip(entries) {
-        let at = match time(&entry) {
+        let at = match elapsed_time(&entry) {
             Some(at) if has_time => at,
             _ => order as Timestamp,
         };
-        let located = LocatedEntry { entry, point: Point { order, at, line: draft.quote(entry.text) } };
+        let located = LocatedEntry { entry, point: HistoryEvent { order, at, line: draft.quote_source(entry.text) } };
         let Ok(process) = entry.process.parse::<u64>() else {
             nemesis_entries.push(located);
             continue;
         };
 
         if entry.outcome.is_none() {
-            pending_calls.insert(process, pairs.len());
-            pairs.push(Pair { process, call: located, response: None });
+            pending_calls.insert(process, exchanges.len());
+            exchanges.push(Exchange { process, call: located, response: None });
         } else if let Some(index) = pending_calls.remove(&process)
-            && pairs[index].call.entry.f == entry.f
+            && exchanges[index].call.entry.function == entry.function
         {
-            pairs[index].response = Some(located);
+            exchanges[index].response = Some(located);
         } else {
-            draft.skip(entry.text);
+            draft.report_unreadable(entry.text);
             is_complete = false;
         }
     }
 
-    let thread_count = infer_thread_count(&pairs);
-    let wrapper_count = wrapper_depth(&pairs);
-    let operations = pairs.iter().map(|pair| pair.operation(&mut draft, thread_count, wrapper_count)).collect();
+    let thread_count = infer_thread_count(&exchanges);
+    let wrapper_count = wrapper_depth(&exchanges);
+    let operations =
+        exchanges.iter().map(|exchange| exchange.to_operation(&mut draft, thread_count, wrapper_count)).collect();
     let mut history = History { draft, operations, is_complete };
-    let end = history.end();
-    draw_faults(&mut history.draft, &nemesis_entries, end);
+    let end = history.end_time();
+    add_faults(&mut history.draft, &nemesis_entries, end);
     history
 }
 
 /// A client's invocation and its completion.
-struct Pair<'a> {
+struct Exchange<'a> {
     process: u64,
     call: LocatedEntry<'a>,
     response: Option<LocatedEntry<'a>>,
 }
 
-impl<'a> Pair<'a> {
+impl<'a> Exchange<'a> {
     fn outcome(&self) -> Outcome {
         self.response.and_then(|response| response.entry.outcome).unwrap_or(Outcome::Unknown)
     }
@@ -287,9 +301,9 @@ impl<'a> Pair<'a> {
         }
     }
 
-    fn operation(&self, draft: &mut Draft<'_>, thread_count: u64, wrapper_count: usize) -> Operation {
-        let Entry { f, mut key, .. } = self.call.entry;
-        let is_read = matches!(f, "read" | "get" | "r");
+    fn to_operation(&self, draft: &mut Draft<'_>, thread_count: u64, wrapper_count: usize) -> Operation {
+        let Entry { function, mut key, .. } = self.call.entry;
+        let is_read = matches!(function, "read" | "get" | "r");
         // For a write, use the invocation's value regardless of what the completion echoes.
         let mut value = if is_read { self.value() } else { self.call.entry.value };
         for depth in 0..wrapper_count {
@@ -300,10 +314,10 @@ impl<'a> Pair<'a> {
             value = second;
         }
 
-        let action = match f {
-            _ if is_read => atom(value).map(Action::Read),
-            "write" | "put" | "w" => atom(value).map(Action::Write),
-            "cas" => split_pair(value).and_then(|(from, to)| Some(Action::Cas(atom(from)?, atom(to)?))),
+        let action = match function {
+            _ if is_read => as_scalar(value).map(Action::Read),
+            "write" | "put" | "w" => as_scalar(value).map(Action::Write),
+            "cas" => split_pair(value).and_then(|(from, to)| Some(Action::Cas(as_scalar(from)?, as_scalar(to)?))),
             _ => None,
         };
         let arguments = match &action {
@@ -313,10 +327,15 @@ impl<'a> Pair<'a> {
             None => format!(" {}", self.value()),
         };
 
+        let text = match key {
+            Some(key) => format!("{function}{arguments} (key {key})"),
+            None => format!("{function}{arguments}"),
+        };
+
         Operation {
-            lane: draft.lane(&format!("client {}", self.process % thread_count), LaneKind::Client),
+            lane: draft.ensure_lane(&format!("client {}", self.process % thread_count), LaneKind::Client),
             process: self.process,
-            text: key.map_or(format!("{f}{arguments}"), |key| format!("{f}{arguments} (key {key})")),
+            text,
             key: key.map(str::to_owned),
             action,
             outcome: self.outcome(),
@@ -333,7 +352,7 @@ fn split_pair(value: &str) -> Option<(&str, &str)> {
 }
 
 /// Returns `value` if it is a scalar. Collections are not compared because equal ones may be printed differently.
-fn atom(value: &str) -> Option<String> {
+fn as_scalar(value: &str) -> Option<String> {
     if value.starts_with(['[', '(', '{']) {
         return None;
     }
@@ -342,7 +361,7 @@ fn atom(value: &str) -> Option<String> {
 }
 
 /// Returns how many pairs wrap the value of every invocation: 1 for `[key value]`, 2 for `[key [version value]]`.
-fn wrapper_depth(pairs: &[Pair<'_>]) -> usize {
+fn wrapper_depth(exchanges: &[Exchange<'_>]) -> usize {
     const MAX_WRAPPERS: usize = 2;
 
     let wrappers_around = |call: Entry<'_>| {
@@ -354,29 +373,29 @@ fn wrapper_depth(pairs: &[Pair<'_>]) -> usize {
             depth += 1;
             value = inner;
         }
-        match call.f {
+        match call.function {
             TRANSACTION => 0,
             // The innermost pair holds the expected value and the new one.
             "cas" => depth.saturating_sub(1),
             _ => depth,
         }
     };
-    pairs.iter().map(|pair| wrappers_around(pair.call.entry)).min().unwrap_or(0).min(MAX_WRAPPERS)
+    exchanges.iter().map(|exchange| wrappers_around(exchange.call.entry)).min().unwrap_or(0).min(MAX_WRAPPERS)
 }
 
 /// Infers the number of threads. After an unknown outcome, Jepsen adds this number to the thread's process id.
-fn infer_thread_count(pairs: &[Pair<'_>]) -> u64 {
-    (1..=MAX_LANES as u64).find(|&thread_count| fits_thread_count(pairs, thread_count)).unwrap_or(u64::MAX)
+fn infer_thread_count(exchanges: &[Exchange<'_>]) -> u64 {
+    (1..=MAX_LANES as u64).find(|&thread_count| fits_thread_count(exchanges, thread_count)).unwrap_or(u64::MAX)
 }
 
 /// Whether, with this many threads, each thread changes its process id only after an unknown outcome.
-fn fits_thread_count(pairs: &[Pair<'_>], thread_count: u64) -> bool {
-    let mut latest_by_thread: BTreeMap<u64, &Pair<'_>> = BTreeMap::new();
-    for pair in pairs {
-        let Some(previous) = latest_by_thread.insert(pair.process % thread_count, pair) else { continue };
-        let has_ended = previous.response.is_some_and(|response| response.point.order < pair.call.point.order);
+fn fits_thread_count(exchanges: &[Exchange<'_>], thread_count: u64) -> bool {
+    let mut latest_by_thread: BTreeMap<u64, &Exchange<'_>> = BTreeMap::new();
+    for exchange in exchanges {
+        let Some(previous) = latest_by_thread.insert(exchange.process % thread_count, exchange) else { continue };
+        let has_ended = previous.response.is_some_and(|response| response.point.order < exchange.call.point.order);
         let has_retired = has_ended && previous.outcome() == Outcome::Unknown;
-        if previous.process != pair.process && !has_retired {
+        if previous.process != exchange.process && !has_retired {
             return false;
         }
     }
@@ -391,14 +410,14 @@ struct ActiveFault {
 }
 
 /// Adds a mark for each nemesis action, and a span from the action that starts a fault to the one that ends it.
-fn draw_faults(draft: &mut Draft<'_>, entries: &[LocatedEntry<'_>], end: Timestamp) {
+fn add_faults(draft: &mut Draft<'_>, entries: &[LocatedEntry<'_>], end: Timestamp) {
     let mut active_faults: BTreeMap<&str, ActiveFault> = BTreeMap::new();
     let mut pending_action = None;
-    for &LocatedEntry { entry, point: Point { at, line, .. } } in entries {
-        let action = entry.f;
-        let lane = draft.lane(entry.process, LaneKind::Faults);
+    for &LocatedEntry { entry, point: HistoryEvent { at, line, .. } } in entries {
+        let action = entry.function;
+        let lane = draft.ensure_lane(entry.process, LaneKind::Faults);
         let text = if entry.value == NIL { action.to_owned() } else { format!("{action} {}", entry.value) };
-        draft.mark(Some(lane), at, MarkKind::Step, &text, line);
+        draft.add_mark(Some(lane), at, MarkKind::Step, &text, line);
 
         // Each action is recorded twice: on invocation and on completion.
         if pending_action == Some(action) {
@@ -409,7 +428,7 @@ fn draw_faults(draft: &mut Draft<'_>, entries: &[LocatedEntry<'_>], end: Timesta
 
         let ended_faults: Vec<_> = active_faults.extract_if(.., |fault, _| ends_fault(action, fault)).collect();
         for (_, fault) in &ended_faults {
-            draft.span(lane, (fault.start, at), SpanKind::Fault, &fault.text, vec![fault.line, line]);
+            draft.add_span(lane, (fault.start, at), SpanKind::Fault, &fault.text, vec![fault.line, line]);
         }
         let starts_fault = ["start", "kill", "pause", "partition"].iter().any(|word| action.starts_with(word));
         if starts_fault && ended_faults.is_empty() && active_faults.len() < MAX_LANES {
@@ -418,21 +437,22 @@ fn draw_faults(draft: &mut Draft<'_>, entries: &[LocatedEntry<'_>], end: Timesta
     }
 
     // If the history has kills, a bare `start` restarts nodes and is not a fault.
-    if entries.iter().any(|located| located.entry.f.starts_with("kill")) {
+    if entries.iter().any(|located| located.entry.function.starts_with("kill")) {
         active_faults.remove("start");
     }
     for fault in active_faults.into_values() {
-        let lane = draft.lane(entries[0].entry.process, LaneKind::Faults);
-        draft.span(lane, (fault.start, end), SpanKind::Fault, &fault.text, vec![fault.line]);
+        let lane = draft.ensure_lane(entries[0].entry.process, LaneKind::Faults);
+        draft.add_span(lane, (fault.start, end), SpanKind::Fault, &fault.text, vec![fault.line]);
     }
 }
 
 /// Whether `action` ends the fault that the action `fault` began.
 fn ends_fault(action: &str, fault: &str) -> bool {
     let opposites = [("stop", "start"), ("start", "kill"), ("restart", "kill"), ("resume", "pause")];
-    let is_opposite = opposites
-        .iter()
-        .any(|&(end, begin)| action.strip_prefix(end).is_some_and(|target| fault.strip_prefix(begin) == Some(target)));
+    let is_opposite = opposites.iter().any(|&(end_verb, start_verb)| {
+        let Some(target) = action.strip_prefix(end_verb) else { return false };
+        fault.strip_prefix(start_verb) == Some(target)
+    });
     let heals_partition =
         (action.starts_with("heal") || action.starts_with("stop-partition")) && fault.contains("partition");
     is_opposite || heals_partition || action == "recover"
@@ -440,27 +460,27 @@ fn ends_fault(action: &str, fault: &str) -> bool {
 
 /// Serializes register operations as an EDN history. Returns `None` if there is any other kind of operation.
 pub(crate) fn write(history: &History<'_>) -> Option<String> {
-    let mut points = Vec::new();
+    let mut events = Vec::new();
     for (id, operation) in history.operations.iter().enumerate() {
-        points.push((operation.call, id, None));
+        events.push((operation.call, id, None));
         if let Some(response) = operation.response {
-            points.push((response, id, Some(operation.outcome)));
+            events.push((response, id, Some(operation.outcome)));
         }
     }
 
-    points.sort_by_key(|(point, ..)| point.order);
-    // A process has at most one pending invocation and retires after an unknown outcome; its client then takes a new
-    // id.
-    let clients = history.operations.iter().map(|operation| operation.process).max()?.checked_add(1)?;
+    events.sort_by_key(|(event, ..)| event.order);
+    // A process has at most one pending invocation and retires after an unknown outcome.
+    // Its client then takes a new id.
+    let client_count = history.operations.iter().map(|operation| operation.process).max()?.checked_add(1)?;
     let mut busy_processes = BTreeSet::<u64>::new();
     let mut process_by_operation = BTreeMap::new();
     let mut text = String::new();
 
-    for (index, (point, id, outcome)) in points.into_iter().enumerate() {
+    for (index, (event, id, outcome)) in events.into_iter().enumerate() {
         let operation = &history.operations[id];
         let process = *process_by_operation
             .entry(id)
-            .or_insert_with(|| claim_process_id(&mut busy_processes, operation.process, clients));
+            .or_insert_with(|| claim_process_id(&mut busy_processes, operation.process, client_count));
         let kind = match outcome {
             None => "invoke",
             Some(Outcome::Done) => "ok",
@@ -471,15 +491,21 @@ pub(crate) fn write(history: &History<'_>) -> Option<String> {
         if matches!(outcome, Some(Outcome::Done | Outcome::Failed)) {
             busy_processes.remove(&process);
         }
-        let (f, value) = match operation.action.as_ref()? {
+        let (function, value) = match operation.action.as_ref()? {
             Action::Read(value) => ("read", if outcome == Some(Outcome::Done) { value } else { NIL }.to_owned()),
             Action::Write(value) => ("write", value.clone()),
             Action::Cas(from, to) => ("cas", format!("[{from} {to}]")),
         };
-        let value = operation.key.as_ref().map_or(value.clone(), |key| format!("[{key} {value}]"));
+        let value = match &operation.key {
+            Some(key) => format!("[{key} {value}]"),
+            None => value,
+        };
         let has_time = history.draft.analysis.axis != Axis::Step;
-        let time = if has_time { format!(", :time {}", point.at.saturating_mul(1_000)) } else { String::new() };
-        let _ = writeln!(text, "{{:index {index}{time}, :type :{kind}, :process {process}, :f :{f}, :value {value}}}");
+        let time = if has_time { format!(", :time {}", event.at.saturating_mul(1_000)) } else { String::new() };
+        let _ = writeln!(
+            text,
+            "{{:index {index}{time}, :type :{kind}, :process {process}, :f :{function}, :value {value}}}"
+        );
     }
     Some(text)
 }

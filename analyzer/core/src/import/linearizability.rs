@@ -43,64 +43,67 @@ const MAX_QUOTED: usize = 8;
 
 /// The result for one register, ordered from worst to best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Finding {
+enum RegisterVerdict {
     /// The history up to the response at `order` is not linearizable. This is the first such response unless the search
     /// exhausted its budget.
     Fails {
         order: u64,
         is_first: bool,
         /// The violation follows a write, so it does not depend on the initial value.
-        from_any_start: bool,
+        is_independent_of_initial_value: bool,
     },
     Undecided,
     Holds,
 }
 
-/// Checks the operations for linearizability. `caller` is the format's term for a client.
-pub(crate) fn check(operations: &[Operation], caller: &str) -> Check {
-    check_from(operations, caller, &INITIAL_VALUES)
+/// Checks the operations for linearizability. `client_noun` is the format's term for a client.
+pub(crate) fn check(operations: &[Operation], client_noun: &str) -> Check {
+    check_with_initial_values(operations, client_noun, &INITIAL_VALUES)
 }
 
 /// Like `check`, but tries only the given initial values.
-pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values: &[&'static str]) -> Check {
+pub(crate) fn check_with_initial_values(
+    operations: &[Operation],
+    client_noun: &str,
+    initial_values: &[&'static str],
+) -> Check {
     let mut registers: BTreeMap<&Option<String>, Vec<&Operation>> = BTreeMap::new();
     for operation in operations.iter().filter(|operation| operation.outcome != Outcome::Failed) {
         registers.entry(&operation.key).or_default().push(operation);
     }
     let observed_values: BTreeSet<_> =
-        registers.values().flatten().filter_map(|operation| expected(operation)).collect();
+        registers.values().flatten().filter_map(|operation| observed_value(operation)).collect();
 
     // Try further initial values only while the violation may depend on that choice.
-    let mut best: Option<(Finding, &str)> = None;
-    for initial_value in initial_values
-        .iter()
-        .copied()
-        .filter(|initial_value| *initial_value == NIL || observed_values.contains(initial_value))
-    {
-        let finding =
-            registers.values().map(|register| check_register(register, initial_value)).min().unwrap_or(Finding::Holds);
+    let mut best: Option<(RegisterVerdict, &str)> = None;
+    for &initial_value in initial_values {
+        if initial_value != NIL && !observed_values.contains(initial_value) {
+            continue;
+        }
+        let findings = registers.values().map(|register| check_register(register, initial_value));
+        let finding = findings.min().unwrap_or(RegisterVerdict::Holds);
         if best.is_none_or(|(best_finding, _)| finding > best_finding) {
             best = Some((finding, initial_value));
         }
-        if !matches!(finding, Finding::Fails { from_any_start: false, .. }) {
+        if !matches!(finding, RegisterVerdict::Fails { is_independent_of_initial_value: false, .. }) {
             break;
         }
     }
 
-    let (finding, initial_value) = best.unwrap_or((Finding::Holds, NIL));
+    let (finding, initial_value) = best.unwrap_or((RegisterVerdict::Holds, NIL));
     let count: usize = registers.values().map(Vec::len).sum();
     let mut check = Check { name: NAME.into(), holds: None, text: String::new(), at: None, lines: vec![] };
     match finding {
-        Finding::Holds => {
+        RegisterVerdict::Holds => {
             check.holds = Some(true);
             check.text = format!("All {count} operations that did not fail are linearizable.");
         }
-        Finding::Undecided => {
+        RegisterVerdict::Undecided => {
             check.text = format!("The search for a linearization of {count} operations reached its step limit.")
         }
-        Finding::Fails { order, is_first, .. } => {
+        RegisterVerdict::Fails { order, is_first, .. } => {
             check.holds = Some(false);
-            explain(&mut check, operations, order, caller);
+            explain_violation(&mut check, operations, order, client_noun);
             if !is_first {
                 check.text += " An earlier response may also be invalid: the search reached its step limit.";
             }
@@ -114,7 +117,7 @@ pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values:
 }
 
 /// Returns the value that the operation must have observed.
-pub(super) fn expected(operation: &Operation) -> Option<&str> {
+pub(super) fn observed_value(operation: &Operation) -> Option<&str> {
     match operation.action.as_ref()? {
         Action::Read(value) if operation.outcome == Outcome::Done => Some(value),
         Action::Cas(from, _) => Some(from),
@@ -123,7 +126,7 @@ pub(super) fn expected(operation: &Operation) -> Option<&str> {
 }
 
 /// Returns the value that the operation writes if it takes effect.
-pub(super) fn written(operation: &Operation) -> Option<&str> {
+pub(super) fn written_value(operation: &Operation) -> Option<&str> {
     match operation.action.as_ref()? {
         Action::Write(value) | Action::Cas(_, value) => Some(value),
         Action::Read(_) => None,
@@ -138,15 +141,15 @@ fn response_order(operation: &Operation) -> Option<u64> {
     }
 }
 
-fn check_register(register: &[&Operation], initial: &str) -> Finding {
-    let search = |anchor: Option<&Operation>, through: u64, steps: u64| {
-        let history = encode(register, initial, anchor, through);
-        linearizable::check(&history, steps.min(MAX_STEPS_PER_OPERATION * history.len()))
+fn check_register(register: &[&Operation], initial_value: &str) -> RegisterVerdict {
+    let search = |anchor: Option<&Operation>, last_order: u64, max_steps: u64| {
+        let history = encode_history(register, initial_value, anchor, last_order);
+        linearizable::check(&history, max_steps.min(MAX_STEPS_PER_OPERATION * history.len()))
     };
-    let search_prefix = |through| search(None, through, MAX_STEPS);
+    let search_prefix = |last_order| search(None, last_order, MAX_STEPS);
     let mut responses: Vec<u64> = register.iter().filter_map(|operation| response_order(operation)).collect();
     responses.sort_unstable();
-    let Some(&last_response) = responses.last() else { return Finding::Holds };
+    let Some(&last_response) = responses.last() else { return RegisterVerdict::Holds };
     let responses_up_to = |order: u64| &responses[..responses.partition_point(|response| *response <= order)];
 
     // A failing search costs far more than a successful one, so look for a violation in short windows first.
@@ -155,50 +158,53 @@ fn check_register(register: &[&Operation], initial: &str) -> Finding {
         .copied()
         .filter(|operation| matches!(operation.action, Some(Action::Write(_))) && response_order(operation).is_some());
     let anchors: Vec<_> = [None].into_iter().chain(writes.step_by(WINDOW_WRITES).skip(1).map(Some)).collect();
-    let mut suspect = None;
+    let mut window_violation = None;
 
     for (index, anchor) in anchors.iter().enumerate() {
-        let end =
-            anchors.get(index + 2).and_then(|later_anchor| response_order((*later_anchor)?)).unwrap_or(last_response);
-        let search_window = |through| search(*anchor, through, MAX_WINDOW_STEPS);
+        let closing_write = anchors.get(index + 2).copied().flatten();
+        let end = closing_write.and_then(response_order).unwrap_or(last_response);
+        let search_window = |last_order| search(*anchor, last_order, MAX_WINDOW_STEPS);
         match search_window(end) {
             Verdict::Linearizable => continue,
             Verdict::NotLinearizable(_) => {
-                let (order, _) = first_failure(responses_up_to(end), search_window);
-                suspect = Some((order, anchor.is_some()));
+                let (order, _) = find_first_failure(responses_up_to(end), search_window);
+                window_violation = Some((order, anchor.is_some()));
             }
             Verdict::Undecided => {}
         }
         break;
     }
 
-    // The history before the suspect must be linearizable; otherwise the first violation is earlier.
+    // The history before a violation in a window must be linearizable; otherwise the first violation is earlier.
     let mut earlier_responses = &responses[..];
-    if let Some((order, _)) = suspect {
+    if let Some((order, _)) = window_violation {
         earlier_responses = &earlier_responses[..responses_up_to(order).len().saturating_sub(1)];
     }
-    let prefix_verdict = earlier_responses.last().map_or(Verdict::Linearizable, |through| search_prefix(*through));
-    match (prefix_verdict, suspect) {
+    let prefix_verdict =
+        earlier_responses.last().map_or(Verdict::Linearizable, |last_order| search_prefix(*last_order));
+    match (prefix_verdict, window_violation) {
         (Verdict::NotLinearizable(_), _) => {
-            let (order, is_first) = first_failure(earlier_responses, search_prefix);
-            Finding::Fails { order, is_first, from_any_start: false }
+            let (order, is_first) = find_first_failure(earlier_responses, search_prefix);
+            RegisterVerdict::Fails { order, is_first, is_independent_of_initial_value: false }
         }
-        (verdict, Some((order, from_any_start))) => {
-            Finding::Fails { order, is_first: verdict == Verdict::Linearizable, from_any_start }
-        }
-        (Verdict::Linearizable, None) => Finding::Holds,
-        (Verdict::Undecided, None) => Finding::Undecided,
+        (verdict, Some((order, is_independent_of_initial_value))) => RegisterVerdict::Fails {
+            order,
+            is_first: verdict == Verdict::Linearizable,
+            is_independent_of_initial_value,
+        },
+        (Verdict::Linearizable, None) => RegisterVerdict::Holds,
+        (Verdict::Undecided, None) => RegisterVerdict::Undecided,
     }
 }
 
 /// Bisects `responses`, whose last element is known to fail. This is valid because every prefix of a linearizable
 /// history is linearizable. Returns the earliest failure found and whether it is certainly the first.
-fn first_failure(responses: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, bool) {
+fn find_first_failure(responses: &[u64], check_prefix: impl Fn(u64) -> Verdict) -> (u64, bool) {
     let mut low = 0;
     let mut high = responses.len() - 1;
     while low < high {
         let middle = usize::midpoint(low, high);
-        match verdict(responses[middle]) {
+        match check_prefix(responses[middle]) {
             Verdict::Linearizable => low = middle + 1,
             Verdict::NotLinearizable(_) => high = middle,
             Verdict::Undecided => break,
@@ -212,14 +218,14 @@ fn first_failure(responses: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, b
 /// If `anchor` (a successful write) is given, encodes only a window: operations before that write are omitted, and
 /// those concurrent with it may observe any value. Every linearization of the full history thus yields one of the
 /// window.
-fn encode(register: &[&Operation], initial_value: &str, anchor: Option<&Operation>, through: u64) -> History {
+fn encode_history(register: &[&Operation], initial_value: &str, anchor: Option<&Operation>, through: u64) -> History {
     let precedes_anchor = |operation: &Operation| {
-        anchor.zip(response_order(operation)).is_some_and(|(anchor, end)| end < anchor.call.order)
+        let Some(anchor) = anchor else { return false };
+        response_order(operation).is_some_and(|end| end < anchor.call.order)
     };
     let overlaps_anchor = |operation: &Operation| {
-        anchor.is_some_and(|anchor| {
-            anchor.call.order != operation.call.order && Some(operation.call.order) < response_order(anchor)
-        })
+        let Some(anchor) = anchor else { return false };
+        anchor.call.order != operation.call.order && Some(operation.call.order) < response_order(anchor)
     };
     let register: Vec<_> = register
         .iter()
@@ -239,10 +245,10 @@ fn encode(register: &[&Operation], initial_value: &str, anchor: Option<&Operatio
     }
 
     steps.sort_by_key(|step| (step.order, step.is_response));
-    let observed_values: BTreeSet<_> = register.iter().filter_map(|operation| expected(operation)).collect();
-    let mut store = Store::default();
-    store.call(0, Some(initial_value));
-    store.respond(0, NIL);
+    let observed_values: BTreeSet<_> = register.iter().filter_map(|operation| observed_value(operation)).collect();
+    let mut builder = HistoryBuilder::default();
+    builder.invoke(0, Some(initial_value));
+    builder.respond(0, NIL);
     let mut unresolved_cas = Vec::new();
 
     for Step { is_response, id, is_done, operation, .. } in steps {
@@ -257,17 +263,17 @@ fn encode(register: &[&Operation], initial_value: &str, anchor: Option<&Operatio
         };
 
         match (&action, is_response, is_done) {
-            (Some(Action::Read(observed) | Action::Cas(observed, _)), true, _) => store.respond(id, observed),
-            (Some(Action::Write(_)), true, _) => store.respond(id, &token),
-            (Some(Action::Read(_)), false, true) => store.call(id, None),
+            (Some(Action::Read(observed) | Action::Cas(observed, _)), true, _) => builder.respond(id, observed),
+            (Some(Action::Write(_)), true, _) => builder.respond(id, &token),
+            (Some(Action::Read(_)), false, true) => builder.invoke(id, None),
             (Some(Action::Write(value)), false, true) => {
-                store.call_without_response(&token);
-                store.call(id, Some(value));
+                builder.invoke_without_response(&token);
+                builder.invoke(id, Some(value));
             }
-            (Some(Action::Write(value)), false, false) => store.call_without_response(value),
-            (Some(Action::Cas(_, to)), false, true) => store.call(id, Some(to)),
+            (Some(Action::Write(value)), false, false) => builder.invoke_without_response(value),
+            (Some(Action::Cas(_, to)), false, true) => builder.invoke(id, Some(to)),
             (Some(Action::Cas(from, to)), false, false) if from != to && observed_values.contains(to.as_str()) => {
-                store.call(id, Some(to));
+                builder.invoke(id, Some(to));
                 unresolved_cas.push((id, from.clone()));
             }
             (Some(Action::Read(_) | Action::Cas(..)), false, false) | (None, ..) => {}
@@ -275,10 +281,10 @@ fn encode(register: &[&Operation], initial_value: &str, anchor: Option<&Operatio
     }
 
     for (id, from) in unresolved_cas {
-        store.call_without_response(&from);
-        store.respond(id, &from);
+        builder.invoke_without_response(&from);
+        builder.respond(id, &from);
     }
-    store.history
+    builder.history
 }
 
 /// The invocation or the response of an operation.
@@ -294,13 +300,13 @@ struct Step<'a> {
 
 /// The checker's history of one key.
 #[derive(Default)]
-struct Store {
+struct HistoryBuilder {
     history: History,
 }
 
-impl Store {
+impl HistoryBuilder {
     /// Invokes a write of the given value, or a read if `write` is `None`.
-    fn call(&mut self, id: u64, write: Option<&str>) {
+    fn invoke(&mut self, id: u64, write: Option<&str>) {
         let key = String::new();
         let operation = match write {
             None => kv::Operation::Get { key },
@@ -310,8 +316,8 @@ impl Store {
         self.history.invoke(Time(0), ClientId(1), RequestNumber(id), AnyCommand::Kv(operation));
     }
 
-    fn call_without_response(&mut self, write: &str) {
-        self.call(u64::MAX, Some(write));
+    fn invoke_without_response(&mut self, write: &str) {
+        self.invoke(u64::MAX, Some(write));
     }
 
     fn respond(&mut self, id: u64, observed: &str) {
@@ -321,30 +327,43 @@ impl Store {
 
 /// Describes the response that cannot be linearized, the last write before it, the write whose value it observed, and
 /// the concurrent operations.
-fn explain(check: &mut Check, operations: &[Operation], order: u64, caller: &str) {
-    let Some(culprit) = operations.iter().find(|operation| response_order(operation) == Some(order)) else { return };
-    let others = || {
-        operations.iter().filter(|operation| operation.key == culprit.key && response_order(operation) != Some(order))
+fn explain_violation(check: &mut Check, operations: &[Operation], order: u64, client_noun: &str) {
+    let Some(invalid_operation) = operations.iter().find(|operation| response_order(operation) == Some(order)) else {
+        return;
+    };
+    let same_key_operations = || {
+        operations
+            .iter()
+            .filter(|operation| operation.key == invalid_operation.key && response_order(operation) != Some(order))
     };
     let is_write = |operation: &&Operation| !matches!(operation.action, Some(Action::Read(_)));
-    let earlier_writes = others()
+    let earlier_writes = same_key_operations()
         .filter(is_write)
-        .filter(|operation| response_order(operation).is_some_and(|end| end < culprit.call.order));
+        .filter(|operation| response_order(operation).is_some_and(|end| end < invalid_operation.call.order));
     let last_write = earlier_writes.max_by_key(|write| response_order(write));
     let overlaps = |operation: &&Operation| {
-        operation.call.order < order && response_order(operation).is_some_and(|end| end > culprit.call.order)
+        operation.call.order < order && response_order(operation).is_some_and(|end| end > invalid_operation.call.order)
     };
-    check.at = culprit.response.map(|response| response.at);
-    check.text = format!("No linearization explains \"{}\" by {caller} {}.", truncated(&culprit.text), culprit.process);
+
+    check.at = invalid_operation.response.map(|response| response.at);
+    check.text = format!(
+        "No linearization explains \"{}\" by {client_noun} {}.",
+        truncated(&invalid_operation.text),
+        invalid_operation.process
+    );
     if let Some(write) = last_write {
         let text = truncated(&write.text);
         let process = write.process;
-        check.text += &format!(" The last write that completed before it began is \"{text}\" by {caller} {process}.");
+        check.text +=
+            &format!(" The last write that completed before it began is \"{text}\" by {client_noun} {process}.");
     }
 
     // If several operations write the value, none of them is decisive.
-    let sources: Vec<&Operation> =
-        others().filter(|operation| written(operation).is_some_and(|value| expected(culprit) == Some(value))).collect();
+    let sources: Vec<&Operation> = same_key_operations()
+        .filter(|operation| {
+            written_value(operation).is_some_and(|value| observed_value(invalid_operation) == Some(value))
+        })
+        .collect();
     let source = if let [only] = sources[..] { Some(only) } else { None };
     let is_source = |operation: &Operation| source.is_some_and(|source| source.call.order == operation.call.order);
     if let Some(write) = source
@@ -353,13 +372,13 @@ fn explain(check: &mut Check, operations: &[Operation], order: u64, caller: &str
         let failure_note = if write.outcome == Outcome::Failed { ", which was reported to have no effect" } else { "" };
         let text = truncated(&write.text);
         check.text += &format!(
-            " The only write of the observed value is \"{text}\" by {caller} {}{failure_note}.",
+            " The only write of the observed value is \"{text}\" by {client_noun} {}{failure_note}.",
             write.process
         );
     }
 
-    let context = last_write.into_iter().chain(others().filter(overlaps).take(MAX_QUOTED));
-    let mut quoted = vec![culprit];
+    let context = last_write.into_iter().chain(same_key_operations().filter(overlaps).take(MAX_QUOTED));
+    let mut quoted = vec![invalid_operation];
     quoted.extend(context.filter(|operation| !is_source(operation)));
     if let Some(source) = source {
         quoted.push(source);

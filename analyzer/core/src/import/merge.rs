@@ -6,7 +6,7 @@
 use crate::{Analysis, Axis, LaneId, LaneKind, LineId, Timestamp};
 
 /// The maximum absolute timestamp. JavaScript represents such numbers exactly, and their differences fit in an `i64`.
-pub(crate) const MAX_AT: Timestamp = (1 << 53) - 1;
+pub(crate) const MAX_TIMESTAMP: Timestamp = (1 << 53) - 1;
 
 /// Merges the analyses that can share an axis and reports the others in `problems`.
 pub(crate) fn merge(analyses: Vec<Analysis>, history_start: Option<Timestamp>) -> Analysis {
@@ -27,23 +27,25 @@ pub(crate) fn merge(analyses: Vec<Analysis>, history_start: Option<Timestamp>) -
 
     for mut analysis in analyses {
         let name = analysis.files.join(", ");
-        let first = merged.files.first().cloned().unwrap_or_default();
+        let first_file = merged.files.first().cloned().unwrap_or_default();
         if merged.axis != Axis::Wall || analysis.axis == Axis::Step {
             merged
                 .problems
-                .push(format!("Skipped {name}: its times cannot be aligned with {first}; open it separately."));
+                .push(format!("Skipped {name}: its times cannot be aligned with {first_file}; open it separately."));
             continue;
         }
         if analysis.axis == Axis::Elapsed {
             to_wall_time(&mut analysis, merged.begin);
             merged.missing.push(format!(
-                "{name} has only relative times, so it is aligned with the start of {first}; set its start time \
+                "{name} has only relative times, so it is aligned with the start of {first_file}; set its start time \
                  with --history-start."
             ));
         } else if analysis.begin > merged.end || analysis.end < merged.begin {
-            merged.missing.push(format!("{name} and {first} cover different times; check their dates and time zones."));
+            merged
+                .missing
+                .push(format!("{name} and {first_file} cover different times; check their dates and time zones."));
         }
-        absorb(&mut merged, analysis);
+        merge_into(&mut merged, analysis);
     }
     merged.problems.extend(empty.flat_map(|analysis| analysis.problems));
     merged
@@ -51,27 +53,28 @@ pub(crate) fn merge(analyses: Vec<Analysis>, history_start: Option<Timestamp>) -
 
 /// Converts an analysis from elapsed time to wall-clock time, mapping time 0 to `start`.
 pub(crate) fn to_wall_time(analysis: &mut Analysis, start: Timestamp) {
-    each_time(analysis, |at| *at = at.saturating_add(start).clamp(-MAX_AT, MAX_AT));
+    for_each_timestamp(analysis, |at| *at = at.saturating_add(start).clamp(-MAX_TIMESTAMP, MAX_TIMESTAMP));
     analysis.axis = Axis::Wall;
 }
 
 /// Adds `part` to `merged`. A member that both have keeps one lane.
-fn absorb(merged: &mut Analysis, mut part: Analysis) {
-    let mut lanes = Vec::new();
+fn merge_into(merged: &mut Analysis, mut part: Analysis) {
+    let mut merged_lane_ids = Vec::new();
     for lane in std::mem::take(&mut part.lanes) {
         let is_same = |known_lane: &crate::Lane| known_lane.kind == LaneKind::Member && *known_lane == lane;
         let index = merged.lanes.iter().position(is_same).unwrap_or(merged.lanes.len());
         if index == merged.lanes.len() {
             merged.lanes.push(lane);
         }
-        lanes.push(LaneId(index as u32));
+        merged_lane_ids.push(LaneId(index as u32));
     }
 
-    each_lane(&mut part, |lane| *lane = lanes[lane.0 as usize]);
-    each_line(&mut part, |line| line.0 += merged.lines.len() as u32);
+    for_each_lane_id(&mut part, |lane| *lane = merged_lane_ids[lane.0 as usize]);
+    for_each_line_id(&mut part, |line| line.0 += merged.lines.len() as u32);
     for line in &mut part.lines {
         line.file += merged.files.len() as u32;
     }
+
     part.formats.retain(|format| !merged.formats.contains(format));
     merged.begin = merged.begin.min(part.begin);
     merged.end = merged.end.max(part.end);
@@ -98,20 +101,20 @@ fn absorb(merged: &mut Analysis, mut part: Analysis) {
     merged.missing.extend(part.missing);
     merged.problems.extend(part.problems);
     merged.lines.extend(part.lines);
-    order_lanes(merged, |_| ());
+    sort_lanes(merged, |_| ());
     sort(merged);
 }
 
 /// Sorts lanes by kind (clients, faults, members), then by `key` applied to their names.
-pub(crate) fn order_lanes<K: Ord>(analysis: &mut Analysis, key: impl Fn(&str) -> K) {
+pub(crate) fn sort_lanes<K: Ord>(analysis: &mut Analysis, key: impl Fn(&str) -> K) {
     let mut lanes: Vec<_> = std::mem::take(&mut analysis.lanes).into_iter().enumerate().collect();
     lanes.sort_by_key(|(_, lane)| (lane.kind != LaneKind::Client, lane.kind != LaneKind::Faults, key(&lane.name)));
-    let mut indexes = vec![LaneId(0); lanes.len()];
-    for (new, (old, lane)) in (0..).zip(lanes) {
-        indexes[old] = LaneId(new);
+    let mut new_ids = vec![LaneId(0); lanes.len()];
+    for (new_index, (old_index, lane)) in (0..).zip(lanes) {
+        new_ids[old_index] = LaneId(new_index);
         analysis.lanes.push(lane);
     }
-    each_lane(analysis, |lane| *lane = indexes[lane.0 as usize]);
+    for_each_lane_id(analysis, |lane| *lane = new_ids[lane.0 as usize]);
 }
 
 /// Sorts the analysis's lists into the orders documented on `Analysis`.
@@ -128,7 +131,7 @@ pub(crate) fn sort(analysis: &mut Analysis) {
 }
 
 /// Calls `visit` with every lane id in the analysis.
-pub(crate) fn each_lane(analysis: &mut Analysis, mut visit: impl FnMut(&mut LaneId)) {
+pub(crate) fn for_each_lane_id(analysis: &mut Analysis, mut visit: impl FnMut(&mut LaneId)) {
     for leadership in &mut analysis.leaders {
         visit(&mut leadership.leader);
         if let Some(ending) = &mut leadership.ending {
@@ -163,7 +166,7 @@ pub(crate) fn each_lane(analysis: &mut Analysis, mut visit: impl FnMut(&mut Lane
 }
 
 /// Calls `visit` with every line id in the analysis.
-pub(crate) fn each_line(analysis: &mut Analysis, mut visit: impl FnMut(&mut LineId)) {
+pub(crate) fn for_each_line_id(analysis: &mut Analysis, mut visit: impl FnMut(&mut LineId)) {
     for leadership in &mut analysis.leaders {
         visit_all(&mut leadership.lines, &mut visit);
         if let Some(ending) = &mut leadership.ending {
@@ -201,7 +204,7 @@ pub(crate) fn each_line(analysis: &mut Analysis, mut visit: impl FnMut(&mut Line
 }
 
 /// Calls `visit` with every timestamp in the analysis, starting with its `begin` and its `end`.
-pub(crate) fn each_time(analysis: &mut Analysis, mut visit: impl FnMut(&mut Timestamp)) {
+pub(crate) fn for_each_timestamp(analysis: &mut Analysis, mut visit: impl FnMut(&mut Timestamp)) {
     visit(&mut analysis.begin);
     visit(&mut analysis.end);
     for impairment in &mut analysis.impairments {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use crate::{Analysis, Axis, LaneId, LaneKind, MarkKind, SpanKind, Timestamp};
 use serde_json::Value;
 
-use super::draft::{Draft, number, unquoted};
+use super::draft::{Draft, parse_integer, unquoted};
 use super::reader::Document;
 use super::slices::Notation::Json;
 
@@ -16,27 +16,29 @@ use super::slices::Notation::Json;
 const STATUS_CODE_ERROR: i32 = 2;
 
 /// The trace id and the span id.
-type Id = (String, String);
+type SpanId = (String, String);
 
 pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
     let mut draft = Draft::new(documents, Axis::Wall);
     // Indexes into `Analysis::spans`.
-    let mut indexes = BTreeMap::new();
+    let mut span_indexes = BTreeMap::new();
     let mut children = Vec::new();
     for request in documents.iter().flat_map(|document| Json.values(&document.text)) {
         let mut has_unreported_damage = serde_json::from_str::<serde::de::IgnoredAny>(request).is_err();
-        for resource in Json.list(request, "resourceSpans") {
+        for resource in Json.items_of_field(request, "resourceSpans") {
             let name = lane_name(resource);
-            let scopes = Json.list(resource, "scopeSpans").chain(Json.list(resource, "instrumentationLibrarySpans"));
-            for span in scopes.flat_map(|scope| Json.list(scope, "spans")) {
-                let lane = draft.lane(&name, LaneKind::Member);
+            let scopes = Json
+                .items_of_field(resource, "scopeSpans")
+                .chain(Json.items_of_field(resource, "instrumentationLibrarySpans"));
+            for span in scopes.flat_map(|scope| Json.items_of_field(scope, "spans")) {
+                let lane = draft.ensure_lane(&name, LaneKind::Member);
                 let index = draft.analysis.spans.len();
                 let Some((id, parent)) = add_span(&mut draft, lane, span) else {
-                    draft.skip(span);
+                    draft.report_unreadable(span);
                     has_unreported_damage = false;
                     continue;
                 };
-                indexes.insert(id, index);
+                span_indexes.insert(id, index);
                 if let Some(parent) = parent {
                     children.push((parent, index));
                 }
@@ -44,14 +46,14 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
         }
 
         if has_unreported_damage {
-            draft.skip(request);
+            draft.report_unreadable(request);
         }
     }
 
-    let mut orphans = 0;
+    let mut orphan_count = 0;
     for (parent, child) in children {
-        let Some(parent) = indexes.get(&parent) else {
-            orphans += 1;
+        let Some(parent) = span_indexes.get(&parent) else {
+            orphan_count += 1;
             continue;
         };
         let parent = draft.analysis.spans[*parent].clone();
@@ -59,12 +61,12 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
         if parent.lane != child.lane {
             let sent = parent.from.min(child.from);
             let lines = [parent.lines, child.lines].concat();
-            draft.arrow((parent.lane, sent), (child.lane, Some(child.from)), &child.text, lines);
+            draft.add_arrow((parent.lane, sent), (child.lane, Some(child.from)), &child.text, lines);
         }
     }
 
-    if orphans > 0 {
-        draft.analysis.missing.push(format!("The parent span is missing for {orphans} of the spans."));
+    if orphan_count > 0 {
+        draft.analysis.missing.push(format!("The parent span is missing for {orphan_count} of the spans."));
     }
     draft.finish()
 }
@@ -85,26 +87,27 @@ fn lane_name(resource: &str) -> String {
 }
 
 /// Adds a span and its events. Returns its id and its parent's.
-fn add_span(draft: &mut Draft<'_>, lane: LaneId, text: &str) -> Option<(Id, Option<Id>)> {
+fn add_span(draft: &mut Draft<'_>, lane: LaneId, text: &str) -> Option<(SpanId, Option<SpanId>)> {
     let span: Value = serde_json::from_str(text).ok()?;
     let times = (parse_time(&span["startTimeUnixNano"])?, parse_time(&span["endTimeUnixNano"])?);
     let code = &span["status"]["code"];
     let kind = if code == STATUS_CODE_ERROR || code == "STATUS_CODE_ERROR" { SpanKind::Failed } else { SpanKind::Done };
-    let id = |key: &str| {
+    let id_under = |key: &str| {
         let id = span[key].as_str().filter(|id| !id.is_empty())?;
         Some((unquoted(&span["traceId"]).to_lowercase(), id.to_lowercase()))
     };
-    let span_id = id("spanId")?;
-    let line = draft.quote(text);
-    draft.span(lane, times, kind, span["name"].as_str().unwrap_or_default(), vec![line]);
+    let span_id = id_under("spanId")?;
+
+    let line = draft.quote_source(text);
+    draft.add_span(lane, times, kind, span["name"].as_str().unwrap_or_default(), vec![line]);
     for event in span["events"].as_array().into_iter().flatten() {
         if let (Some(at), Some(name)) = (parse_time(&event["timeUnixNano"]), event["name"].as_str()) {
-            draft.mark(Some(lane), at, MarkKind::Step, name, line);
+            draft.add_mark(Some(lane), at, MarkKind::Step, name, line);
         }
     }
-    Some((span_id, id("parentSpanId")))
+    Some((span_id, id_under("parentSpanId")))
 }
 
 fn parse_time(nanoseconds: &Value) -> Option<Timestamp> {
-    number::<Timestamp>(nanoseconds).map(|nanoseconds| nanoseconds / 1_000)
+    parse_integer::<Timestamp>(nanoseconds).map(|nanoseconds| nanoseconds / 1_000)
 }

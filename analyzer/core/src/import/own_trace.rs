@@ -8,26 +8,26 @@ use crate::{Analysis, Axis, LaneKind, Timestamp};
 use quorumscope_lab::trace::{Problem, VERSION};
 use serde_json::Value;
 
-use super::draft::{Draft, number, unquoted};
+use super::draft::{Draft, parse_integer, unquoted};
 use super::reader::Document;
 
 pub(crate) fn read(document: &Document) -> Result<Analysis, String> {
     check_header(document).map_err(|problem| format!("{}: {problem}", document.name))?;
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
     // Indexes into `Analysis::arrows`, by the id of the record that sent them.
-    let mut arrows = BTreeMap::new();
+    let mut arrow_indexes = BTreeMap::new();
     for line in document.text.lines().skip(1) {
         let record: Value = serde_json::from_str(line).unwrap_or_default();
-        let Some(at) = number::<Timestamp>(&record["at"]) else {
-            draft.skip(line);
+        let Some(at) = parse_integer::<Timestamp>(&record["at"]) else {
+            draft.report_unreadable(line);
             continue;
         };
         if let Some(sent) = record["body"].get("Sent") {
-            let from = draft.lane(&format!("n{}", record["node"]), LaneKind::Member);
-            let to = draft.lane(&format!("n{}", sent["to"]), LaneKind::Member);
-            arrows.insert(record["id"].to_string(), draft.analysis.arrows.len());
-            draft.arrow((from, at), (to, None), &variant_name(&sent["message"]), Vec::new());
-        } else if let Some(arrow) = arrows.get(&record["body"]["Delivered"]["message"].to_string()) {
+            let from = draft.ensure_lane(&format!("n{}", record["node"]), LaneKind::Member);
+            let to = draft.ensure_lane(&format!("n{}", sent["to"]), LaneKind::Member);
+            arrow_indexes.insert(record["id"].to_string(), draft.analysis.arrows.len());
+            draft.add_arrow((from, at), (to, None), &variant_name(&sent["message"]), Vec::new());
+        } else if let Some(arrow) = arrow_indexes.get(&record["body"]["Delivered"]["message"].to_string()) {
             draft.analysis.arrows[*arrow].received.get_or_insert(at);
         }
     }

@@ -22,18 +22,22 @@ impl ElectionSafety {
     pub(crate) fn on_leader(&mut self, draft: &Draft<'_>, location: EventLocation, term: u64) {
         let first = *self.leaders.entry(term).or_insert(location);
         if first.lane != location.lane {
-            let text = format!("{} and {} both lead term {term}.", draft.name(first.lane), draft.name(location.lane));
+            let text = format!(
+                "{} and {} both lead term {term}.",
+                draft.lane_name(first.lane),
+                draft.lane_name(location.lane)
+            );
             record_violation(&mut self.violation, first.line, location, text);
         }
     }
 
     pub(crate) fn finish(self, draft: &mut Draft<'_>) {
-        draft.check("election safety", "No term has two leaders.", self.violation);
+        draft.add_check("election safety", "No term has two leaders.", self.violation);
     }
 }
 
 #[derive(Default)]
-pub(crate) struct Checks {
+pub(crate) struct RaftChecks {
     members: BTreeMap<LaneId, MonotonicState>,
     election_safety: ElectionSafety,
     second_vote: Option<Violation>,
@@ -58,7 +62,7 @@ struct Vote {
     is_delivered: bool,
 }
 
-impl Checks {
+impl RaftChecks {
     pub(crate) fn on_event(&mut self, draft: &Draft<'_>, location: EventLocation, event: &Event) {
         let Event { member: name, commit, last_index, .. } = event;
         let state = self.members.entry(location.lane).or_default();
@@ -70,10 +74,10 @@ impl Checks {
 
         if let Some(term) = event.term {
             let previous = state.term.replace((term, location.line));
-            if let Some((old_value, line)) = previous
-                && old_value > term
+            if let Some((previous_value, line)) = previous
+                && previous_value > term
             {
-                let text = format!("The term of {name} decreases from {old_value} to {term}.");
+                let text = format!("The term of {name} decreases from {previous_value} to {term}.");
                 record_violation(&mut self.term_regression, line, location, text);
             }
             if event.role == SpanKind::Leader {
@@ -82,10 +86,11 @@ impl Checks {
         }
 
         let previous = state.commit.replace((*commit, location.line));
-        if let Some((old_value, line)) = previous
-            && old_value > *commit
+        if let Some((previous_value, line)) = previous
+            && previous_value > *commit
         {
-            let text = format!("The commit index of {name} decreases from {old_value} to {commit} without a restart.");
+            let text =
+                format!("The commit index of {name} decreases from {previous_value} to {commit} without a restart.");
             record_violation(&mut self.commit_regression, line, location, text);
         }
 
@@ -100,7 +105,7 @@ impl Checks {
         let first_vote = votes.entry(term).or_insert(Vote { candidate, line: location.line, is_delivered: false });
         if first_vote.candidate != candidate {
             let [voter, first_choice, second_choice] =
-                [location.lane, first_vote.candidate, candidate].map(|lane| draft.name(lane));
+                [location.lane, first_vote.candidate, candidate].map(|lane| draft.lane_name(lane));
             let text = format!("{voter} votes for {first_choice} and for {second_choice} in term {term}.");
             record_violation(&mut self.second_vote, first_vote.line, location, text);
         }
@@ -120,17 +125,17 @@ impl Checks {
     pub(crate) fn finish(self, draft: &mut Draft<'_>) {
         self.election_safety.finish(draft);
         if self.members.values().any(|state| !state.votes.is_empty()) || self.second_vote.is_some() {
-            draft.check("vote uniqueness", "No member votes for two candidates in one term.", self.second_vote);
+            draft.add_check("vote uniqueness", "No member votes for two candidates in one term.", self.second_vote);
         }
-        draft.check("term monotonicity", "No member goes back to a lower term.", self.term_regression);
-        draft.check("commit monotonicity", "No commit index decreases without a restart.", self.commit_regression);
-        draft.check("commit bounds", "No member commits beyond its log.", self.commit_beyond_log);
+        draft.add_check("term monotonicity", "No member goes back to a lower term.", self.term_regression);
+        draft.add_check("commit monotonicity", "No commit index decreases without a restart.", self.commit_regression);
+        draft.add_check("commit bounds", "No member commits beyond its log.", self.commit_beyond_log);
     }
 }
 
-/// Records that the event at `location` contradicts the line `earlier`, unless a violation is already recorded.
-fn record_violation(violation: &mut Option<Violation>, earlier: LineId, location: EventLocation, text: String) {
-    let mut lines = vec![earlier, location.line];
+/// Records that the event at `location` contradicts the line `earlier_line`, unless a violation is already recorded.
+fn record_violation(violation: &mut Option<Violation>, earlier_line: LineId, location: EventLocation, text: String) {
+    let mut lines = vec![earlier_line, location.line];
     lines.dedup();
     violation.get_or_insert(Violation { at: location.at, text, lines });
 }

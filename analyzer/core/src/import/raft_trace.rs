@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Timestamp};
 
 use super::draft::Draft;
-use super::raft_checks::Checks;
+use super::raft_checks::RaftChecks;
 use super::reader::Document;
 
 /// A member's action, and its state at that point.
@@ -50,7 +50,7 @@ pub(crate) enum MessageKind {
 }
 
 /// An event and its timestamp, if the line has one.
-pub(crate) type Timed = (Event, Option<(Axis, Timestamp)>);
+pub(crate) type TimedEvent = (Event, Option<(Axis, Timestamp)>);
 
 /// An event's lane, time and source line.
 #[derive(Clone, Copy)]
@@ -60,23 +60,23 @@ pub(crate) struct EventLocation {
     pub(crate) line: LineId,
 }
 
-/// Reads all lines for which `is_event` is true. `read` returns `None` for a corrupt line.
+/// Reads all lines for which `is_event` is true. `parse_event` returns `None` for a corrupt line.
 pub(crate) fn read(
     documents: &[Document],
     is_event: fn(&str) -> bool,
-    mut read: impl FnMut(&serde_json::Value) -> Option<Timed>,
+    mut parse_event: impl FnMut(&serde_json::Value) -> Option<TimedEvent>,
 ) -> Result<Analysis, String> {
     let mut draft = Draft::new(documents, Axis::Step);
     let mut events = Vec::new();
     for line in documents.iter().flat_map(|document| document.text.lines()) {
         let json = &line[line.find('{').unwrap_or(0)..];
         if is_event(line) {
-            match serde_json::from_str(json).ok().and_then(|json| read(&json)) {
+            match serde_json::from_str(json).ok().and_then(|json| parse_event(&json)) {
                 Some((event, time)) => events.push((event, time, line)),
-                None => draft.skip(line),
+                None => draft.report_unreadable(line),
             }
         } else if json.starts_with('{') && !json.trim_end().ends_with('}') {
-            draft.skip(line);
+            draft.report_unreadable(line);
         }
     }
 
@@ -92,31 +92,36 @@ pub(crate) fn read(
     let mut latest_times = BTreeMap::<LaneId, Timestamp>::new();
     let mut located_events = Vec::new();
     for (step, (event, time, line)) in (1..).zip(events) {
-        let lane = draft.lane(&event.member, LaneKind::Member);
+        let lane = draft.ensure_lane(&event.member, LaneKind::Member);
         let stated_at: Timestamp = match time {
             Some((_, at)) if is_timed => at,
             _ => step,
         };
         let at = latest_times.get(&lane).map_or(stated_at, |&latest| latest.max(stated_at));
         latest_times.insert(lane, at);
-        located_events.push((EventLocation { lane, at, line: draft.quote(line) }, event));
+        located_events.push((EventLocation { lane, at, line: draft.quote_source(line) }, event));
     }
 
     located_events.sort_by_key(|(location, _)| location.at);
     let end = located_events.last().map_or(0, |(location, _)| location.at);
-    let mut trace = Trace { draft, members: BTreeMap::new(), links: BTreeMap::new(), checks: Checks::default() };
+    let mut trace = TraceBuilder {
+        draft,
+        members: BTreeMap::new(),
+        message_groups: BTreeMap::new(),
+        checks: RaftChecks::default(),
+    };
     for (location, event) in located_events {
         trace.on_event(location, &event);
     }
     trace.finish(end)
 }
 
-struct Trace<'a> {
+struct TraceBuilder<'a> {
     draft: Draft<'a>,
     members: BTreeMap<LaneId, Member>,
     /// Keyed by sender, receiver, message name and content.
-    links: BTreeMap<(LaneId, LaneId, String, String), Link>,
-    checks: Checks,
+    message_groups: BTreeMap<(LaneId, LaneId, String, String), MessageGroup>,
+    checks: RaftChecks,
 }
 
 struct Member {
@@ -130,26 +135,27 @@ struct Member {
 
 /// A group of indistinguishable messages.
 #[derive(Default)]
-struct Link {
+struct MessageGroup {
     /// Messages that have not been delivered, each with the sender's term.
     undelivered: Vec<(EventLocation, Option<u64>)>,
     delivered: Vec<EventLocation>,
     received: Vec<EventLocation>,
-    without_sender: usize,
+    unmatched_receives: usize,
 }
 
-impl Trace<'_> {
+impl TraceBuilder<'_> {
     fn on_event(&mut self, location: EventLocation, event: &Event) {
         let EventLocation { lane, at, line } = location;
         if let Action::Start = event.action {
             self.on_start(location);
         }
-        self.follow_role(location, event);
+        self.track_role(location, event);
         self.checks.on_event(&self.draft, location, event);
-        let numbers = [("term", event.term), ("last_index", Some(event.last_index)), ("commit", Some(event.commit))];
-        for (name, number) in numbers.into_iter().filter_map(|(name, number)| Some((name, number?))) {
-            self.draft.value(Some(lane), at, name, number.to_string());
+        if let Some(term) = event.term {
+            self.draft.set_value(Some(lane), at, "term", term.to_string());
         }
+        self.draft.set_value(Some(lane), at, "last_index", event.last_index.to_string());
+        self.draft.set_value(Some(lane), at, "commit", event.commit.to_string());
 
         match &event.action {
             Action::Send(message) => self.on_send(location, event.term, message),
@@ -164,7 +170,7 @@ impl Trace<'_> {
                 {
                     member.voters.clone_from(voters);
                     let text = format!("The voters of {} are {voters}.", event.member);
-                    self.draft.mark(Some(lane), at, MarkKind::Members, &text, line);
+                    self.draft.add_mark(Some(lane), at, MarkKind::Members, &text, line);
                 }
             }
             Action::Start | Action::Other => {}
@@ -174,15 +180,15 @@ impl Trace<'_> {
     /// Handles a start event. A restarting member is assumed to have been down since its last event.
     fn on_start(&mut self, location: EventLocation) {
         let EventLocation { lane, at, line } = location;
-        let name = self.draft.name(lane).to_owned();
+        let name = self.draft.lane_name(lane).to_owned();
         let Some(member) = self.members.remove(&lane) else {
-            return self.draft.mark(Some(lane), at, MarkKind::Process, &format!("{name} starts."), line);
+            return self.draft.add_mark(Some(lane), at, MarkKind::Process, &format!("{name} starts."), line);
         };
 
         let lines = vec![member.last_event.line, line];
         self.draft.analysis.spans[member.span].until = member.last_event.at;
-        self.draft.span(lane, (member.last_event.at, at), SpanKind::Down, "", lines.clone());
-        self.draft.mark(Some(lane), at, MarkKind::Process, &format!("{name} restarts."), line);
+        self.draft.add_span(lane, (member.last_event.at, at), SpanKind::Down, "", lines.clone());
+        self.draft.add_mark(Some(lane), at, MarkKind::Process, &format!("{name} restarts."), line);
         if let Some(leadership) = member.leadership {
             let explanation = format!("The events of {name} stop while it is leader, and its next event is a restart.");
             let next = format!("Check the log of {name} for a crash or a graceful shutdown.");
@@ -199,7 +205,7 @@ impl Trace<'_> {
         }
     }
 
-    fn follow_role(&mut self, location: EventLocation, event: &Event) {
+    fn track_role(&mut self, location: EventLocation, event: &Event) {
         let EventLocation { lane, at, line } = location;
         let mut voters = String::new();
         if let Some(member) = self.members.get_mut(&lane) {
@@ -231,7 +237,13 @@ impl Trace<'_> {
 
         if let (SpanKind::Candidate | SpanKind::Leader, Some(term)) = (kind, term) {
             let verb = if kind == SpanKind::Leader { "leads" } else { "starts an election in" };
-            self.draft.mark(Some(lane), at, MarkKind::Election, &format!("{} {verb} term {term}.", event.member), line);
+            self.draft.add_mark(
+                Some(lane),
+                at,
+                MarkKind::Election,
+                &format!("{} {verb} term {term}.", event.member),
+                line,
+            );
         }
     }
 
@@ -242,30 +254,36 @@ impl Trace<'_> {
     }
 
     fn on_send(&mut self, location: EventLocation, term: Option<u64>, message: &Message) {
-        let to = self.draft.lane(&message.peer, LaneKind::Member);
+        let to = self.draft.ensure_lane(&message.peer, LaneKind::Member);
         if let MessageKind::Vote(term) = message.kind {
             self.checks.on_vote(&self.draft, location, term, to);
         }
         if message.kind == MessageKind::Snapshot {
-            let text = format!("{} sends a snapshot to {}.", self.draft.name(location.lane), message.peer);
-            self.draft.mark(Some(location.lane), location.at, MarkKind::Snapshot, &text, location.line);
+            let text = format!("{} sends a snapshot to {}.", self.draft.lane_name(location.lane), message.peer);
+            self.draft.add_mark(Some(location.lane), location.at, MarkKind::Snapshot, &text, location.line);
         }
         if to != location.lane {
             let key = (location.lane, to, message.name.clone(), message.content.clone());
-            self.links.entry(key).or_default().undelivered.push((location, term));
+            self.message_groups.entry(key).or_default().undelivered.push((location, term));
         }
     }
 
     /// Matches a received message with the latest identical send, because earlier ones may have been lost.
     fn on_receive(&mut self, location: EventLocation, message: &Message) {
-        let from = self.draft.lane(&message.peer, LaneKind::Member);
+        let from = self.draft.ensure_lane(&message.peer, LaneKind::Member);
         if from == location.lane {
             return;
         }
-        let link = self.links.entry((from, location.lane, message.name.clone(), message.content.clone())).or_default();
-        let Some((sent, term)) = link.undelivered.pop() else { return link.without_sender += 1 };
-        link.delivered.push(sent);
-        link.received.push(location);
+        let group = self
+            .message_groups
+            .entry((from, location.lane, message.name.clone(), message.content.clone()))
+            .or_default();
+        let Some((sent, term)) = group.undelivered.pop() else {
+            group.unmatched_receives += 1;
+            return;
+        };
+        group.delivered.push(sent);
+        group.received.push(location);
         self.checks.on_delivery(sent, term, message.kind);
     }
 
@@ -274,21 +292,21 @@ impl Trace<'_> {
             self.draft.analysis.spans[member.span].until = end;
         }
         self.end_replaced_leaders();
-        let mut without_sender = 0;
-        for ((from, to, name, _), mut link) in self.links {
+        let mut unmatched_receives = 0;
+        for ((from, to, name, _), mut group) in self.message_groups {
             // Assume that identical messages are delivered in the order in which they were sent.
-            link.delivered.sort_by_key(|sent| sent.at);
-            for (sent, received) in link.delivered.iter().zip(link.received) {
-                self.draft.arrow((from, sent.at), (to, Some(received.at)), &name, vec![sent.line, received.line]);
+            group.delivered.sort_by_key(|sent| sent.at);
+            for (sent, received) in group.delivered.iter().zip(group.received) {
+                self.draft.add_arrow((from, sent.at), (to, Some(received.at)), &name, vec![sent.line, received.line]);
             }
-            for (sent, _) in &link.undelivered {
-                self.draft.arrow((from, sent.at), (to, None), &name, vec![sent.line]);
+            for (sent, _) in &group.undelivered {
+                self.draft.add_arrow((from, sent.at), (to, None), &name, vec![sent.line]);
             }
-            without_sender += link.without_sender;
+            unmatched_receives += group.unmatched_receives;
         }
 
-        if without_sender > 0 {
-            let text = format!("The trace has no send event for {without_sender} of the received messages.");
+        if unmatched_receives > 0 {
+            let text = format!("The trace has no send event for {unmatched_receives} of the received messages.");
             self.draft.analysis.missing.push(text);
         }
         self.checks.finish(&mut self.draft);
@@ -300,13 +318,10 @@ impl Trace<'_> {
         for member in self.members.values() {
             let Some(index) = member.leadership else { continue };
             let leaders = &self.draft.analysis.leaders;
-            let Some(next_leadership) =
-                leaders[index..].iter().find(|next_leadership| next_leadership.term > leaders[index].term)
-            else {
-                continue;
-            };
-            let name = self.draft.name(member.last_event.lane);
-            let successor = self.draft.name(next_leadership.leader);
+            let term = leaders[index].term;
+            let Some(next_leadership) = leaders[index..].iter().find(|later| later.term > term) else { continue };
+            let name = self.draft.lane_name(member.last_event.lane);
+            let successor = self.draft.lane_name(next_leadership.leader);
             let explanation = format!("{successor} won a higher term, and {name} never learns of it in this trace.");
             let at = next_leadership.from;
             let ending = unknown_ending(explanation, [&[member.last_event.line], &next_leadership.lines[..]].concat());
@@ -323,7 +338,7 @@ fn unknown_ending(explanation: String, lines: Vec<LineId>) -> Ending {
 }
 
 /// Parses a role name such as `StateLeader`, `PreVoteCandidate` or `follower`.
-pub(crate) fn role(word: &str) -> Option<SpanKind> {
+pub(crate) fn parse_role(word: &str) -> Option<SpanKind> {
     let word = word.to_lowercase().replace(['_', '-'], "");
     match word.trim_start_matches("state").trim_start_matches("role").trim_end_matches("state") {
         "follower" | "backup" | "secondary" | "learner" => Some(SpanKind::Follower),

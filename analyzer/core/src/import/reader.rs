@@ -9,7 +9,7 @@ use crate::{Analysis, LogReader, Timestamp};
 use flate2::write::MultiGzDecoder;
 
 use super::format::Format;
-use super::guess::guess;
+use super::guess::guess_file_type;
 use super::{behaviour, ccf_trace, etcd_trace, itf, jepsen, journal, merge, otlp, porcupine, saved, shiviz, tlc};
 
 /// The total buffer limit for traces, histories and saved analyses. An analysis needs several times as much memory as
@@ -23,13 +23,13 @@ const HEAD_BYTES: usize = 64 << 10;
 const GZIP_FIRST_BYTE: u8 = 0x1f;
 
 /// The number of compressed bytes inflated at a time. They expand by a factor of at most 1,032.
-const GZIP_STEP_BYTES: usize = 4 << 10;
+const GZIP_CHUNK_BYTES: usize = 4 << 10;
 
 /// A file with a higher compression ratio is treated as a gzip bomb. Real logs compress by a factor of 10 to 100.
 const MAX_GZIP_RATIO: u64 = 500;
 
 /// `MAX_GZIP_RATIO` applies only beyond this many inflated bytes, because a small file is harmless.
-const HARMLESS_BYTES: u64 = 16 << 20;
+const GZIP_RATIO_THRESHOLD_BYTES: u64 = 16 << 20;
 
 /// Reads files of any known format into one analysis.
 ///
@@ -105,10 +105,10 @@ impl Reader {
         }
 
         match self.compression {
-            Compression::Unknown | Compression::Plain => self.take(bytes),
+            Compression::Unknown | Compression::Plain => self.consume_text(bytes),
             Compression::Gzip { .. } => {
-                for step in bytes.chunks(GZIP_STEP_BYTES) {
-                    self.inflate(step);
+                for chunk in bytes.chunks(GZIP_CHUNK_BYTES) {
+                    self.inflate(chunk);
                 }
             }
         }
@@ -127,8 +127,8 @@ impl Reader {
         let mut analyses: Vec<Analysis> = self.logs.map(LogReader::finish).into_iter().collect();
         // Saved analyses sort last, because other files take precedence over them.
         self.documents.sort_by_key(|document| (document.format == Format::Analysis, document.format));
-        for documents in self.documents.chunk_by(|a, b| a.format == b.format) {
-            for (index, mut result) in read(documents, self.history_start).into_iter().enumerate() {
+        for documents in self.documents.chunk_by(|left, right| left.format == right.format) {
+            for (index, mut result) in read_documents(documents, self.history_start).into_iter().enumerate() {
                 if documents[0].format == Format::Analysis {
                     result =
                         result.and_then(|analysis| saved::check_disjoint(&documents[index].name, analysis, &analyses));
@@ -159,42 +159,42 @@ impl Reader {
         &self.problems
     }
 
-    fn inflate(&mut self, step: &[u8]) {
+    fn inflate(&mut self, chunk: &[u8]) {
         let Compression::Gzip { decoder, compressed_bytes, inflated_bytes } = &mut self.compression else { return };
         if matches!(self.content, Content::Rejected) {
             return;
         }
-        let result = decoder.write_all(step);
+        let result = decoder.write_all(chunk);
         let text = std::mem::take(decoder.get_mut());
-        *compressed_bytes += step.len() as u64;
+        *compressed_bytes += chunk.len() as u64;
         *inflated_bytes += text.len() as u64;
-        let is_bomb = *inflated_bytes > HARMLESS_BYTES.max(*compressed_bytes * MAX_GZIP_RATIO);
-        self.take(&text);
+        let is_bomb = *inflated_bytes > GZIP_RATIO_THRESHOLD_BYTES.max(*compressed_bytes * MAX_GZIP_RATIO);
+        self.consume_text(&text);
         if is_bomb {
-            self.stop(&format!(
+            self.abandon_file(&format!(
                 "expands to over {MAX_GZIP_RATIO} times its size; if that is expected, decompress it first"
             ));
         } else if result.is_err() {
-            self.stop("is a corrupt gzip file; only the part before the corruption was read");
+            self.abandon_file("is a corrupt gzip file; only the part before the corruption was read");
         }
     }
 
     /// Keeps what has been read of the current file and ignores the rest.
-    fn stop(&mut self, reason: &str) {
+    fn abandon_file(&mut self, reason: &str) {
         self.problems.push(format!("{} {reason}.", self.name));
         self.compression = Compression::Plain;
         self.end_content();
         self.content = Content::Rejected;
     }
 
-    fn take(&mut self, text: &[u8]) {
+    fn consume_text(&mut self, text: &[u8]) {
         match &mut self.content {
             Content::Head(head) => {
-                let (first, rest) = text.split_at(text.len().min(HEAD_BYTES - head.len()));
-                head.extend_from_slice(first);
+                let (head_part, after_head) = text.split_at(text.len().min(HEAD_BYTES - head.len()));
+                head.extend_from_slice(head_part);
                 if head.len() == HEAD_BYTES {
-                    self.choose();
-                    self.take(rest);
+                    self.detect_format();
+                    self.consume_text(after_head);
                 }
             }
             Content::Log => self.logs.get_or_insert_default().push(text),
@@ -215,18 +215,18 @@ impl Reader {
     }
 
     /// Detects the format from the buffered head of the file.
-    fn choose(&mut self) {
+    fn detect_format(&mut self) {
         let Content::Head(head) = &mut self.content else { return };
         let head = std::mem::take(head);
-        if let Some(format) = Format::of(&String::from_utf8_lossy(&head)) {
+        if let Some(format) = Format::detect(&String::from_utf8_lossy(&head)) {
             self.content = Content::Buffered(format, Vec::new());
         } else {
             let logs = self.logs.get_or_insert_default();
             logs.begin_file(&self.name);
-            logs.if_no_log(guess(&head));
+            logs.if_no_log(guess_file_type(&head));
             self.content = Content::Log;
         }
-        self.take(&head);
+        self.consume_text(&head);
     }
 
     fn end_file(&mut self) {
@@ -235,11 +235,11 @@ impl Reader {
             let text = decoder.get_ref();
             // Drop the partial line before the truncation, which would otherwise be reported as a separate problem.
             match text.iter().rposition(|byte| *byte == b'\n') {
-                Some(last_line_end) if result.is_err() => self.take(&text[..=last_line_end]),
-                _ => self.take(text),
+                Some(last_line_end) if result.is_err() => self.consume_text(&text[..=last_line_end]),
+                _ => self.consume_text(text),
             }
             if result.is_err() && !matches!(self.content, Content::Rejected) {
-                self.stop("is a truncated or corrupt gzip file; only its first part was read");
+                self.abandon_file("is a truncated or corrupt gzip file; only its first part was read");
                 self.compression = Compression::Unknown;
             }
         }
@@ -254,7 +254,7 @@ impl Reader {
             self.content = Content::Closed;
         }
 
-        self.choose();
+        self.detect_format();
         if let Content::Buffered(format, buffer) = std::mem::take(&mut self.content) {
             let text = String::from_utf8_lossy(&buffer).trim_start_matches('\u{feff}').replace("\r\n", "\n");
             if let Some(first) = self.documents.iter().find(|document| document.text == text) {
@@ -268,7 +268,7 @@ impl Reader {
 }
 
 /// Reads documents of one format. Errors are user-facing messages.
-fn read(documents: &[Document], history_start: Option<Timestamp>) -> Vec<Result<Analysis, String>> {
+fn read_documents(documents: &[Document], history_start: Option<Timestamp>) -> Vec<Result<Analysis, String>> {
     let read_each = |read: fn(&Document) -> Result<Analysis, String>| documents.iter().map(read).collect();
     let suggest_command = |command: &str| {
         let sentence =
@@ -283,9 +283,9 @@ fn read(documents: &[Document], history_start: Option<Timestamp>) -> Vec<Result<
         Format::ShiViz => vec![shiviz::read(documents)],
         Format::Jepsen => jepsen::read(documents, history_start),
         Format::Porcupine => read_each(porcupine::read),
-        Format::Itf => read_each(|document| behaviour::draw(document, &itf::read(document))),
-        Format::Tlc => read_each(|document| behaviour::draw(document, &tlc::read(&document.text))),
-        Format::Journal => read_each(journal::open),
+        Format::Itf => read_each(|document| behaviour::to_analysis(document, &itf::read(document))),
+        Format::Tlc => read_each(|document| behaviour::to_analysis(document, &tlc::read(&document.text))),
+        Format::Journal => read_each(journal::read_journal),
         Format::CcfScenario => {
             suggest_command("quorumscope trace convert --format scenario` and then `quorumscope run")
         }

@@ -6,76 +6,90 @@ use crate::{Analysis, Cause, LaneId, Leadership, Timestamp};
 const FAULT_AT: &str = "1s";
 
 /// The duration of a pause: several simulated election timeouts.
-const STALL: &str = "2s";
-const STALL_ENDS_AT: &str = "3s";
+const PAUSE_DURATION: &str = "2s";
+const RESUME_AT: &str = "3s";
 
 /// A leadership that has just ended.
 pub(super) struct LeaderChange<'a> {
-    pub(super) old: &'a Leadership,
+    pub(super) ended: &'a Leadership,
     successor: Option<&'a Leadership>,
     cause: Cause,
-    sure: bool,
+    is_confirmed: bool,
 }
 
 impl<'a> LeaderChange<'a> {
     /// Returns the leadership that ends at `at`, or that has ended and has no successor yet.
-    pub(super) fn at(analysis: &'a Analysis, at: Timestamp) -> Option<Self> {
+    pub(super) fn find_at(analysis: &'a Analysis, at: Timestamp) -> Option<Self> {
         let index = analysis.leaders.iter().rposition(|leadership| leadership.until.is_some_and(|end| end <= at))?;
-        let old = &analysis.leaders[index];
+        let ended = &analysis.leaders[index];
         let successor = analysis.leaders.get(index + 1);
-        let ending = old.ending.as_ref()?;
-        let is_over = old.until != Some(at) && successor.is_some_and(|successor| successor.from <= at);
-        if is_over {
+        let ending = ended.ending.as_ref()?;
+        let has_successor_started = ended.until != Some(at) && successor.is_some_and(|successor| successor.from <= at);
+        if has_successor_started {
             return None;
         }
-        Some(Self { old, successor, cause: ending.cause, sure: ending.sure })
+        Some(Self { ended, successor, cause: ending.cause, is_confirmed: ending.sure })
     }
 
     /// Returns the display name of the cause.
-    pub(super) fn cause(&self) -> String {
-        format!("{}{}", self.cause.name(), if self.sure || self.cause == Cause::Unknown { "" } else { ", unconfirmed" })
+    pub(super) fn describe_cause(&self) -> String {
+        let needs_caveat = !self.is_confirmed && self.cause != Cause::Unknown;
+        let caveat = if needs_caveat { ", unconfirmed" } else { "" };
+        format!("{}{caveat}", self.cause.name())
     }
 
     /// Returns the TOML steps and a sentence that describes them, or `None` if no step can reproduce the cause.
-    pub(super) fn steps(&self, node: impl Fn(LaneId) -> Option<String>, node_count: usize) -> Option<(String, String)> {
-        let old = node(self.old.leader)?;
+    pub(super) fn replay_steps(
+        &self,
+        node_name: impl Fn(LaneId) -> Option<String>,
+        node_count: usize,
+    ) -> Option<(String, String)> {
+        let leader = node_name(self.ended.leader)?;
         let leader_side: Vec<String> =
-            self.old.ending.as_ref()?.sides.iter().take(1).flatten().filter_map(|&lane| node(lane)).collect();
-        let step = |at: &str, action: String| format!("\n[[step]]\nat = \"{at}\"\n{action}\n");
-        let fault = |action| step(FAULT_AT, action);
-        let pause = || fault(format!("pause = \"{old}\"")) + &step(STALL_ENDS_AT, format!("resume = \"{old}\""));
+            self.ended.ending.as_ref()?.sides.iter().take(1).flatten().filter_map(|&lane| node_name(lane)).collect();
+
+        let step_at = |at: &str, action: String| format!("\n[[step]]\nat = \"{at}\"\n{action}\n");
+        let fault_step = |action| step_at(FAULT_AT, action);
+        let pause_steps =
+            || fault_step(format!("pause = \"{leader}\"")) + &step_at(RESUME_AT, format!("resume = \"{leader}\""));
+
         let (steps, description) = match self.cause {
             Cause::ProcessEnded | Cause::Shutdown | Cause::DiskFull | Cause::FatalError => {
-                (fault(format!("crash = \"{old}\"")), format!("{old} crashes"))
+                (fault_step(format!("crash = \"{leader}\"")), format!("{leader} crashes"))
             }
-            Cause::Paused => (pause(), format!("{old} pauses for {STALL}")),
+            Cause::Paused => (pause_steps(), format!("{leader} pauses for {PAUSE_DURATION}")),
             // The simulated leader keeps sending heartbeats during fsync, so a slow disk alone would have no effect.
-            Cause::SlowDisk => (pause(), format!("{old} pauses for {STALL} to simulate a blocking disk sync")),
+            Cause::SlowDisk => {
+                (pause_steps(), format!("{leader} pauses for {PAUSE_DURATION} to simulate a blocking disk sync"))
+            }
             _ if node_count < 2 => return None,
             Cause::NetworkCut if leader_side.len() > 1 => (
-                fault(format!("partition = [{leader_side:?}, [\"rest\"]]")),
+                fault_step(format!("partition = [{leader_side:?}, [\"rest\"]]")),
                 format!("{} are partitioned from the others", leader_side.join(" and ")),
             ),
             Cause::NetworkCut => (
-                fault(format!("partition = [[\"{old}\"], [\"rest\"]]")),
-                format!("{old} is partitioned from the others"),
+                fault_step(format!("partition = [[\"{leader}\"], [\"rest\"]]")),
+                format!("{leader} is partitioned from the others"),
             ),
             Cause::OneWayCut => (
-                fault(format!("cut = {{ from = \"{old}\", to = \"rest\" }}")),
+                fault_step(format!("cut = {{ from = \"{leader}\", to = \"rest\" }}")),
                 format!(
-                    "the network drops all messages from {old}; the real partition may have been in the other direction"
+                    "the network drops all messages from {leader}; the real partition may have been in the other \
+                     direction"
                 ),
             ),
-            Cause::QuorumLost => (fault("crash = \"followers\"".into()), format!("all followers of {old} crash")),
+            Cause::QuorumLost => {
+                (fault_step("crash = \"followers\"".into()), format!("all followers of {leader} crash"))
+            }
             Cause::Transfer => {
-                let successor = node(self.successor?.leader).filter(|successor| *successor != old)?;
+                let successor = node_name(self.successor?.leader).filter(|successor| *successor != leader)?;
                 (
-                    fault(format!("transfer = {{ to = \"{successor}\" }}")),
-                    format!("{old} transfers leadership to {successor}"),
+                    fault_step(format!("transfer = {{ to = \"{successor}\" }}")),
+                    format!("{leader} transfers leadership to {successor}"),
                 )
             }
             Cause::ConfigurationChange => {
-                (fault(format!("members = {{ remove = \"{old}\" }}")), format!("{old} is removed"))
+                (fault_step(format!("members = {{ remove = \"{leader}\" }}")), format!("{leader} is removed"))
             }
             Cause::QuotaReached | Cause::Lagging | Cause::LoggedError => return None,
             Cause::Disrupted | Cause::QuorumChanged | Cause::Clock | Cause::Unknown => return None,
@@ -83,7 +97,10 @@ impl<'a> LeaderChange<'a> {
 
         Some((
             steps,
-            format!("The cause of the leader change ({}) is replayed: after {FAULT_AT}, {description}.", self.cause()),
+            format!(
+                "The cause of the leader change ({}) is replayed: after {FAULT_AT}, {description}.",
+                self.describe_cause()
+            ),
         ))
     }
 }

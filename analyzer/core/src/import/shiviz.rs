@@ -32,13 +32,13 @@ struct Event<'a> {
 
 impl Event<'_> {
     /// Returns the vector clock's entry for `host`.
-    fn count(&self, host: &str) -> u64 {
+    fn clock_entry(&self, host: &str) -> u64 {
         self.clock.get(host).copied().unwrap_or(0)
     }
 
     /// Whether any entry of this event's clock is greater than in the clock of `other`.
-    fn knows_more_than(&self, other: &Event<'_>) -> bool {
-        self.clock.iter().any(|(host, &count)| count > other.count(host))
+    fn has_entry_ahead_of(&self, other: &Event<'_>) -> bool {
+        self.clock.iter().any(|(host, &count)| count > other.clock_entry(host))
     }
 }
 
@@ -63,19 +63,19 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
                 Ok(clock) if clock.len() <= MAX_LANES => {
                     let host = group("host");
                     let text = group("event");
-                    let lane = draft.lane(host, LaneKind::Member);
-                    let line = draft.quote(matched_text);
+                    let lane = draft.ensure_lane(host, LaneKind::Member);
+                    let line = draft.quote_source(matched_text);
                     events.push(Event { host, lane, clock, text, line });
                 }
-                _ => draft.skip(matched_text),
+                _ => draft.report_unreadable(matched_text),
             }
         }
     }
 
     // Sorting by the sum of the clock entries gives a causal order.
     events.sort_by_cached_key(|event| event.clock.values().map(|count| u128::from(*count)).sum::<u128>());
-    let violation = draw(&mut draft, &events);
-    draft.check("vector clocks", "The vector clocks are consistent.", violation);
+    let violation = add_events(&mut draft, &events);
+    draft.add_check("vector clocks", "The vector clocks are consistent.", violation);
     draft.finish()
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
 fn first_execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<(Regex, &'a str), String> {
     let Document { name, text, .. } = document;
     let compile = |expression: &str| {
-        let mut builder = regex_lite::RegexBuilder::new(&translate(expression));
+        let mut builder = regex_lite::RegexBuilder::new(&translate_js_regex(expression));
         let regex = builder.multi_line(true).size_limit(MAX_REGEX_BYTES).build();
         regex.map_err(|error| format!("The regular expression in {name} is not supported ({error}); simplify it."))
     };
@@ -106,35 +106,38 @@ fn first_execution<'a>(draft: &mut Draft<'_>, document: &'a Document) -> Result<
     let delimiter = compile(&format!("^{}$", delimiter.trim()))?;
     let mut executions = delimiter.split(body).filter(|execution| expression.is_match(execution));
     let first = executions.next().unwrap_or_default();
-    let others = executions.count();
-    if others > 0 {
-        let text = format!("{name} contains {} executions, and only the first is shown; split the file.", others + 1);
+    let later_execution_count = executions.count();
+    if later_execution_count > 0 {
+        let text = format!(
+            "{name} contains {} executions, and only the first is shown; split the file.",
+            later_execution_count + 1
+        );
         draft.analysis.problems.push(text);
     }
     Ok((expression, first))
 }
 
 /// Translates a JavaScript regular expression to Rust syntax, in which some of its literal characters are special.
-fn translate(expression: &str) -> String {
+fn translate_js_regex(expression: &str) -> String {
     let mut result = String::new();
     let mut in_class = false;
-    let mut rest = expression.chars();
-    while let Some(c) = rest.next() {
-        match c {
-            '\\' => match rest.next() {
+    let mut characters = expression.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '\\' => match characters.next() {
                 Some(literal @ ('<' | '>')) => result.push(literal),
-                escaped => result.extend([c].into_iter().chain(escaped)),
+                escaped => result.extend([character].into_iter().chain(escaped)),
             },
-            '[' if !in_class && rest.as_str().starts_with("^]") => {
+            '[' if !in_class && characters.as_str().starts_with("^]") => {
                 result += "(?s:.)";
-                rest.nth(1);
+                characters.nth(1);
             }
-            '{' if !in_class && is_repetition_count(rest.as_str()) => result.push(c),
-            '[' | '&' | '~' if in_class => result.extend(['\\', c]),
+            '{' if !in_class && is_repetition_count(characters.as_str()) => result.push(character),
+            '[' | '&' | '~' if in_class => result.extend(['\\', character]),
             '{' => result += "\\{",
             _ => {
-                in_class = c == '[' || (in_class && c != ']');
-                result.push(c);
+                in_class = character == '[' || (in_class && character != ']');
+                result.push(character);
             }
         }
     }
@@ -149,25 +152,25 @@ fn is_repetition_count(text: &str) -> bool {
 
 /// Returns each host's highest own clock entry. A reference to a later event is not a violation, because the log may be
 /// incomplete.
-fn last_counts<'a>(draft: &mut Draft<'_>, events: &[Event<'a>]) -> BTreeMap<&'a str, u64> {
-    let mut last_counts = BTreeMap::new();
+fn highest_own_entries<'a>(draft: &mut Draft<'_>, events: &[Event<'a>]) -> BTreeMap<&'a str, u64> {
+    let mut highest_entries = BTreeMap::new();
     for event in events {
-        let last_count = last_counts.entry(event.host).or_insert(0);
-        *last_count = event.count(event.host).max(*last_count);
+        let highest = highest_entries.entry(event.host).or_insert(0);
+        *highest = event.clock_entry(event.host).max(*highest);
     }
     let mut clock_entries = events.iter().flat_map(|event| &event.clock);
     if let Some((host, count)) =
-        clock_entries.find(|(host, count)| **count > last_counts.get(host.as_str()).copied().unwrap_or(0))
+        clock_entries.find(|(host, count)| **count > highest_entries.get(host.as_str()).copied().unwrap_or(0))
     {
         let text = format!("Event {count} of {} is missing; a file may be truncated or missing.", truncated(host));
         draft.analysis.problems.push(text);
     }
-    last_counts
+    highest_entries
 }
 
 /// Adds `events`, which must be in causal order. Returns the first event whose clock contradicts the others.
-fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
-    let last_counts = last_counts(draft, events);
+fn add_events(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
+    let highest_entries = highest_own_entries(draft, events);
     let mut steps_by_count: BTreeMap<(&str, u64), Step<'_>> = BTreeMap::new();
     let mut latest_steps: BTreeMap<&str, Step<'_>> = BTreeMap::new();
     let mut violation = None;
@@ -176,33 +179,38 @@ fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
         // The event depends on its host's previous event, and on those whose clock entries are new to that host.
         let host = event.host;
         let previous = latest_steps.get(host).copied();
-        let known_count = |other: &str| previous.map_or(0, |previous| previous.event.count(other));
+        let previous_entry = |other_host: &str| previous.map_or(0, |previous| previous.event.clock_entry(other_host));
         let mut remote_causes: Vec<Step<'_>> = Vec::new();
         let mut missing_cause = None;
 
-        for (other, &count) in &event.clock {
-            if other == host || count <= known_count(other) {
+        for (other_host, &count) in &event.clock {
+            if other_host == host || count <= previous_entry(other_host) {
                 continue;
             }
-            if let Some(&cause) = steps_by_count.get(&(other.as_str(), count)) {
+            if let Some(&cause) = steps_by_count.get(&(other_host.as_str(), count)) {
                 remote_causes.push(cause);
-            } else if missing_cause.is_none() && last_counts.get(other.as_str()).is_some_and(|&last| count <= last) {
-                missing_cause = Some((other, count));
+            } else if missing_cause.is_none()
+                && highest_entries.get(other_host.as_str()).is_some_and(|&last| count <= last)
+            {
+                missing_cause = Some((other_host, count));
             }
         }
 
         let causes = || remote_causes.iter().chain(&previous);
         let at = 1 + causes().map(|cause| cause.at).max().unwrap_or(0);
 
-        let own_count = event.count(host);
-        let contradiction = if Some(own_count) != known_count(host).checked_add(1) {
-            Some(format!("The clock of {host} goes from {} to {own_count}; it must increase by 1.", known_count(host)))
-        } else if let Some((other, count)) = missing_cause {
-            Some(format!("An event of {host} depends on event {count} of {other}, which does not come before it."))
+        let own_entry = event.clock_entry(host);
+        let contradiction = if Some(own_entry) != previous_entry(host).checked_add(1) {
+            Some(format!(
+                "The clock of {host} goes from {} to {own_entry}; it must increase by 1.",
+                previous_entry(host)
+            ))
+        } else if let Some((other_host, count)) = missing_cause {
+            Some(format!("An event of {host} depends on event {count} of {other_host}, which does not come before it."))
         } else {
-            causes().find(|cause| cause.event.knows_more_than(event)).map(|cause| {
-                let other = cause.event.host;
-                format!("The vector clock of an event of {host} is behind that of an earlier event of {other}.")
+            causes().find(|cause| cause.event.has_entry_ahead_of(event)).map(|cause| {
+                let other_host = cause.event.host;
+                format!("The vector clock of an event of {host} is behind that of an earlier event of {other_host}.")
             })
         };
 
@@ -215,15 +223,21 @@ fn draw(draft: &mut Draft<'_>, events: &[Event<'_>]) -> Option<Violation> {
         for &Step { event: sender, at: sent_at } in &remote_causes {
             // A dependency learned transitively through another host is not a direct message.
             let is_relayed = remote_causes.iter().any(|relay| {
-                relay.event.host != sender.host && relay.event.count(sender.host) >= sender.count(sender.host)
+                relay.event.host != sender.host
+                    && relay.event.clock_entry(sender.host) >= sender.clock_entry(sender.host)
             });
             if !is_relayed {
-                draft.arrow((sender.lane, sent_at), (event.lane, Some(at)), sender.text, vec![sender.line, event.line]);
+                draft.add_arrow(
+                    (sender.lane, sent_at),
+                    (event.lane, Some(at)),
+                    sender.text,
+                    vec![sender.line, event.line],
+                );
             }
         }
 
-        draft.mark(Some(event.lane), at, MarkKind::Step, event.text, event.line);
-        steps_by_count.insert((host, own_count), Step { event, at });
+        draft.add_mark(Some(event.lane), at, MarkKind::Step, event.text, event.line);
+        steps_by_count.insert((host, own_entry), Step { event, at });
         latest_steps.insert(host, Step { event, at });
     }
     violation

@@ -14,13 +14,13 @@ impl Notation {
     /// Iterates over the top-level values in `text`.
     pub(crate) fn values(self, mut text: &str) -> impl Iterator<Item = &str> {
         std::iter::from_fn(move || {
-            let (value, rest) = self.first(text)?;
+            let (value, rest) = self.split_first_value(text)?;
             text = rest;
             Some(value)
         })
     }
 
-    /// The items of an array, vector, list or map; none for any other value.
+    /// Iterates over the items of an array, vector, list or map. Any other value has no items.
     pub(crate) fn items(self, value: &str) -> impl Iterator<Item = &str> {
         self.values(value.strip_prefix(['[', '(', '{']).unwrap_or_default())
     }
@@ -28,28 +28,28 @@ impl Notation {
     /// Iterates over the entries of an object or map. Keys are stripped of their quotes or leading colon.
     pub(crate) fn fields(self, value: &str) -> impl Iterator<Item = (&str, &str)> {
         let mut items = self.values(value.strip_prefix('{').unwrap_or_default());
-        std::iter::from_fn(move || Some((bare(items.next()?), items.next()?)))
+        std::iter::from_fn(move || Some((strip_quoting(items.next()?), items.next()?)))
     }
 
-    /// The value of one key.
+    /// Returns the value under `key` in an object or map.
     pub(crate) fn field<'a>(self, value: &'a str, key: &str) -> Option<&'a str> {
         self.fields(value).find_map(|(name, value)| (name == key).then_some(value))
     }
 
-    /// The items of the array under one key.
-    pub(crate) fn list<'a>(self, value: &'a str, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    /// Iterates over the items of the array under `key`.
+    pub(crate) fn items_of_field<'a>(self, value: &'a str, key: &str) -> impl Iterator<Item = &'a str> + use<'a> {
         self.items(self.field(value, key).unwrap_or_default())
     }
 
     /// Whether an object or map is complete. If it is truncated, it has no closing brace or the brace belongs to its
     /// last item.
     pub(crate) fn is_closed(self, map: &str) -> bool {
-        let end = |text: &str| text.as_bytes().as_ptr_range().end;
-        map.ends_with('}') && self.items(map).last().is_none_or(|last| end(last) != end(map))
+        let end_address = |text: &str| text.as_bytes().as_ptr_range().end;
+        map.ends_with('}') && self.items(map).last().is_none_or(|last| end_address(last) != end_address(map))
     }
 
     /// Returns the first value and the remaining text, or `None` at the end of the text or at a closing bracket.
-    pub(crate) fn first(self, text: &str) -> Option<(&str, &str)> {
+    pub(crate) fn split_first_value(self, text: &str) -> Option<(&str, &str)> {
         let bytes = text.as_bytes();
         let mut offset = 0;
         let mut start = 0;
@@ -92,13 +92,13 @@ impl Notation {
         byte.is_ascii_whitespace() || byte == b',' || (byte == b':' && self == Self::Json)
     }
 
-    /// The length of the number or symbol at the start.
+    /// Returns the length of the number or symbol at the start of `bytes`.
     fn word_length(self, bytes: &[u8]) -> usize {
         bytes.iter().take_while(|byte| !self.is_separator(**byte) && !b"[](){}\";".contains(byte)).count()
     }
 }
 
-/// The length of the rest of a string, with its closing quote.
+/// Returns the length of a string after its opening quote, including its closing quote.
 fn string_length(bytes: &[u8]) -> usize {
     let mut is_escaped = false;
     for (index, &byte) in bytes.iter().enumerate() {
@@ -110,7 +110,7 @@ fn string_length(bytes: &[u8]) -> usize {
     bytes.len()
 }
 
-/// A keyword without its colon, or a string without its quotes.
-pub(crate) fn bare(value: &str) -> &str {
+/// Removes the colon from a keyword, or the quotes from a string.
+pub(crate) fn strip_quoting(value: &str) -> &str {
     value.strip_prefix(':').unwrap_or(value).trim_matches('"')
 }

@@ -18,7 +18,7 @@ pub(crate) fn read(text: &str) -> Behaviour<'_> {
     let mut behaviour = Behaviour { is_counterexample: Some(true), ..Behaviour::default() };
     let trace = Json.field(text.trim_start(), "counterexample").unwrap_or(text.trim_start());
     let mut states = BTreeMap::new();
-    for text in Json.list(trace, "state") {
+    for text in Json.items_of_field(trace, "state") {
         match parse_state(text) {
             Some(state) => {
                 states.insert(state.number, state);
@@ -28,7 +28,7 @@ pub(crate) fn read(text: &str) -> Behaviour<'_> {
     }
 
     // Each action includes its source and target states, so states can be recovered from a truncated file.
-    for text in Json.list(trace, "action") {
+    for text in Json.items_of_field(trace, "action") {
         let mut parts = Json.items(text);
         let source = parts.next().and_then(parse_state);
         let action = parts.next();
@@ -54,7 +54,7 @@ fn parse_state(text: &str) -> Option<State<'_>> {
     Some(State { number, text, variables, action: None })
 }
 
-/// An action's name and arguments.
+/// Parses an action's name and arguments.
 fn parse_action(text: &str) -> Option<(String, Vec<(String, String)>)> {
     let action: Value = serde_json::from_str(text).ok()?;
     let names = action["parameters"].as_array().into_iter().flatten().map(unquoted);
@@ -63,12 +63,12 @@ fn parse_action(text: &str) -> Option<(String, Vec<(String, String)>)> {
 }
 
 fn to_itf(value: Value) -> Value {
-    let integer = |digits: String| json!({ "#bigint": digits });
+    let big_integer = |digits: String| json!({ "#bigint": digits });
     match value {
-        Value::Number(number) => integer(number.to_string()),
+        Value::Number(number) => big_integer(number.to_string()),
         Value::Array(items) => items.into_iter().map(to_itf).collect(),
         Value::Object(fields) if !fields.is_empty() && fields.keys().all(|key| key.parse::<i64>().is_ok()) => {
-            let pairs = fields.into_iter().map(|(key, value)| json!([integer(key), to_itf(value)]));
+            let pairs = fields.into_iter().map(|(key, value)| json!([big_integer(key), to_itf(value)]));
             json!({ "#map": pairs.collect::<Value>() })
         }
         Value::Object(fields) => Value::Object(fields.into_iter().map(|(key, value)| (key, to_itf(value))).collect()),

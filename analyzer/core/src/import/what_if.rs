@@ -53,15 +53,16 @@ struct Member<'a> {
 /// Fails if the analysis has no Raft members, or more than the simulator supports.
 pub fn what_if(analysis: &Analysis, at: Timestamp) -> Result<String, WhatIfError> {
     let cursor = at.min(analysis.end).max(analysis.begin);
-    let change = LeaderChange::at(analysis, cursor);
+    let change = LeaderChange::find_at(analysis, cursor);
     if let Some(change) = &change {
-        let last_instant = change.old.until.unwrap_or(cursor).saturating_sub(1).max(change.old.from);
-        let (members, mut notes) = voters_at(analysis, last_instant, Some(change.old.leader))?;
-        let node = |lane| members.iter().position(|member| member.lane == lane).map(|index| format!("n{}", index + 1));
-        if let Some((steps, sentence)) = change.steps(node, members.len()) {
-            let start = Start { at: last_instant, leadership: Some(change.old), replays: true };
+        let last_instant = change.ended.until.unwrap_or(cursor).saturating_sub(1).max(change.ended.from);
+        let (members, mut notes) = voters_at(analysis, last_instant, Some(change.ended.leader))?;
+        let node_name =
+            |lane| members.iter().position(|member| member.lane == lane).map(|index| format!("n{}", index + 1));
+        if let Some((steps, sentence)) = change.replay_steps(node_name, members.len()) {
+            let start = StartingPoint { at: last_instant, leadership: Some(change.ended), replays_fault: true };
             notes.push(sentence);
-            return Ok(write(analysis, &start, members, notes, &steps));
+            return Ok(write_scenario(analysis, &start, members, notes, &steps));
         }
     }
 
@@ -71,21 +72,21 @@ pub fn what_if(analysis: &Analysis, at: Timestamp) -> Result<String, WhatIfError
         .iter()
         .rfind(|leadership| leadership.from <= cursor && leadership.until.is_none_or(|end| cursor < end));
     let fault_note = match change {
-        Some(change) => format!("The cause of the leader change ({}) is not replayed.", change.cause()),
+        Some(change) => format!("The cause of the leader change ({}) is not replayed.", change.describe_cause()),
         None => "Partitions, pauses and slow disks are not carried over.".to_owned(),
     };
 
-    let start = Start { at: cursor, leadership, replays: false };
+    let start = StartingPoint { at: cursor, leadership, replays_fault: false };
     notes.push(fault_note);
-    Ok(write(analysis, &start, members, notes, ""))
+    Ok(write_scenario(analysis, &start, members, notes, ""))
 }
 
 /// The starting point of a scenario.
-struct Start<'a> {
+struct StartingPoint<'a> {
     at: Timestamp,
     leadership: Option<&'a Leadership>,
     /// Whether the scenario replays the end of the leadership in `leadership`.
-    replays: bool,
+    replays_fault: bool,
 }
 
 /// Returns the voters at time `at`, and a note on any other members. `leader` always counts as a voter.
@@ -96,11 +97,11 @@ fn voters_at(
 ) -> Result<(Vec<Member<'_>>, Vec<String>), WhatIfError> {
     let lanes = (0..).map(LaneId).zip(&analysis.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
     let mut members = Vec::new();
-    let mut absent = Vec::new();
+    let mut non_voters = Vec::new();
     for (id, lane) in lanes {
         match member_at(analysis, id, &lane.name, at) {
             Some(member) if member.is_voter || leader == Some(id) => members.push(member),
-            _ => absent.push(lane.name.as_str()),
+            _ => non_voters.push(lane.name.as_str()),
         }
     }
 
@@ -112,22 +113,23 @@ fn voters_at(
     }
 
     let mut notes = Vec::new();
-    if !absent.is_empty() {
-        notes.push(format!("Omitted because they were not voters at that time: {}.", truncated(&absent.join(", "))));
+    if !non_voters.is_empty() {
+        notes
+            .push(format!("Omitted because they were not voters at that time: {}.", truncated(&non_voters.join(", "))));
     }
     Ok((members, notes))
 }
 
 /// Generates the TOML. `differences` are added to the description, and `steps` run after the first election.
-fn write(
+fn write_scenario(
     analysis: &Analysis,
-    start: &Start<'_>,
+    start: &StartingPoint<'_>,
     mut members: Vec<Member<'_>>,
     differences: Vec<String>,
     steps: &str,
 ) -> String {
     use_match_indexes(&mut members, start);
-    if start.replays {
+    if start.replays_fault {
         undo_fault(&mut members, start);
     }
 
@@ -151,7 +153,8 @@ fn write(
         .map(|(node, member)| format!("n{node} is {}", member.name))
         .collect();
     let names = if names.is_empty() { String::new() } else { format!(": {}", names.join(", ")) };
-    let start_time = time::format(analysis.axis, if start.replays { start.at.saturating_add(1) } else { start.at });
+    let start_time =
+        time::format(analysis.axis, if start.replays_fault { start.at.saturating_add(1) } else { start.at });
     let mut description = vec![format!("A simulated Raft cluster continues from {start_time}{names}.")];
     for (node, _) in nodes().filter(|(_, member)| member.is_down()) {
         let _ = writeln!(toml, "\n[[step]]\nat = \"0s\"\ncrash = \"n{node}\"");
@@ -175,7 +178,7 @@ fn write(
 }
 
 /// Takes the log lengths from the leader's matchIndex, which only a leader keeps up to date.
-fn use_match_indexes(members: &mut [Member<'_>], start: &Start<'_>) {
+fn use_match_indexes(members: &mut [Member<'_>], start: &StartingPoint<'_>) {
     // A leader reports 0 for a member that has not responded yet.
     let known_index = |member: &Member<'_>| member.match_index.filter(|index| *index > 0);
     let Some(leader_length) = members.iter().find(|member| start.is_led_by(member)).and_then(known_index) else {
@@ -188,10 +191,10 @@ fn use_match_indexes(members: &mut [Member<'_>], start: &Start<'_>) {
 
 /// Undoes the effects of a fault that has already begun, which would prevent the leader from winning the first
 /// election.
-fn undo_fault(members: &mut [Member<'_>], start: &Start<'_>) {
+fn undo_fault(members: &mut [Member<'_>], start: &StartingPoint<'_>) {
     let leader_term = members.iter().find(|member| start.is_led_by(member)).and_then(|leader| leader.term);
-    let running = members.iter().filter(|member| start.is_led_by(member) || !member.is_down()).count();
-    let lacks_quorum = 2 * running <= members.len();
+    let running_count = members.iter().filter(|member| start.is_led_by(member) || !member.is_down()).count();
+    let lacks_quorum = 2 * running_count <= members.len();
     for member in members {
         member.term = leader_term;
         if lacks_quorum || start.is_led_by(member) {
@@ -200,7 +203,7 @@ fn undo_fault(members: &mut [Member<'_>], start: &Start<'_>) {
     }
 }
 
-impl Start<'_> {
+impl StartingPoint<'_> {
     fn is_led_by(&self, member: &Member<'_>) -> bool {
         self.leadership.is_some_and(|leadership| leadership.leader == member.lane)
     }
@@ -214,30 +217,30 @@ impl Member<'_> {
 
 /// Returns the member's state at time `at`, or `None` if it joins later.
 fn member_at<'a>(analysis: &Analysis, lane: LaneId, name: &'a str, at: Timestamp) -> Option<Member<'a>> {
-    let is_state =
+    let is_role =
         |span: &&Span| !matches!(span.kind, SpanKind::Fault | SpanKind::Done | SpanKind::Failed | SpanKind::Indefinite);
-    let states = || analysis.spans.iter().filter(|span| span.lane == lane).filter(is_state);
+    let role_spans = || analysis.spans.iter().filter(|span| span.lane == lane).filter(is_role);
     // The initial members start at different times, but all before the first leader is elected.
     let first_election = analysis.leaders.iter().map(|leadership| leadership.from).min().unwrap_or(Timestamp::MAX);
-    if states().next().is_some_and(|first| first.from > at.max(first_election)) {
+    if role_spans().next().is_some_and(|first| first.from > at.max(first_election)) {
         return None;
     }
 
-    let value = |name: &str| {
+    let latest_value = |name: &str| {
         let mut changes = analysis.values.iter().filter(|change| change.lane == Some(lane) && change.name == name);
         changes.rfind(|change| change.at <= at).map(|change| change.value.as_str())
     };
-    let number = |name: &str| value(name)?.parse::<u64>().ok();
-    let past_states = || states().filter(|span| span.from <= at);
-    let term = number("term").or_else(|| past_states().rev().find_map(|span| span.term));
+    let latest_number = |name: &str| latest_value(name)?.parse::<u64>().ok();
+    let past_role_spans = || role_spans().filter(|span| span.from <= at);
+    let term = latest_number("term").or_else(|| past_role_spans().rev().find_map(|span| span.term));
     Some(Member {
         lane,
         name,
-        is_voter: value(Value::VOTER) != Some("false"),
+        is_voter: latest_value(Value::VOTER) != Some("false"),
         term: term.filter(|term| *term < TERM_LIMIT),
-        log_length: if has_current_indexes(analysis) { number("last_index") } else { None },
-        match_index: number("match"),
-        role: past_states().next_back().filter(|span| at <= span.until).map(|span| span.kind),
+        log_length: if has_current_indexes(analysis) { latest_number("last_index") } else { None },
+        match_index: latest_number("match"),
+        role: past_role_spans().next_back().filter(|span| at <= span.until).map(|span| span.kind),
     })
 }
 
@@ -258,11 +261,11 @@ fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
         };
         return false;
     };
-    let omitted = shortest.min(longest.saturating_sub(MAX_ENTRIES));
-    let scale = (longest - omitted).div_ceil(MAX_ENTRIES);
+    let omitted_count = shortest.min(longest.saturating_sub(MAX_ENTRIES));
+    let scale = (longest - omitted_count).div_ceil(MAX_ENTRIES);
     *toml += "\n# The terms of the entries are unknown, so all have term 1.\n";
-    if omitted > 0 {
-        let _ = writeln!(toml, "# The first {omitted} entries of every log are omitted.");
+    if omitted_count > 0 {
+        let _ = writeln!(toml, "# The first {omitted_count} entries of every log are omitted.");
     }
 
     if scale > 1 {
@@ -270,7 +273,7 @@ fn write_logs(toml: &mut String, members: &[Member<'_>]) -> bool {
     }
     *toml += "[logs]\n";
     for (node, member) in (1..).zip(members) {
-        let entries = (member.log_length.unwrap_or(shortest) - omitted).div_ceil(scale);
+        let entries = (member.log_length.unwrap_or(shortest) - omitted_count).div_ceil(scale);
         let note = if member.log_length.is_none() { " # length unknown in the input" } else { "" };
         if entries > 0 {
             let _ = writeln!(toml, "n{node} = \"{}\"{note}", "1 ".repeat(entries as usize).trim_end());

@@ -6,7 +6,7 @@ use super::excerpt::Entry;
 use super::gather::MAX_MEMBERS;
 use super::record::{MAX_PREFIX, Record};
 use super::stamp::{self, MS, SECOND};
-use crate::import::merge::each_time;
+use crate::import::merge::for_each_timestamp;
 use crate::{Analysis, Axis, SpanKind, Timestamp, time};
 
 /// The time assigned per line if a log has no timestamps. Neighbouring lines then count as simultaneous.
@@ -115,7 +115,7 @@ pub(super) fn to_steps(analysis: &mut Analysis) {
     analysis.axis = Axis::Step;
     analysis.missing.push("No timestamps were recognized, so each step is a line number.".to_owned());
     analysis.spans.retain(|span| span.kind != SpanKind::Fault);
-    each_time(analysis, |at| *at /= LINE_STEP);
+    for_each_timestamp(analysis, |at| *at /= LINE_STEP);
     for group in &mut analysis.other_groups {
         to_steps(group);
     }

@@ -4,100 +4,104 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use quorumscope_analysis::{LogReader, MarkKind, report};
 
-use crate::{etcd, fault, hashicorp, read, rows};
+use crate::{analyze, etcd_logs, fault_logs, hashicorp_logs, leader_rows};
 
 /// Returns the problems reported for the etcd sample plus one extra file, which must not change the leaders.
-fn problems_with(name: &str, bytes: impl Into<Vec<u8>>) -> Vec<String> {
-    let mut files: Vec<(String, Vec<u8>)> = etcd().into_iter().map(|(name, text)| (name, text.into())).collect();
+fn problems_with_extra_file(name: &str, bytes: impl Into<Vec<u8>>) -> Vec<String> {
+    let mut files: Vec<(String, Vec<u8>)> = etcd_logs().into_iter().map(|(name, text)| (name, text.into())).collect();
     files.push((name.to_owned(), bytes.into()));
-    let analysis = read(&files);
-    let plain = read(&etcd());
-    assert_eq!((rows(&analysis), analysis.marks.len()), (rows(&plain), plain.marks.len()));
+    let analysis = analyze(&files);
+    let baseline = analyze(&etcd_logs());
+    assert_eq!((leader_rows(&analysis), analysis.marks.len()), (leader_rows(&baseline), baseline.marks.len()));
     analysis.problems
 }
 
 #[test]
 fn non_log_file_reports_one_problem() {
-    assert_eq!(problems_with("a", ""), ["a is empty; check the command that collected it."]);
+    assert_eq!(problems_with_extra_file("a", ""), ["a is empty; check the command that collected it."]);
     assert_eq!(
-        problems_with("a", *b"\x7fELF\0\x01\n\xff\xfe"),
+        problems_with_extra_file("a", *b"\x7fELF\0\x01\n\xff\xfe"),
         ["a is a binary file and was skipped; provide logs as UTF-8 text."]
     );
     let unknown = "a has no line in a known format (etcd log, hashicorp/raft log, Quorumscope node log, MongoDB log, ovsdb-server log, ZooKeeper log, Ceph monitor log, NATS log, RabbitMQ log) and was skipped; if it is from one of these, use the default format of a current version.";
-    assert_eq!(problems_with("a", "Dear diary\n"), [unknown]);
+    assert_eq!(problems_with_extra_file("a", "Dear diary\n"), [unknown]);
 }
 
 #[test]
 fn duplicate_member_logs_count_once() {
     let expected = "etcd-server-e1.log and copy are overlapping logs of e1; shared lines are counted once.";
-    assert_eq!(problems_with("copy", etcd().remove(0).1), [expected]);
+    assert_eq!(problems_with_extra_file("copy", etcd_logs().remove(0).1), [expected]);
 }
 
 #[test]
 fn log_of_other_cluster_is_ignored() {
     let expected = "a has lines from another cluster, which were skipped; open them separately.";
-    assert_eq!(problems_with("a", fault("etcd-3.4-killed").remove(0).1), [expected]);
-    let mut files = hashicorp();
-    files.insert(0, ("a".to_owned(), fault("consul-paused").remove(0).1));
-    let analysis = read(&files);
-    assert_eq!((rows(&analysis), analysis.problems), (rows(&read(&hashicorp())), vec![expected.to_owned()]));
+    assert_eq!(problems_with_extra_file("a", fault_logs("etcd-3.4-killed").remove(0).1), [expected]);
+    let mut files = hashicorp_logs();
+    files.insert(0, ("a".to_owned(), fault_logs("consul-paused").remove(0).1));
+    let analysis = analyze(&files);
+    assert_eq!(
+        (leader_rows(&analysis), analysis.problems),
+        (leader_rows(&analyze(&hashicorp_logs())), vec![expected.to_owned()])
+    );
 }
 
 #[test]
 fn log_in_other_format_is_ignored() {
     let expected = "a has lines from another cluster in another format (hashicorp/raft log), which were skipped; open \
                     them separately.";
-    assert_eq!(problems_with("a", hashicorp().remove(0).1), [expected]);
+    assert_eq!(problems_with_extra_file("a", hashicorp_logs().remove(0).1), [expected]);
 }
 
 #[test]
 fn truncated_line_is_ignored_and_reported() {
-    let mut files = etcd();
+    let mut files = etcd_logs();
     files[1].1 = files[1].1.replacen("at term 2\"}", "at te", 1);
-    assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated, so it counts at most as a warning."]);
+    assert_eq!(analyze(&files).problems, ["etcd-server-e2.log:12 is truncated, so it counts at most as a warning."]);
+
     // The term was truncated from 23 to 2; accepting it would cause a false election safety violation.
-    let mut files = hashicorp();
+    let mut files = hashicorp_logs();
     files[1].1 += "2026-12-18T23:29:51.000Z [INFO]  raft: election won: term=2";
-    let analysis = read(&files);
+    let analysis = analyze(&files);
     assert_eq!(analysis.problems, ["hashicorp-raft-2.log:217 is truncated, so it counts at most as a warning."]);
     assert_eq!(analysis.checks[0].holds, Some(true));
 }
 
 #[test]
 fn rebuilt_cluster_is_not_a_violation() {
-    let two_days_later = |text: &str| text.replace("2026-12-18", "2026-12-20").replace("2026-12-19", "2026-12-21");
-    let with_other_term = |text: String| text.replace("term=2", "term=3");
-    let files: Vec<_> = hashicorp()
-        .into_iter()
-        .map(|(name, text)| {
-            (name, text.clone() + &with_other_term(two_days_later(&text[..text.find(":28:5").unwrap() - 13])))
-        })
-        .collect();
-    let analysis = read(&files);
+    // Append the start of each log again, two days later and with another term.
+    let mut files = hashicorp_logs();
+    for (_, text) in &mut files {
+        let end_of_startup = text.find(":28:5").unwrap() - "2026-12-18T23".len();
+        let two_days_later =
+            text[..end_of_startup].replace("2026-12-18", "2026-12-20").replace("2026-12-19", "2026-12-21");
+        text.push_str(&two_days_later.replace("term=2", "term=3"));
+    }
+    let analysis = analyze(&files);
     assert_eq!(analysis.checks[0].holds, Some(true));
     assert!(analysis.problems[0].starts_with("Terms restart"), "{:?}", analysis.problems);
 }
 
 #[test]
 fn backward_clock_jump_is_marked() {
-    let mut files = etcd();
+    let mut files = etcd_logs();
     files[0].1 = files[0].1.replace("22:53:46", "22:53:40");
-    assert!(read(&files).marks.iter().any(|mark| mark.text == "The clock of e1 jumped back by 2.6 s."));
+    assert!(analyze(&files).marks.iter().any(|mark| mark.text == "The clock of e1 jumped back by 2.6 s."));
 }
 
 #[test]
 fn repeated_lines_are_folded_and_counted() {
-    let mut files = etcd();
-    let line = |ms: u32| {
+    let mut files = etcd_logs();
+    let slow_request_line = |ms: u32| {
         let ts = format!("2026-12-18T22:53:47.{ms:03}Z");
         let took = format!("{ms}ms");
         format!(r#"{{"level":"warn","ts":"{ts}","msg":"apply request took too long","took":"{took}"}}"#)
     };
-    files[0].1.extend((0..1000).map(|ms| line(ms) + "\n"));
-    let analysis = read(&files);
-    let slow =
+    files[0].1.extend((0..1000).map(|ms| slow_request_line(ms) + "\n"));
+    let analysis = analyze(&files);
+    let slow_marks =
         analysis.marks.iter().filter(|mark| mark.kind == MarkKind::Slow).map(|mark| (mark.count, mark.text.as_str()));
-    assert_eq!(Vec::from_iter(slow), [(1000, "A request on e1 took too long: 999 ms.")]);
+    assert_eq!(Vec::from_iter(slow_marks), [(1000, "A request on e1 took too long: 999 ms.")]);
 }
 
 #[test]
@@ -135,7 +139,8 @@ fn mutate(files: &mut [(String, Vec<u8>)], (file, target, source, byte): Mutatio
 /// Mutated logs cause no panic, no out-of-range ID and no control character in the report.
 #[test]
 fn mutated_logs_keep_ids_in_range() {
-    let samples = [etcd(), hashicorp(), fault("etcd-3.4-text-slow-disk"), fault("nomad-json-killed")];
+    let samples =
+        [etcd_logs(), hashicorp_logs(), fault_logs("etcd-3.4-text-slow-disk"), fault_logs("nomad-json-killed")];
     let config = quorumscope_testing::property_config!(crate::sweep::cases(96));
     proptest!(config, |(sample in 0..samples.len(), mutations in prop::collection::vec(any::<Mutation>(), 1..200))| {
         let mut files = Vec::from_iter(samples[sample].iter().cloned().map(|(name, text)| (name, text.into_bytes())));
@@ -143,7 +148,7 @@ fn mutated_logs_keep_ids_in_range() {
             mutate(&mut files, mutation);
         }
 
-        let analysis = read(&files);
+        let analysis = analyze(&files);
         let lanes = analysis.lanes.len() as u32;
         let lines = analysis.lines.len() as u32;
         prop_assert!(analysis.spans.iter().all(|span| span.from <= span.until && span.lane.0 < lanes));

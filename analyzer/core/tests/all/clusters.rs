@@ -4,9 +4,12 @@ use quorumscope_analysis::{Analysis, Cause, LaneId};
 use serde_json::Value;
 
 use crate::pasted::{assert_reports, report_text};
-use crate::{directory, filter_lines, map_lines, read, row, rows, sample_path, sweep};
+use crate::{
+    analyze, confirmed, filter_lines, leader_row, leader_rows, load_directory, map_lines, sample_path, sweep,
+    unconfirmed,
+};
 
-fn json(name: &str) -> Value {
+fn load_json(name: &str) -> Value {
     serde_json::from_slice(&std::fs::read(sample_path(name)).unwrap()).unwrap()
 }
 
@@ -21,14 +24,14 @@ fn side_names(analysis: &Analysis, sides: &[Vec<LaneId>]) -> Vec<Vec<String>> {
 
 #[test]
 fn split_of_five_names_both_sides() {
-    let analysis = read(&directory("pasted/split-of-five"));
-    assert_eq!(rows(&analysis)[0], row(6, "box", Some((Cause::NetworkCut, true))));
+    let analysis = analyze(&load_directory("pasted/split-of-five"));
+    assert_eq!(leader_rows(&analysis)[0], leader_row(6, "box", confirmed(Cause::NetworkCut)));
     assert_reports(&analysis, &["One side had box and oak; the other had ash, elm and fir."]);
 }
 
 #[test]
 fn etcd_faults_yield_cause_and_sides() {
-    for (run, deposes, expected) in [
+    for (run, deposes_leader, expected) in [
         ("3.5-split-of-4-1", true, Cause::NetworkCut),
         ("3.5-split-of-7-1", true, Cause::NetworkCut),
         ("3.5-cut-one-way-of-5-2", true, Cause::OneWayCut),
@@ -37,10 +40,10 @@ fn etcd_faults_yield_cause_and_sides() {
         ("3.4-bridge-of-3-1", false, Cause::NetworkCut),
         ("3.5-quota-of-3-1", false, Cause::QuotaReached),
     ] {
-        let truth = json(&format!("clusters/etcd-{run}/truth.json"));
-        let analysis = read(&directory(&format!("clusters/etcd-{run}")));
+        let truth = load_json(&format!("clusters/etcd-{run}/truth.json"));
+        let analysis = analyze(&load_directory(&format!("clusters/etcd-{run}")));
         let leadership = analysis.leaders.iter().find(|leadership| leadership.term == truth["term"].as_u64()).unwrap();
-        let (cause, sure, sides) = if deposes {
+        let (cause, sure, sides) = if deposes_leader {
             let ending = leadership.ending.as_ref().expect(run);
             (ending.cause, ending.sure, &ending.sides)
         } else {
@@ -55,10 +58,10 @@ fn etcd_faults_yield_cause_and_sides() {
 #[test]
 fn newer_versions_yield_true_leaders_and_causes() {
     for (run, known_causes) in [("etcd-3.7.1", 7), ("nats-2.15.1", 6), ("vault-2.0.1-warn", 4), ("seaweedfs-4.18", 0)] {
-        let analysis = read(&directory(&format!("versions/{run}")));
-        let truth = json(&format!("versions/{run}/expected.json"));
+        let analysis = analyze(&load_directory(&format!("versions/{run}")));
+        let truth = load_json(&format!("versions/{run}/expected.json"));
         let truth = truth.as_array().unwrap();
-        let leaders: Vec<_> = rows(&analysis).into_iter().map(|row| row.leader).collect();
+        let leaders: Vec<_> = leader_rows(&analysis).into_iter().map(|row| row.leader).collect();
         assert_eq!(leaders, Vec::from_iter(truth.iter().map(|row| row["leader"].as_str().unwrap())), "{run}");
         assert_eq!((analysis.lanes.len(), &analysis.leaderless), (3, &None), "{run}");
 
@@ -84,36 +87,45 @@ fn newer_versions_yield_true_leaders_and_causes() {
 
 #[test]
 fn nats_pause_is_the_same_in_every_group() {
-    let analysis = read(&directory("versions/nats-2.15.1"));
-    assert_eq!(rows(&analysis.other_groups[0])[2].ending, Some((Cause::Paused, false)));
+    let analysis = analyze(&load_directory("versions/nats-2.15.1"));
+    assert_eq!(leader_rows(&analysis.other_groups[0])[2].ending, unconfirmed(Cause::Paused));
 }
 
 #[test]
 fn logs_without_info_give_lower_bounds() {
-    let text = report_text(&read(&directory("versions/vault-2.0.1-warn")));
+    let text = report_text(&analyze(&load_directory("versions/vault-2.0.1-warn")));
     assert!(text.starts_with("The leader changed at least 4 times. The input has no consensus lines at level INFO"));
     assert!(!text.contains("Add the log of") && text.contains("m2 by 2026-12-28 14:15:18.744 ?"), "{text}");
 
-    let warnings = filter_lines(&directory("nomad"), |line| line.contains("[WARN]") || line.contains("[ERROR]"));
-    assert_eq!(read(&warnings).leaderless, None);
-    let warnings = filter_lines(&directory("versions/nats-2.15.1"), |line| line.contains("[WRN]"));
-    assert!(!report_text(&read(&warnings)).contains("No leader at 13:44"));
+    let warnings = filter_lines(&load_directory("nomad"), |line| line.contains("[WARN]") || line.contains("[ERROR]"));
+    assert_eq!(analyze(&warnings).leaderless, None);
+    let warnings = filter_lines(&load_directory("versions/nats-2.15.1"), |line| line.contains("[WRN]"));
+    assert!(!report_text(&analyze(&warnings)).contains("No leader at 13:44"));
 }
 
 #[test]
 fn partial_logs_give_no_wrong_side_or_direction() {
     for run in ["split-of-4-1", "split-of-7-1", "cut-one-way-of-5-2", "bridge-of-5-2"] {
-        let truth = json(&format!("clusters/etcd-3.5-{run}/truth.json"));
-        let files = directory(&format!("clusters/etcd-3.5-{run}"));
-        let subset = |bits: usize| {
-            files.iter().enumerate().filter(|(index, _)| bits >> index & 1 == 1).map(|(_, file)| file.clone()).collect()
+        let truth = load_json(&format!("clusters/etcd-3.5-{run}/truth.json"));
+        let files = load_directory(&format!("clusters/etcd-3.5-{run}"));
+        // Bit `i` of the mask selects file `i`.
+        let subset = |mask: usize| {
+            let mut selected = Vec::new();
+            for (index, file) in files.iter().enumerate() {
+                if mask & (1 << index) != 0 {
+                    selected.push(file.clone());
+                }
+            }
+            selected
         };
-        let filtered =
+        let election_lines_only =
             filter_lines(&files, |line| ["leader", "elect", "became", "quorum"].iter().any(|word| line.contains(word)));
-        for part in (1..1 << files.len()).step_by(sweep::stride()).map(subset).chain([filtered]) {
-            let analysis = read(&part);
+
+        for partial_logs in (1..1 << files.len()).step_by(sweep::stride()).map(subset).chain([election_lines_only]) {
+            let analysis = analyze(&partial_logs);
             let leadership = analysis.leaders.iter().find(|leadership| leadership.term == truth["term"].as_u64());
             let Some(ending) = leadership.and_then(|leadership| leadership.ending.as_ref()) else { continue };
+
             let is_one_way = run.starts_with("cut-one-way");
             assert!(is_one_way || ending.cause != Cause::OneWayCut, "{run}: {ending:?}");
             assert!(!is_one_way || !ending.explanation.contains("neither"), "{run}: {ending:?}");
@@ -128,17 +140,17 @@ fn partial_logs_give_no_wrong_side_or_direction() {
 
 #[test]
 fn removal_ends_leadership_in_own_log() {
-    let analysis = read(&directory("versions/etcd-3.7.1")[..1]);
-    assert_eq!(rows(&analysis).pop(), Some(row(8, "m1", Some((Cause::ConfigurationChange, true)))));
+    let analysis = analyze(&load_directory("versions/etcd-3.7.1")[..1]);
+    assert_eq!(leader_rows(&analysis).pop(), Some(leader_row(8, "m1", confirmed(Cause::ConfigurationChange))));
 }
 
 /// RabbitMQ 4.3.6 names the dead leader with its old term, and 4.2.5 with the new one.
 #[test]
 fn rabbitmq_dead_leader_with_old_term_is_not_new() {
-    let files = directory("systems/rabbitmq");
+    let files = load_directory("systems/rabbitmq");
     let newer = map_lines(&files, |_, line| {
         line.replace("orders',rabbit@m1} in term 2", "orders',rabbit@m1} in term 1") + "\n"
     });
     assert_ne!(newer, files);
-    assert_eq!(rows(&read(&newer)), rows(&read(&files)));
+    assert_eq!(leader_rows(&analyze(&newer)), leader_rows(&analyze(&files)));
 }

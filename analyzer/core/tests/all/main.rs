@@ -28,7 +28,7 @@ type Files = Vec<(String, String)>;
 
 /// The summary of a leadership that tests compare.
 #[derive(Clone, Debug, PartialEq)]
-struct Row {
+struct LeaderRow {
     term: Option<u64>,
     leader: String,
     /// The cause of its end, and whether that cause is certain.
@@ -39,12 +39,12 @@ fn sample_path(name: &str) -> String {
     format!("{}/../../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
-fn load(names: [String; 3]) -> Files {
+fn load_samples(names: [String; 3]) -> Files {
     names.map(|name| (name.clone(), std::fs::read_to_string(sample_path(&name)).unwrap())).into()
 }
 
 /// Loads the logs in a directory of samples, sorted by name.
-fn directory(name: &str) -> Files {
+fn load_directory(name: &str) -> Files {
     let entries = std::fs::read_dir(sample_path(name)).unwrap().map(Result::unwrap);
     let mut files: Files = entries
         .map(|entry| (entry.file_name().into_string().unwrap(), std::fs::read_to_string(entry.path()).unwrap()))
@@ -54,19 +54,19 @@ fn directory(name: &str) -> Files {
     files
 }
 
-fn etcd() -> Files {
-    load([1, 2, 3].map(|member| format!("etcd-server-e{member}.log")))
+fn etcd_logs() -> Files {
+    load_samples([1, 2, 3].map(|member| format!("etcd-server-e{member}.log")))
 }
 
-fn hashicorp() -> Files {
-    load([1, 2, 3].map(|member| format!("hashicorp-raft-{member}.log")))
+fn hashicorp_logs() -> Files {
+    load_samples([1, 2, 3].map(|member| format!("hashicorp-raft-{member}.log")))
 }
 
-fn fault(run: &str) -> Files {
-    load([1, 2, 3].map(|member| format!("faults/{run}/m{member}.log")))
+fn fault_logs(run: &str) -> Files {
+    load_samples([1, 2, 3].map(|member| format!("faults/{run}/m{member}.log")))
 }
 
-fn read(files: &[(String, impl AsRef<[u8]>)]) -> Analysis {
+fn analyze(files: &[(String, impl AsRef<[u8]>)]) -> Analysis {
     let mut logs = LogReader::default();
     for (name, bytes) in files {
         logs.begin_file(name);
@@ -85,26 +85,36 @@ fn filter_lines(files: &Files, is_kept: impl Fn(&str) -> bool) -> Files {
     map_lines(files, |_, line| if is_kept(line) { format!("{line}\n") } else { String::new() })
 }
 
-fn rows(analysis: &Analysis) -> Vec<Row> {
+fn leader_rows(analysis: &Analysis) -> Vec<LeaderRow> {
     let mut rows = Vec::new();
     for leadership in &analysis.leaders {
         let leader = analysis.lanes[leadership.leader.0 as usize].name.clone();
         let ending = leadership.ending.as_ref().map(|ending| (ending.cause, ending.sure));
-        rows.push(Row { term: leadership.term, leader, ending });
+        rows.push(LeaderRow { term: leadership.term, leader, ending });
     }
     rows
 }
 
-fn row(term: u64, leader: &str, ending: Option<(Cause, bool)>) -> Row {
-    Row { term: Some(term), leader: leader.to_owned(), ending }
+fn leader_row(term: u64, leader: &str, ending: Option<(Cause, bool)>) -> LeaderRow {
+    LeaderRow { term: Some(term), leader: leader.to_owned(), ending }
 }
 
-fn row_without_term(leader: &str, ending: Option<(Cause, bool)>) -> Row {
-    Row { term: None, leader: leader.to_owned(), ending }
+fn leader_row_without_term(leader: &str, ending: Option<(Cause, bool)>) -> LeaderRow {
+    LeaderRow { term: None, leader: leader.to_owned(), ending }
 }
 
-/// Returns the whole days, in microseconds, by which `part` lies before `whole` because its lines have no year.
-fn year_shift(part: &Analysis, whole: &Analysis) -> i64 {
+/// Returns a `LeaderRow::ending` with a cause that the logs prove.
+fn confirmed(cause: Cause) -> Option<(Cause, bool)> {
+    Some((cause, true))
+}
+
+/// Returns a `LeaderRow::ending` with a cause that the logs only suggest.
+fn unconfirmed(cause: Cause) -> Option<(Cause, bool)> {
+    Some((cause, false))
+}
+
+/// Returns the whole days, in microseconds, by which `partial` lies before `full` because its lines have no year.
+fn year_shift(partial: &Analysis, full: &Analysis) -> i64 {
     const DAY_US: i64 = 86_400_000_000;
-    (whole.begin - part.begin + DAY_US / 2).div_euclid(DAY_US) * DAY_US
+    (full.begin - partial.begin + DAY_US / 2).div_euclid(DAY_US) * DAY_US
 }

@@ -3,14 +3,17 @@
 
 use quorumscope_analysis::{Analysis, Cause, LogReader, is_log, report};
 
-use crate::{Files, Row, fault, filter_lines, load, map_lines, read, row, row_without_term, rows};
+use crate::{
+    Files, LeaderRow, analyze, confirmed, fault_logs, filter_lines, leader_row, leader_row_without_term, leader_rows,
+    load_samples, map_lines, unconfirmed,
+};
 
-pub fn sample(name: &str) -> String {
+pub fn pasted_sample(name: &str) -> String {
     std::fs::read_to_string(format!("{}/../../tests/samples/pasted/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
 }
 
-pub fn open(text: &str) -> Analysis {
-    read(&[("incident.log".to_owned(), text)])
+pub fn analyze_text(text: &str) -> Analysis {
+    analyze(&[("incident.log".to_owned(), text)])
 }
 
 /// Returns the text report on a single line, so that assertions do not depend on line wrapping.
@@ -26,12 +29,12 @@ pub fn assert_reports(analysis: &Analysis, sentences: &[&str]) {
     }
 }
 
-pub fn each_line(text: &str, change: impl Fn(&str) -> String) -> String {
+pub fn map_text_lines(text: &str, change: impl Fn(&str) -> String) -> String {
     text.lines().map(|line| change(line) + "\n").collect()
 }
 
 /// Builds a hashicorp/raft log. Each of `lines` starts with the seconds of its timestamp.
-fn hclog(module: &str, lines: &[&str]) -> String {
+fn hashicorp_log(module: &str, lines: &[&str]) -> String {
     let line = |line: &&str| {
         line.split_once(' ').map(|(second, text)| format!("2031-05-06T07:08:{second}Z [INFO]  {module}: {text}\n"))
     };
@@ -40,7 +43,7 @@ fn hclog(module: &str, lines: &[&str]) -> String {
 
 #[test]
 fn leaderless_report_lists_candidate_and_missing_votes() {
-    let analysis = open(&sample("no-leader.log"));
+    let analysis = analyze_text(&pasted_sample("no-leader.log"));
     assert!(report_text(&analysis).starts_with(
         "No leader for at least 7.4 s: a41c07be requested pre-votes 6 times, and both other voters refuse its \
          connections."
@@ -65,8 +68,9 @@ fn leaderless_report_explains_connection_error() {
         ("cluster ID mismatch", "its cluster id differs from that of", "different cluster"),
     ];
     for (error, reason, advice) in errors {
-        let leaderless =
-            open(&sample("no-leader.log").replace("connect: connection refused", error)).leaderless.unwrap();
+        let leaderless = analyze_text(&pasted_sample("no-leader.log").replace("connect: connection refused", error))
+            .leaderless
+            .unwrap();
         assert!(leaderless.explanation.contains(reason) && leaderless.next.contains(advice), "{leaderless:?}");
         assert!(leaderless.explanation.ends_with("may have a leader."));
     }
@@ -74,14 +78,16 @@ fn leaderless_report_explains_connection_error() {
 
 #[test]
 fn leaderless_report_explains_vote_rejections() {
-    let round = |second: u32| {
+    let election_round = |second: u32| {
         let campaign = format!("entering candidate state: node=\"Node at elm:8300 [Candidate]\" term={second}");
         let rejection = "rejecting vote request since our last index is greater: candidate=elm:8300 last-index=9";
         let timeout = "Election timeout reached, restarting election";
         let lines = [("elm", timeout), ("elm", &campaign), ("fir", rejection)];
-        lines.map(|(host, text)| format!("{host} | {}", hclog("agent.server.raft", &[&format!("{second}.000 {text}")])))
+        lines.map(|(host, text)| {
+            format!("{host} | {}", hashicorp_log("agent.server.raft", &[&format!("{second}.000 {text}")]))
+        })
     };
-    let analysis = open(&[round(10), round(17)].concat().concat());
+    let analysis = analyze_text(&[election_round(10), election_round(17)].concat().concat());
     assert_reports(
         &analysis,
         &["elm campaigned in terms 10 to 17", "fir rejected elm 2 times, because the log of elm is behind"],
@@ -91,15 +97,15 @@ fn leaderless_report_explains_vote_rejections() {
 #[test]
 fn isolated_member_does_not_end_leadership() {
     let analysis =
-        read(&filter_lines(&fault("etcd-3.4-cut-both-ways"), |line| line[22..43] < *"2026-12-25T22:13:33.6"));
+        analyze(&filter_lines(&fault_logs("etcd-3.4-cut-both-ways"), |line| line[22..43] < *"2026-12-25T22:13:33.6"));
     assert!(analysis.leaderless.is_none() && analysis.leaders.last().unwrap().until.is_none());
     assert_reports(&analysis, &["m1 has no leader from", "but the others have one."]);
 }
 
 #[test]
 fn lost_leader_line_ends_leadership() {
-    let analysis = open(&sample("leader-lost.log"));
-    assert_eq!(rows(&analysis), [row(8, "a41c07be", Some((Cause::Unknown, false)))]);
+    let analysis = analyze_text(&pasted_sample("leader-lost.log"));
+    assert_eq!(leader_rows(&analysis), [leader_row(8, "a41c07be", unconfirmed(Cause::Unknown))]);
     assert_reports(
         &analysis,
         &["lost its leader a41c07be at 11:30:05.000 and campaigned in terms 9 to 12", "may have a leader"],
@@ -108,21 +114,24 @@ fn lost_leader_line_ends_leadership() {
 
 #[test]
 fn leader_only_line_implies_leader() {
-    let analysis = open(&sample("change-missed.log"));
+    let analysis = analyze_text(&pasted_sample("change-missed.log"));
     assert!(report_text(&analysis).starts_with("safe-0 led until 2031-04-08 16:02:37.815"));
     assert_reports(&analysis, &["safe-0 received a higher term from safe-2", "safe-2 had refused connections"]);
 }
 
 #[test]
 fn shutdown_is_detected_without_election_line() {
-    let analysis = open(&sample("stop-missed.log"));
-    assert_eq!(rows(&analysis), [row(20, "oak", Some((Cause::Shutdown, true))), row(21, "yew", None)]);
+    let analysis = analyze_text(&pasted_sample("stop-missed.log"));
+    assert_eq!(
+        leader_rows(&analysis),
+        [leader_row(20, "oak", confirmed(Cause::Shutdown)), leader_row(21, "yew", None)]
+    );
 }
 
 #[test]
 fn higher_term_identifies_disruptive_member() {
-    let analysis = open(&sample("higher-term.log"));
-    assert_eq!(rows(&analysis), [row(40, "a41c07be", Some((Cause::Disrupted, false)))]);
+    let analysis = analyze_text(&pasted_sample("higher-term.log"));
+    assert_eq!(leader_rows(&analysis), [leader_row(40, "a41c07be", unconfirmed(Cause::Disrupted))]);
     assert_reports(
         &analysis,
         &["the higher term 43", "lagged behind and was denied a vote 3 times", "Next: Find out why e7305b6a"],
@@ -132,40 +141,40 @@ fn higher_term_identifies_disruptive_member() {
 
 #[test]
 fn slow_sync_before_leader_change_is_reported() {
-    let analysis = open(&sample("slow-sync.log"));
-    assert_eq!(rows(&analysis)[0], row(90, "a41c07be", Some((Cause::SlowDisk, false))));
+    let analysis = analyze_text(&pasted_sample("slow-sync.log"));
+    assert_eq!(leader_rows(&analysis)[0], leader_row(90, "a41c07be", unconfirmed(Cause::SlowDisk)));
     assert_reports(
         &analysis,
         &["took 1.4 s and ended 1.6 s before the change", "slow fdatasync", "Next: Look at etcd_disk_wal"],
     );
-    let long_before = open(&sample("slow-sync.log").replace("04:12:40.150", "04:12:10.150"));
-    assert_eq!(rows(&long_before)[0].ending, Some((Cause::Unknown, false)));
+    let long_before = analyze_text(&pasted_sample("slow-sync.log").replace("04:12:40.150", "04:12:10.150"));
+    assert_eq!(leader_rows(&long_before)[0].ending, unconfirmed(Cause::Unknown));
 }
 
-fn handover(old: &str, new: &str) -> [Row; 2] {
-    [row(17, old, Some((Cause::Transfer, false))), row(18, new, None)]
+fn transfer_rows(old: &str, new: &str) -> [LeaderRow; 2] {
+    [leader_row(17, old, unconfirmed(Cause::Transfer)), leader_row(18, new, None)]
 }
 
 #[test]
 fn year_is_assumed_only_if_missing_everywhere() {
-    let journal = sample("journal-no-year.log");
+    let journal = pasted_sample("journal-no-year.log");
     for text in [journal.clone(), journal.replace("Oct  6", "Oct 6"), journal.replace("etcd[812]", "etcd")] {
-        assert_eq!(rows(&open(&text)), handover("alder", "birch"));
-        assert_reports(&open(&text), &["the year 2000 is assumed"]);
+        assert_eq!(leader_rows(&analyze_text(&text)), transfer_rows("alder", "birch"));
+        assert_reports(&analyze_text(&text), &["the year 2000 is assumed"]);
     }
     let dated =
         "2031-10-06 08:15:22.900000 I | raft: raft.node: e7305b6a8f4c19d2 elected leader 5d8e2f90c1b7a344 at term 18\n";
-    let analysis = read(&[("journal".to_owned(), journal.as_str()), ("cedar.log".to_owned(), dated)]);
+    let analysis = analyze(&[("journal".to_owned(), journal.as_str()), ("cedar.log".to_owned(), dated)]);
     assert!(analysis.end - analysis.begin < 1_000_000 && !report_text(&analysis).contains("assumed"));
 }
 
 #[test]
 fn quote_prefix_is_not_a_member() {
-    let text = sample("pasted-quote.log");
-    let analysis = open(&text);
-    let plain = open(&text.replace("\n> ", "\n"));
+    let text = pasted_sample("pasted-quote.log");
+    let analysis = analyze_text(&text);
+    let plain = analyze_text(&text.replace("\n> ", "\n"));
     assert_eq!(analysis, plain);
-    let rows = rows(&analysis);
+    let rows = leader_rows(&analysis);
     assert_eq!(Vec::from_iter(rows.iter().map(|row| row.leader.as_str())), ["a41c07be", "5d8e2f90"]);
     assert!(matches!(rows[0].ending, Some((Cause::Paused, _))) && rows[1].ending.is_none(), "{rows:?}");
     assert_reports(&analysis, &["incident.log has 2 lines that were not recognized, the first at line 1"]);
@@ -173,7 +182,7 @@ fn quote_prefix_is_not_a_member() {
 
 #[test]
 fn newest_first_log_is_reversed() {
-    let analysis = open(&sample("pasted-newest-first.log"));
+    let analysis = analyze_text(&pasted_sample("pasted-newest-first.log"));
     assert_reports(&analysis, &["9 min 30 s transfer (unconfirmed)", "it was read in reverse"]);
 }
 
@@ -195,22 +204,22 @@ fn long_newest_first_log_reports_problem() {
 
 #[test]
 fn concatenated_logs_match_separate_files() {
-    let text = sample("pasted-sections.log");
+    let text = pasted_sample("pasted-sections.log");
     let (first, second) = text.split_once("second member:\n").unwrap();
-    let separate = read(&[("1".to_owned(), first), ("2".to_owned(), second)]);
+    let separate = analyze(&[("1".to_owned(), first), ("2".to_owned(), second)]);
     let records_only = |text: &str| {
         text.lines().filter(|line| line.starts_with('{')).map(|line| format!("{line}\n")).collect::<String>()
     };
     for text in [text.clone(), records_only(&text), records_only(second) + &records_only(first)] {
-        let analysis = open(&text);
-        assert_eq!((rows(&analysis), analysis.problems.len()), (rows(&separate), 0));
+        let analysis = analyze_text(&text);
+        assert_eq!((leader_rows(&analysis), analysis.problems.len()), (leader_rows(&separate), 0));
         assert_reports(&analysis, &["a41c07be sent no heartbeats for 1.8 s", "a slow disk is also possible"]);
     }
 }
 
 #[test]
 fn all_log_wrapper_formats_are_parsed() {
-    let logfmt = sample("wrapper-logfmt.log");
+    let logfmt = pasted_sample("wrapper-logfmt.log");
     let wrappers: [fn(&str, &str, &str) -> String; 9] = [
         |host, time, text| format!("{host} | [2031/09/09 {time} +02:00] [INFO] [raft.go:70] [\"{text}\"] [key=1]"),
         |host, time, text| format!("{host} | [2031-09-09 {time}] [info] [raft] {text}"),
@@ -223,10 +232,15 @@ fn all_log_wrapper_formats_are_parsed() {
         |host, time, text| format!("2031-09-09 {time}\t{host}\t{{\"ts\":\"2031-09-09T{time}Z\",\"msg\":\"{text}\"}}"),
     ];
 
-    assert_eq!(rows(&open(&logfmt)), handover("alder", "birch"));
+    assert_eq!(leader_rows(&analyze_text(&logfmt)), transfer_rows("alder", "birch"));
     for wrap in wrappers {
-        let text = each_line(&logfmt, |line| wrap(&line[25..30], &line[62..77], line.split('"').nth(3).unwrap()));
-        assert_eq!(rows(&open(&text)), handover("alder", "birch"), "{text}");
+        let text = map_text_lines(&logfmt, |line| {
+            let host = &line[25..30];
+            let time = &line[62..77];
+            let message = line.split('"').nth(3).unwrap();
+            wrap(host, time, message)
+        });
+        assert_eq!(leader_rows(&analyze_text(&text)), transfer_rows("alder", "birch"), "{text}");
         assert!(is_log(text.as_bytes()));
     }
 }
@@ -234,15 +248,18 @@ fn all_log_wrapper_formats_are_parsed() {
 #[test]
 fn colour_escapes_are_stripped_in_all_encodings() {
     for escape in ["\x1b", "^[", "\\x1b", "#033", "\u{fffd}", ""] {
-        assert_eq!(rows(&open(&sample("wrapper-colour.log").replace('\x1b', escape))), handover("alder-1", "birch-1"));
+        assert_eq!(
+            leader_rows(&analyze_text(&pasted_sample("wrapper-colour.log").replace('\x1b', escape))),
+            transfer_rows("alder-1", "birch-1")
+        );
     }
 }
 
 #[test]
 fn csv_parses_with_or_without_header() {
-    let text = sample("wrapper-csv.csv");
+    let text = pasted_sample("wrapper-csv.csv");
     for text in [&text, text.split_once('\n').unwrap().1, &text.replace("\",\"", "\";\"")] {
-        let analysis = open(text);
+        let analysis = analyze_text(text);
         assert_reports(
             &analysis,
             &["elm was running, lost contact with a quorum, and stepped down", "fir lost its leader", "won term 9"],
@@ -253,14 +270,17 @@ fn csv_parses_with_or_without_header() {
 
 #[test]
 fn source_location_may_precede_hashicorp_module() {
-    let text = sample("stop-missed.log");
-    assert_eq!(rows(&open(&text.replace("]  agent", "]  raft/raft.go:88: agent"))), rows(&open(&text)));
+    let text = pasted_sample("stop-missed.log");
+    assert_eq!(
+        leader_rows(&analyze_text(&text.replace("]  agent", "]  raft/raft.go:88: agent"))),
+        leader_rows(&analyze_text(&text))
+    );
 }
 
 #[test]
 fn trailing_newline_is_optional() {
     for name in ["journal-no-year.log", "change-missed.log", "leader-lost.log"] {
-        assert_eq!(open(sample(name).trim_end()), open(&sample(name)), "{name}");
+        assert_eq!(analyze_text(pasted_sample(name).trim_end()), analyze_text(&pasted_sample(name)), "{name}");
     }
 }
 
@@ -269,7 +289,10 @@ fn member_is_named_after_its_address() {
     let lines =
         ["01.000 election won: term=4 tally=2", "01.000 entering leader state: leader=\"Node at ADDRESS [Leader]\""];
     for (address, name) in [("192.0.2.7:8300", "192.0.2.7:8300"), ("safe-0.example.test:8201", "safe-0")] {
-        assert_eq!(rows(&open(&hclog("raft", &lines).replace("ADDRESS", address))), [row(4, name, None)]);
+        assert_eq!(
+            leader_rows(&analyze_text(&hashicorp_log("raft", &lines).replace("ADDRESS", address))),
+            [leader_row(4, name, None)]
+        );
     }
 }
 
@@ -278,23 +301,28 @@ fn advice_names_product_specific_command() {
     let timeout = ["01.000 Election timeout reached, restarting election"];
     for (module, command) in [("nomad.raft", "`nomad "), ("storage.raft", "`vault "), ("agent.server.raft", "`consul ")]
     {
-        assert!(open(&hclog(module, &timeout)).to_settle.contains(command), "{module}");
+        assert!(analyze_text(&hashicorp_log(module, &timeout)).to_settle.contains(command), "{module}");
     }
-    assert!(!report_text(&read(&nomad())).contains("defragmentation"));
+    assert!(!report_text(&analyze(&nomad_logs())).contains("defragmentation"));
 }
 
-fn nomad() -> Files {
-    load([1, 2, 3].map(|number| format!("nomad/m{number}.log")))
+fn nomad_logs() -> Files {
+    load_samples([1, 2, 3].map(|number| format!("nomad/m{number}.log")))
 }
 
 #[test]
 fn nomad_sample_yields_all_leaders_and_causes() {
-    let analysis = read(&nomad());
+    let analysis = analyze(&nomad_logs());
     let causes = [Cause::ProcessEnded, Cause::Paused, Cause::NetworkCut, Cause::Shutdown, Cause::Transfer];
-    let endings = causes.into_iter().chain([Cause::ConfigurationChange]).map(|cause| Some((cause, true))).chain([None]);
+    let mut endings = Vec::from_iter(causes.map(confirmed));
+    endings.extend([confirmed(Cause::ConfigurationChange), None]);
     let leaders = [1, 3, 1, 2, 1, 2, 3].map(|number| format!("m{number}.global"));
-    let expected = (2..).zip(leaders).zip(endings).map(|((term, name), ending)| row(term, &name, ending));
-    assert_eq!(rows(&analysis), Vec::from_iter(expected));
+
+    let mut expected = Vec::new();
+    for (term, (leader, ending)) in (2..).zip(leaders.iter().zip(endings)) {
+        expected.push(leader_row(term, leader, ending));
+    }
+    assert_eq!(leader_rows(&analysis), expected);
     assert_reports(&analysis, &["nomad.operator: transferred leadership"]);
 }
 
@@ -302,14 +330,14 @@ fn nomad_sample_yields_all_leaders_and_causes() {
 fn later_campaign_is_not_evidence_of_isolation() {
     // m1 steps down and follows m2 without a line. Its next campaign comes after m2 has stopped.
     let is_in_quiet_period = |line: &str| ("13:21:05.5".."13:21:40").contains(&line.get(15..27).unwrap_or_default());
-    let files = map_lines(&nomad(), |number, line| {
+    let files = map_lines(&nomad_logs(), |number, line| {
         if is_in_quiet_period(line) && (number == 0 || line.contains("failed to")) {
             String::new()
         } else {
             format!("{line}\n")
         }
     });
-    let analysis = read(&files);
+    let analysis = analyze(&files);
     let ending = analysis.leaders[2].ending.as_ref().unwrap();
     assert_eq!((ending.cause, ending.sure), (Cause::NetworkCut, false));
     assert!(!ending.explanation.contains("still isolated"));
@@ -324,40 +352,50 @@ fn consul_leader_name_does_not_duplicate_leader() {
         "03.000 New leader elected: payload=yew",
         "09.000 rejecting vote request since we have a leader: from=192.0.2.3:8300 leader=192.0.2.2:8300",
     ];
-    let leaders = |lines| Vec::from_iter(rows(&open(&hclog("agent.server", lines))).into_iter().map(|row| row.leader));
+    let leaders = |lines| {
+        Vec::from_iter(
+            leader_rows(&analyze_text(&hashicorp_log("agent.server", lines))).into_iter().map(|row| row.leader),
+        )
+    };
     assert_eq!(leaders(&lines[..3]), ["192.0.2.1:8300", "yew"]);
     assert_eq!(leaders(&lines), ["192.0.2.1:8300", "192.0.2.2:8300"]);
 }
 
 #[test]
 fn paste_may_start_mid_record() {
-    let text = sample("higher-term.log").replacen('\n', "", 1);
-    assert_reports(&open(&text[200..]), &["denied a vote 2 times", "unrecognized part of 1 line in incident.log"]);
+    let text = pasted_sample("higher-term.log").replacen('\n', "", 1);
+    assert_reports(
+        &analyze_text(&text[200..]),
+        &["denied a vote 2 times", "unrecognized part of 1 line in incident.log"],
+    );
 }
 
 #[test]
 fn summary_without_leader_change_names_main_problem() {
     let line = "Jul 20 17:50:43 u2 etcd[5]: request sent was ignored (cluster ID mismatch: peer[5d8e2f90c1b7a344]=2e, local=7c)\n";
-    let analysis = open(&line.repeat(3));
+    let analysis = analyze_text(&line.repeat(3));
     assert_reports(
         &analysis,
         &["u2 logged at least 3 times that it cannot replicate with 5d8e2f90: the cluster ids differ."],
     );
     assert!(analysis.impairments[0].next.contains("different cluster"));
     let won = r#"{"ts":"2031-03-04T09:10:09.204Z","msg":"a41c07be93d2f615 became leader at term 13"}"#;
-    assert_reports(&open(&(sample("no-leader.log") + won)), &["in term 13.", "The election took 8.0 s."]);
+    assert_reports(
+        &analyze_text(&(pasted_sample("no-leader.log") + won)),
+        &["in term 13.", "The election took 8.0 s."],
+    );
 }
 
 #[test]
 fn distant_campaigns_are_separate_leaderless_periods() {
-    let text = sample("no-leader.log");
-    let analysis = open(&(text.replace("T09:10", "T09:04") + &text));
+    let text = pasted_sample("no-leader.log");
+    let analysis = analyze_text(&(text.replace("T09:10", "T09:04") + &text));
     assert!(report_text(&analysis).starts_with("No leader for at least 7.4 s"));
 }
 
 #[test]
 fn vote_rejections_identify_member_to_inspect() {
-    let analysis = open(&String::from_iter(sample("higher-term.log").split_inclusive('\n').take(3)));
+    let analysis = analyze_text(&String::from_iter(pasted_sample("higher-term.log").split_inclusive('\n').take(3)));
     assert!(
         analysis.to_settle.starts_with("Add the log of e7305b6a.") && !report_text(&analysis).contains("level INFO")
     );
@@ -366,8 +404,10 @@ fn vote_rejections_identify_member_to_inspect() {
 #[test]
 fn application_level_leadership_loss_is_reported() {
     let lines = ["01.000 cluster leadership lost", "02.000 heartbeat timeout reached, starting election: last-leader="];
-    let analysis = open(&each_line(&hclog("server", &lines), |line| format!("May 6 07:08:02 elm nomad[7]: {line}")));
-    assert_eq!(rows(&analysis), [row_without_term("elm", Some((Cause::Unknown, false)))]);
+    let analysis = analyze_text(&map_text_lines(&hashicorp_log("server", &lines), |line| {
+        format!("May 6 07:08:02 elm nomad[7]: {line}")
+    }));
+    assert_eq!(leader_rows(&analysis), [leader_row_without_term("elm", unconfirmed(Cause::Unknown))]);
     assert!(analysis.leaderless.unwrap().next.contains("`nomad "));
 }
 
@@ -376,10 +416,10 @@ fn stale_heartbeat_response_implies_former_leader() {
     let line = "2031-03-13 20:18:41.100000 I | raft: a41c07be93d2f615 [term: 9] ignored a KIND message with lower term \
                 from 5d8e2f90c1b7a344 [term: 7]\n";
     assert_eq!(
-        rows(&open(&line.replace("KIND", "MsgHeartbeatResp"))),
-        [row(7, "a41c07be", Some((Cause::Unknown, false)))]
+        leader_rows(&analyze_text(&line.replace("KIND", "MsgHeartbeatResp"))),
+        [leader_row(7, "a41c07be", unconfirmed(Cause::Unknown))]
     );
-    assert_eq!(rows(&open(&line.replace("KIND", "MsgAppResp"))), []);
+    assert_eq!(leader_rows(&analyze_text(&line.replace("KIND", "MsgAppResp"))), []);
 }
 
 #[test]
@@ -395,7 +435,7 @@ fn mongodb_legacy_text_format_is_parsed() {
         "31.010 VoteRequester(term 4 dry run) received a no vote from oak:27017 with reason \"candidate's data is staler\"",
     ];
 
-    let analysis = open(&hclog("x", &lines).replace("Z [INFO]  x:", "+0000 I  REPL     [replexec-1]"));
+    let analysis = analyze_text(&hashicorp_log("x", &lines).replace("Z [INFO]  x:", "+0000 I  REPL     [replexec-1]"));
     assert_reports(
         &analysis,
         &[
@@ -409,28 +449,35 @@ fn mongodb_legacy_text_format_is_parsed() {
 
 #[test]
 fn sentence_about_unnamed_author_is_capitalized() {
-    let analysis = open(&hclog("raft", &["01.000 failed to contact quorum of nodes, stepping down"]));
+    let analysis = analyze_text(&hashicorp_log("raft", &["01.000 failed to contact quorum of nodes, stepping down"]));
     assert!(report_text(&analysis).contains(". The writer was running"));
     assert!(analysis.leaders[0].ending.as_ref().unwrap().explanation.starts_with("The writer was running"));
 }
 
 #[test]
 fn comment_is_not_parsed_as_csv_header_or_member() {
-    let text = sample("slow-sync.log");
+    let text = pasted_sample("slow-sync.log");
     for remark in ["I read etcd.log, and found this\n", "this is in the log: "] {
-        assert_eq!(rows(&open(&format!("{remark}{text}"))), rows(&open(&text)), "{remark}");
+        assert_eq!(
+            leader_rows(&analyze_text(&format!("{remark}{text}"))),
+            leader_rows(&analyze_text(&text)),
+            "{remark}"
+        );
     }
 }
 
 #[test]
 fn missing_votes_are_conditional_without_voter_list() {
-    let failed = |peer: &str| {
+    let failed_request_line = |peer: &str| {
         format!(
             "01.100 failed to make requestVote RPC: target=\"{{Voter {peer} {peer}:8201}}\" error=\"x509: unknown authority\""
         )
     };
     let campaign = "01.000 entering candidate state: node=\"Node at elm:8201 [Candidate]\" term=4";
-    let analysis = open(&hclog("storage.raft", &[campaign, &failed("fir"), &failed("oak")]));
+    let analysis = analyze_text(&hashicorp_log(
+        "storage.raft",
+        &[campaign, &failed_request_line("fir"), &failed_request_line("oak")],
+    ));
     assert_reports(
         &analysis,
         &["TLS with fir and oak fails", "If there are no other voters, elm needs 2 votes of 3 and is 1 short."],
@@ -439,22 +486,27 @@ fn missing_votes_are_conditional_without_voter_list() {
 
 #[test]
 fn earlier_startup_does_not_end_leadership() {
-    let files = fault("etcd-3.5-cut-from-leader");
-    let head = |file: usize, lines: usize| String::from_iter(files[file].1.split_inclusive('\n').take(lines).skip(1));
-    let analysis = open(&format!("first member:\n{}second member:\n{}", head(1, 9), head(0, 30)));
-    assert!(matches!(rows(&analysis)[0], Row { term: Some(2), ending: Some((_, false)), .. }), "{:?}", rows(&analysis));
+    let files = fault_logs("etcd-3.5-cut-from-leader");
+    let first_lines =
+        |file: usize, lines: usize| String::from_iter(files[file].1.split_inclusive('\n').take(lines).skip(1));
+    let analysis = analyze_text(&format!("first member:\n{}second member:\n{}", first_lines(1, 9), first_lines(0, 30)));
+    assert!(
+        matches!(leader_rows(&analysis)[0], LeaderRow { term: Some(2), ending: Some((_, false)), .. }),
+        "{:?}",
+        leader_rows(&analysis)
+    );
 }
 
 #[test]
 fn zookeeper_votes_do_not_leak_between_members() {
-    let files = load([1, 2, 3].map(|number| format!("systems/zookeeper/zk{number}.log")));
+    let files = load_samples([1, 2, 3].map(|number| format!("systems/zookeeper/zk{number}.log")));
     let part = |file: usize, from: usize, lines: usize| {
         String::from_iter(files[file].1.split_inclusive('\n').skip(from - 1).take(lines))
     };
     let third = part(2, 118, 14);
     let first = part(0, 117, 40);
-    let joined = open(&format!("first member:\n{third}second member:\n{first}"));
-    for analysis in [joined, read(&[("3".to_owned(), &third), ("1".to_owned(), &first)])] {
-        assert_eq!(rows(&analysis)[0].leader, "192.0.2.2:2888");
+    let joined = analyze_text(&format!("first member:\n{third}second member:\n{first}"));
+    for analysis in [joined, analyze(&[("3".to_owned(), &third), ("1".to_owned(), &first)])] {
+        assert_eq!(leader_rows(&analysis)[0].leader, "192.0.2.2:2888");
     }
 }

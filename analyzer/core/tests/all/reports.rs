@@ -2,11 +2,11 @@
 
 use quorumscope_analysis::{Analysis, Axis, Check, Mark, MarkKind, report};
 
-use crate::{fault, hashicorp, read};
+use crate::{analyze, fault_logs, hashicorp_logs};
 
 #[test]
 fn report_starts_with_summary_and_cites_evidence() {
-    let analysis = read(&fault("etcd-3.4-slow-disk"));
+    let analysis = analyze(&fault_logs("etcd-3.4-slow-disk"));
     for report in [report::text(&analysis), report::markdown(&analysis)] {
         assert!(report.starts_with("The leader changed once. The last leader was m2 in term 4. Cause: slow disk.\n"));
         assert!(report.contains("A disk sync on m1 took 3.1 s"));
@@ -17,7 +17,7 @@ fn report_starts_with_summary_and_cites_evidence() {
 
 #[test]
 fn report_escapes_control_characters_and_markdown() {
-    let mut analysis = read(&fault("etcd-3.4-slow-disk"));
+    let mut analysis = analyze(&fault_logs("etcd-3.4-slow-disk"));
     analysis.lanes[0].name = "\u{1b}[2J<b>|[a](b)".to_owned();
     for line in &mut analysis.lines {
         line.text = "\u{9b}\n```\n# title".to_owned();
@@ -48,7 +48,7 @@ fn report_without_leaders_shows_checks_and_steps() {
 
 #[test]
 fn leadership_without_election_has_unknown_duration() {
-    let markdown = report::markdown(&read(&hashicorp()[1..]));
+    let markdown = report::markdown(&analyze(&hashicorp_logs()[1..]));
     assert!(markdown.contains("| 2 | n1 | by 2026-12-18 23:28:50.196 | ? |"));
     assert!(markdown.contains("| 5 | n2 | 2026-12-18 23:29:21.937 | up to 11.4 s |"));
 }

@@ -4,37 +4,40 @@
 
 use quorumscope_analysis::{Analysis, Cause};
 
-use crate::{fault, read, row, rows};
+use crate::{analyze, confirmed, fault_logs, leader_row, leader_rows, unconfirmed};
 
-/// Analyzes files whose lines start with minutes and seconds. `write` formats each line from its time and text.
-fn analysis(files: &[&[&str]], write: fn(&str, &str) -> String) -> Analysis {
-    let line = |line: &&str| line.split_once(' ').map(|(time, text)| write(time, text) + "\n").unwrap();
+/// Analyzes files whose lines start with minutes and seconds. `format_line` formats each line from its time and text.
+fn analyze_lines(files: &[&[&str]], format_line: fn(&str, &str) -> String) -> Analysis {
+    let line = |line: &&str| line.split_once(' ').map(|(time, text)| format_line(time, text) + "\n").unwrap();
     let text = |lines: &[&str]| lines.iter().map(line).collect::<String>();
-    read(&Vec::from_iter(files.iter().enumerate().map(|(index, lines)| (format!("file{index}"), text(lines)))))
+    analyze(&Vec::from_iter(files.iter().enumerate().map(|(index, lines)| (format!("file{index}"), text(lines)))))
 }
 
-fn vault(lines: &[&str]) -> Analysis {
+fn analyze_vault_leader(lines: &[&str]) -> Analysis {
     let start = [
         r#"00:00.000 initial configuration: index=1 servers="[{Suffrage:Voter ID:ash Address:ash:8201}]""#,
         r#"00:05.000 heartbeat timeout reached, starting election: last-leader-addr= last-leader-id="#,
         r#"00:05.000 entering candidate state: node="Node at ash:8201 [Candidate]" term=2"#,
         "00:05.001 election won: term=2 tally=1",
     ];
-    analysis(&[&[&start, lines].concat()], |time, text| format!("2026-03-01T10:{time}Z [INFO]  storage.raft: {text}"))
+    analyze_lines(&[&[&start, lines].concat()], |time, text| {
+        format!("2026-03-01T10:{time}Z [INFO]  storage.raft: {text}")
+    })
 }
 
 #[test]
 fn vault_initial_restart_is_not_a_kill() {
-    let again = r#"00:05.300 initial configuration: index=1 servers="[{Suffrage:Voter ID:ash Address:ash:8201}]""#;
+    let second_startup =
+        r#"00:05.300 initial configuration: index=1 servers="[{Suffrage:Voter ID:ash Address:ash:8201}]""#;
     assert_eq!(
-        rows(&vault(&["00:05.200 root token generated", again])),
-        [row(2, "ash", Some((Cause::Shutdown, true)))]
+        leader_rows(&analyze_vault_leader(&["00:05.200 root token generated", second_startup])),
+        [leader_row(2, "ash", confirmed(Cause::Shutdown))]
     );
 }
 
 #[test]
 fn connection_refused_during_join_is_not_a_crash() {
-    let analysis = vault(&[
+    let analysis = analyze_vault_leader(&[
         r#"00:06.000 failed to appendEntries to: peer="{Nonvoter elm elm:8201}" error="connect: connection refused""#,
         r#"00:06.300 pipelining replication: peer="{Nonvoter elm elm:8201}""#,
         concat!(
@@ -44,7 +47,7 @@ fn connection_refused_during_join_is_not_a_crash() {
         "00:12.500 failed to contact: server-id=elm time=2.5s",
         "00:12.500 failed to contact quorum of nodes, stepping down",
     ]);
-    assert_eq!(rows(&analysis)[0].ending, Some((Cause::Unknown, false)));
+    assert_eq!(leader_rows(&analysis)[0].ending, unconfirmed(Cause::Unknown));
 }
 
 #[test]
@@ -54,22 +57,22 @@ fn vault_json_startup_line_identifies_author() {
         r#"00:05.000 "election won","tally":2,"term":7"#,
     ];
     let analysis =
-        analysis(&[&lines], |time, text| format!(r#"{{"@timestamp":"2026-03-01T10:{time}Z","@message":{text}}}"#));
-    assert_eq!(rows(&analysis), [row(7, "ash", None)]);
+        analyze_lines(&[&lines], |time, text| format!(r#"{{"@timestamp":"2026-03-01T10:{time}Z","@message":{text}}}"#));
+    assert_eq!(leader_rows(&analysis), [leader_row(7, "ash", None)]);
 }
 
 #[test]
 fn unnamed_leader_has_uncertain_cause() {
     let lines = ["00:05.000 election won: term=2 tally=2", "00:09.000 marked as sealed"];
-    let analysis = analysis(&[&lines], |time, text| format!("2026-03-01T10:{time}Z [INFO]  core: {text}"));
-    assert_eq!(rows(&analysis)[0].ending, Some((Cause::Shutdown, false)));
+    let analysis = analyze_lines(&[&lines], |time, text| format!("2026-03-01T10:{time}Z [INFO]  core: {text}"));
+    assert_eq!(leader_rows(&analysis)[0].ending, unconfirmed(Cause::Shutdown));
 }
 
 #[test]
 fn embedded_etcd_shutdown_needs_no_signal() {
-    let mut files = fault("etcd-3.5-restarted");
+    let mut files = fault_logs("etcd-3.5-restarted");
     files[0].1 = files[0].1.replace("received signal; shutting down", "closing etcd server");
-    assert_eq!(rows(&read(&files))[0].ending, Some((Cause::Shutdown, true)));
+    assert_eq!(leader_rows(&analyze(&files))[0].ending, confirmed(Cause::Shutdown));
 }
 
 #[test]
@@ -88,16 +91,16 @@ fn only_new_clock_drift_is_a_cause() {
         "05:00.010 a1 became follower at term 3",
     ];
 
-    for write in [zap, capnslog] {
-        for (before, cause) in [("04:50.000 nothing", Cause::Clock), ("04:20.000 drift", Cause::Unknown)] {
+    for format_line in [zap, capnslog] {
+        for (earlier_line, cause) in [("04:50.000 nothing", Cause::Clock), ("04:20.000 drift", Cause::Unknown)] {
             let follower = [
                 "00:00.001 raft.node: b2 elected leader a1 at term 2",
-                before,
+                earlier_line,
                 "05:00.000 raft.node: b2 lost leader a1 at term 2",
                 "05:00.020 b2 became leader at term 3",
                 "05:20.000 drift",
             ];
-            assert_eq!(rows(&analysis(&[&leader, &follower], write))[0].ending, Some((cause, false)));
+            assert_eq!(leader_rows(&analyze_lines(&[&leader, &follower], format_line))[0].ending, unconfirmed(cause));
         }
     }
 }

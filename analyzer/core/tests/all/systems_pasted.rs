@@ -2,43 +2,43 @@
 
 use quorumscope_analysis::{Analysis, Cause, report};
 
-use crate::{read, row_without_term, rows};
+use crate::{analyze, confirmed, leader_row_without_term, leader_rows, unconfirmed};
 
-/// Analyzes one file whose lines start with seconds. `write` formats each such line from its time and text.
-fn analysis(lines: &[&str], write: fn(&str, &str) -> String) -> Analysis {
+/// Analyzes one file whose lines start with seconds. `format_line` formats each such line from its time and text.
+fn analyze_lines(lines: &[&str], format_line: fn(&str, &str) -> String) -> Analysis {
     let line = |line: &&str| match line.split_once(' ') {
-        Some((time, text)) if line.starts_with(char::is_numeric) => write(time, text) + "\n",
+        Some((time, text)) if line.starts_with(char::is_numeric) => format_line(time, text) + "\n",
         _ => format!("{line}\n"),
     };
-    read(&[("paste.log".to_owned(), lines.iter().map(line).collect::<String>())])
+    analyze(&[("paste.log".to_owned(), lines.iter().map(line).collect::<String>())])
 }
 
-fn mongodb(time: &str, text: &str) -> String {
+fn mongodb_line(time: &str, text: &str) -> String {
     let (id, attributes) = text.split_once(' ').unwrap();
     format!(r#"{{"t":{{"$date":"2026-03-01T10:00:{time}+00:00"}},"id":{id},"msg":"a b","attr":{{{attributes}}}}}"#)
 }
 
-fn ovsdb(time: &str, text: &str) -> String {
+fn ovsdb_line(time: &str, text: &str) -> String {
     format!("2026-03-01T10:00:{time}Z|00007|{text}")
 }
 
-fn zookeeper(time: &str, text: &str) -> String {
+fn zookeeper_line(time: &str, text: &str) -> String {
     format!("2026-03-01 10:00:{} [myid:1] - INFO  [main:QuorumPeer@12] - {text}", time.replace('.', ","))
 }
 
-fn kafka(time: &str, text: &str) -> String {
+fn kafka_line(time: &str, text: &str) -> String {
     format!("[2026-03-01 10:00:{}] INFO {text} (org.apache.zookeeper.server.quorum.QuorumPeer)", time.replace('.', ","))
 }
 
-fn ceph(time: &str, text: &str) -> String {
+fn ceph_line(time: &str, text: &str) -> String {
     format!("2026-03-01T10:00:{time}+0000 7f1cab8466c0  1 {text}")
 }
 
-fn nats(time: &str, text: &str) -> String {
+fn nats_line(time: &str, text: &str) -> String {
     format!("[7] 2026/03/01 10:00:{time}000 {text}")
 }
 
-fn rabbitmq(time: &str, text: &str) -> String {
+fn rabbitmq_line(time: &str, text: &str) -> String {
     format!("2026-03-01 10:00:{time}000+00:00 [info] <0.410.0> {text}")
 }
 
@@ -58,10 +58,13 @@ fn leaderless_mongodb_explains_each_error() {
         ("SSL peer certificate validation failed: certificate has expired", "certificate error"),
         ("replica set IDs do not match, ours: 1; remote node's: 2", "its cluster id differs from that of b"),
     ];
-    let alone = r#"4615655 "reason":"Not standing for election because I cannot see a majority (mask 0x1)""#;
+    let no_majority = r#"4615655 "reason":"Not standing for election because I cannot see a majority (mask 0x1)""#;
     for (error, reason) in errors {
         let down = format!(r#"01.000 21216 "hostAndPort":"b:27017","heartbeatMessage":"{error}""#);
-        assert_leaderless(&analysis(&[&down, &format!("05.000 {alone}"), &format!("16.000 {alone}")], mongodb), reason);
+        assert_leaderless(
+            &analyze_lines(&[&down, &format!("05.000 {no_majority}"), &format!("16.000 {no_majority}")], mongodb_line),
+            reason,
+        );
     }
 }
 
@@ -84,7 +87,7 @@ fn leaderless_ovsdb_explains_each_error() {
             &format!("01.500 {error}"),
             "03.000 raft|INFO|term 8: 1900 ms timeout expired, starting election (pre-vote)",
         ];
-        assert_leaderless(&analysis(&lines, ovsdb), reason);
+        assert_leaderless(&analyze_lines(&lines, ovsdb_line), reason);
     }
 }
 
@@ -97,7 +100,9 @@ fn zookeeper_error_is_read_from_next_line() {
         ("javax.net.ssl.SSLHandshakeException: PKIX path building failed", "certificate"),
     ];
 
-    for ((error, reason), write) in errors.into_iter().zip([zookeeper, kafka, zookeeper, kafka]) {
+    for ((error, reason), format_line) in
+        errors.into_iter().zip([zookeeper_line, kafka_line, zookeeper_line, kafka_line])
+    {
         let lines = [
             "01.000 New election. My id = 1, proposed zxid=0x0",
             "01.100 Cannot open channel to 2 at election address zk-1.zk/10.0.0.2:3888",
@@ -105,7 +110,7 @@ fn zookeeper_error_is_read_from_next_line() {
             "\tat java.base/java.net.Socket.connect(Socket.java:609)",
             "04.000 Notification time out: 3200 ms",
         ];
-        let analysis = analysis(&lines, write);
+        let analysis = analyze_lines(&lines, format_line);
         assert_leaderless(&analysis, reason);
         assert!(!analysis.missing.iter().any(|note| note.contains("skipped")), "{:?}", analysis.missing);
     }
@@ -121,7 +126,7 @@ fn leaderless_nats_explains_each_error() {
     ];
     for (error, reason) in errors {
         let lines = ["01.000 [INF] JetStream cluster no metadata leader", &format!("06.000 [ERR] {error}")];
-        assert_leaderless(&analysis(&lines, nats), reason);
+        assert_leaderless(&analyze_lines(&lines, nats_line), reason);
     }
 }
 
@@ -132,9 +137,9 @@ fn rabbitmq_queue_is_leaderless_after_leader_loss() {
         "01.001 node rabbit@b down: connection_closed",
         "09.000 node rabbit@c down: net_tick_timeout",
     ];
-    let analysis = analysis(&lines, rabbitmq);
+    let analysis = analyze_lines(&lines, rabbitmq_line);
     assert_leaderless(&analysis, "lost its leader rabbit@b");
-    assert_eq!(rows(&analysis), [row_without_term("rabbit@b", Some((Cause::ProcessEnded, false)))]);
+    assert_eq!(leader_rows(&analysis), [leader_row_without_term("rabbit@b", unconfirmed(Cause::ProcessEnded))]);
 }
 
 /// A monitor that keeps probing has no leader, whereas a silent peon may have one.
@@ -142,11 +147,11 @@ fn rabbitmq_queue_is_leaderless_after_leader_loss() {
 fn probing_ceph_monitor_is_certainly_leaderless() {
     let call = "01.000 log_channel(cluster) log [INF] : mon.c calling monitor election";
     let probing = "20.000 mon.c@2(probing) e3 get_health_metrics reporting 4 slow ops";
-    let doubt = |analysis: &Analysis| {
+    let doubts_leaderlessness = |analysis: &Analysis| {
         analysis.leaderless.as_ref().map(|leaderless| leaderless.explanation.contains("may have found a leader"))
     };
-    assert_eq!(doubt(&analysis(&[call, probing], ceph)), Some(false));
-    assert_eq!(doubt(&analysis(&[call], ceph)), Some(true));
+    assert_eq!(doubts_leaderlessness(&analyze_lines(&[call, probing], ceph_line)), Some(false));
+    assert_eq!(doubts_leaderlessness(&analyze_lines(&[call], ceph_line)), Some(true));
 }
 
 #[test]
@@ -156,9 +161,12 @@ fn ceph_cluster_log_yields_leaders_without_epochs() {
         "01.000 mon.c (mon.2) 3 : cluster [INF] mon.c calling monitor election",
         "30.000 mon.a (mon.0) 2 : cluster [INF] mon.a is new leader, mons a,b,c in quorum (ranks 0,1,2)",
     ];
-    let analysis = analysis(&lines, |time, text| format!("2026-03-01T10:00:{time}123+0000 {text}"));
-    let changed = Some((Cause::QuorumChanged, true));
-    assert_eq!(rows(&analysis), [row_without_term("mon.b", changed), row_without_term("mon.a", None)]);
+    let analysis = analyze_lines(&lines, |time, text| format!("2026-03-01T10:00:{time}123+0000 {text}"));
+    let changed = confirmed(Cause::QuorumChanged);
+    assert_eq!(
+        leader_rows(&analysis),
+        [leader_row_without_term("mon.b", changed), leader_row_without_term("mon.a", None)]
+    );
 }
 
 #[test]
@@ -169,7 +177,7 @@ fn only_long_poll_on_ovsdb_main_thread_counts_as_pause() {
             &format!("20.000 {thread}|WARN|Unreasonably long 5200ms poll interval (5100ms user, 20ms system)"),
             "20.001 raft|INFO|server ab12 is leader for term 4",
         ];
-        assert_eq!(rows(&analysis(&lines, ovsdb))[0].ending, Some((cause, false)));
+        assert_eq!(leader_rows(&analyze_lines(&lines, ovsdb_line))[0].ending, unconfirmed(cause));
     }
 }
 
@@ -177,7 +185,7 @@ fn only_long_poll_on_ovsdb_main_thread_counts_as_pause() {
 fn legacy_consul_log_is_not_detected_as_nats() {
     let lines = ["01.000 [ERR] raft: Failed to heartbeat to 10.0.0.2:8300: connection refused"];
     assert_eq!(
-        analysis(&lines, |time, text| format!("2026/03/01 10:00:{time} {text}")).formats,
+        analyze_lines(&lines, |time, text| format!("2026/03/01 10:00:{time} {text}")).formats,
         ["hashicorp/raft log"]
     );
 }

@@ -1,26 +1,26 @@
 //! The closing phase of a run, which demands progress.
 //!
 //! If the scenario has an outage, those nodes are isolated until the others have served a write. Then all links heal,
-//! and one client writes a new key and reads every key. It retries each request until `TIMEOUT`.
+//! and one client writes a new key and reads every key. It retries each request until `RETRY_TIMEOUT`.
 
 use std::collections::VecDeque;
 
 use quorumscope_core::types::{Time, TimeDelta};
 
-use super::{Phase, QueuedEvent, Run, Stop};
+use super::{Phase, QueuedEvent, Run, StopReason};
 use crate::clients::closing_requests;
 use crate::journal::{Event, NodeIndex, Operation};
-use crate::network::partition;
+use crate::network::partition_links;
 
 /// How long a request is retried. It allows many elections, even with election timeouts of several seconds.
-const TIMEOUT: TimeDelta = TimeDelta::from_secs(60);
+const RETRY_TIMEOUT: TimeDelta = TimeDelta::from_secs(60);
 
 /// The pause before a retry.
-const BACKOFF: TimeDelta = TimeDelta::from_millis(50);
+const RETRY_BACKOFF: TimeDelta = TimeDelta::from_millis(50);
 
 pub(super) struct Closing {
     /// The requests that have not succeeded yet.
-    remaining: VecDeque<Operation>,
+    remaining_requests: VecDeque<Operation>,
     /// The reachable nodes. The first receives the next request.
     targets: VecDeque<NodeIndex>,
     /// The id of the pending request.
@@ -32,12 +32,12 @@ pub(super) struct Closing {
 
 impl Run<'_> {
     /// Ends the scenario and all its faults.
-    pub(super) fn begin_closing(&mut self) -> Result<(), Stop> {
+    pub(super) fn begin_closing(&mut self) -> Result<(), StopReason> {
         let outage = self.scenario.outage.clone();
-        let active_faults = self.agenda.close();
-        self.begin_stage(&outage);
+        let active_faults = self.step_queue.close();
+        self.begin_closing_stage(&outage);
         if !outage.is_empty() {
-            self.set_cut(&partition(self.scenario.nodes, &outage), true);
+            self.set_cut(&partition_links(self.scenario.nodes, &outage), true);
         }
         for (id, fault) in active_faults {
             self.end_step(id, fault)?;
@@ -46,24 +46,24 @@ impl Run<'_> {
         Ok(())
     }
 
-    pub(super) fn send_closing_request(&mut self) -> Result<(), Stop> {
+    pub(super) fn send_closing_request(&mut self) -> Result<(), StopReason> {
         let Phase::Closing(closing) = &self.phase else { return Ok(()) };
-        if let Some(&operation) = closing.remaining.front()
+        if let Some(&operation) = closing.remaining_requests.front()
             && let Some(&node) = closing.targets.front()
         {
             if self.now >= closing.deadline {
-                return Err(Stop::Done);
+                return Err(StopReason::Done);
             }
             return self.send_request(node, operation);
         }
 
-        let has_outage = closing.targets.len() < self.members.len();
+        let has_outage = closing.targets.len() < self.slots.len();
         if !has_outage {
-            return Err(Stop::Done);
+            return Err(StopReason::Done);
         }
-        self.network.set_cut(&partition(self.scenario.nodes, &self.scenario.outage), false);
+        self.network.set_cut(&partition_links(self.scenario.nodes, &self.scenario.outage), false);
         self.record(Event::Heal);
-        self.begin_stage(&[]);
+        self.begin_closing_stage(&[]);
         Ok(())
     }
 
@@ -73,26 +73,27 @@ impl Run<'_> {
             return;
         }
         if is_served {
-            closing.remaining.pop_front();
-            closing.deadline = self.now + TIMEOUT;
+            closing.remaining_requests.pop_front();
+            closing.deadline = self.now + RETRY_TIMEOUT;
         } else {
             closing.has_retried = true;
         }
         if !is_served || !closing.has_retried {
             closing.targets.rotate_left(1);
         }
-        let delay = if is_served { TimeDelta(1) } else { BACKOFF };
+        let delay = if is_served { TimeDelta(1) } else { RETRY_BACKOFF };
         self.queue.push(self.now + delay, QueuedEvent::ClosingRequest);
     }
 
-    fn begin_stage(&mut self, isolated: &[NodeIndex]) {
-        let mut remaining = closing_requests(self.agenda.steps());
+    fn begin_closing_stage(&mut self, isolated: &[NodeIndex]) {
+        let mut remaining_requests = closing_requests(self.step_queue.steps());
         if !isolated.is_empty() {
-            remaining.truncate(1);
+            remaining_requests.truncate(1);
         }
         let targets = self.nodes().filter(|node| !isolated.contains(node)).collect();
-        let deadline = self.now + TIMEOUT;
-        self.phase = Phase::Closing(Closing { remaining, targets, pending_id: 0, has_retried: false, deadline });
-        self.queue.push(self.now + BACKOFF, QueuedEvent::ClosingRequest);
+        let deadline = self.now + RETRY_TIMEOUT;
+        self.phase =
+            Phase::Closing(Closing { remaining_requests, targets, pending_id: 0, has_retried: false, deadline });
+        self.queue.push(self.now + RETRY_BACKOFF, QueuedEvent::ClosingRequest);
     }
 }

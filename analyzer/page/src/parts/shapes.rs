@@ -3,17 +3,24 @@
 use quorumscope_analysis::{MarkKind, SpanKind};
 use yew::prelude::*;
 
-use super::{MAX_LISTED, hue};
+use super::{MAX_LISTED, term_hue};
 use crate::index::Index;
 use crate::model::leader_change_time;
-use crate::scene::{self, Area, Bar, Flag, Row, RowSubject, Scene, Stroke};
+use crate::scene::{self, Area, ArrowShape, Bar, Flag, Row, RowSubject, Scene};
 use crate::window::Scale;
 use crate::words;
 
 /// Above this many messages, arrows are drawn faintly so that the roles stay readable.
-const MAX_OPAQUE_STROKES: usize = 40;
+const MAX_OPAQUE_ARROWS: usize = 40;
 /// The minimum distance between two timeline marks.
-const MARK_PX: f64 = 13.0;
+const MIN_MARK_DISTANCE_PX: f64 = 13.0;
+/// A timeline tick this close to either end is omitted, because its label would be clipped.
+const TICK_MARGIN_PX: f64 = 20.0;
+/// The position and height of the timeline's band of leaders.
+const LEADER_BAND_TOP_PX: f64 = 26.0;
+const LEADER_BAND_HEIGHT_PX: f64 = 24.0;
+/// The y coordinate at which the timeline's ticks begin.
+const OVERVIEW_AXIS_Y_PX: f64 = 60.0;
 
 /// Formats a coordinate with one decimal place.
 pub fn px(value: f64) -> String {
@@ -23,7 +30,7 @@ pub fn px(value: f64) -> String {
     format!("{sign}{}.{}", magnitude / 10, magnitude % 10)
 }
 
-pub fn lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
+pub fn render_lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
     let vertical_line = |x: f64, top: f64| format!("M{} {}V{}", px(x), px(top), px(scene.height));
     let grid: String = scale.ticks(index.analysis.axis).iter().map(|(x, _)| vertical_line(*x, 0.0)).collect();
     let changes: String =
@@ -38,43 +45,45 @@ pub fn lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
                 <marker id="cross" viewBox="0 0 8 8" refX="4" refY="4" markerWidth="8" markerHeight="8" markerUnits="userSpaceOnUse"><path d="M1 1l6 6m0-6-6 6" /></marker>
             </defs>
             <path class="rule" d={grid} />
-            <g>{ for scene.rows.iter().map(|item| row(index, item, scale)) }</g>
+            <g>{ for scene.rows.iter().map(|item| render_row(index, item, scale)) }</g>
             <path class="drop-line" d={changes} />
-            <g>{ for scene.bars.iter().map(bar) }</g>
-            <g class={classes!((scene.strokes.len() > MAX_OPAQUE_STROKES).then_some("crowded"))}>{ for scene.strokes.iter().map(stroke) }</g>
-            <g>{ for scene.flags.iter().map(flag) }</g>
-            <g>{ for scene.outlines.iter().map(outline) }</g>
+            <g>{ for scene.bars.iter().map(render_bar) }</g>
+            <g class={classes!((scene.arrow_shapes.len() > MAX_OPAQUE_ARROWS).then_some("crowded"))}>{ for scene.arrow_shapes.iter().map(render_arrow) }</g>
+            <g>{ for scene.flags.iter().map(render_flag) }</g>
+            <g>{ for scene.outlines.iter().map(render_outline) }</g>
             { violation_lines(index, scale, scene.height) }
         </svg>
     }
 }
 
-pub fn overview(index: &Index, scale: Scale) -> Html {
-    let activity: String = scene::activity(index, scale).iter().map(|x| format!("M{} 52v5", px(*x + 1.0))).collect();
+pub fn render_overview(index: &Index, scale: Scale) -> Html {
+    let activity: String =
+        scene::active_columns(index, scale).iter().map(|x| format!("M{} 52v5", px(*x + 1.0))).collect();
     let band = |bar: &Bar| {
         let Area { left, right, top, height } = bar.area;
         html! {
-            <g class="band" data-hue={hue(bar.term)}>
+            <g class="band" data-hue={term_hue(bar.term)}>
                 <rect x={px(left)} width={px((right - left - 1.5).max(1.0))} y={px(top)} height={px(height)} rx="4" />
                 <text x={px(left + 5.0)} y={px(top + 16.0)}>{ &bar.label }</text>
             </g>
         }
     };
-    let mut changes: Vec<_> =
-        (0..index.analysis.leaders.len()).map(|n| scale.clipped(leader_change_time(&index.analysis, n))).collect();
-    changes.dedup_by(|next, kept| (*next - *kept).abs() < MARK_PX);
+    let mut changes: Vec<_> = (0..index.analysis.leaders.len())
+        .map(|leader| scale.clamped_x(leader_change_time(&index.analysis, leader)))
+        .collect();
+    changes.dedup_by(|next, kept| (*next - *kept).abs() < MIN_MARK_DISTANCE_PX);
     let ticks = scale
         .ticks(index.analysis.axis)
         .into_iter()
-        .filter(|(x, _)| (scale.left + 20.0..scale.right - 20.0).contains(x));
-    let (_, change_glyph) = glyph(None);
+        .filter(|(x, _)| (scale.left + TICK_MARGIN_PX..scale.right - TICK_MARGIN_PX).contains(x));
+    let (_, change_glyph) = flag_glyph(None);
     html! {
         <>
-            <g>{ for scene::leadership_bars(index, scale, 26.0, 24.0).iter().map(band) }</g>
+            <g>{ for scene::leadership_bars(index, scale, LEADER_BAND_TOP_PX, LEADER_BAND_HEIGHT_PX).iter().map(band) }</g>
             <path class="activity" d={activity} />
             <g class="mark leader">{ for changes.iter().map(|x| html! { <path d={format!("M{} 15{}", px(*x), change_glyph)} /> }) }</g>
             <g class="tick">{ for ticks.map(|(x, label)| html! { <><path d={format!("M{} 60v4", px(x))} /><text x={px(x)} y="75">{ label }</text></> }) }</g>
-            { violation_lines(index, scale, 60.0) }
+            { violation_lines(index, scale, OVERVIEW_AXIS_Y_PX) }
         </>
     }
 }
@@ -83,15 +92,15 @@ pub fn overview(index: &Index, scale: Scale) -> Html {
 fn violation_lines(index: &Index, scale: Scale, height: f64) -> Html {
     let points = index.analysis.checks.iter().filter(|check| check.holds == Some(false)).filter_map(|check| check.at);
     let points = points.filter(|at| scale.window.contains(*at)).take(MAX_LISTED);
-    let path: String = points.map(|at| format!("M{} 0V{}", px(scale.clipped(at)), px(height))).collect();
+    let path: String = points.map(|at| format!("M{} 0V{}", px(scale.clamped_x(at)), px(height))).collect();
     html! { <path class="breach" d={path} /> }
 }
 
-fn row(index: &Index, row: &Row, scale: Scale) -> Html {
+fn render_row(index: &Index, row: &Row, scale: Scale) -> Html {
     let (name, is_minor) = match row.subject {
         RowSubject::Changes => (words::CAUSE, true),
         RowSubject::System => (words::SYSTEM, true),
-        RowSubject::Lane(lane) => (index.name(lane), false),
+        RowSubject::Lane(lane) => (index.lane_name(lane), false),
     };
     html! {
         <g>
@@ -101,9 +110,9 @@ fn row(index: &Index, row: &Row, scale: Scale) -> Html {
     }
 }
 
-/// A tooltip. Yew makes an SVG `title` of it because it stands inside an `svg`.
+/// Renders a tooltip. Yew creates an SVG `title` element, because the parent is an `svg`.
 fn tooltip(text: &str, count: usize) -> Html {
-    html! { <title>{ words::merged(text, count) }</title> }
+    html! { <title>{ words::with_merged_count(text, count) }</title> }
 }
 
 fn span_class(kind: SpanKind) -> &'static str {
@@ -121,10 +130,10 @@ fn span_class(kind: SpanKind) -> &'static str {
     }
 }
 
-fn bar(bar: &Bar) -> Html {
+fn render_bar(bar: &Bar) -> Html {
     let Area { left, right, top, height } = bar.area;
     html! {
-        <g class={classes!("piece", span_class(bar.kind))} data-hue={hue(bar.term)}>
+        <g class={classes!("piece", span_class(bar.kind))} data-hue={term_hue(bar.term)}>
             { tooltip(&bar.title, bar.count) }
             <rect x={px(left + 0.5)} width={px(right - left - 1.0)} y={px(top)} height={px(height)} rx="3" />
             if !bar.label.is_empty() { <text x={px(left + 5.0)} y={px(top + height / 2.0 + 4.0)}>{ &bar.label }</text> }
@@ -132,14 +141,14 @@ fn bar(bar: &Bar) -> Html {
     }
 }
 
-fn outline(area: &Area) -> Html {
+fn render_outline(area: &Area) -> Html {
     html! {
         <rect class="outline" x={px(area.left - 2.0)} width={px((area.right - area.left).max(0.0) + 4.0)} y={px(area.top - 2.0)} height={px(area.height + 4.0)} rx="4" />
     }
 }
 
 /// Returns the CSS class and the relative SVG path of a flag.
-fn glyph(kind: Option<MarkKind>) -> (&'static str, &'static str) {
+fn flag_glyph(kind: Option<MarkKind>) -> (&'static str, &'static str) {
     match kind {
         None => ("change", "m0 5-6-10h12z"),
         Some(MarkKind::Process) => ("process", "m-4.5-4.5h9v9h-9z"),
@@ -152,30 +161,30 @@ fn glyph(kind: Option<MarkKind>) -> (&'static str, &'static str) {
     }
 }
 
-fn flag(flag: &Flag) -> Html {
-    let (class, path) = glyph(flag.kind);
+fn render_flag(flag: &Flag) -> Html {
+    let (class, path) = flag_glyph(flag.kind);
     html! {
         <g class={classes!("flag", class)} transform={format!("translate({} {})", px(flag.x), px(flag.y))}>
             { tooltip(&flag.title, flag.count) }
             <path d={path} />
-            if !flag.label.is_empty() { <text x="9" y={if flag.on_line { "-6" } else { "4" }}>{ &flag.label }</text> }
+            if !flag.label.is_empty() { <text x="9" y={if flag.is_on_line { "-6" } else { "4" }}>{ &flag.label }</text> }
         </g>
     }
 }
 
-fn stroke(stroke: &Stroke) -> Html {
-    let path = format!("M{} {}L{} {}", px(stroke.from.x), px(stroke.from.y), px(stroke.to.x), px(stroke.to.y));
-    let fate = if stroke.is_lost {
+fn render_arrow(arrow: &ArrowShape) -> Html {
+    let path = format!("M{} {}L{} {}", px(arrow.from.x), px(arrow.from.y), px(arrow.to.x), px(arrow.to.y));
+    let status_class = if arrow.is_lost {
         Some("lost")
-    } else if stroke.received {
+    } else if arrow.is_received {
         None
     } else {
         Some("unanswered")
     };
-    html! { <path class={classes!("sent", fate, stroke.violates.then_some("violates"))} d={path}>{ tooltip(&stroke.title, 1) }</path> }
+    html! { <path class={classes!("sent", status_class, arrow.is_violating.then_some("violates"))} d={path}>{ tooltip(&arrow.title, 1) }</path> }
 }
 
-/// Explains the kinds of shapes that the scene has.
+/// Renders a legend entry for each kind of shape in the scene.
 pub fn legend(scene: &Scene) -> Html {
     let entry = |sample: Html, text: &'static str| html! { <li><svg width="18" height="14" aria-hidden="true">{ sample }</svg>{ text }</li> };
     let area = Area { left: 1.0, right: 17.0, top: 2.0, height: 10.0 };
@@ -188,17 +197,17 @@ pub fn legend(scene: &Scene) -> Html {
     html! {
         <ul class="key-list" aria-label={words::LEGEND}>
             { for spans.into_iter().map(|kind| {
-                entry(bar(&Bar { area, kind, term: None, label: String::new(), title: String::new(), count: 1 }), words::role(kind))
+                entry(render_bar(&Bar { area, kind, term: None, label: String::new(), title: String::new(), count: 1 }), words::span_kind_name(kind))
             }) }
             { for marks.into_iter().map(|kind| {
-                let (class, path) = glyph(Some(kind));
-                entry(html! { <g class={classes!("flag", class)} transform="translate(10 7)"><path d={path} /></g> }, words::mark(kind))
+                let (class, path) = flag_glyph(Some(kind));
+                entry(html! { <g class={classes!("flag", class)} transform="translate(10 7)"><path d={path} /></g> }, words::mark_kind_name(kind))
             }) }
-            if !scene.strokes.is_empty() { { entry(html! { <path class="sent" d="M1 7h16" /> }, words::MESSAGE) } }
-            if scene.strokes.iter().any(|stroke| stroke.is_lost) { { entry(html! { <path class="sent lost" d="M1 7h12" /> }, words::LOST) } }
-            if scene.strokes.iter().any(|stroke| stroke.violates) { { entry(html! { <path class="sent violates" d="M1 7h14" /> }, words::CONTRADICTION) } }
+            if !scene.arrow_shapes.is_empty() { { entry(html! { <path class="sent" d="M1 7h16" /> }, words::MESSAGE) } }
+            if scene.arrow_shapes.iter().any(|arrow| arrow.is_lost) { { entry(html! { <path class="sent lost" d="M1 7h12" /> }, words::LOST) } }
+            if scene.arrow_shapes.iter().any(|arrow| arrow.is_violating) { { entry(html! { <path class="sent violates" d="M1 7h14" /> }, words::CONTRADICTION) } }
             if !scene.outlines.is_empty() { { entry(html! { <rect class="outline" x="2" y="2" width="14" height="10" rx="3" /> }, words::VIOLATION) } }
-            if scene.hidden > 0 { <li><b>{ words::hidden(scene.hidden) }</b></li> }
+            if scene.hidden_lane_count > 0 { <li><b>{ words::hidden_lanes(scene.hidden_lane_count) }</b></li> }
         </ul>
     }
 }

@@ -113,7 +113,7 @@ impl ProcessTree {
         } else if !metadata.is_file() || metadata.nlink() == 0 || disk.mode == CrashMode::None {
             Some(Reply::Pass)
         } else {
-            Some(Reply::Fail(NodeFailure::Unjudgeable(format!(
+            Some(Reply::Fail(NodeFailure::Inconclusive(format!(
                 "syncs {}, which is outside its working directory. Crashes do not affect that file, and other runs \
                  share it. Store all state under relative paths",
                 target.display()
@@ -167,5 +167,5 @@ fn mapped_file(thread: &Thread, address: u64) -> Option<PathBuf> {
 }
 
 fn cannot_copy(error: &io::Error) -> NodeFailure {
-    NodeFailure::Unjudgeable(format!("syncs data that cannot be copied: {error}. Store less, or use --crashes kill"))
+    NodeFailure::Inconclusive(format!("syncs data that cannot be copied: {error}. Store less, or use --crashes kill"))
 }

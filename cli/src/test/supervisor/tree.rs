@@ -134,7 +134,7 @@ impl ProcessTree {
             if Instant::now() > self.run_deadline {
                 let text = "was still running when the run reached its time limit. Wait for input instead of polling, \
                             shorten --until, or raise --run-timeout";
-                return Err(NodeFailure::Unjudgeable(text.into()));
+                return Err(NodeFailure::Inconclusive(text.into()));
             }
         }
         let deadlines = self.threads.iter().filter_map(|thread| thread.deadline_ns);
@@ -194,7 +194,7 @@ impl ProcessTree {
         loop {
             self.stops += 1;
             if self.stops > MAX_STOPS {
-                return Err(NodeFailure::NeverWaits(MAX_STOPS));
+                return Err(NodeFailure::NeverBlocks(MAX_STOPS));
             }
             self.heartbeat.beat(thread.id);
             // This fails only for a thread that was killed, and the wait reports that.

@@ -111,7 +111,7 @@ impl Shared {
             // The read ends with `WouldBlock` once the pipe is empty; the bytes read so far are kept.
             let _ = pipe.take((FLOOD_BYTES + 1 - bytes.len()) as u64).read_to_end(bytes);
             if bytes.len() > FLOOD_BYTES {
-                self.verdict = Some(NodeFailure::Floods);
+                self.verdict = Some(NodeFailure::OutputFlood);
             }
         }
     }
@@ -148,7 +148,7 @@ impl Stall {
         let cpu: u64 = fields.get(11..13)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
         let first_cpu = *self.first_cpu.get_or_insert(cpu);
         if cpu.saturating_sub(first_cpu) >= LOOP_SECONDS * 100 {
-            return Some(NodeFailure::Loops(LOOP_SECONDS));
+            return Some(NodeFailure::BusyLoop(LOOP_SECONDS));
         }
 
         let is_asleep = fields.first() == Some(&"S");

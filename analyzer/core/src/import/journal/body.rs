@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use quorumscope_maelstrom::journal::{Entry, Event, Message, NodeIndex};
 use quorumscope_maelstrom::{Field, FieldMap};
 
-use super::fields::Fields;
+use super::fields::MessageFields;
 use crate::import::slices::Notation::Json;
 
 /// Suffixes of message types that denote a response.
-const REPLY_ENDINGS: [&str; 12] =
+const REPLY_SUFFIXES: [&str; 12] =
     ["answer", "res", "resp", "response", "reply", "result", "ok", "ack", "rsp", "reject", "rejected", "error"];
 
 /// Message types that unambiguously denote an AppendEntries request.
@@ -66,16 +66,16 @@ pub(super) struct LogEntry<'a> {
 }
 
 /// Extracts the Raft content of all messages, in order. Skips duplicates created by the network.
-pub(super) fn read<'a>(entries: &'a [Entry], map: &'a FieldMap) -> Vec<RaftMessage<'a>> {
-    let mut elections = Elections::default();
+pub(super) fn extract_raft_messages<'a>(entries: &'a [Entry], map: &'a FieldMap) -> Vec<RaftMessage<'a>> {
+    let mut vote_matcher = VoteMatcher::default();
     let mut messages = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
         let Event::Message(message) = &entry.event else { continue };
-        if message.is_copy {
+        if message.is_duplicate {
             continue;
         }
-        let fields = Fields::of_message(&message.body, map);
-        if let Some((term, kind)) = elections.classify(message, &fields) {
+        let fields = MessageFields::from_message(&message.body, map);
+        if let Some((term, kind)) = vote_matcher.classify(message, &fields) {
             messages.push(RaftMessage { index, from: message.from, to: message.to, term, kind });
         }
     }
@@ -84,7 +84,7 @@ pub(super) fn read<'a>(entries: &'a [Entry], map: &'a FieldMap) -> Vec<RaftMessa
 
 /// Matches votes with their requests. Some nodes flag only a pre-vote's request, and respond to both in the same way.
 #[derive(Default)]
-struct Elections {
+struct VoteMatcher {
     has_pre_votes: bool,
     /// Whether any response has been flagged as a pre-vote. If so, an unflagged response is a real vote.
     are_responses_flagged: bool,
@@ -93,21 +93,23 @@ struct Elections {
     requests: BTreeMap<(NodeIndex, NodeIndex, i64), Option<i64>>,
 }
 
-impl Elections {
-    fn classify<'a>(&mut self, message: &Message, fields: &Fields<'a>) -> Option<(i64, MessageKind<'a>)> {
+impl VoteMatcher {
+    fn classify<'a>(&mut self, message: &Message, fields: &MessageFields<'a>) -> Option<(i64, MessageKind<'a>)> {
         let term = fields.number(Field::Term).filter(|term| *term >= 0)?;
         let kind = fields.kind();
         if fields.is_raftpb() {
             return Some((term, kind?));
         }
-        let is_vote_response = fields.granted().is_some();
+
+        let is_vote_response = fields.vote_granted().is_some();
         let is_pre_vote = !kind.as_ref().is_some_and(MessageKind::is_from_leader) && fields.is_pre_vote();
         self.has_pre_votes |= is_pre_vote && !is_vote_response && !fields.is_reply();
         self.are_responses_flagged |= is_pre_vote && is_vote_response;
+
         let kind = kind?;
         match kind {
             MessageKind::VoteRequest | MessageKind::PreVoteRequest => {
-                if let Some(id) = fields.number_named("msgid") {
+                if let Some(id) = fields.number_by_name("msgid") {
                     let request_term = if is_pre_vote { None } else { Some(term) };
                     let known_term = self.requests.entry((message.from, message.to, id)).or_insert(request_term);
                     if *known_term != request_term {
@@ -117,8 +119,9 @@ impl Elections {
                 Some((term, kind))
             }
             MessageKind::Vote | MessageKind::Rejected if is_vote_response => {
-                let id = fields.number_named("inreplyto");
-                match id.and_then(|id| *self.requests.get(&(message.to, message.from, id))?) {
+                let id = fields.number_by_name("inreplyto");
+                let request = id.and_then(|id| self.requests.get(&(message.to, message.from, id)));
+                match request.copied().flatten() {
                     // A voter may report the term that it had before the request.
                     Some(request_term) => Some((term.max(request_term), kind)),
                     None if self.has_pre_votes && !self.are_responses_flagged => None,
@@ -136,20 +139,21 @@ impl MessageKind<'_> {
     }
 }
 
-impl<'a> Fields<'a> {
+impl<'a> MessageFields<'a> {
     /// Classifies a message by its own content.
     pub(super) fn kind(&self) -> Option<MessageKind<'a>> {
         if self.is_raftpb() {
             return self.raftpb_kind();
         }
         if self.number(Field::Term) > Some(0)
-            && let Some(append) = self.append()
+            && let Some(append) = self.as_append()
         {
             return Some(append);
         }
 
-        let granted = self.granted();
-        let candidacy = self.get(Field::LastLogIndex).or(self.named(&["lastlogterm", "candidateid", "candidate"]));
+        let granted = self.vote_granted();
+        let candidacy =
+            self.get(Field::LastLogIndex).or(self.get_by_name(&["lastlogterm", "candidateid", "candidate"]));
         let is_request = granted.is_none() && !self.is_reply() && candidacy.is_some();
         if self.is_pre_vote() {
             return is_request.then_some(MessageKind::PreVoteRequest);
@@ -157,16 +161,16 @@ impl<'a> Fields<'a> {
 
         if is_request {
             // A response to AppendEntries may have the same field, beside its result.
-            let may_be_response = self.has_type_with("append") || self.iter().any(|(_, value)| is_boolean(value));
-            let is_mapped = self.mapped(Field::LastLogIndex).is_some() && !may_be_response;
-            let is_vote_request = self.has_type_with("vote") || is_mapped;
+            let may_be_response = self.type_contains("append") || self.iter().any(|(_, value)| is_boolean(value));
+            let is_mapped = self.get_mapped(Field::LastLogIndex).is_some() && !may_be_response;
+            let is_vote_request = self.type_contains("vote") || is_mapped;
             return is_vote_request.then_some(MessageKind::VoteRequest);
         }
 
         let success = self.get(Field::Success);
         if granted == Some("true") {
             Some(MessageKind::Vote)
-        } else if success == Some("true") && !self.has_type_with("vote") {
+        } else if success == Some("true") && !self.type_contains("vote") {
             Some(MessageKind::Accepted)
         } else if success.is_some() || granted.is_some() {
             Some(MessageKind::Rejected)
@@ -177,17 +181,17 @@ impl<'a> Fields<'a> {
 
     /// Whether this is the single message struct of etcd's raft and its ports, such as raft-rs.
     fn is_raftpb(&self) -> bool {
-        ["logterm", "index", "commit", "reject"].iter().all(|name| self.named(&[name]).is_some())
+        ["logterm", "index", "commit", "reject"].iter().all(|name| self.get_by_name(&[name]).is_some())
     }
 
     /// Classifies by the numbers and names of `MessageType` in etcd's `raft.proto`.
     fn raftpb_kind(&self) -> Option<MessageKind<'a>> {
-        let is_rejection = self.named(&["reject"]) == Some("true");
+        let is_rejection = self.get_by_name(&["reject"]) == Some("true");
         self.types.iter().rev().find_map(|kind| match kind.as_str() {
             "3" | "msgapp" | "msgappend" => Some(MessageKind::Append(Append {
-                prev_index: self.number_named("index")?,
-                prev_term: self.number_named("logterm"),
-                commit: self.number_named("commit"),
+                prev_index: self.number_by_name("index")?,
+                prev_term: self.number_by_name("logterm"),
+                commit: self.number_by_name("commit"),
                 entries: self.get(Field::Entries).unwrap_or("null"),
                 map: self.map,
             })),
@@ -201,46 +205,46 @@ impl<'a> Fields<'a> {
         })
     }
 
-    fn has_type_with(&self, part: &str) -> bool {
+    fn type_contains(&self, part: &str) -> bool {
         self.types.iter().any(|kind| kind.contains(part))
     }
 
     /// Returns the JSON text of the field that says whether a vote is granted.
-    pub(super) fn granted(&self) -> Option<&'a str> {
-        if self.has_type_with("vote") {
-            let short_field = self.named(&["granted", "grant", "vote"]).filter(|value| is_boolean(value));
+    pub(super) fn vote_granted(&self) -> Option<&'a str> {
+        if self.type_contains("vote") {
+            let short_field = self.get_by_name(&["granted", "grant", "vote"]).filter(|value| is_boolean(value));
             return self.get(Field::VoteGranted).or(short_field);
         }
 
         // The mapped name may be one that the response to AppendEntries has too.
-        let may_be_append_response = self.has_type_with("append") || self.get(Field::Success).is_some();
-        if may_be_append_response && self.mapped(Field::VoteGranted).is_some() {
+        let may_be_append_response = self.type_contains("append") || self.get(Field::Success).is_some();
+        if may_be_append_response && self.get_mapped(Field::VoteGranted).is_some() {
             return None;
         }
         self.get(Field::VoteGranted)
     }
 
     fn is_reply(&self) -> bool {
-        self.number_named("inreplyto").is_some_and(|id| id != 0)
-            || self.types.iter().any(|kind| REPLY_ENDINGS.iter().any(|end| kind.ends_with(end)))
+        self.number_by_name("inreplyto").is_some_and(|id| id != 0)
+            || self.types.iter().any(|kind| REPLY_SUFFIXES.iter().any(|suffix| kind.ends_with(suffix)))
     }
 
     fn is_pre_vote(&self) -> bool {
         // RequestVote has no boolean in the paper, so any flag may mean a pre-vote.
-        let is_vote_request = self.has_type_with("vote")
+        let is_vote_request = self.type_contains("vote")
             && !self.is_reply()
-            && self.granted().is_none()
+            && self.vote_granted().is_none()
             && self.get(Field::LastLogIndex).is_some();
         let is_flag = |(name, value): &(String, &str)| match *value {
             "true" => is_vote_request || name.contains("prevot"),
             _ => value.get(..4).is_some_and(|start| start.eq_ignore_ascii_case("\"pre")),
         };
-        PRE_VOTE_TYPES.iter().any(|part| self.has_type_with(part))
+        PRE_VOTE_TYPES.iter().any(|part| self.type_contains(part))
             || self.get(Field::PreVote) == Some("true")
             || self.iter().any(is_flag)
     }
 
-    fn append(&self) -> Option<MessageKind<'a>> {
+    fn as_append(&self) -> Option<MessageKind<'a>> {
         let has_append_type = self.types.iter().any(|kind| APPEND_TYPES.contains(&kind.as_str()));
         // A response may echo its request, and a node may use one struct with all fields for every message.
         let has_result = self.get(Field::Success).or(self.get(Field::VoteGranted)).is_some();
@@ -283,7 +287,7 @@ impl<'a> Append<'a> {
     }
 
     /// Returns the entry at prevLogIndex, unless it is the placeholder with which a log may start.
-    pub(super) fn previous(&self) -> Option<LogEntry<'a>> {
+    pub(super) fn previous_entry(&self) -> Option<LogEntry<'a>> {
         let term = self.prev_term.filter(|term| *term > 0 && self.prev_index > 0)?;
         Some(LogEntry { index: self.prev_index, term, text: "" })
     }
@@ -307,8 +311,8 @@ impl LogEntry<'_> {
         let are_writes = text.contains("\"write\"") && other_text.contains("\"write\"");
         let names: &[&str] = if are_writes { &["\"key\":", "\"value\":"] } else { &["\"key\":"] };
         for name in names {
-            if let Some(number) = number_named(&text, name)
-                && let Some(other_number) = number_named(&other_text, name)
+            if let Some(number) = number_after(&text, name)
+                && let Some(other_number) = number_after(&other_text, name)
             {
                 comparisons.push(number == other_number);
             }
@@ -319,23 +323,23 @@ impl LogEntry<'_> {
 }
 
 /// Returns the number after the first occurrence of `name`, at any nesting depth.
-fn number_named(text: &str, name: &str) -> Option<i64> {
+fn number_after(text: &str, name: &str) -> Option<i64> {
     let (_, rest) = text.split_once(name)?;
-    let (value, _) = Json.first(rest)?;
+    let (value, _) = Json.split_first_value(rest)?;
     value.parse().ok()
 }
 
 /// Returns the command of a log entry, if it is mapped or is an encoded string.
 fn command_of<'a>(entry: &'a str, map: &'a FieldMap) -> Option<&'a str> {
-    let fields = Fields::of_object(entry, map);
+    let fields = MessageFields::from_object(entry, map);
     let encoded = fields.get(Field::EntryCommand).filter(|value| value.starts_with('"'));
-    fields.mapped(Field::EntryCommand).or(encoded)
+    fields.get_mapped(Field::EntryCommand).or(encoded)
 }
 
 /// Returns the term of a log entry that is an object or a pair.
 fn entry_term(entry: &str, map: &FieldMap) -> Option<i64> {
     if entry.starts_with('{') {
-        return Fields::of_object(entry, map).number(Field::EntryTerm);
+        return MessageFields::from_object(entry, map).number(Field::EntryTerm);
     }
 
     // In a pair, the only number is the term. If the pair also has an object with a term, it may be the index.

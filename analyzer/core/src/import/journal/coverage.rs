@@ -5,7 +5,7 @@ use quorumscope_maelstrom::Field;
 use crate::Check;
 use crate::time::count;
 
-/// The work of one check on one run.
+/// The amount of data that one check has examined in one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage {
     /// The name of the check.
@@ -14,13 +14,13 @@ pub struct Coverage {
     pub compared: usize,
     /// The noun for one such item.
     pub unit: &'static str,
-    /// The reason if `compared` is 0.
-    pub obstacle: Obstacle,
+    /// Why the check did not run. Only valid if `compared` is 0.
+    pub skip_reason: SkipReason,
 }
 
 /// Why a check had nothing to compare. Later variants mean that the check came closer to running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Obstacle {
+pub enum SkipReason {
     /// The run was stopped, or the journal is truncated.
     EndedEarly,
     /// The nodes sent each other no messages.
@@ -42,17 +42,17 @@ pub(super) struct Evaluation {
 impl Coverage {
     /// Returns the amount compared, such as `12 votes`, or else the reason and its remedy.
     pub fn describe(&self) -> String {
-        match self.obstacle {
+        match self.skip_reason {
             _ if self.compared > 0 => count(self.compared, self.unit),
-            Obstacle::NoMessages => "the nodes sent each other no messages".into(),
-            Obstacle::MissingField(field) => {
+            SkipReason::NoMessages => "the nodes sent each other no messages".into(),
+            SkipReason::MissingField(field) => {
                 format!("found no {0}; if this is Raft, put {0} = \"YOUR_NAME\" in a file for --fields", field.name())
             }
-            Obstacle::UnmatchedMapping(field) => {
+            SkipReason::UnmatchedMapping(field) => {
                 format!("no message has the name that --fields gives for {}", field.name())
             }
-            Obstacle::EndedEarly => "the run ended early".into(),
-            Obstacle::NotExercised(text) => text.into(),
+            SkipReason::EndedEarly => "the run ended early".into(),
+            SkipReason::NotExercised(text) => text.into(),
         }
     }
 }

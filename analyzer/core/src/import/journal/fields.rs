@@ -5,10 +5,10 @@
 use quorumscope_maelstrom::{Field, FieldMap};
 
 use crate::import::slices::Notation::Json;
-use crate::import::slices::bare;
+use crate::import::slices::strip_quoting;
 
 /// The maximum number of envelopes around a message. An enum with a header needs two.
-const MAX_DEPTH: usize = 3;
+const MAX_ENVELOPE_DEPTH: usize = 3;
 
 /// The names of the fields that hold the type of a message.
 const TYPE_FIELDS: [&str; 6] = ["type", "msgtype", "kind", "method", "rpc", "tag"];
@@ -17,11 +17,11 @@ const TYPE_FIELDS: [&str; 6] = ["type", "msgtype", "kind", "method", "rpc", "tag
 const PAYLOAD_FIELDS: [&str; 8] = ["args", "body", "data", "message", "msg", "params", "payload", "reply"];
 
 /// An object with one of these fields is the Raft message itself.
-const CONTENT: [Field; 5] =
+const RAFT_CONTENT_FIELDS: [Field; 5] =
     [Field::Entries, Field::PrevLogIndex, Field::Success, Field::LastLogIndex, Field::VoteGranted];
 
 /// The fields of a JSON object and of its envelopes.
-pub(super) struct Fields<'a> {
+pub(super) struct MessageFields<'a> {
     /// Normalized names with their JSON text, innermost object last.
     values: Vec<(String, &'a str)>,
     /// The normalized types of the message and its envelopes, including the names of the payload fields.
@@ -68,21 +68,21 @@ fn known_names(field: Field) -> &'static [&'static str] {
     }
 }
 
-impl<'a> Fields<'a> {
+impl<'a> MessageFields<'a> {
     /// Reads one object.
-    pub(super) fn of_object(object: &'a str, map: &'a FieldMap) -> Self {
-        let values: Vec<_> = Json.fields(object).map(|(name, value)| (plain_name(name), value)).collect();
+    pub(super) fn from_object(object: &'a str, map: &'a FieldMap) -> Self {
+        let values: Vec<_> = Json.fields(object).map(|(name, value)| (normalize_name(name), value)).collect();
         let types = values.iter().filter(|(name, _)| TYPE_FIELDS.contains(&name.as_str()));
-        Self { types: types.map(|(_, value)| plain_name(bare(value))).collect(), values, map }
+        Self { types: types.map(|(_, value)| normalize_name(strip_quoting(value))).collect(), values, map }
     }
 
     /// Reads a message body, descending through its envelopes.
-    pub(super) fn of_message(body: &'a str, map: &'a FieldMap) -> Self {
-        let mut fields = Self::of_object(body, map);
+    pub(super) fn from_message(body: &'a str, map: &'a FieldMap) -> Self {
+        let mut fields = Self::from_object(body, map);
         let mut payload = fields.payload();
-        for _ in 0..MAX_DEPTH {
+        for _ in 0..MAX_ENVELOPE_DEPTH {
             let Some((name, object)) = payload else { break };
-            let mut inner = Self::of_object(object, map);
+            let mut inner = Self::from_object(object, map);
             // A second term belongs to something that the message quotes, such as the request that it rejects.
             if fields.get(Field::Term).is_some() && inner.get(Field::Term).is_some() {
                 break;
@@ -98,42 +98,44 @@ impl<'a> Fields<'a> {
     /// Returns the name and the text of the inner object, if this object is an envelope.
     fn payload(&self) -> Option<(String, &'a str)> {
         let objects = self.values.iter().filter(|(_, value)| value.starts_with('{'));
-        let is_only = objects.clone().count() == 1;
-        let (name, object) = objects.clone().find(|(name, _)| is_only || PAYLOAD_FIELDS.contains(&name.as_str()))?;
+        let has_single_object = objects.clone().count() == 1;
+        let (name, object) =
+            objects.clone().find(|(name, _)| has_single_object || PAYLOAD_FIELDS.contains(&name.as_str()))?;
 
         // An object with Raft content is the message itself, unless the mapping places that content in the payload.
         let path_prefix = format!("{name}.");
         let is_in_payload =
-            |field: &Field| self.map.0.get(field).is_some_and(|path| plain_name(path).starts_with(&path_prefix));
-        let has_own_content = CONTENT.iter().any(|field| self.get(*field).is_some() && !is_in_payload(field));
+            |field: &Field| self.map.0.get(field).is_some_and(|path| normalize_name(path).starts_with(&path_prefix));
+        let has_own_content =
+            RAFT_CONTENT_FIELDS.iter().any(|field| self.get(*field).is_some() && !is_in_payload(field));
         if has_own_content { None } else { Some((name.clone(), *object)) }
     }
 
     /// Returns the JSON text of a field. A mapped name takes precedence over the known names.
     pub(super) fn get(&self, field: Field) -> Option<&'a str> {
-        self.mapped(field).or_else(|| self.named(known_names(field)))
+        self.get_mapped(field).or_else(|| self.get_by_name(known_names(field)))
     }
 
     /// Returns the JSON text of a field, if the user has mapped it.
-    pub(super) fn mapped(&self, field: Field) -> Option<&'a str> {
-        let path = plain_name(self.map.0.get(&field)?);
+    pub(super) fn get_mapped(&self, field: Field) -> Option<&'a str> {
+        let path = normalize_name(self.map.0.get(&field)?);
         let mut names = path.split('.');
-        let first = self.named(&[names.next()?])?;
-        names.try_fold(first, |object, name| Self::of_object(object, self.map).named(&[name]))
+        let first = self.get_by_name(&[names.next()?])?;
+        names.try_fold(first, |object, name| Self::from_object(object, self.map).get_by_name(&[name]))
     }
 
     pub(super) fn number(&self, field: Field) -> Option<i64> {
         // Protobuf's JSON encoding writes 64-bit integers as strings.
-        bare(self.get(field)?).parse().ok()
+        strip_quoting(self.get(field)?).parse().ok()
     }
 
     /// Returns the JSON text of the first of these normalized names that is present.
-    pub(super) fn named(&self, names: &[&str]) -> Option<&'a str> {
+    pub(super) fn get_by_name(&self, names: &[&str]) -> Option<&'a str> {
         names.iter().find_map(|wanted| self.values.iter().rfind(|(name, _)| name == wanted)).map(|(_, value)| *value)
     }
 
-    pub(super) fn number_named(&self, name: &str) -> Option<i64> {
-        bare(self.named(&[name])?).parse().ok()
+    pub(super) fn number_by_name(&self, name: &str) -> Option<i64> {
+        strip_quoting(self.get_by_name(&[name])?).parse().ok()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &(String, &'a str)> {
@@ -141,7 +143,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-pub(super) fn plain_name(name: &str) -> String {
+pub(super) fn normalize_name(name: &str) -> String {
     let mut name = name.to_ascii_lowercase();
     name.retain(|letter| !matches!(letter, '_' | '-'));
     name

@@ -1,7 +1,7 @@
 //! Checks and visualizes the journal of `quorumscope test`, which records one run of a user's own program.
 //!
-//! [`verdict`] only runs the checks, so it is cheap enough for a search to call on every run. [`Reader`](super::Reader)
-//! reads a journal file and produces the same checks together with the timeline.
+//! [`check_run`] only runs the checks, so it is cheap enough for a search to call on every run.
+//! [`Reader`](super::Reader) reads a journal file and produces the same checks together with the timeline.
 //!
 //! Within this module, a [`LineId`] is the index of a journal entry.
 
@@ -27,9 +27,9 @@ use super::history::{Action, Outcome};
 use super::linearizability;
 
 use body::MessageKind;
-pub(crate) use build::open;
+pub(crate) use build::read_journal;
 use coverage::Evaluation;
-pub use coverage::{Coverage, Obstacle};
+pub use coverage::{Coverage, SkipReason};
 
 /// The name of the check that fails if a node exits, hangs, floods its output or writes a line that is not a message.
 pub const PROTOCOL: &str = "node protocol";
@@ -78,7 +78,7 @@ pub struct Verdict {
 }
 
 /// Checks a run.
-pub fn verdict(journal: &Journal) -> Verdict {
+pub fn check_run(journal: &Journal) -> Verdict {
     let entries = &journal.entries;
     let map = &journal.header.fields;
     let operations = clients::operations(entries);
@@ -92,13 +92,13 @@ pub fn verdict(journal: &Journal) -> Verdict {
         ..Verdict::default()
     };
 
-    let mut evaluations = node_checks(entries, &body::read(entries, map), map);
+    let mut evaluations = evaluate_node_checks(entries, &body::extract_raft_messages(entries, map), map);
     // The search for a linearization can be slow, and another failure takes precedence.
-    if evaluations.iter().all(|evaluation| evaluation.check.holds != Some(false)) {
+    let has_failed = |evaluation: &Evaluation| evaluation.check.holds == Some(false);
+    if !evaluations.iter().any(has_failed) {
         evaluations.extend(clients::evaluate(entries, &operations, true));
     }
-    if let Some(Evaluation { check, .. }) = evaluations.iter().find(|evaluation| evaluation.check.holds == Some(false))
-    {
+    if let Some(Evaluation { check, .. }) = evaluations.iter().find(|evaluation| has_failed(evaluation)) {
         verdict.failure = Some(Failure::new(entries, check));
         return verdict;
     }
@@ -107,7 +107,7 @@ pub fn verdict(journal: &Journal) -> Verdict {
         if check.name == linearizability::NAME && check.holds.is_none() {
             verdict.undecided = Some(check.text);
             coverage.compared = 0;
-            coverage.obstacle = Obstacle::NotExercised("the search reached its step limit; shorten --until");
+            coverage.skip_reason = SkipReason::NotExercised("the search reached its step limit; shorten --until");
         }
         verdict.coverage.push(coverage);
     }
@@ -121,8 +121,8 @@ pub fn verdict(journal: &Journal) -> Verdict {
 }
 
 /// Recognizes a request from a leader or a candidate in the JSON `body` of a message.
-pub fn recognize(body: &str, map: &FieldMap) -> Option<RaftRequest> {
-    let fields = fields::Fields::of_message(body, map);
+pub fn recognize_request(body: &str, map: &FieldMap) -> Option<RaftRequest> {
+    let fields = fields::MessageFields::from_message(body, map);
     let term = fields.number(Field::Term)?.try_into().ok()?;
     match fields.kind()? {
         MessageKind::Append(_) | MessageKind::Heartbeat { .. } => Some(RaftRequest::Append { term }),
@@ -141,7 +141,7 @@ impl Failure {
             check: check.name.clone(),
             at: Time(check.at.unwrap_or(0).unsigned_abs()),
             text: check.text.clone(),
-            evidence: indexes.into_iter().filter_map(|index| describe::evidence(entries, index)).collect(),
+            evidence: indexes.into_iter().filter_map(|index| describe::format_entry(entries, index)).collect(),
         }
     }
 }
@@ -149,11 +149,12 @@ impl Failure {
 /// Returns the crashes and data losses that may explain a failure: the first ones from a second before the evidence
 /// begins, or else those of the last crash before it.
 fn related_crashes(entries: &[Entry], evidence: &[usize]) -> Vec<usize> {
-    let Some((first, last)) = evidence.iter().min().zip(evidence.iter().max()) else { return Vec::new() };
-    let culprit = if let Event::Misbehaviour { node, .. } = entries[*last].event { Some(node) } else { None };
+    let Some(first) = evidence.iter().min() else { return Vec::new() };
+    let Some(last) = evidence.iter().max() else { return Vec::new() };
+    let failed_node = if let Event::Misbehaviour { node, .. } = entries[*last].event { Some(node) } else { None };
     let crashes = (0..*last).filter(|index| match entries[*index].event {
         Event::Fault(Fault::Crash(node)) | Event::DataLoss { node, .. } => {
-            culprit.is_none_or(|culprit| culprit == node)
+            failed_node.is_none_or(|failed_node| failed_node == node)
         }
         _ => false,
     });
@@ -164,46 +165,43 @@ fn related_crashes(entries: &[Entry], evidence: &[usize]) -> Vec<usize> {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let head = format!("Violated: {}, at {}.", self.check, time::format(Axis::Elapsed, timestamp(self.at)));
+        let head = format!("Violated: {}, at {}.", self.check, time::format(Axis::Elapsed, to_timestamp(self.at)));
         f.write_str(&crate::report::finding(&head, &self.text, &self.evidence))
     }
 }
 
 /// Evaluates the checks that do not involve clients. Misbehaviour comes first, then the earliest violation.
-fn node_checks(entries: &[Entry], raft: &[body::RaftMessage<'_>], map: &FieldMap) -> Vec<Evaluation> {
+fn evaluate_node_checks(entries: &[Entry], raft: &[body::RaftMessage<'_>], map: &FieldMap) -> Vec<Evaluation> {
     let mut safety = safety::evaluate(entries, raft, map);
     let position = |evaluation: &Evaluation| evaluation.check.lines.last().map_or(u32::MAX, |line| line.0);
-    small_sort::sort(&mut safety, |a, b| position(a) < position(b));
-    [process_check(entries)].into_iter().chain(safety).collect()
+    small_sort::sort(&mut safety, |left, right| position(left) < position(right));
+    [evaluate_node_behaviour(entries)].into_iter().chain(safety).collect()
 }
 
 /// Reports a node's misbehaviour, or else that [`RECOVERY`] holds.
-fn process_check(entries: &[Entry]) -> Evaluation {
+fn evaluate_node_behaviour(entries: &[Entry]) -> Evaluation {
     let compared = entries.iter().filter(|entry| matches!(entry.event, Event::Fault(Fault::Restart(_)))).count();
-    let obstacle =
-        Obstacle::NotExercised("no node restarted, so persistence is untested; this needs --crashes and a few seconds");
-    let coverage = Coverage { check: RECOVERY, compared, unit: "restart", obstacle };
+    let skip_reason = SkipReason::NotExercised(
+        "no node restarted, so persistence is untested; this needs --crashes and a few seconds",
+    );
+    let coverage = Coverage { check: RECOVERY, compared, unit: "restart", skip_reason };
     let text = format!("No node fails while it restarts. Checked: {}.", coverage.describe());
     let mut check = Check { name: RECOVERY.into(), holds: Some(true), text, at: None, lines: Vec::new() };
 
     for (index, entry) in (0..).zip(entries) {
         if let Event::Misbehaviour { node, text, is_restarting } = &entry.event {
-            check = Check {
-                name: if *is_restarting { RECOVERY } else { PROTOCOL }.into(),
-                holds: Some(false),
-                text: if *is_restarting {
-                    format!("{node} cannot restart after its crash. {text}")
-                } else {
-                    text.clone()
-                },
-                at: Some(timestamp(entry.at)),
-                lines: vec![LineId(index)],
+            let (name, text) = if *is_restarting {
+                (RECOVERY, format!("{node} cannot restart after its crash. {text}"))
+            } else {
+                (PROTOCOL, text.clone())
             };
+            let at = Some(to_timestamp(entry.at));
+            check = Check { name: name.into(), holds: Some(false), text, at, lines: vec![LineId(index)] };
         }
     }
     Evaluation { check, coverage }
 }
 
-fn timestamp(time: Time) -> Timestamp {
+fn to_timestamp(time: Time) -> Timestamp {
     Timestamp::try_from(time.0).unwrap_or(Timestamp::MAX)
 }

@@ -13,9 +13,9 @@ use crate::import::draft::truncated;
 use crate::{Check, LineId};
 
 use super::body::{Append, LogEntry, MessageKind, RaftMessage};
-use super::coverage::{Coverage, Evaluation, Obstacle};
-use super::fields::Fields;
-use super::timestamp;
+use super::coverage::{Coverage, Evaluation, SkipReason};
+use super::fields::MessageFields;
+use super::to_timestamp;
 
 /// The description of one check.
 struct Property {
@@ -24,7 +24,7 @@ struct Property {
     /// What `Finding::compared` counts.
     unit: &'static str,
     /// The fields that the check reads.
-    needs: &'static [Field],
+    required_fields: &'static [Field],
     /// The explanation if all those fields are present and nothing was compared.
     not_exercised: &'static str,
 }
@@ -33,7 +33,7 @@ const VOTE_UNIQUENESS: Property = Property {
     name: "vote uniqueness",
     statement: "No node votes for two candidates in one term.",
     unit: "vote",
-    needs: &[Field::Term, Field::VoteGranted],
+    required_fields: &[Field::Term, Field::VoteGranted],
     not_exercised: "no vote was granted, or votes look like pre-votes; map pre_vote with --fields, or set in_reply_to",
 };
 
@@ -41,7 +41,7 @@ const ELECTION_SAFETY: Property = Property {
     name: "election safety",
     statement: "No term has two leaders.",
     unit: "term",
-    needs: &[Field::Term, Field::PrevLogIndex, Field::Entries],
+    required_fields: &[Field::Term, Field::PrevLogIndex, Field::Entries],
     not_exercised: "no message is clearly an AppendEntries request; give it the type append_entries",
 };
 
@@ -49,14 +49,14 @@ const APPEND_ONLY: Property = Property {
     name: "leader append-only",
     statement: "No leader sends two different entries for one index.",
     unit: "entry comparison",
-    needs: &[Field::Term, Field::PrevLogIndex, Field::Entries, Field::EntryTerm],
+    required_fields: &[Field::Term, Field::PrevLogIndex, Field::Entries, Field::EntryTerm],
     not_exercised: "no recognized AppendEntries requests share an entry; replicate writes to three or more nodes",
 };
 
 const LOG_MATCHING: Property = Property {
     name: "log matching",
     statement: "Entries with the same index and term hold the same command.",
-    needs: &[Field::Term, Field::PrevLogIndex, Field::Entries, Field::EntryTerm, Field::EntryCommand],
+    required_fields: &[Field::Term, Field::PrevLogIndex, Field::Entries, Field::EntryTerm, Field::EntryCommand],
     ..APPEND_ONLY
 };
 
@@ -64,7 +64,7 @@ const COMPLETENESS: Property = Property {
     name: "leader completeness",
     statement: "No leader replaces a committed entry.",
     unit: "entry comparison",
-    needs: &[Field::Term, Field::PrevLogIndex, Field::Entries, Field::LeaderCommit, Field::PrevLogTerm],
+    required_fields: &[Field::Term, Field::PrevLogIndex, Field::Entries, Field::LeaderCommit, Field::PrevLogTerm],
     not_exercised: "no later leader showed a committed entry; use --faults heavy, more seeds or a later --until",
 };
 
@@ -86,7 +86,7 @@ struct RevealedEntry<'a> {
 
 /// The parts of the leaders' logs that their messages have revealed.
 #[derive(Default)]
-struct Logs<'a> {
+struct LeaderLogs<'a> {
     revealed: Vec<RevealedEntry<'a>>,
     /// Positions in `revealed`, by the leader's term and the entry's index.
     by_leader: BTreeMap<(i64, i64), usize>,
@@ -100,10 +100,10 @@ struct Logs<'a> {
 
 /// Evaluates all five properties.
 pub(super) fn evaluate(entries: &[Entry], raft_messages: &[RaftMessage<'_>], map: &FieldMap) -> [Evaluation; 5] {
-    let (election_safety, logs) = leaders(raft_messages, map);
-    let completeness = logs.completeness();
+    let (election_safety, logs) = check_leaders(raft_messages, map);
+    let completeness = logs.check_completeness();
     let findings = [
-        (VOTE_UNIQUENESS, vote_uniqueness(entries, raft_messages)),
+        (VOTE_UNIQUENESS, check_vote_uniqueness(entries, raft_messages)),
         (ELECTION_SAFETY, election_safety),
         (APPEND_ONLY, logs.append_only),
         (LOG_MATCHING, logs.matching),
@@ -111,10 +111,14 @@ pub(super) fn evaluate(entries: &[Entry], raft_messages: &[RaftMessage<'_>], map
     ];
 
     findings.map(|(property, Finding { indexes, text, compared })| {
-        let obstacle = if compared == 0 { missing_input(entries, raft_messages, map, property.needs) } else { None };
-        let obstacle = obstacle.unwrap_or(Obstacle::NotExercised(property.not_exercised));
-        let coverage = Coverage { check: property.name, compared, unit: property.unit, obstacle };
-        let at = indexes.last().map(|last| timestamp(entries[*last].at));
+        let skip_reason = if compared == 0 {
+            find_missing_field(entries, raft_messages, map, property.required_fields)
+        } else {
+            None
+        };
+        let skip_reason = skip_reason.unwrap_or(SkipReason::NotExercised(property.not_exercised));
+        let coverage = Coverage { check: property.name, compared, unit: property.unit, skip_reason };
+        let at = indexes.last().map(|last| to_timestamp(entries[*last].at));
         let lines = indexes.iter().map(|index| LineId(*index as u32)).collect();
         let text =
             if at.is_some() { text } else { format!("{} Checked: {}.", property.statement, coverage.describe()) };
@@ -122,39 +126,40 @@ pub(super) fn evaluate(entries: &[Entry], raft_messages: &[RaftMessage<'_>], map
     })
 }
 
-/// Returns the first of the `needed` fields that the messages lack.
-fn missing_input(
+/// Returns the first of the `required` fields that the messages lack.
+fn find_missing_field(
     entries: &[Entry],
     raft_messages: &[RaftMessage<'_>],
     map: &FieldMap,
-    needed: &[Field],
-) -> Option<Obstacle> {
+    required: &[Field],
+) -> Option<SkipReason> {
     let messages = || {
         entries.iter().filter_map(|entry| match &entry.event {
-            Event::Message(message) => Some(Fields::of_message(&message.body, map)),
+            Event::Message(message) => Some(MessageFields::from_message(&message.body, map)),
             _ => None,
         })
     };
     if entries.iter().any(|entry| matches!(entry.event, Event::Aborted(_))) {
-        return Some(Obstacle::EndedEarly);
+        return Some(SkipReason::EndedEarly);
     }
 
     if messages().next().is_none() {
-        return Some(Obstacle::NoMessages);
+        return Some(SkipReason::NoMessages);
     }
-    let log = || appends(raft_messages).flat_map(Append::entries);
+
+    let log_entries = || appends(raft_messages).flat_map(Append::entries);
     let is_present = |field: Field| match field {
-        Field::EntryTerm => log().next().is_some() || !appends(raft_messages).any(Append::has_entries),
+        Field::EntryTerm => log_entries().next().is_some() || !appends(raft_messages).any(Append::has_entries),
         Field::EntryCommand => {
-            log().next().is_none() || log().any(|entry| entry.has_same_command(&entry, map).is_some())
+            log_entries().next().is_none() || log_entries().any(|entry| entry.has_same_command(&entry, map).is_some())
         }
         Field::PrevLogIndex if appends(raft_messages).next().is_some() => true,
         Field::PrevLogTerm if appends(raft_messages).any(|append| append.prev_term.is_some()) => true,
-        Field::VoteGranted => messages().any(|fields| fields.granted().is_some()),
+        Field::VoteGranted => messages().any(|fields| fields.vote_granted().is_some()),
         _ => messages().any(|fields| fields.get(field).is_some()),
     };
-    let field = needed.iter().copied().find(|field| !is_present(*field))?;
-    Some(if map.0.contains_key(&field) { Obstacle::UnmatchedMapping(field) } else { Obstacle::MissingField(field) })
+    let field = required.iter().copied().find(|field| !is_present(*field))?;
+    Some(if map.0.contains_key(&field) { SkipReason::UnmatchedMapping(field) } else { SkipReason::MissingField(field) })
 }
 
 fn appends<'a>(raft_messages: &'a [RaftMessage<'a>]) -> impl Iterator<Item = &'a Append<'a>> {
@@ -163,28 +168,28 @@ fn appends<'a>(raft_messages: &'a [RaftMessage<'a>]) -> impl Iterator<Item = &'a
         .filter_map(|message| if let MessageKind::Append(append) = &message.kind { Some(append) } else { None })
 }
 
-fn vote_uniqueness(entries: &[Entry], raft_messages: &[RaftMessage<'_>]) -> Finding {
+fn check_vote_uniqueness(entries: &[Entry], raft_messages: &[RaftMessage<'_>]) -> Finding {
     let is_grant = |vote: &RaftMessage<'_>| matches!(vote.kind, MessageKind::Vote);
     let candidate = |vote: &RaftMessage<'_>| if is_grant(vote) { vote.to } else { vote.from };
     // A candidate may request votes before it has stored its own, as hashicorp/raft does. Only the candidate counts
     // that vote, so it becomes void if the candidate crashes without having led the term.
     let is_void = |first: &RaftMessage<'_>, later: &RaftMessage<'_>| {
+        let is_own_crash =
+            |entry: &Entry| matches!(entry.event, Event::Fault(Fault::Crash(node)) if node == first.from);
+        let leads_term = |message: &RaftMessage<'_>| {
+            message.kind.is_from_leader() && message.from == first.from && message.term == first.term
+        };
         !is_grant(first)
-            && entries[first.index..later.index]
-                .iter()
-                .any(|entry| matches!(entry.event, Event::Fault(Fault::Crash(node)) if node == first.from))
-            && !raft_messages.iter().any(|message| {
-                message.kind.is_from_leader() && message.from == first.from && message.term == first.term
-            })
+            && entries[first.index..later.index].iter().any(is_own_crash)
+            && !raft_messages.iter().any(leads_term)
     };
 
     let mut finding = Finding::default();
     let mut first_votes = BTreeMap::new();
-    for (position, vote) in raft_messages
-        .iter()
-        .enumerate()
-        .filter(|(_, message)| matches!(message.kind, MessageKind::Vote | MessageKind::VoteRequest))
-    {
+    for (position, vote) in raft_messages.iter().enumerate() {
+        if !matches!(vote.kind, MessageKind::Vote | MessageKind::VoteRequest) {
+            continue;
+        }
         if is_grant(vote) {
             finding.compared += 1;
         }
@@ -203,7 +208,7 @@ fn vote_uniqueness(entries: &[Entry], raft_messages: &[RaftMessage<'_>]) -> Find
             let term = vote.term;
             let first_choice = describe_choice(candidate(first));
             let second_choice = describe_choice(candidate(vote));
-            finding.note(&[first, vote], || {
+            finding.record_violation(&[first, vote], || {
                 format!("{voter} votes for {first_choice} and for {second_choice} in term {term}.")
             });
         }
@@ -212,11 +217,11 @@ fn vote_uniqueness(entries: &[Entry], raft_messages: &[RaftMessage<'_>]) -> Find
 }
 
 /// Checks election safety and reconstructs the log of the first leader of each term.
-fn leaders<'a>(raft_messages: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding, Logs<'a>) {
+fn check_leaders<'a>(raft_messages: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding, LeaderLogs<'a>) {
     let mut finding = Finding::default();
-    let mut logs = Logs::default();
+    let mut logs = LeaderLogs::default();
     let mut first_appends = BTreeMap::new();
-    let surplus = commit_surplus(raft_messages);
+    let commit_offset = commit_index_offset(raft_messages);
     let mut highest_terms = BTreeMap::new();
     for (position, message) in raft_messages.iter().enumerate() {
         if matches!(message.kind, MessageKind::PreVoteRequest) {
@@ -230,7 +235,7 @@ fn leaders<'a>(raft_messages: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding
 
         let first = &raft_messages[*first_appends.entry((message.term, 0_i64)).or_insert(position)];
         if first.from != message.from {
-            finding.note(&[first, message], || {
+            finding.record_violation(&[first, message], || {
                 format!("{} and {} both lead term {}.", first.from, message.from, message.term)
             });
             continue;
@@ -238,7 +243,7 @@ fn leaders<'a>(raft_messages: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding
 
         let MessageKind::Append(append) = &message.kind else { continue };
         // After a leader of hashicorp/raft steps down, a pending retry can send its new log under its old term.
-        let revealed: Vec<_> = append.previous().into_iter().chain(append.entries()).collect();
+        let revealed: Vec<_> = append.previous_entry().into_iter().chain(append.entries()).collect();
         if message.term < *highest_term || revealed.iter().any(|entry| entry.term > message.term) {
             continue;
         }
@@ -247,7 +252,7 @@ fn leaders<'a>(raft_messages: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding
             logs.on_entry(RevealedEntry { entry, message }, map);
         }
         if let Some(commit) = append.commit {
-            let commit = commit.saturating_sub(surplus);
+            let commit = commit.saturating_sub(commit_offset);
             if logs.commits.last().is_none_or(|&(highest, _)| commit > highest) {
                 logs.commits.push((commit, message));
             }
@@ -261,7 +266,7 @@ fn leaders<'a>(raft_messages: &'a [RaftMessage<'a>], map: &FieldMap) -> (Finding
 ///
 /// An implementation with a 0-based log may send a count of entries as its commit index. The offset is inferred from
 /// the lowest values in the run, which mean "no entry" and "nothing is committed".
-fn commit_surplus(raft_messages: &[RaftMessage<'_>]) -> i64 {
+fn commit_index_offset(raft_messages: &[RaftMessage<'_>]) -> i64 {
     // The run may have no append with the "no entry" index. An index that has a term refers to a real entry.
     let placeholder_index = |append: &Append<'_>| {
         if append.prev_term > Some(0) { append.prev_index.saturating_sub(1) } else { append.prev_index }
@@ -272,25 +277,27 @@ fn commit_surplus(raft_messages: &[RaftMessage<'_>]) -> i64 {
         MessageKind::Append(Append { commit, .. }) | MessageKind::Heartbeat { commit } => Some(commit.unwrap_or(0)),
         _ => None,
     });
-    let no_commit = commits.min();
-    no_commit.zip(no_entry).map_or(0, |(commit, index)| commit.saturating_sub(index).max(0))
+    match (commits.min(), no_entry) {
+        (Some(lowest_commit), Some(no_entry_index)) => lowest_commit.saturating_sub(no_entry_index).max(0),
+        _ => 0,
+    }
 }
 
-impl<'a> Logs<'a> {
-    fn on_entry(&mut self, new: RevealedEntry<'a>, map: &FieldMap) {
-        let LogEntry { index, term, text } = new.entry;
-        let leader = new.message;
+impl<'a> LeaderLogs<'a> {
+    fn on_entry(&mut self, revealed: RevealedEntry<'a>, map: &FieldMap) {
+        let LogEntry { index, term, text } = revealed.entry;
+        let leader = revealed.message;
         let new_position = self.revealed.len();
 
         // Leader append-only: compare with what this leader has shown at the same index.
         let position_in_own_log = *self.by_leader.entry((leader.term, index)).or_insert(new_position);
         let mut is_first_sighting = position_in_own_log == new_position;
-        if let Some(old) = self.revealed.get(position_in_own_log) {
+        if let Some(earlier) = self.revealed.get(position_in_own_log) {
             self.append_only.compared += 1;
-            let old_term = old.entry.term;
+            let old_term = earlier.entry.term;
             if old_term != term {
-                self.append_only.note(&[old.message, leader], || {
-                    let name = title(leader);
+                self.append_only.record_violation(&[earlier.message, leader], || {
+                    let name = describe_leader(leader);
                     format!("{name} has an entry of term {old_term} at index {index}, and later one of term {term}.")
                 });
             }
@@ -300,13 +307,13 @@ impl<'a> Logs<'a> {
         if !text.is_empty() {
             let position_in_any_log = *self.by_entry.entry((term, index)).or_insert(new_position);
             is_first_sighting |= position_in_any_log == new_position;
-            if let Some(old) = self.revealed.get(position_in_any_log)
-                && let Some(is_same) = old.entry.has_same_command(&new.entry, map)
+            if let Some(earlier) = self.revealed.get(position_in_any_log)
+                && let Some(is_same) = earlier.entry.has_same_command(&revealed.entry, map)
             {
                 self.matching.compared += 1;
                 if !is_same {
-                    self.matching.note(&[old.message, leader], || {
-                        let first = format!("{} at {}", truncated(old.entry.text), old.message.from);
+                    self.matching.record_violation(&[earlier.message, leader], || {
+                        let first = format!("{} at {}", truncated(earlier.entry.text), earlier.message.from);
                         let second = format!("{} at {}", truncated(text), leader.from);
                         format!("The entry of term {term} at index {index} is {first}, and later {second}.")
                     });
@@ -315,38 +322,38 @@ impl<'a> Logs<'a> {
         }
 
         if is_first_sighting {
-            self.revealed.push(new);
+            self.revealed.push(revealed);
         }
     }
 
     /// Compares each entry of each leader with the first commit that covers its index.
-    fn completeness(&self) -> Finding {
+    fn check_completeness(&self) -> Finding {
         let mut finding = Finding::default();
         for RevealedEntry { entry: LogEntry { index, term, .. }, message: later } in &self.revealed {
             let commit_position = self.commits.partition_point(|(commit, _)| commit < index);
-            let Some((_, earlier)) = self.commits.get(commit_position).filter(|(_, message)| message.term < later.term)
-            else {
+            let Some((_, earlier)) = self.commits.get(commit_position) else { continue };
+            if earlier.term >= later.term {
                 continue;
-            };
+            }
             finding.compared += 1;
 
             let describe = |committed: String| {
                 format!(
                     "{} reports index {index} as committed{committed}. {} has an entry of term {term} at that \
                      index. A committed entry must stay in the log of every later leader.",
-                    title(earlier),
-                    title(later),
+                    describe_leader(earlier),
+                    describe_leader(later),
                 )
             };
             let committed = self.by_leader.get(&(earlier.term, *index)).map(|position| &self.revealed[*position]);
             if *term > earlier.term {
-                finding.note(&[earlier, later], || {
+                finding.record_violation(&[earlier, later], || {
                     describe(format!(", so the entry there is of term {} or older", earlier.term))
                 });
-            } else if let Some(RevealedEntry { entry, message }) =
-                committed.filter(|revealed| revealed.entry.term != *term)
+            } else if let Some(RevealedEntry { entry, message }) = committed
+                && entry.term != *term
             {
-                finding.note(&[message, earlier, later], || {
+                finding.record_violation(&[message, earlier, later], || {
                     describe(format!(", and has an entry of term {} there", entry.term))
                 });
             }
@@ -357,7 +364,7 @@ impl<'a> Logs<'a> {
 
 impl Finding {
     /// Keeps the violation whose last message is the earliest.
-    fn note(&mut self, messages: &[&RaftMessage<'_>], text: impl FnOnce() -> String) {
+    fn record_violation(&mut self, messages: &[&RaftMessage<'_>], text: impl FnOnce() -> String) {
         let mut indexes: Vec<usize> = messages.iter().map(|message| message.index).collect();
         indexes.sort();
         indexes.dedup();
@@ -368,6 +375,6 @@ impl Finding {
     }
 }
 
-fn title(leader: &RaftMessage<'_>) -> String {
+fn describe_leader(leader: &RaftMessage<'_>) -> String {
     format!("{}, the leader of term {},", leader.from, leader.term)
 }

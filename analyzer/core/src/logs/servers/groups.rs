@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::{MAX_GROUPS, ParserState};
-use crate::import::merge::each_line;
+use crate::import::merge::for_each_line_id;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind};
 use crate::logs::incident::{MAX_DETECTION_TIME, MAX_SCANNED};
@@ -167,7 +167,7 @@ fn shorten(analysis: &mut Analysis) {
     let old_lines = std::mem::take(&mut analysis.lines);
     let mut new_ids = BTreeMap::new();
     let mut lines = Vec::new();
-    each_line(analysis, |id| {
+    for_each_line_id(analysis, |id| {
         *id = *new_ids.entry(*id).or_insert_with(|| {
             lines.push(old_lines[id.0 as usize].clone());
             LineId(lines.len() as u32 - 1)

@@ -5,7 +5,7 @@ use quorumscope_analysis::import::Target;
 use quorumscope_lab::scenario::{Run, Scenario};
 use serde_json::json;
 
-use super::{arrows, converted, failing_checks, leaders, line_numbers, open};
+use super::{arrow_endpoints, convert_text, failing_checks, import_text, line_numbers, terms_and_leaders};
 
 pub const SCENARIO: &str = "# The leader is cut off, and b takes over.
 start_node,a
@@ -33,7 +33,8 @@ assert_detail,a,leadership_state,Follower
 assert_state_sync
 ";
 
-pub fn trace(winner_term: u64) -> String {
+/// Builds the trace of an election, whose winner becomes leader in `winner_term`.
+pub fn election_trace(winner_term: u64) -> String {
     let request = json!({ "msg": "raft_request_vote", "term": 3, "last_committable_idx": 2 });
     let vote = json!({ "msg": "raft_request_vote_response", "term": 3, "vote_granted": true });
     let events = [
@@ -58,42 +59,46 @@ pub fn trace(winner_term: u64) -> String {
 /// A vote gets an arrow even though the trace has no send event for it.
 #[test]
 fn trace_yields_leaders_and_vote_arrows() {
-    let analysis = open(&trace(3));
+    let analysis = import_text(&election_trace(3));
     assert_eq!(
-        (analysis.axis, leaders(&analysis), failing_checks(&analysis)),
+        (analysis.axis, terms_and_leaders(&analysis), failing_checks(&analysis)),
         (Axis::Step, vec![(2, "0"), (3, "1")], vec![])
     );
-    assert_eq!((arrows(&analysis), analysis.leaders[0].until), (vec![("1", "2"), ("2", "1")], Some(7)));
+    assert_eq!((arrow_endpoints(&analysis), analysis.leaders[0].until), (vec![("1", "2"), ("2", "1")], Some(7)));
     assert_eq!(line_numbers(&analysis, &analysis.arrows[1].lines), [5, 7]);
     assert!(analysis.problems.is_empty() && analysis.missing.is_empty());
-    assert_eq!(failing_checks(&open(&trace(2))), ["election safety", "term monotonicity"]);
+    assert_eq!(failing_checks(&import_text(&election_trace(2))), ["election safety", "term monotonicity"]);
 }
 
 #[test]
 fn translated_scenario_runs_and_checks_assertions() {
-    let succeeds = |script: &str, more: &str| {
-        let toml = converted(script, Target::Scenario).expect("the scenario translates").text + more;
+    let scenario_succeeds = |script: &str, extra_toml: &str| {
+        let toml = convert_text(script, Target::Scenario).expect("the scenario translates").text + extra_toml;
         let mut run = Run::new(&Scenario::from_toml(&toml).expect("the scenario parses")).expect("valid scenario");
         run.run_to_end();
         assert_eq!(run.error(), None);
         run.succeeded()
     };
-    assert!(succeeds(SCENARIO, "[[expect]]\nby = \"100ms\"\nstate = { key = \"x\", value = \"first\" }"));
-    assert!(succeeds(SCENARIO, "[[step]]\nexpect = { state = { key = \"x\", value = \"second\" } }"));
-    assert!(!succeeds(&SCENARIO.replace("dispatch_one,c", "drop_pending,c"), ""));
-    assert!(succeeds(
+
+    assert!(scenario_succeeds(SCENARIO, "[[expect]]\nby = \"100ms\"\nstate = { key = \"x\", value = \"first\" }"));
+    assert!(scenario_succeeds(SCENARIO, "[[step]]\nexpect = { state = { key = \"x\", value = \"second\" } }"));
+    assert!(!scenario_succeeds(&SCENARIO.replace("dispatch_one,c", "drop_pending,c"), ""));
+    assert!(scenario_succeeds(
         "pre_vote_enabled,false\nnodes,0,1\nconnect,0,1\nperiodic_one,1,110\ndispatch_all\nreplicate,1,x\nassert_is_primary,1",
         ""
     ));
-    assert!(!succeeds("pre_vote_enabled,false\nnodes,0,1\nperiodic_one,1,110\ndispatch_all\nassert_is_primary,1", ""));
+    assert!(!scenario_succeeds(
+        "pre_vote_enabled,false\nnodes,0,1\nperiodic_one,1,110\ndispatch_all\nassert_is_primary,1",
+        ""
+    ));
 }
 
 #[test]
 fn unsupported_command_is_reported_with_line() {
-    let translated = converted(SCENARIO, Target::Scenario).expect("the scenario translates");
+    let translated = convert_text(SCENARIO, Target::Scenario).expect("the scenario translates");
     assert!(translated.notes[0].starts_with("Skipped \"assert_commit_idx\" (1 ×, first at line 18)"));
     assert!(translated.text.contains("# line 3: emit_signature,2 (skipped)"));
-    let rejection = converted("start_node,0\ndisconnect,0,7", Target::Scenario).expect_err("there is no node 7");
+    let rejection = convert_text("start_node,0\ndisconnect,0,7", Target::Scenario).expect_err("there is no node 7");
     assert!(rejection.to_string().starts_with("Line 2 of file1"));
 }
 
@@ -108,7 +113,7 @@ fn assertions_after_known_divergence_are_dropped() {
         ("periodic_all,100\ndispatch_single,1,0", "pre-votes"),
     ] {
         let script = format!("start_node,0\ntrust_node,2,1\ndispatch_all\n{commands}\nassert_is_backup,0");
-        let translated = converted(&script, Target::Scenario).expect("the scenario translates");
+        let translated = convert_text(&script, Target::Scenario).expect("the scenario translates");
         assert!(translated.notes[0].contains(reason) && !translated.text.contains("role ="), "{:?}", translated.notes);
     }
 }

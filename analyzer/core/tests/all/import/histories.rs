@@ -4,12 +4,15 @@ use quorumscope_analysis::import::Target;
 use quorumscope_analysis::{Axis, SpanKind};
 use quorumscope_core::rng::Rng;
 
-use super::{JEPSEN, check, converted, failing_checks, lanes, line_numbers, open, reader, sample};
+use super::{
+    JEPSEN, check_named, convert_text, failing_checks, import_text, lane_names, line_numbers, load_sample,
+    reader_with_files,
+};
 
 const PORCUPINE: &str = "porcupine-data.json";
 
 /// Builds an EDN history from semicolon-separated entries such as `0 invoke write 1`.
-fn edn(entries: &str) -> String {
+fn edn_history(entries: &str) -> String {
     let line = |entry: &str| match entry.trim().splitn(4, ' ').collect::<Vec<_>>()[..] {
         [process, kind, f, value] => format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n"),
         _ => panic!("{entry} needs four words"),
@@ -17,15 +20,18 @@ fn edn(entries: &str) -> String {
     entries.split(';').map(line).collect()
 }
 
-fn holds(history: &str) -> Option<bool> {
-    check(&open(history), "linearizability").holds
+fn linearizability_verdict(history: &str) -> Option<bool> {
+    check_named(&import_text(history), "linearizability").holds
 }
 
 #[test]
 fn jepsen_sample_is_linearizable() {
-    let analysis = open(&sample(JEPSEN));
-    assert_eq!((analysis.axis, lanes(&analysis)), (Axis::Elapsed, vec!["client 0", "client 1", "client 2", "nemesis"]));
-    assert_eq!(check(&analysis, "linearizability").text, "All 97 operations that did not fail are linearizable.");
+    let analysis = import_text(&load_sample(JEPSEN));
+    assert_eq!(
+        (analysis.axis, lane_names(&analysis)),
+        (Axis::Elapsed, vec!["client 0", "client 1", "client 2", "nemesis"])
+    );
+    assert_eq!(check_named(&analysis, "linearizability").text, "All 97 operations that did not fail are linearizable.");
     let faults: Vec<_> = analysis.spans.iter().filter(|span| span.kind == SpanKind::Fault).collect();
     assert_eq!(faults.iter().map(|span| (span.from, span.until)).collect::<Vec<_>>(), [(1_817_161, 4_662_171)]);
     assert!(analysis.problems.is_empty() && analysis.spans.iter().all(|span| !span.lines.is_empty()));
@@ -33,74 +39,84 @@ fn jepsen_sample_is_linearizable() {
 
 #[test]
 fn injected_stale_read_is_first_violation() {
-    let mut lines: Vec<_> = sample(JEPSEN).lines().map(str::to_owned).collect();
+    let mut lines: Vec<_> = load_sample(JEPSEN).lines().map(str::to_owned).collect();
     let index =
         40 + lines[40..].iter().position(|line| line.contains(":ok") && line.contains(":read")).expect("a read");
     lines[index] = format!("{}:value 1}}", lines[index].split(":value").next().expect("the read has a value"));
-    let analysis = open(&lines.join("\n"));
-    let result = check(&analysis, "linearizability");
+    let analysis = import_text(&lines.join("\n"));
+    let result = check_named(&analysis, "linearizability");
     assert_eq!((result.holds, line_numbers(&analysis, &result.lines)[1]), (Some(false), index as u64 + 1));
 }
 
 #[test]
 fn all_history_formats_give_same_verdict() {
-    let plain = edn("0 invoke write 1; 0 ok write 1; 1 invoke read nil; 1 ok read 2");
-    let logged = |prefix: &str| {
+    let plain = edn_history("0 invoke write 1; 0 ok write 1; 1 invoke read nil; 1 ok read 2");
+    let log_with_prefix = |prefix: &str| {
         let entries = ["0\t:invoke\t:write\t1", "0\t:ok\t:write\t1", "1\t:invoke\t:read\tnil", "1\t:ok\t:read\t2"];
         entries.map(|entry| format!("{prefix}{entry}\n")).concat()
     };
     let json = r#"[{"process":0,"type":"invoke","f":"write","value":1},{"process":0,"type":"ok","f":"write","value":1},
         {"process":1,"type":"invoke","f":"read","value":null},{"process":1,"type":"ok","f":"read","value":2}]"#;
 
-    for form in [
+    for history in [
         format!("; a comment with a [\n[{plain} ; and a \"\n]"),
         format!("({plain})"),
         plain.replace('{', "#jepsen.history.Op{:error #object[x \"}\\u0000\" #{1.5 \\]}], "),
         plain.replace(", ", "\n "),
-        logged(""),
-        logged("INFO  jepsen.util - "),
-        logged("2026-12-18 22:53:39,812{GMT}\tINFO\t[jepsen worker 0] jepsen.print: "),
+        log_with_prefix(""),
+        log_with_prefix("INFO  jepsen.util - "),
+        log_with_prefix("2026-12-18 22:53:39,812{GMT}\tINFO\t[jepsen worker 0] jepsen.print: "),
         plain.lines().map(|map| format!("INFO  jepsen.core - {map}\n")).collect(),
         format!("INFO [2026-12-18 22:53:39,800] jepsen test runner - jepsen.core Running test\n{plain}"),
         json.to_owned(),
     ] {
-        let analysis = open(&form);
+        let analysis = import_text(&history);
         assert!(
-            check(&analysis, "linearizability").text.starts_with("No linearization explains \"read 2\" by process 1."),
-            "{form}"
+            check_named(&analysis, "linearizability")
+                .text
+                .starts_with("No linearization explains \"read 2\" by process 1."),
+            "{history}"
         );
-        assert_eq!(analysis.problems, [""; 0], "{form}");
+        assert_eq!(analysis.problems, [""; 0], "{history}");
     }
 }
 
 #[test]
 fn independent_keys_are_separate_registers() {
     let history = |read: &str| {
-        edn(&format!(
+        edn_history(&format!(
             "0 invoke write [:a 1]; 0 ok write [:a 1]; 0 invoke write [:b 2]; 0 ok write [:b 2]; \
              0 invoke cas [:a [1 3]]; 0 ok cas [:a [1 3]]; 1 invoke read [:b nil]; 1 ok read [:b {read}]"
         ))
     };
-    assert_eq!([holds(&history("2")), holds(&history("3"))], [Some(true), Some(false)]);
+    assert_eq!(
+        [linearizability_verdict(&history("2")), linearizability_verdict(&history("3"))],
+        [Some(true), Some(false)]
+    );
 }
 
 #[test]
 fn register_may_start_at_zero() {
-    let analysis = open(&edn("0 invoke read nil; 0 ok read 0"));
+    let analysis = import_text(&edn_history("0 invoke read nil; 0 ok read 0"));
     assert!(failing_checks(&analysis).is_empty() && analysis.checks[0].text.ends_with("is initially 0."));
-    assert_eq!(holds(&edn("0 invoke read nil; 0 ok read nil; 0 invoke read nil; 0 ok read 0")), Some(false));
+    assert_eq!(
+        linearizability_verdict(&edn_history("0 invoke read nil; 0 ok read nil; 0 invoke read nil; 0 ok read 0")),
+        Some(false)
+    );
 }
 
 #[test]
 fn unknown_workload_is_shown_but_unchecked() {
-    let analysis = open(&edn("0 invoke txn [[:append 1 2]]; 0 ok txn [[:append 1 2]]"));
+    let analysis = import_text(&edn_history("0 invoke txn [[:append 1 2]]; 0 ok txn [[:append 1 2]]"));
     assert!(analysis.checks[0].holds.is_none() && analysis.checks[0].text.starts_with("The history was not checked"));
     assert_eq!(analysis.spans[0].text, "txn [[:append 1 2]]");
 }
 
 #[test]
 fn truncated_write_is_not_a_violation() {
-    let analysis = open(&edn("1 invoke read nil; 0 invoke write 1; 1 ok read 1").replace(":write, :value 1}", ":wr"));
+    let analysis = import_text(
+        &edn_history("1 invoke read nil; 0 invoke write 1; 1 ok read 1").replace(":write, :value 1}", ":wr"),
+    );
     assert_eq!((analysis.checks[0].holds, analysis.spans.len()), (None, 1));
     assert_eq!(analysis.problems, ["Skipped line 2 of file1, which is truncated or corrupt."]);
 }
@@ -144,24 +160,28 @@ fn is_prefix_linearizable(operations: &[SimpleOperation], end: usize) -> bool {
     is_linearizable(&prefix, 1)
 }
 
-/// Both must agree on the verdict and on the first point of failure.
+/// The checker and a brute-force search must agree on the verdict and on the first point of failure.
 #[test]
 fn linearizability_checker_agrees_with_brute_force() {
-    let mut linearizable = 0;
+    const OPERATIONS_PER_HISTORY: usize = 6;
+
+    let mut linearizable_count = 0;
     for seed in 0..600 {
         let mut rng = Rng::new(seed, 1);
         let mut entries = vec!["9 invoke write 1".to_owned(), "9 ok write 1".to_owned()];
         let mut operations = Vec::<SimpleOperation>::new();
         let mut open_calls = Vec::new();
-        while operations.len() < 6 || !open_calls.is_empty() {
-            if operations.len() < 6 && (open_calls.is_empty() || rng.below(2) == 0) {
+
+        // Generate a random history of reads, writes and compare-and-sets.
+        while operations.len() < OPERATIONS_PER_HISTORY || !open_calls.is_empty() {
+            if operations.len() < OPERATIONS_PER_HISTORY && (open_calls.is_empty() || rng.below(2) == 0) {
                 let process = operations.len();
-                let a = 1 + rng.below(2);
-                let b = 1 + rng.below(3);
+                let first_value = 1 + rng.below(2);
+                let second_value = 1 + rng.below(3);
                 let kinds = [
-                    (Some(a), None, format!("read {a}")),
-                    (None, Some(b), format!("write {b}")),
-                    (Some(b), Some(a), format!("cas [{b} {a}]")),
+                    (Some(first_value), None, format!("read {first_value}")),
+                    (None, Some(second_value), format!("write {second_value}")),
+                    (Some(second_value), Some(first_value), format!("cas [{second_value} {first_value}]")),
                 ];
                 let (expected, written, text) = kinds[rng.below(3) as usize].clone();
                 operations.push(SimpleOperation { expected, written, call: entries.len(), response: None });
@@ -178,27 +198,27 @@ fn linearizability_checker_agrees_with_brute_force() {
         }
 
         let first_failure = (0..entries.len()).find(|&end| !is_prefix_linearizable(&operations, end));
-        let result = open(&edn(&entries.join(";"))).checks.remove(0);
+        let result = import_text(&edn_history(&entries.join(";"))).checks.remove(0);
         assert_eq!(
             (result.holds, result.at),
             (Some(first_failure.is_none()), first_failure.map(|at| at as i64)),
             "{entries:?}"
         );
         if first_failure.is_none() {
-            linearizable += 1;
+            linearizable_count += 1;
         }
     }
-    assert!((100..500).contains(&linearizable), "{linearizable} of 600 are linearizable");
+    assert!((100..500).contains(&linearizable_count), "{linearizable_count} of 600 are linearizable");
 }
 
 #[test]
 fn porcupine_json_and_html_show_stale_read() {
-    let data = sample(PORCUPINE);
+    let data = load_sample(PORCUPINE);
     let page =
         format!("<!doctype html>\n<title>Porcupine</title>\n<script>\nconst data = {data}\nrender(data)</script>");
     for (text, line) in [(data.clone(), 1), (page, 4)] {
-        let analysis = open(&text);
-        assert_eq!(lanes(&analysis), ["client 0", "client 1", "client 2", "n1"]);
+        let analysis = import_text(&text);
+        assert_eq!(lane_names(&analysis), ["client 0", "client 1", "client 2", "n1"]);
         assert_eq!(failing_checks(&analysis), ["linearizability", "Porcupine's own model"]);
         let result = &analysis.checks[0];
         assert!(result.text.contains("by client 1") && !result.text.contains("process"), "{}", result.text);
@@ -211,11 +231,11 @@ fn porcupine_json_and_html_show_stale_read() {
 
 #[test]
 fn jepsen_porcupine_conversion_preserves_verdicts() {
-    let to = |text: &str, target| converted(text, target).expect("the input converts").text;
-    let data = to(&sample(JEPSEN), Target::Porcupine);
-    assert_eq!(open(&data).checks, open(&sample(JEPSEN)).checks);
-    assert_eq!(open(&to(&data, Target::Jepsen)).checks, open(&sample(JEPSEN)).checks);
-    let analysis = open(&to(&sample(PORCUPINE), Target::Jepsen));
+    let convert_to = |text: &str, target| convert_text(text, target).expect("the input converts").text;
+    let data = convert_to(&load_sample(JEPSEN), Target::Porcupine);
+    assert_eq!(import_text(&data).checks, import_text(&load_sample(JEPSEN)).checks);
+    assert_eq!(import_text(&convert_to(&data, Target::Jepsen)).checks, import_text(&load_sample(JEPSEN)).checks);
+    let analysis = import_text(&convert_to(&load_sample(PORCUPINE), Target::Jepsen));
     assert_eq!((analysis.checks[0].holds, analysis.checks[0].at), (Some(false), Some(55_000)));
 }
 
@@ -224,22 +244,22 @@ fn jepsen_porcupine_conversion_preserves_verdicts() {
 fn history_start_time_follows_precedence() {
     let history = "{:process 0, :type :invoke, :f :write, :value 1, :time 2000000}";
     let log = "2026-12-18 22:53:39,802{GMT}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:write\t1";
-    let servers = sample(super::ETCD_TRACE);
-    let call = |files: &[&str], start: Option<i64>| {
-        let mut reader = reader(files);
+    let servers = load_sample(super::ETCD_TRACE);
+    let call_time_and_has_hint = |files: &[&str], start: Option<i64>| {
+        let mut reader = reader_with_files(files);
         if let Some(start) = start {
             reader.start_history_at(start);
         }
         let analysis = reader.finish();
-        assert_eq!((lanes(&analysis), &analysis.problems), (vec!["client 0", "1", "2", "3", "4"], &vec![]));
+        assert_eq!((lane_names(&analysis), &analysis.problems), (vec!["client 0", "1", "2", "3", "4"], &vec![]));
         let call = analysis.spans.iter().find(|span| span.text == "write 1").expect("the write has a span");
         assert_eq!(analysis.lines[call.lines[0].0 as usize].text, history);
         (call.from, analysis.missing.iter().any(|sentence| sentence.contains("--history-start")))
     };
 
-    assert_eq!(call(&[&servers, history, log], Some(7_000)), (9_000, false));
-    assert_eq!(call(&[&servers, history, log], None), (1_797_634_419_802_000, false));
-    assert_eq!(call(&[&servers, history], None), (open(&servers).begin + 2_000, true));
+    assert_eq!(call_time_and_has_hint(&[&servers, history, log], Some(7_000)), (9_000, false));
+    assert_eq!(call_time_and_has_hint(&[&servers, history, log], None), (1_797_634_419_802_000, false));
+    assert_eq!(call_time_and_has_hint(&[&servers, history], None), (import_text(&servers).begin + 2_000, true));
 }
 
 /// Generates a linearizable history of five concurrent clients and five values. Each operation takes effect between its
@@ -308,10 +328,10 @@ impl Request {
 #[test]
 fn long_history_detects_late_invalid_read() {
     let mut entries = long_history(1_000);
-    assert_eq!(holds(&edn(&entries.join(";"))), Some(true));
+    assert_eq!(linearizability_verdict(&edn_history(&entries.join(";"))), Some(true));
     let index = entries.iter().rposition(|entry| entry.starts_with("1 ok read")).expect("client 1 reads");
     entries[index] = "1 ok read 9".into();
-    let result = open(&edn(&entries.join(";"))).checks.remove(0);
+    let result = import_text(&edn_history(&entries.join(";"))).checks.remove(0);
     assert_eq!((result.at, result.text.contains("step limit")), (Some(index as i64), false));
 }
 
@@ -322,9 +342,9 @@ fn partial_porcupine_linearization_is_undecided() {
         {"ClientId":0,"Start":200,"End":300,"Description":"get() -> 1"}]"#;
     for (steps, expected) in [(r#"{"Index":0}"#, None), (r#"{"Index":0},{"Index":1}"#, Some(true))] {
         let analysis =
-            open(&format!(r#"{{"Partitions":[{{"History":{history},"PartialLinearizations":[[{steps}]]}}]}}"#));
-        assert_eq!(check(&analysis, "linearizability").holds, Some(true));
-        assert_eq!(check(&analysis, "Porcupine's own model").holds, expected);
+            import_text(&format!(r#"{{"Partitions":[{{"History":{history},"PartialLinearizations":[[{steps}]]}}]}}"#));
+        assert_eq!(check_named(&analysis, "linearizability").holds, Some(true));
+        assert_eq!(check_named(&analysis, "Porcupine's own model").holds, expected);
     }
 }
 
@@ -339,12 +359,12 @@ fn porcupine_rs_json_and_html_show_stale_read() {
         "annotations":[{"clientId":null,"tag":"n1","start":200,"end":200,"description":"crash","details":""}]}"#;
     let page = format!("<!doctype html>\n<title>Porcupine-rs</title>\n<script>\nconst data = {data}\nrender(data)");
     for text in [data, &page] {
-        let analysis = open(text);
-        assert_eq!(lanes(&analysis), ["client 0", "client 1", "n1"]);
-        let result = check(&analysis, "linearizability");
+        let analysis = import_text(text);
+        assert_eq!(lane_names(&analysis), ["client 0", "client 1", "n1"]);
+        let result = check_named(&analysis, "linearizability");
         assert_eq!((result.holds, result.at), (Some(false), Some(5_000)));
-        assert!(check(&analysis, "Porcupine's own model").text.contains("2 of 3"));
+        assert!(check_named(&analysis, "Porcupine's own model").text.contains("2 of 3"));
     }
     // Kafka's reassignment files have the same first key.
-    assert!(!open(r#"{"partitions":[{"topic":"a"}]}"#).problems.concat().contains("(Porcupine history)"));
+    assert!(!import_text(r#"{"partitions":[{"topic":"a"}]}"#).problems.concat().contains("(Porcupine history)"));
 }

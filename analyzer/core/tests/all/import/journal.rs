@@ -1,22 +1,28 @@
 //! Tests that each journal check detects its own violation and nothing else. The journals are hand-written.
 
-use quorumscope_analysis::journal::{PROTOCOL, verdict};
+use quorumscope_analysis::journal::{PROTOCOL, check_run};
 use quorumscope_core::types::Time;
 use quorumscope_maelstrom::FieldMap;
 use quorumscope_maelstrom::journal::{
-    ClientIndex, Event, Fate, Fault, Header, Journal, Message, NodeIndex, Operation, Response,
+    ClientIndex, DeliveryStatus, Event, Fault, Header, Journal, Message, NodeIndex, Operation, Response,
 };
 use serde_json::{Value, json};
 
-use super::{check, failing_checks, leaders, line_numbers, open};
+use super::{check_named, failing_checks, import_text, line_numbers, terms_and_leaders};
+
+/// Maelstrom's error codes. Only after `CRASH` may the request still take effect.
+const TEMPORARILY_UNAVAILABLE: u64 = 11;
+const CRASH: u64 = 13;
+const KEY_DOES_NOT_EXIST: u64 = 20;
+const PRECONDITION_FAILED: u64 = 22;
 
 fn message(from: u32, to: u32, body: &Value) -> Event {
     Event::Message(Message {
         from: NodeIndex(from),
         to: NodeIndex(to),
         body: body.to_string(),
-        fate: Fate::Lost,
-        is_copy: false,
+        status: DeliveryStatus::Lost,
+        is_duplicate: false,
     })
 }
 
@@ -30,30 +36,31 @@ fn append(from: u32, term: u64, log: &[(u64, u64)], commit: u64) -> Event {
     message(from, 2, &body)
 }
 
+/// Builds a message of type `kind` in which n2 votes for `candidate`.
 fn vote(kind: &str, candidate: u32, term: u64) -> Event {
     message(2, candidate, &json!({ "type": kind, "term": term, "voteGranted": true }))
 }
 
-fn call(id: u64, operation: Operation, response: Response) -> Vec<Event> {
+fn request_with_response(id: u64, operation: Operation, response: Response) -> Vec<Event> {
     let client = ClientIndex(0);
     let node = NodeIndex(0);
     vec![Event::Request { client, id, node, operation }, Event::Outcome { client, id, node: Some(node), response }]
 }
 
-fn write(response: Response) -> Vec<Event> {
-    call(2, Operation::Write { key: 1, value: 7 }, response)
+fn write_7(response: Response) -> Vec<Event> {
+    request_with_response(2, Operation::Write { key: 1, value: 7 }, response)
 }
 
-fn read(value: &str) -> Vec<Event> {
-    call(3, Operation::Read { key: 1 }, Response::Value(value.into()))
+fn read_returning(value: &str) -> Vec<Event> {
+    request_with_response(3, Operation::Read { key: 1 }, Response::Value(value.into()))
 }
 
-fn error(code: u64) -> Response {
+fn error_response(code: u64) -> Response {
     Response::Error { code, text: String::new() }
 }
 
 /// Builds a journal with one event per millisecond, followed by `Event::End`.
-fn journal(events: Vec<Event>) -> Journal {
+fn journal_of(events: Vec<Event>) -> Journal {
     let mut journal = Journal::new(Header { nodes: 3, ..Header::default() });
     for (at, event) in (1..).zip(events.into_iter().chain([Event::End])) {
         journal.push(Time(at * 1_000), event);
@@ -64,9 +71,9 @@ fn journal(events: Vec<Event>) -> Journal {
 /// Returns the name of the failing check, and asserts that it is the same for the journal and its serialized form.
 #[track_caller]
 fn failed_check(events: Vec<Event>) -> Option<String> {
-    let journal = journal(events);
-    let in_file = open(&journal.to_string()).checks.into_iter().find(|check| check.holds == Some(false));
-    let failed = verdict(&journal).failure.map(|failure| failure.check);
+    let journal = journal_of(events);
+    let in_file = import_text(&journal.to_string()).checks.into_iter().find(|check| check.holds == Some(false));
+    let failed = check_run(&journal).failure.map(|failure| failure.check);
     assert_eq!(failed, in_file.map(|check| check.name));
     failed
 }
@@ -74,31 +81,31 @@ fn failed_check(events: Vec<Event>) -> Option<String> {
 /// Returns the checks that compared something, and asserts that an analysis of the file lists no others.
 #[track_caller]
 fn exercised_checks(events: Vec<Event>) -> Vec<&'static str> {
-    let journal = journal(events);
-    let names: Vec<_> = verdict(&journal)
+    let journal = journal_of(events);
+    let names: Vec<_> = check_run(&journal)
         .coverage
         .iter()
         .filter(|coverage| coverage.compared > 0)
         .map(|coverage| coverage.check)
         .collect();
-    assert_eq!(open(&journal.to_string()).checks.iter().map(|check| &check.name).collect::<Vec<_>>(), names);
+    assert_eq!(import_text(&journal.to_string()).checks.iter().map(|check| &check.name).collect::<Vec<_>>(), names);
     names
 }
 
 #[test]
 fn raft_checks_flag_only_violating_messages() {
-    let first = || append(0, 1, &[(1, 5)], 1);
+    let first_commit = || append(0, 1, &[(1, 5)], 1);
     for (property, earlier, violating, valid) in [
         ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("vote_res", 1, 2)),
         ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("pre_vote_res", 1, 1)),
-        ("election safety", first(), append(1, 1, &[], 0), append(1, 2, &[], 0)),
+        ("election safety", first_commit(), append(1, 1, &[], 0), append(1, 2, &[], 0)),
         ("leader append-only", append(1, 2, &[(1, 5)], 0), append(1, 2, &[(2, 5)], 0), append(1, 3, &[(3, 5)], 0)),
-        ("log matching", first(), append(1, 2, &[(1, 6)], 0), append(1, 2, &[(1, 5)], 0)),
-        ("leader completeness", first(), append(1, 2, &[(2, 6)], 0), append(1, 2, &[(1, 5), (2, 6)], 0)),
+        ("log matching", first_commit(), append(1, 2, &[(1, 6)], 0), append(1, 2, &[(1, 5)], 0)),
+        ("leader completeness", first_commit(), append(1, 2, &[(2, 6)], 0), append(1, 2, &[(1, 5), (2, 6)], 0)),
     ] {
-        let run = |last: &Event| vec![append(0, 1, &[], 0), earlier.clone(), last.clone()];
-        assert_eq!(failed_check(run(&violating)).as_deref(), Some(property));
-        assert_eq!(failed_check(run(&valid)), None, "{property}");
+        let events_ending_with = |last: &Event| vec![append(0, 1, &[], 0), earlier.clone(), last.clone()];
+        assert_eq!(failed_check(events_ending_with(&violating)).as_deref(), Some(property));
+        assert_eq!(failed_check(events_ending_with(&valid)), None, "{property}");
     }
 }
 
@@ -141,13 +148,14 @@ fn unusual_valid_messages_pass_checks() {
 #[test]
 fn failure_quotes_both_conflicting_messages() {
     let stderr = Event::Stderr { node: NodeIndex(1), text: "I \"lead\"".into() };
-    let journal = journal(vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1), stderr, append(1, 2, &[(2, 6)], 0)]);
-    let failure = verdict(&journal).failure.expect("an entry is lost");
+    let journal =
+        journal_of(vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1), stderr, append(1, 2, &[(2, 6)], 0)]);
+    let failure = check_run(&journal).failure.expect("an entry is lost");
     assert!(failure.to_string().starts_with("Violated: leader completeness"), "{failure}");
     assert!(failure.evidence.len() == 2 && failure.evidence[1].contains("entries=[1 of term 2]"), "{failure}");
-    let analysis = open(&journal.to_string());
-    assert_eq!(line_numbers(&analysis, &check(&analysis, "leader completeness").lines), [3, 5]);
-    assert_eq!(leaders(&analysis), [(1, "n0"), (2, "n1")]);
+    let analysis = import_text(&journal.to_string());
+    assert_eq!(line_numbers(&analysis, &check_named(&analysis, "leader completeness").lines), [3, 5]);
+    assert_eq!(terms_and_leaders(&analysis), [(1, "n0"), (2, "n1")]);
     assert!(analysis.arrows.len() == 3 && analysis.arrows.iter().all(|arrow| arrow.is_lost));
     assert_eq!(analysis.stderr[0].text, "I \"lead\"");
 }
@@ -159,36 +167,41 @@ fn only_definite_error_rules_out_write() {
         (Response::Ok, "null", false),
         (Response::Timeout, "7", true),
         (Response::Timeout, "null", true),
-        (error(13), "7", true),
-        (error(11), "7", false),
+        (error_response(CRASH), "7", true),
+        (error_response(TEMPORARILY_UNAVAILABLE), "7", false),
     ] {
-        let failed = failed_check([write(response.clone()), read(value)].concat());
+        let failed = failed_check([write_7(response.clone()), read_returning(value)].concat());
         assert_eq!(failed.as_deref(), (!holds).then_some("linearizability"), "{response:?}, {value}");
     }
 }
 
 #[test]
 fn progress_requires_success_after_heal() {
-    let run = |response| [read("null"), vec![Event::Heal], write(response)].concat();
-    assert_eq!(failed_check(run(error(11))).as_deref(), Some("progress"));
-    assert_eq!(exercised_checks(run(Response::Ok)), ["linearizability", "progress"]);
-    let stores_nothing = [run(Response::Ok), call(4, Operation::Read { key: 1 }, error(11))].concat();
+    let events_with_final = |response| [read_returning("null"), vec![Event::Heal], write_7(response)].concat();
+    assert_eq!(failed_check(events_with_final(error_response(TEMPORARILY_UNAVAILABLE))).as_deref(), Some("progress"));
+    assert_eq!(exercised_checks(events_with_final(Response::Ok)), ["linearizability", "progress"]);
+    let stores_nothing = [
+        events_with_final(Response::Ok),
+        request_with_response(4, Operation::Read { key: 1 }, error_response(TEMPORARILY_UNAVAILABLE)),
+    ]
+    .concat();
     assert_eq!(failed_check(stores_nothing).as_deref(), Some("progress"));
 }
 
 #[test]
 fn protocol_failure_takes_precedence() {
     let exit = Event::Misbehaviour { node: NodeIndex(0), text: "n0 exited.".into(), is_restarting: false };
-    assert_eq!(failed_check([read("7"), vec![exit]].concat()).as_deref(), Some(PROTOCOL));
+    assert_eq!(failed_check([read_returning("7"), vec![exit]].concat()).as_deref(), Some(PROTOCOL));
 }
 
 #[test]
 fn damaged_journal_reports_no_violation() {
-    let text = journal([vec![append(0, 1, &[], 0)], write(Response::Ok), read("7")].concat()).to_string();
-    assert_eq!(failing_checks(&open(&text)), [""; 0]);
+    let text =
+        journal_of([vec![append(0, 1, &[], 0)], write_7(Response::Ok), read_returning("7")].concat()).to_string();
+    assert_eq!(failing_checks(&import_text(&text)), [""; 0]);
     let gap = text.replace(r#""type":"write""#, r#""type":"wr"#);
     for damaged in (0..text.len()).map(|end| &text[..end]).chain([gap.as_str()]) {
-        assert!(open(damaged).checks.iter().all(|check| check.holds != Some(false)), "{damaged}");
+        assert!(import_text(damaged).checks.iter().all(|check| check.holds != Some(false)), "{damaged}");
     }
 }
 
@@ -260,25 +273,29 @@ fn deposed_leader_may_send_its_new_log() {
 
 #[test]
 fn aborted_run_fails_only_safety_checks() {
-    let stuck = [vec![Event::Outage(vec![NodeIndex(1)])], write(Response::Timeout)].concat();
+    let stuck = [vec![Event::Outage(vec![NodeIndex(1)])], write_7(Response::Timeout)].concat();
     assert_eq!(failed_check(stuck.clone()).as_deref(), Some("majority progress"));
     let aborted = [stuck, vec![Event::Aborted("Too many messages.".into())]].concat();
-    assert_eq!(verdict(&journal(aborted.clone())).undecided.as_deref(), Some("Too many messages."));
-    assert_eq!(failed_check([read("9"), aborted].concat()).as_deref(), Some("linearizability"));
+    assert_eq!(check_run(&journal_of(aborted.clone())).undecided.as_deref(), Some("Too many messages."));
+    assert_eq!(failed_check([read_returning("9"), aborted].concat()).as_deref(), Some("linearizability"));
 }
 
 #[test]
 fn rejected_cas_must_have_seen_another_value() {
-    let cas = |from, code| call(4, Operation::Cas { key: 1, from, to: 8 }, error(code));
-    let pending = || call(5, Operation::Write { key: 1, value: 9 }, Response::Timeout);
+    let rejected_cas =
+        |from, code| request_with_response(4, Operation::Cas { key: 1, from, to: 8 }, error_response(code));
+    let timed_out_write = || request_with_response(5, Operation::Write { key: 1, value: 9 }, Response::Timeout);
     for (events, holds) in [
-        (vec![write(Response::Ok), cas(7, 22)], false),
-        (vec![write(Response::Ok), cas(7, 20)], false),
-        (vec![write(Response::Ok), cas(7, 11)], true),
-        (vec![write(Response::Ok), cas(6, 22)], true),
-        (vec![write(Response::Timeout), cas(7, 22), read("7")], true),
-        (vec![pending(), write(Response::Ok), cas(7, 22)], true),
-        (vec![pending(), write(Response::Ok), cas(7, 22), read("7")], false),
+        (vec![write_7(Response::Ok), rejected_cas(7, PRECONDITION_FAILED)], false),
+        (vec![write_7(Response::Ok), rejected_cas(7, KEY_DOES_NOT_EXIST)], false),
+        (vec![write_7(Response::Ok), rejected_cas(7, TEMPORARILY_UNAVAILABLE)], true),
+        (vec![write_7(Response::Ok), rejected_cas(6, PRECONDITION_FAILED)], true),
+        (vec![write_7(Response::Timeout), rejected_cas(7, PRECONDITION_FAILED), read_returning("7")], true),
+        (vec![timed_out_write(), write_7(Response::Ok), rejected_cas(7, PRECONDITION_FAILED)], true),
+        (
+            vec![timed_out_write(), write_7(Response::Ok), rejected_cas(7, PRECONDITION_FAILED), read_returning("7")],
+            false,
+        ),
     ] {
         assert_eq!(failed_check(events.concat()).as_deref(), (!holds).then_some("linearizability"), "{events:?}");
     }
@@ -293,7 +310,12 @@ fn omitted_commit_index_means_zero() {
 
 #[test]
 fn progress_requires_every_final_read() {
-    let events = [vec![Event::Heal], write(Response::Ok), read("7"), call(4, Operation::Read { key: 2 }, error(13))];
+    let events = [
+        vec![Event::Heal],
+        write_7(Response::Ok),
+        read_returning("7"),
+        request_with_response(4, Operation::Read { key: 2 }, error_response(CRASH)),
+    ];
     assert_eq!(failed_check(events.concat()).as_deref(), Some("progress"));
 }
 
@@ -306,7 +328,7 @@ fn unknown_flag_may_mark_a_pre_vote() {
 #[test]
 fn mapped_log_index_in_a_response_is_not_a_candidacy() {
     let response = message(2, 0, &json!({ "type": "stored", "term": 1, "lli": 4, "fine": true }));
-    let mut journal = journal(vec![vote("vote_res", 0, 1), response]);
+    let mut journal = journal_of(vec![vote("vote_res", 0, 1), response]);
     journal.header.fields = FieldMap::from_toml("last_log_index = 'lli'").expect("a mapping");
-    assert_eq!(verdict(&journal).failure, None);
+    assert_eq!(check_run(&journal).failure, None);
 }

@@ -15,12 +15,12 @@ use quorumscope_analysis::{Analysis, Check, LaneId, LineId};
 const ETCD_TRACE: &str = "etcd-raft-state-trace.ndjson";
 const JEPSEN: &str = "jepsen-etcd-register.edn";
 
-fn sample(name: &str) -> String {
+fn load_sample(name: &str) -> String {
     std::fs::read_to_string(format!("{}/../../tests/samples/{name}", env!("CARGO_MANIFEST_DIR")))
         .expect("the sample exists")
 }
 
-fn reader<T: AsRef<[u8]>>(files: &[T]) -> Reader {
+fn reader_with_files<T: AsRef<[u8]>>(files: &[T]) -> Reader {
     let mut reader = Reader::default();
     for (number, file) in (1..).zip(files) {
         reader.begin_file(&format!("file{number}"));
@@ -29,15 +29,15 @@ fn reader<T: AsRef<[u8]>>(files: &[T]) -> Reader {
     reader
 }
 
-fn open(text: &str) -> Analysis {
-    reader(&[text]).finish()
+fn import_text(text: &str) -> Analysis {
+    reader_with_files(&[text]).finish()
 }
 
-fn converted(text: &str, target: Target) -> Result<Converted, ConvertError> {
-    convert(reader(&[text]), target)
+fn convert_text(text: &str, target: Target) -> Result<Converted, ConvertError> {
+    convert(reader_with_files(&[text]), target)
 }
 
-fn check<'a>(analysis: &'a Analysis, name: &str) -> &'a Check {
+fn check_named<'a>(analysis: &'a Analysis, name: &str) -> &'a Check {
     analysis
         .checks
         .iter()
@@ -54,29 +54,29 @@ fn line_numbers(analysis: &Analysis, lines: &[LineId]) -> Vec<u64> {
     lines.iter().map(|line| analysis.lines[line.0 as usize].number).collect()
 }
 
-fn name(analysis: &Analysis, lane: LaneId) -> &str {
+fn lane_name(analysis: &Analysis, lane: LaneId) -> &str {
     &analysis.lanes[lane.0 as usize].name
 }
 
-fn lanes(analysis: &Analysis) -> Vec<&str> {
+fn lane_names(analysis: &Analysis) -> Vec<&str> {
     analysis.lanes.iter().map(|lane| lane.name.as_str()).collect()
 }
 
-fn leaders(analysis: &Analysis) -> Vec<(u64, &str)> {
+fn terms_and_leaders(analysis: &Analysis) -> Vec<(u64, &str)> {
     analysis
         .leaders
         .iter()
-        .map(|leadership| (leadership.term.expect("the leader has a term"), name(analysis, leadership.leader)))
+        .map(|leadership| (leadership.term.expect("the leader has a term"), lane_name(analysis, leadership.leader)))
         .collect()
 }
 
 /// The sender and the receiver of each arrow.
-fn arrows(analysis: &Analysis) -> Vec<(&str, &str)> {
-    analysis.arrows.iter().map(|arrow| (name(analysis, arrow.from), name(analysis, arrow.to))).collect()
+fn arrow_endpoints(analysis: &Analysis) -> Vec<(&str, &str)> {
+    analysis.arrows.iter().map(|arrow| (lane_name(analysis, arrow.from), lane_name(analysis, arrow.to))).collect()
 }
 
 /// Returns the last value of `variable`. An empty `lane` selects the global variables.
 fn last_value<'a>(analysis: &'a Analysis, lane: &str, variable: &str) -> &'a str {
-    let mut values = analysis.values.iter().filter(|value| value.lane.map_or("", |id| name(analysis, id)) == lane);
+    let mut values = analysis.values.iter().filter(|value| value.lane.map_or("", |id| lane_name(analysis, id)) == lane);
     &values.rfind(|value| value.name == variable).expect("the read has a value").value
 }
