@@ -56,7 +56,7 @@ enum Command {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let (method, path, body) = match &arguments.command {
         Command::Slot { key } => {
-            let slot = Slot::of(key).0;
+            let slot = Slot::of_key(key).0;
             let output = Output::new(json!({ "key": key, "slot": slot }), slot.to_string());
             return arguments.format.print(output).map(|()| ExitCode::SUCCESS);
         }

@@ -8,7 +8,7 @@
 //! The new federation keeps the agents but discards all information about the old nodes, so every agent starts out
 //! pending.
 //!
-//! [`shard::join`](crate::shard::join) does the same for a sharded cluster.
+//! [`shard::resolve_moves`](crate::shard::resolve_moves) does the same for a sharded cluster.
 
 use crate::cluster::{ClusterGroup, ClusterState};
 use crate::data::DataGroup;
@@ -16,19 +16,23 @@ use crate::data::DataGroup;
 /// The error returned if the groups' snapshots are inconsistent with each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the group backups belong to different federations, or were taken in the wrong order")]
-pub struct Mismatch;
+pub struct InconsistentBackup;
 
 /// Imports the agents of the `old` cluster group into `new`, which must not have applied any entry, and removes all
 /// other agents from `data`.
 ///
 /// # Errors
-/// Returns `Mismatch` if `data` was copied after `old`, or if only one of the two cluster groups is global.
-pub fn join(old: &ClusterState, new: &mut ClusterGroup, data: &mut DataGroup) -> Result<(), Mismatch> {
-    let has_dropped_agent = old.own_agents().any(|(id, _)| data.rejects(id));
+/// Returns `InconsistentBackup` if `data` was copied after `old`, or if only one of the two cluster groups is global.
+pub fn restore_agents(
+    old: &ClusterState,
+    new: &mut ClusterGroup,
+    data: &mut DataGroup,
+) -> Result<(), InconsistentBackup> {
+    let has_dropped_agent = old.live_owned_agents().any(|(id, _)| data.is_dropped(id));
     let has_unknown_agent = data.last_agent() > Some(old.born);
     let levels_differ = old.is_global() != new.state().is_global();
     if has_dropped_agent || has_unknown_agent || levels_differ {
-        return Err(Mismatch);
+        return Err(InconsistentBackup);
     }
 
     new.restore_from(old);

@@ -33,9 +33,9 @@ use serde::{Deserialize, Serialize};
 pub use load::{LoadRequest, LoadResponse, LoadedState};
 pub use mail::{MAILBOX, MAILBOX_BYTES, Mail, Mailbox, QueuedMessage};
 
-use crate::agent::{AgentMessage, AgentResponse, Fault, WriteSet, is_name};
+use crate::agent::{AgentMessage, AgentResponse, Fault, WriteSet, is_valid_name};
 use crate::rules::{Rule, Rules};
-use crate::types::{AgentId, Epoch, Seq, decode, digest, encode, sender};
+use crate::types::{AgentId, Epoch, Seq, decode, digest, encode, sender_node};
 use load::{CHUNK_BYTES, StoredState};
 
 /// The maximum number of client sessions per agent. Each session caches one response.
@@ -50,7 +50,7 @@ pub struct Record {
     /// The record's sequence number in the history.
     pub seq: Seq,
     /// The digest of the state that the request ran on.
-    pub before: Digest,
+    pub state_digest: Digest,
     /// The client that sent the request, or [`MAILBOX`] for a message from an agent.
     pub client: ClientId,
     /// The client-assigned request number.
@@ -62,9 +62,9 @@ pub struct Record {
     /// The program's writes to the state.
     pub change: WriteSet,
     /// The program's response.
-    pub answer: AgentResponse,
+    pub response: AgentResponse,
     /// The messages that the program sent. If they do not fit, the record is stored as a fault with no writes.
-    pub effects: Vec<AgentMessage>,
+    pub messages: Vec<AgentMessage>,
 }
 
 /// A command that a host proposes to the data group.
@@ -188,7 +188,7 @@ struct History {
 impl History {
     fn acquire(&mut self, agent: AgentId, epoch: Epoch, host: NodeId, name: String, mail: &mut Mail) {
         self.epoch = epoch;
-        if self.name.is_empty() && is_name(&name) {
+        if self.name.is_empty() && is_valid_name(&name) {
             self.name = name;
         }
         if !self.name.is_empty() {
@@ -207,7 +207,7 @@ impl History {
     ) -> Outcome {
         let Record { seq, client, number, .. } = record;
         if !rules.on(Rule::EffectsWithRecord) {
-            mail.post((agent, epoch, seq), core::mem::take(&mut record.effects));
+            mail.enqueue((agent, epoch, seq), core::mem::take(&mut record.messages));
         }
 
         // 1. Reject a host whose epoch is not the acquired one.
@@ -234,12 +234,12 @@ impl History {
 
         // 4. Enqueue the outgoing messages. A record whose messages do not fit still uses its sequence number.
         //    Otherwise a delayed duplicate could be accepted later without the host's knowledge.
-        let Record { request, mut change, answer: mut response, effects: messages, .. } = record;
+        let Record { request, mut change, mut response, messages, .. } = record;
         let messages_fit = if client == MAILBOX {
             let fault = response.as_ref().err().copied();
             mail.dequeue(&self.name, fault, &messages, limits.mailbox_bytes, rules)
         } else {
-            mail.fits(&messages, limits.mailbox_bytes, rules)
+            mail.has_space_for(&messages, limits.mailbox_bytes, rules)
         };
         if !messages_fit {
             response = Err(Fault::Full);
@@ -248,7 +248,7 @@ impl History {
             response = Err(Fault::Global);
             change = WriteSet::default();
         } else {
-            mail.post((agent, epoch, seq), messages);
+            mail.enqueue((agent, epoch, seq), messages);
         }
 
         // 5. Apply the writes and cache the response.
@@ -258,7 +258,7 @@ impl History {
             self.effect = Some(receipt.clone());
         } else {
             self.sessions.insert(client, receipt.clone());
-            self.requests.remember(client, &request);
+            self.requests.insert(client, &request);
         }
         self.evict_sessions(limits.sessions);
         Outcome::Recorded(receipt)
@@ -266,12 +266,12 @@ impl History {
 
     /// Returns the outcome for the record of a mailbox message that must not run, or `None` if it may run.
     fn deduplicate_message(&self, epoch: Epoch, record: &Record, mail: &Mail, rules: Rules) -> Option<Outcome> {
-        if let Some(last) = &self.effect
-            && (last.epoch, last.seq, last.number) == (epoch, record.seq, record.number)
+        if let Some(receipt) = &self.effect
+            && (receipt.epoch, receipt.seq, receipt.number) == (epoch, record.seq, record.number)
         {
-            return Some(Outcome::Recorded(last.clone()));
+            return Some(Outcome::Recorded(receipt.clone()));
         }
-        let is_first = mail.first_number(&self.name) == Some(record.number);
+        let is_first = mail.first_message_number(&self.name) == Some(record.number);
         if !is_first && rules.on(Rule::TakeFirst) {
             return Some(Outcome::Outdated);
         }
@@ -280,18 +280,20 @@ impl History {
 
     /// Returns the outcome for the record of a client request that must not run, or `None` if it may run.
     fn deduplicate_request(&self, epoch: Epoch, record: &Record, rules: Rules) -> Option<Outcome> {
-        let session = self.sessions.get(&record.client);
-        let Some(last) = session.filter(|last| last.epoch == epoch || rules.on(Rule::ClientsSession)) else {
+        let is_usable = |receipt: &&Receipt| receipt.epoch == epoch || rules.on(Rule::ClientsSession);
+        let Some(receipt) = self.sessions.get(&record.client).filter(is_usable) else {
             let may_have_run = record.seen < self.expired;
             if may_have_run && rules.on(Rule::ExpireSafely) {
                 return Some(Outcome::Expired(self.stored.seq));
             }
             return None;
         };
-        match record.number.cmp(&last.number) {
+        match record.number.cmp(&receipt.number) {
             Ordering::Less => Some(Outcome::Outdated),
-            Ordering::Equal if self.requests.differs(record.client, &record.request) => Some(Outcome::Outdated),
-            Ordering::Equal => Some(Outcome::Recorded(last.clone())),
+            Ordering::Equal if self.requests.differs_from_last(record.client, &record.request) => {
+                Some(Outcome::Outdated)
+            }
+            Ordering::Equal => Some(Outcome::Recorded(receipt.clone())),
             Ordering::Greater => None,
         }
     }
@@ -300,12 +302,12 @@ impl History {
     fn evict_sessions(&mut self, max_sessions: usize) {
         let mut cached_bytes: usize = self.sessions.values().map(Receipt::response_bytes).sum();
         while self.sessions.len() > max_sessions || cached_bytes > MAX_SESSION_BYTES {
-            let oldest = self.sessions.iter().map(|(client, last)| (last.seq, *client)).min();
+            let oldest = self.sessions.iter().map(|(client, receipt)| (receipt.seq, *client)).min();
             let Some((seq, client)) = oldest else { break };
             if let Some(evicted) = self.sessions.remove(&client) {
                 cached_bytes -= evicted.response_bytes();
             }
-            self.requests.forget(client);
+            self.requests.remove(client);
             self.expired = seq;
         }
     }
@@ -359,19 +361,19 @@ impl DataGroup {
 
     /// Sets the session limit per agent, so that short runs reach it. Must be the same on all replicas.
     #[must_use]
-    pub fn with_sessions(self, max_sessions: usize) -> Self {
+    pub fn with_max_sessions(self, max_sessions: usize) -> Self {
         Self { limits: Limits { sessions: max_sessions, ..self.limits }, ..self }
     }
 
     /// Sets the chunk size, so that small states need several chunks. Must be the same on all replicas.
     #[must_use]
-    pub fn with_chunks(self, bytes: u64) -> Self {
+    pub fn with_chunk_bytes(self, bytes: u64) -> Self {
         Self { limits: Limits { chunk_bytes: bytes.max(1), ..self.limits }, ..self }
     }
 
     /// Sets the mailbox capacity, so that short runs reach it. Must be the same on all replicas.
     #[must_use]
-    pub fn with_mailboxes(self, bytes: u64) -> Self {
+    pub fn with_mailbox_bytes(self, bytes: u64) -> Self {
         Self { limits: Limits { mailbox_bytes: bytes.max(1), ..self.limits }, ..self }
     }
 
@@ -381,16 +383,16 @@ impl DataGroup {
         &self.mail
     }
 
-    /// Returns the next message of each agent that is not blocked on a full mailbox, round-robin after `last`.
-    pub fn due_after(&self, last: AgentId) -> impl Iterator<Item = DueMessage<'_>> {
-        let agents = self.mail.due.range((Excluded(last), Unbounded)).chain(self.mail.due.range(..=last));
+    /// Returns the next message of each agent that is not blocked on a full mailbox, round-robin after `last_served`.
+    pub fn due_messages_after(&self, last_served: AgentId) -> impl Iterator<Item = DueMessage<'_>> {
+        let agents = self.mail.due.range((Excluded(last_served), Unbounded)).chain(self.mail.due.range(..=last_served));
         agents.filter_map(|agent| self.due_message(*agent))
     }
 
     /// Returns the first message in the mailbox of `agent`, unless that message is blocked.
     fn due_message(&self, agent: AgentId) -> Option<DueMessage<'_>> {
         let history = self.histories.get(&agent)?;
-        if self.mail.waits_for(&history.name).is_some() {
+        if self.mail.blocking_mailbox(&history.name).is_some() {
             return None;
         }
         let mailbox = self.mail.get(&history.name)?;
@@ -483,7 +485,7 @@ impl LogApplier for DataGroup {
         if entry.kind != EntryKind::Command {
             return None;
         }
-        let from = sender(entry.client);
+        let from = sender_node(entry.client);
         let outcome = if self.denylist.nodes.contains(&from) && self.rules.on(Rule::BanInData) {
             Outcome::Fenced
         } else if let Some(command) = decode(entry.payload) {
@@ -526,14 +528,14 @@ mod tests {
         let value = Bytes::from(vec![seq as u8; bytes]);
         let record = Record {
             seq: Seq(seq),
-            before: Digest(0),
+            state_digest: Digest(0),
             client: ClientId(client),
             number: RequestNumber(seq),
             seen: Seq(0),
             request: Bytes::new(),
             change: WriteSet([(key, Some(value))].into()),
-            answer: Ok(vec![0; bytes].into()),
-            effects: Vec::new(),
+            response: Ok(vec![0; bytes].into()),
+            messages: Vec::new(),
         };
         group.execute(NodeId(1), Command { agent: AGENT, epoch: Epoch(0), operation: Operation::Append(record) })
     }

@@ -13,9 +13,9 @@ use crate::detector::{DetectorSettings, Verdict};
 use crate::types::{MAX_NODES, NodeKind, NodeProfile, Zone, digest};
 
 /// The number of nodes that each node monitors in the gossip topology.
-const MONITORED: usize = 5;
+const MONITORED_NODES: usize = 5;
 /// The number of monitored nodes that are in other zones, so that a zone outage is still detected.
-const MONITORED_REMOTE: usize = 2;
+const MONITORED_IN_OTHER_ZONES: usize = 2;
 /// The number of peers contacted in each gossip round.
 const FANOUT: usize = 3;
 /// The interval between gossip rounds.
@@ -60,7 +60,7 @@ impl Topology {
 
     /// Returns the neighbours of `node` among the live `nodes`.
     #[must_use]
-    pub fn links(self, node: NodeId, mut nodes: Vec<(NodeId, NodeProfile)>) -> Neighbours {
+    pub fn neighbours(self, node: NodeId, mut nodes: Vec<(NodeId, NodeProfile)>) -> Neighbours {
         let Some((_, local_profile)) = nodes.iter().copied().find(|(id, _)| *id == node) else {
             return Neighbours::default();
         };
@@ -84,9 +84,9 @@ fn gossip_neighbours(node: NodeId, zone: Zone, mut other_nodes: Vec<(NodeId, Nod
 
     // Monitor the nearest nodes of other zones, and then the nearest of the rest.
     let remote_nodes = other_nodes.iter().filter(|(_, profile)| profile.zone != zone);
-    let mut watched: Vec<NodeId> = remote_nodes.take(MONITORED_REMOTE).map(|(id, _)| *id).collect();
+    let mut watched: Vec<NodeId> = remote_nodes.take(MONITORED_IN_OTHER_ZONES).map(|(id, _)| *id).collect();
     for (id, _) in &other_nodes {
-        if watched.len() == MONITORED {
+        if watched.len() == MONITORED_NODES {
             break;
         }
         if !watched.contains(id) {
@@ -116,27 +116,27 @@ impl Timing {
 
     const fn from_millis(probe_ms: u64, deviation_ms: u64, lease_ms: u64) -> Self {
         let probe = TimeDelta::from_millis(probe_ms);
-        let least_deviation = TimeDelta::from_millis(deviation_ms);
-        let detection = DetectorSettings { probe, allowed_pause: probe, least_deviation, history: 100, helpers: 3 };
+        let min_deviation = TimeDelta::from_millis(deviation_ms);
+        let detection = DetectorSettings { probe, allowed_pause: probe, min_deviation, history: 100, helpers: 3 };
         Self { detection, lease: TimeDelta::from_millis(lease_ms) }
     }
 
     /// Returns a node's tick interval.
     #[must_use]
-    pub fn tick(&self) -> TimeDelta {
+    pub fn tick_interval(&self) -> TimeDelta {
         TimeDelta(self.detection.probe.0 / 5)
     }
 
     /// Returns the interval between lease renewals.
     #[must_use]
-    pub fn renewal(&self) -> TimeDelta {
+    pub fn renewal_interval(&self) -> TimeDelta {
         TimeDelta(self.lease.0 / 4)
     }
 
     /// Returns how long a node with a fast clock must wait for a lease on a slow clock to expire: L(1+ρ)/(1−ρ), where L
     /// is the lease duration and ρ the maximum drift.
     #[must_use]
-    pub fn wait(&self) -> TimeDelta {
+    pub fn lease_expiry_wait(&self) -> TimeDelta {
         TimeDelta(self.lease.0.saturating_mul(1_000_000 + DRIFT_PPM).div_ceil(1_000_000 - DRIFT_PPM))
     }
 }
@@ -220,10 +220,13 @@ mod tests {
         let profile =
             |id: u32| NodeProfile { zone: Zone(id % 3), kind: NodeKind::Observer, capacity: Resources::default() };
         let nodes: Vec<_> = (1..=60).map(|id| (NodeId(id), profile(id))).collect();
-        let links: Vec<_> = nodes.iter().map(|(id, _)| (*id, Topology::Gossip.links(*id, nodes.clone()))).collect();
-        for (id, neighbours) in &links {
-            assert_eq!((neighbours.watched.len(), neighbours.peers.len()), (5, 6));
-            assert!(links.iter().any(|(other, links)| other.0 % 3 != id.0 % 3 && links.watched.contains(id)), "{id}");
+        let neighbours_by_node: Vec<_> =
+            nodes.iter().map(|(id, _)| (*id, Topology::Gossip.neighbours(*id, nodes.clone()))).collect();
+        for (id, neighbours) in &neighbours_by_node {
+            assert_eq!((neighbours.watched.len(), neighbours.peers.len()), (MONITORED_NODES, 6));
+            let watchers = neighbours_by_node.iter().filter(|(_, neighbours)| neighbours.watched.contains(id));
+            let mut watcher_zones = watchers.map(|(watcher, _)| profile(watcher.0).zone);
+            assert!(watcher_zones.any(|zone| zone != profile(id.0).zone), "{id}");
         }
     }
 
@@ -236,6 +239,7 @@ mod tests {
             let verdict = Verdict { node, since: LogIndex::MAX, by: node, cause };
             assert!(gossip.record(verdict) && !gossip.record(verdict));
         }
+
         let mut deliveries = Vec::new();
         for round in 0..20 {
             gossip.tick(MonoTime(round * GOSSIP_INTERVAL.0), &peers, |peer, verdicts| {
@@ -243,6 +247,8 @@ mod tests {
                 deliveries.extend(verdicts.iter().map(|verdict| (peer, verdict.node)));
             });
         }
+
+        // Each of the 100 verdicts reaches each of the 5 peers exactly once.
         deliveries.sort();
         assert!(deliveries.len() == 500 && deliveries.is_sorted_by(|a, b| a < b));
     }

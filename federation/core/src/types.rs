@@ -13,7 +13,7 @@ pub const MAX_NODES: usize = 4_096;
 /// A client ID has 52 bits: 32 for the sending node, followed by this many for its incarnation.
 pub(crate) const INCARNATION_BITS: u32 = 20;
 
-macro_rules! number {
+macro_rules! numeric_newtype {
     ($(#[$doc:meta])* $name:ident($inner:ty) $(, $prefix:literal)?) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -27,24 +27,24 @@ macro_rules! number {
     };
 }
 
-number!(
+numeric_newtype!(
     /// An agent's ID, assigned from 1 in creation order. IDs are never reused.
     AgentId(u64)
 );
-number!(
+numeric_newtype!(
     /// A fencing token that gives one process the right to append to an agent's history. Starts at 1.
     Epoch(u64)
 );
-number!(
+numeric_newtype!(
     /// The sequence number of a record in an agent's history. Starts at 1.
     Seq(u64), "record "
 );
-number!(
+numeric_newtype!(
     /// A failure domain: a set of nodes that may fail together.
     Zone(u32), "z"
 );
 
-number!(
+numeric_newtype!(
     /// A scheduler version. The behaviour of a given version never changes.
     Version(u32), "version "
 );
@@ -94,7 +94,7 @@ impl Epoch {
     /// Formats the epoch number: for example `2`, or `3.1` for a region's first epoch within global epoch 3.
     #[must_use]
     pub fn number(self) -> String {
-        match self.parts() {
+        match self.global_and_regional() {
             (Self(0), regional) => regional.to_string(),
             (Self(global), regional) => format!("{global}.{regional}"),
         }
@@ -109,7 +109,7 @@ impl Epoch {
 
     /// Splits the epoch into the global epoch (zero for a regional agent) and the region's counter.
     #[must_use]
-    pub fn parts(self) -> (Self, u32) {
+    pub fn global_and_regional(self) -> (Self, u32) {
         (Self(self.0 >> 32), self.0 as u32)
     }
 
@@ -197,7 +197,7 @@ pub struct NodeProfile {
 }
 
 /// Returns the node that sent a command. The voter that accepted the command encodes this in the entry's client ID.
-pub fn sender(client: ClientId) -> NodeId {
+pub fn sender_node(client: ClientId) -> NodeId {
     NodeId((client.0 >> INCARNATION_BITS) as u32)
 }
 

@@ -36,7 +36,7 @@ impl GroupDaemon {
     pub fn init(config: &NodeConfig) -> Result<(), NodeError> {
         check_needs_no_backup(config)?;
         match config.cluster.shards {
-            Some(count) => shards::init(config, count),
+            Some(shard_count) => shards::init(config, shard_count),
             None => federation::init(config),
         }
     }
@@ -48,11 +48,11 @@ impl GroupDaemon {
     /// formatted.
     pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError> {
         check_backup(config, backup)?;
-        let Some(saved) = GroupsBackup::decode(backup).map_err(NodeError::input)? else {
+        let Some(groups_backup) = GroupsBackup::decode(backup).map_err(NodeError::input)? else {
             return Err(NodeError::input("this node belongs to a key-value cluster; use a `Daemon`"));
         };
-        saved.check_shape(config.cluster.shards, &config.cluster.regions).map_err(NodeError::input)?;
-        match saved {
+        groups_backup.check_shape(config.cluster.shards, &config.cluster.regions).map_err(NodeError::input)?;
+        match groups_backup {
             GroupsBackup::Shards { groups, .. } => shards::restore(config, &groups),
             GroupsBackup::Federation { parts, .. } => federation::backup::restore(config, &parts),
         }
@@ -66,11 +66,12 @@ impl GroupDaemon {
     pub async fn start(config: NodeConfig) -> Result<Self, NodeError> {
         let mut tasks = JoinSet::new();
         let (tracing, spans) = span_queue(&config);
-        if let Some(count) = config.cluster.shards {
-            let RunningGroups { handle, node, listener, peers } = shards::start(&config, count, tracing).await?;
+        if let Some(shard_count) = config.cluster.shards {
+            let RunningGroups { handle, node, listener, peers } = shards::start(&config, shard_count, tracing).await?;
             tasks.spawn(async move { api::shards::serve((listener, spans), config, peers, handle).await.to_string() });
             return Ok(Self { node, tasks });
         }
+
         let RunningGroups { handle, node, listener, peers } = federation::start(&config, tracing).await?;
         let genesis = federation::genesis(&config)?.id();
         let server = api::federation::serve((listener, spans), config, genesis, peers, handle, random_seed()?);

@@ -25,19 +25,20 @@ pub(crate) struct NewStore {
 
 /// Formats all stores of a node.
 pub(crate) fn format_all(stores: impl IntoIterator<Item = NewStore>) -> Result<(), StoreError> {
-    let mut missing = Vec::new();
+    let mut missing_stores = Vec::new();
     for store in stores {
         match DiskStore::<HardState>::new(store.settings.clone()).open() {
-            Err(StoreError::NotFormatted) => missing.push(store),
+            Err(StoreError::NotFormatted) => missing_stores.push(store),
             Ok(image) if image.hard.current_term == Term(0) => {}
             Err(error @ (StoreError::Locked | StoreError::Io(_))) => return Err(error),
             Ok(_) | Err(_) => return Err(StoreError::Formatted),
         }
     }
-    if missing.is_empty() {
+    if missing_stores.is_empty() {
         return Err(StoreError::Formatted);
     }
-    for NewStore { settings, voters, snapshot } in missing {
+
+    for NewStore { settings, voters, snapshot } in missing_stores {
         let image = DiskImage::<HardState> {
             base: snapshot.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
             snapshot: snapshot.map(Arc::new),
@@ -65,9 +66,9 @@ fn format_resumes_unless_node_has_run() {
         [Ok(()), Ok(()), Err(StoreError::Formatted)]
     );
 
-    let mut used = DiskImage::<HardState>::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)]));
-    used.hard.current_term = Term(1);
-    DiskStore::init(&settings("used"), &used).unwrap();
+    let mut used_image = DiskImage::<HardState>::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)]));
+    used_image.hard.current_term = Term(1);
+    DiskStore::init(&settings("used"), &used_image).unwrap();
     assert_eq!(format(&["lost", "used"]), Err(StoreError::Formatted));
     assert!(!dir.path().join("lost").exists());
 }

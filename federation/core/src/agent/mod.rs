@@ -89,7 +89,7 @@ pub fn message_bytes(bytes: &[u8]) -> u64 {
 
 /// Returns whether `name` is a valid receiver name: 1 to 64 ASCII letters, digits, `-` or `_`.
 #[must_use]
-pub fn is_name(name: &str) -> bool {
+pub fn is_valid_name(name: &str) -> bool {
     let has_valid_length = (1..=MAX_NAME_BYTES).contains(&name.len());
     has_valid_length && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
@@ -158,7 +158,7 @@ impl State {
     }
 
     /// Iterates in key order over the entries after `last` (all if `None`), yielding key, value and entry size.
-    pub fn keys_after(&self, last: Option<&Bytes>) -> impl Iterator<Item = (&Bytes, &Bytes, u64)> + use<'_> {
+    pub fn entries_after(&self, last: Option<&Bytes>) -> impl Iterator<Item = (&Bytes, &Bytes, u64)> + use<'_> {
         let start = last.map_or(Bound::Unbounded, Bound::Excluded);
         let range = self.values.range::<Bytes, _>((start, Bound::Unbounded));
         range.map(|(key, value)| (key, value, entry_bytes(key, value)))
@@ -187,7 +187,7 @@ impl State {
         let result = runtime.call(program, self, request);
         let fault = match &result.response {
             Ok(response) if !self.is_within_limits(response, &result) => Fault::TooLarge,
-            Ok(_) if !result.messages.iter().all(|message| is_name(&message.to)) => Fault::NoName,
+            Ok(_) if !result.messages.iter().all(|message| is_valid_name(&message.to)) => Fault::NoName,
             Ok(_) => return result,
             Err(fault) => *fault,
         };
@@ -211,18 +211,18 @@ impl State {
     /// The size and the digest that the state would have after a change.
     fn size_and_digest_after(&self, change: &WriteSet) -> (u64, Digest) {
         let mut bytes = self.bytes;
-        let mut sum = self.digest.0;
+        let mut digest_sum = self.digest.0;
         for (key, value) in &change.0 {
-            if let Some(old) = self.values.get(key) {
-                bytes = bytes.saturating_sub(entry_bytes(key, old));
-                sum = sum.wrapping_sub(Digest::of(&(key, old)).0);
+            if let Some(old_value) = self.values.get(key) {
+                bytes = bytes.saturating_sub(entry_bytes(key, old_value));
+                digest_sum = digest_sum.wrapping_sub(Digest::of(&(key, old_value)).0);
             }
-            if let Some(new) = value {
-                bytes = bytes.saturating_add(entry_bytes(key, new));
-                sum = sum.wrapping_add(Digest::of(&(key, new)).0);
+            if let Some(new_value) = value {
+                bytes = bytes.saturating_add(entry_bytes(key, new_value));
+                digest_sum = digest_sum.wrapping_add(Digest::of(&(key, new_value)).0);
             }
         }
-        (bytes, Digest(sum))
+        (bytes, Digest(digest_sum))
     }
 }
 

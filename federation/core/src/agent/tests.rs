@@ -14,8 +14,9 @@ fn run_requests(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<Agent
     (responses, state)
 }
 
-fn responses(program: &str, requests: &[&[u8]]) -> Vec<Bytes> {
-    run_requests(&Wasm::builtin(), program, requests).0.into_iter().map(Result::unwrap).collect()
+fn successful_responses(program: &str, requests: &[&[u8]]) -> Vec<Bytes> {
+    let (responses, _) = run_requests(&Wasm::builtin(), program, requests);
+    responses.into_iter().map(Result::unwrap).collect()
 }
 
 /// Runs a program that stores a key and then does `body`.
@@ -34,43 +35,45 @@ fn run_after_write(body: &str) -> (AgentResponse, State) {
 #[test]
 fn counter_adds_requests() {
     let [zero, two, five, seven] = [0, 2, 5, 7].map(u64::to_le_bytes);
-    assert_eq!(responses("counter", &[b"", &two, &five, b""]), [&zero[..], &two, &seven, &seven]);
+    assert_eq!(successful_responses("counter", &[b"", &two, &five, b""]), [&zero[..], &two, &seven, &seven]);
 }
 
 #[test]
 fn queue_pops_jobs_in_fifo_order() {
     let [zero, one, two] = [0, 1, 2].map(u64::to_le_bytes);
-    let actual = responses("queue", &[b"+wash", b"+dry", b"-", b"?", b"-", b"-", b"?"]);
+    let actual = successful_responses("queue", &[b"+wash", b"+dry", b"-", b"?", b"-", b"-", b"?"]);
     assert_eq!(actual, [&one[..], &two, b"wash", &one, b"dry", b"", &zero]);
 }
 
 #[test]
 fn cache_evicts_key_on_slot_collision() {
-    let actual = responses("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
+    let actual = successful_responses("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
     assert_eq!(actual, ["", "", "", "1", "", "", "", "3", "22"]);
 }
 
 #[test]
 fn relay_forwards_payload_and_rejects_invalid_messages() {
     let runtime = Wasm::builtin();
-    let run = |request: String| {
+    let relay = |request: String| {
         let result = State::default().run(&runtime, "relay", &request.into());
         assert!(result.response.is_ok() || result.change.0.is_empty() && result.messages.is_empty());
         result
             .response
             .map(|_| result.messages.into_iter().map(|message| (message.to, message.bytes)).collect::<Vec<_>>())
     };
-    assert_eq!(run("a,b-2 c d".into()), Ok(["a", "b-2"].map(|name| (name.into(), "c d".into())).into()));
-    assert_eq!(run("a".into()), Ok(Vec::new()));
+    assert_eq!(relay("a,b-2 c d".into()), Ok(["a", "b-2"].map(|name| (name.into(), "c d".into())).into()));
+    assert_eq!(relay("a".into()), Ok(Vec::new()));
     for names in ["", "a,", "a/b", "é", &"a".repeat(65)] {
-        assert_eq!(run(format!("{names} x")), Err(Fault::NoName), "{names}");
+        assert_eq!(relay(format!("{names} x")), Err(Fault::NoName), "{names}");
     }
-    assert_eq!(run(format!("{}a x", "a,".repeat(2_048))), Err(Fault::TooLarge));
+    assert_eq!(relay(format!("{}a x", "a,".repeat(2_048))), Err(Fault::TooLarge));
 }
 
 #[test]
 fn failed_request_leaves_state_unchanged() {
-    assert_ne!(run_after_write("").1, State::default());
+    let (_, state_after_success) = run_after_write("");
+    assert_ne!(state_after_success, State::default());
+
     for (body, fault) in [
         ("(loop (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))", Fault::OutOfFuel),
         ("unreachable", Fault::Trap),
@@ -80,15 +83,17 @@ fn failed_request_leaves_state_unchanged() {
     ] {
         assert_eq!(run_after_write(body), (Err(fault), State::default()), "{body}");
     }
-    assert_eq!(run_requests(&Wasm::builtin(), "absent", &[b""]).0, [Err(Fault::NoProgram)]);
+
+    let (responses, _) = run_requests(&Wasm::builtin(), "absent", &[b""]);
+    assert_eq!(responses, [Err(Fault::NoProgram)]);
 }
 
 #[test]
 fn install_rejects_invalid_program_with_one_line_error() {
     let handle = r#"(func (export "handle"))"#;
-    let foreign = format!(r#"(module (import "os" "exit" (func)) {handle})"#);
-    let greedy = format!("(module (memory 257) {handle})");
-    for text in ["hello", "(module)", &foreign, &greedy] {
+    let unknown_import = format!(r#"(module (import "os" "exit" (func)) {handle})"#);
+    let oversized_memory = format!("(module (memory 257) {handle})");
+    for text in ["hello", "(module)", &unknown_import, &oversized_memory] {
         let error = Wasm::builtin().install("test", text.as_bytes()).unwrap_err();
         assert_eq!(error.to_string().lines().count(), 1);
     }
@@ -105,16 +110,14 @@ fn syntax_error_reports_line_and_column() {
 
 #[test]
 fn counter_traps_on_malformed_number() {
-    assert_eq!(
-        run_requests(&Wasm::builtin(), "counter", &[b"5", b"123456789"]).0,
-        [Err(Fault::Trap), Err(Fault::Trap)]
-    );
+    let (responses, _) = run_requests(&Wasm::builtin(), "counter", &[b"5", b"123456789"]);
+    assert_eq!(responses, [Err(Fault::Trap), Err(Fault::Trap)]);
 }
 
 #[test]
 fn state_digest_is_independent_of_history() {
     let runtime = Wasm::builtin();
-    let state = |requests: &[&[u8]]| run_requests(&runtime, "cache", requests).1;
-    assert_eq!(state(&[b"a=1", b"b=2"]), state(&[b"b=77", b"a=1", b"b=2"]));
-    assert_ne!(state(&[b"a=1", b"b=2"]).digest(), state(&[b"a=2", b"b=1"]).digest());
+    let state_after = |requests: &[&[u8]]| run_requests(&runtime, "cache", requests).1;
+    assert_eq!(state_after(&[b"a=1", b"b=2"]), state_after(&[b"b=77", b"a=1", b"b=2"]));
+    assert_ne!(state_after(&[b"a=1", b"b=2"]).digest(), state_after(&[b"a=2", b"b=1"]).digest());
 }

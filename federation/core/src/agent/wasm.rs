@@ -32,7 +32,7 @@ const BYTES_PER_FUEL: usize = 16;
 /// The maximum linear memory of an instance.
 pub const MAX_MEMORY_BYTES: usize = 16 << 20;
 /// The maximum number of elements in an instance's table.
-const MAX_TABLE: usize = 10_000;
+const MAX_TABLE_ELEMENTS: usize = 10_000;
 /// The maximum program size. A program is replicated as one log entry, and a larger one would delay heartbeats.
 pub const MAX_PROGRAM_BYTES: usize = 1 << 20;
 
@@ -99,7 +99,7 @@ impl Wasm {
         let mut config = Config::default();
         // Lazy compilation would charge the compilation's fuel to the first request.
         config.consume_fuel(true).compilation_mode(CompilationMode::Eager).enforced_limits(EnforcedLimits::strict());
-        let linker = imports(&Engine::new(&config)).expect("import names are unique");
+        let linker = link_host_functions(&Engine::new(&config)).expect("import names are unique");
         Self { linker, programs: BTreeMap::new() }
     }
 
@@ -115,7 +115,7 @@ impl Wasm {
 
     /// Whether a program of this name is installed.
     #[must_use]
-    pub fn has(&self, name: &str) -> bool {
+    pub fn has_program(&self, name: &str) -> bool {
         self.programs.contains_key(name)
     }
 
@@ -127,17 +127,20 @@ impl Wasm {
         if program.len() > MAX_PROGRAM_BYTES {
             return Err(ProgramError::TooLong);
         }
-        let invalid = |error: &dyn ToString| ProgramError::Invalid(error.to_string().lines().take(1).collect());
+        let invalid_module = |error: &dyn ToString| ProgramError::Invalid(error.to_string().lines().take(1).collect());
         let binary = wat::parse_bytes(program).map_err(|error| one_line_error(&error))?;
-        let module = Module::new(self.linker.engine(), &binary[..]).map_err(|error| invalid(&error))?;
-        self.instantiate(&module, State::default(), Bytes::new()).map_err(|error| invalid(&error))?;
+        let module = Module::new(self.linker.engine(), &binary[..]).map_err(|error| invalid_module(&error))?;
+        self.instantiate(&module, State::default(), Bytes::new()).map_err(|error| invalid_module(&error))?;
         self.programs.insert(name.into(), (module, binary.len()));
         Ok(())
     }
 
     fn instantiate(&self, module: &Module, state: State, request: Bytes) -> Result<Instance, Error> {
-        let limits =
-            StoreLimitsBuilder::new().memories(1).memory_size(MAX_MEMORY_BYTES).tables(1).table_elements(MAX_TABLE);
+        let limits = StoreLimitsBuilder::new()
+            .memories(1)
+            .memory_size(MAX_MEMORY_BYTES)
+            .tables(1)
+            .table_elements(MAX_TABLE_ELEMENTS);
         let call = Call {
             state,
             request,
@@ -161,9 +164,10 @@ impl Wasm {
 /// after the message if the source line is long.
 fn one_line_error(error: &wat::Error) -> ProgramError {
     let text = error.to_string();
-    let (before, after) = text.split_once("<anon>:").unwrap_or((&text, ""));
-    let message = before.lines().next().unwrap_or_default().trim_end_matches(" at ");
-    ProgramError::Text(match after.lines().next().and_then(|position| position.split_once(':')) {
+    let (message_text, position_text) = text.split_once("<anon>:").unwrap_or((&text, ""));
+    let message = message_text.lines().next().unwrap_or_default().trim_end_matches(" at ");
+    let position = position_text.lines().next().and_then(|line| line.split_once(':'));
+    ProgramError::Text(match position {
         Some((line, column)) => format!("line {line}, column {column}: {message}"),
         None => message.into(),
     })
@@ -197,7 +201,7 @@ impl Runtime for Wasm {
 
 type ProgramCaller<'a> = Caller<'a, Call>;
 
-fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
+fn link_host_functions(engine: &Engine) -> Result<Linker<Call>, Error> {
     let mut linker = Linker::new(engine);
     linker.func_wrap("agent", "request", |mut program: ProgramCaller, address: u32, capacity: u32| {
         let request = program.data().request.clone();
@@ -206,8 +210,8 @@ fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
     linker.func_wrap(
         "agent",
         "get",
-        |mut program: ProgramCaller, key: u32, length: u32, address: u32, capacity: u32| {
-            let key = copy_from_memory(&mut program, key, length)?;
+        |mut program: ProgramCaller, key_address: u32, key_length: u32, address: u32, capacity: u32| {
+            let key = copy_from_memory(&mut program, key_address, key_length)?;
             let Call { change, state, .. } = program.data();
             // A request reads its own writes.
             let value = match change.0.get(&key) {
@@ -223,23 +227,23 @@ fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
     linker.func_wrap(
         "agent",
         "set",
-        |mut program: ProgramCaller, key: u32, length: u32, address: u32, bytes: u32| {
-            let value = copy_from_memory(&mut program, address, bytes)?;
-            write_key(&mut program, key, length, Some(value))
+        |mut program: ProgramCaller, key_address: u32, key_length: u32, address: u32, length: u32| {
+            let value = copy_from_memory(&mut program, address, length)?;
+            write_key(&mut program, key_address, key_length, Some(value))
         },
     )?;
-    linker.func_wrap("agent", "delete", |mut program: ProgramCaller, key: u32, length: u32| {
-        write_key(&mut program, key, length, None)
+    linker.func_wrap("agent", "delete", |mut program: ProgramCaller, key_address: u32, key_length: u32| {
+        write_key(&mut program, key_address, key_length, None)
     })?;
     linker.func_wrap(
         "agent",
         "send",
-        |mut program: ProgramCaller, name: u32, length: u32, address: u32, bytes: u32| {
+        |mut program: ProgramCaller, name_address: u32, name_length: u32, address: u32, length: u32| {
             // Read one byte past the limit, so that an overlong name is detected.
-            let name = copy_from_memory(&mut program, name, length.min(MAX_NAME_BYTES as u32 + 1))?;
+            let name = copy_from_memory(&mut program, name_address, name_length.min(MAX_NAME_BYTES as u32 + 1))?;
             let message = AgentMessage {
                 to: String::from_utf8_lossy(&name).into(),
-                bytes: copy_from_memory(&mut program, address, bytes)?,
+                bytes: copy_from_memory(&mut program, address, length)?,
             };
             let call = program.data_mut();
             call.charge(message_bytes(&message.bytes))?;
@@ -255,11 +259,16 @@ fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
     Ok(linker)
 }
 
-fn write_key(program: &mut ProgramCaller, key: u32, length: u32, value: Option<Bytes>) -> Result<(), Error> {
-    let key = copy_from_memory(program, key, length)?;
+fn write_key(
+    program: &mut ProgramCaller,
+    key_address: u32,
+    key_length: u32,
+    value: Option<Bytes>,
+) -> Result<(), Error> {
+    let key = copy_from_memory(program, key_address, key_length)?;
     let call = program.data_mut();
     let value_bytes = value.as_ref().map_or(0, |value| value.len() as u64);
-    call.charge(KEY_OVERHEAD_BYTES + u64::from(length) + value_bytes)?;
+    call.charge(KEY_OVERHEAD_BYTES + u64::from(key_length) + value_bytes)?;
     call.change.0.insert(key, value);
     Ok(())
 }
@@ -280,6 +289,6 @@ fn memory_slice<'a>(program: &'a mut ProgramCaller, address: u32, length: usize)
     let fuel = program.get_fuel()?.checked_sub(KEY_OVERHEAD_BYTES + length as u64).ok_or(TrapCode::OutOfFuel)?;
     program.set_fuel(fuel)?;
     let memory = program.get_export("memory").and_then(Extern::into_memory).ok_or(TrapCode::MemoryOutOfBounds)?;
-    let slice = memory.data_mut(program).get_mut(address as usize..).and_then(|rest| rest.get_mut(..length));
+    let slice = memory.data_mut(program).get_mut(address as usize..).and_then(|tail| tail.get_mut(..length));
     Ok(slice.ok_or(TrapCode::MemoryOutOfBounds)?)
 }

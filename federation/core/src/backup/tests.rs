@@ -12,10 +12,12 @@ use crate::cluster::{Command, CompletedStep, DataTask, MigrationMode, Mirror, Ro
 use crate::data::{self, LoadedState, Operation, Outcome, Record};
 use crate::join::{Applicant, Genesis, Permissions};
 use crate::rules::Rules;
-use crate::types::{AgentId, Epoch, NodeKind, NodeProfile, ProcessId, Resources, Seq, Zone, decode, encode};
+use crate::types::{
+    AgentId, Epoch, INCARNATION_BITS, NodeKind, NodeProfile, ProcessId, Resources, Seq, Zone, decode, encode,
+};
 
-const MOVED: AgentId = AgentId(1);
-const ENDED: AgentId = AgentId(2);
+const MOVED_AGENT: AgentId = AgentId(1);
+const ENDED_AGENT: AgentId = AgentId(2);
 
 #[derive(Clone)]
 struct Federation {
@@ -31,7 +33,7 @@ fn new_cluster(nonce: u64) -> ClusterGroup {
     ClusterGroup::new(&Genesis { nonce, founders: [1, 2, 3].map(founder).into(), topology: None }, Rules::default())
 }
 
-fn spawn(name: &str) -> Command {
+fn spawn_command(name: &str) -> Command {
     Command::Spawn(vec![Spec { name: name.into(), program: "relay".into(), replicas: 1, ..Spec::default() }])
 }
 
@@ -49,28 +51,28 @@ impl Federation {
         let epoch = self.cluster.state().agents[&agent].epoch;
         let (index, term, log_time, number, class, tags) = Default::default();
         let kind = EntryKind::Command;
-        let client = ClientId(u64::from(from.0) << 20);
+        let client = ClientId(u64::from(from.0) << INCARNATION_BITS);
         let payload = encode(&data::Command { agent, epoch, operation });
         let entry = Entry { index, term, kind, log_time, client, number, class, tags, payload };
         decode(&self.data.apply(entry.borrowed()).unwrap().result).unwrap()
     }
 
     /// Makes the agent's holder store the record's sequence number and send one message to the device `lamp`.
-    fn write(&mut self, agent: AgentId) {
+    fn append_record(&mut self, agent: AgentId) {
         let host = self.holder(agent);
         let name = self.cluster.state().agents[&agent].spec.name.clone();
         assert_eq!(self.apply_data_command(host, agent, Operation::Acquire(name)), Outcome::Done);
         let seq = self.data.seq(agent).next();
         let record = Record {
             seq,
-            before: Digest(0),
+            state_digest: Digest(0),
             client: ClientId(7),
             number: RequestNumber(seq.0),
             seen: Seq(0),
             request: Bytes::new(),
             change: WriteSet([(Bytes::new(), Some(encode(&seq)))].into()),
-            answer: Ok(Bytes::new()),
-            effects: vec![AgentMessage { to: "lamp".into(), bytes: Bytes::new() }],
+            response: Ok(Bytes::new()),
+            messages: vec![AgentMessage { to: "lamp".into(), bytes: Bytes::new() }],
         };
         let outcome = self.apply_data_command(host, agent, Operation::Append(record));
         assert!(matches!(outcome, Outcome::Recorded(receipt) if receipt.seq == seq));
@@ -78,11 +80,11 @@ impl Federation {
 
     fn report_cleaned(&mut self, agent: AgentId) {
         let state = &self.cluster.state().agents[&agent];
-        let node = state.nodes(Role::Leaving).next().unwrap();
+        let node = state.nodes_with_role(Role::Leaving).next().unwrap();
         self.apply_cluster_command(Command::Report(
             node,
             agent,
-            CompletedStep::Cleaned(state.copy(node).unwrap().index),
+            CompletedStep::Cleaned(state.copy_on(node).unwrap().index),
         ));
     }
 
@@ -91,45 +93,49 @@ impl Federation {
     }
 }
 
-fn history() -> Vec<Federation> {
+fn states_after_each_step() -> Vec<Federation> {
     let mut current = Federation { cluster: new_cluster(1), data: DataGroup::default() };
     current.apply_cluster_command(Command::Up(NodeId(1), ProcessId::default()));
     let steps: [fn(&mut Federation); 20] = [
-        |federation| federation.apply_cluster_command(spawn("moved")),
-        |federation| federation.apply_cluster_command(spawn("ended")),
-        |federation| federation.write(MOVED),
-        |federation| federation.write(ENDED),
+        |federation| federation.apply_cluster_command(spawn_command("moved")),
+        |federation| federation.apply_cluster_command(spawn_command("ended")),
+        |federation| federation.append_record(MOVED_AGENT),
+        |federation| federation.append_record(ENDED_AGENT),
         |federation| federation.apply_cluster_command(Command::Up(NodeId(2), ProcessId::default())),
         |federation| {
-            assert_eq!(federation.apply_data_command(NodeId(1), MOVED, Operation::Ban(NodeId(3))), Outcome::Done)
+            assert_eq!(federation.apply_data_command(NodeId(1), MOVED_AGENT, Operation::Ban(NodeId(3))), Outcome::Done)
         },
         |federation| {
             federation.apply_cluster_command(Command::Migrate {
-                agent: MOVED,
+                agent: MOVED_AGENT,
                 epoch: Epoch(1),
                 to: Some(NodeId(2)),
                 mode: MigrationMode::Live,
             })
         },
-        |federation| federation.write(MOVED),
+        |federation| federation.append_record(MOVED_AGENT),
         |federation| {
-            federation.apply_cluster_command(Command::Report(NodeId(1), MOVED, CompletedStep::Serialized(Epoch(1))))
+            federation.apply_cluster_command(Command::Report(
+                NodeId(1),
+                MOVED_AGENT,
+                CompletedStep::Serialized(Epoch(1)),
+            ))
         },
         |federation| {
-            federation.apply_cluster_command(Command::Report(NodeId(2), MOVED, CompletedStep::Ready(Epoch(1))))
+            federation.apply_cluster_command(Command::Report(NodeId(2), MOVED_AGENT, CompletedStep::Ready(Epoch(1))))
         },
         |federation| {
-            federation.apply_cluster_command(Command::Report(NodeId(1), MOVED, CompletedStep::Quiesced(Epoch(1))))
+            federation.apply_cluster_command(Command::Report(NodeId(1), MOVED_AGENT, CompletedStep::Quiesced(Epoch(1))))
         },
-        |federation| federation.write(MOVED),
-        |federation| federation.report_cleaned(MOVED),
-        |federation| federation.apply_cluster_command(Command::End(ENDED)),
-        |federation| federation.report_cleaned(ENDED),
-        |federation| assert_eq!(federation.apply_data_command(NodeId(1), ENDED, Operation::Drop), Outcome::Done),
-        |federation| federation.apply_cluster_command(Command::Done(NodeId(1), DataTask::Drop(ENDED))),
-        |federation| federation.apply_cluster_command(spawn("ended")),
-        |federation| federation.write(AgentId(3)),
-        |federation| federation.write(MOVED),
+        |federation| federation.append_record(MOVED_AGENT),
+        |federation| federation.report_cleaned(MOVED_AGENT),
+        |federation| federation.apply_cluster_command(Command::End(ENDED_AGENT)),
+        |federation| federation.report_cleaned(ENDED_AGENT),
+        |federation| assert_eq!(federation.apply_data_command(NodeId(1), ENDED_AGENT, Operation::Drop), Outcome::Done),
+        |federation| federation.apply_cluster_command(Command::Done(NodeId(1), DataTask::Drop(ENDED_AGENT))),
+        |federation| federation.apply_cluster_command(spawn_command("ended")),
+        |federation| federation.append_record(AgentId(3)),
+        |federation| federation.append_record(MOVED_AGENT),
     ];
     let apply_step = |step: fn(&mut Federation)| {
         step(&mut current);
@@ -138,55 +144,67 @@ fn history() -> Vec<Federation> {
     steps.map(apply_step).into()
 }
 
-fn restore(data: &Federation, cluster: &Federation) -> Result<Federation, Mismatch> {
-    let mut new = Federation { cluster: new_cluster(2), data: data.data.clone() };
-    join(cluster.cluster.state(), &mut new.cluster, &mut new.data).map(|()| new)
+/// Restores a backup whose data group and cluster group were copied from these two states.
+fn restore(data_source: &Federation, cluster_source: &Federation) -> Result<Federation, InconsistentBackup> {
+    let mut restored = Federation { cluster: new_cluster(2), data: data_source.data.clone() };
+    restore_agents(cluster_source.cluster.state(), &mut restored.cluster, &mut restored.data).map(|()| restored)
 }
 
 #[test]
 fn restore_keeps_each_agent_with_state_and_messages() {
-    let history = history();
-    let last = history.last().unwrap();
-    for (start, backup_start) in history.iter().enumerate() {
-        for later in &history[start..] {
-            let mut new = restore(backup_start, later).unwrap();
-            assert_eq!(new.lamp_messages(), backup_start.lamp_messages());
+    let states = states_after_each_step();
+    let final_state = states.last().unwrap();
+    for (start, backup_start) in states.iter().enumerate() {
+        for later in &states[start..] {
+            let mut restored = restore(backup_start, later).unwrap();
+            assert_eq!(restored.lamp_messages(), backup_start.lamp_messages());
+
             // The old federation had banned this node ID.
-            new.apply_cluster_command(Command::Up(NodeId(3), ProcessId::default()));
+            restored.apply_cluster_command(Command::Up(NodeId(3), ProcessId::default()));
             let live_agents = later.cluster.state().agents.iter().filter(|(_, agent)| !agent.ended);
             let live_agents: Vec<_> = live_agents.map(|(id, _)| *id).collect();
-            assert!(new.cluster.state().agents.keys().eq(&live_agents));
-            assert!(!new.data.has_history(ENDED) || live_agents.contains(&ENDED));
+            assert!(restored.cluster.state().agents.keys().eq(&live_agents));
+            assert!(!restored.data.has_history(ENDED_AGENT) || live_agents.contains(&ENDED_AGENT));
+
             for id in live_agents {
-                let agent = new.cluster.state().agents[&id].clone();
+                let agent = restored.cluster.state().agents[&id].clone();
                 assert_eq!((agent.copies.len(), agent.holder(), agent.moving), (1, Some(NodeId(3)), None));
-                assert_eq!(new.cluster.state().named(&agent.spec.name), Some(id));
-                assert!(last.cluster.state().agents.get(&id).is_none_or(|old| old.epoch < agent.epoch));
+                assert_eq!(restored.cluster.state().agent_id_by_name(&agent.spec.name), Some(id));
+                assert!(final_state.cluster.state().agents.get(&id).is_none_or(|old| old.epoch < agent.epoch));
+
                 let mut memory = LoadedState::default();
                 let seq = backup_start.data.seq(id);
-                assert!(memory.apply_chunk(new.data.load(memory.next_load(id))));
+                assert!(memory.apply_chunk(restored.data.load(memory.next_load(id))));
                 assert_eq!(memory.state.get(&[]).and_then(|bytes| decode(bytes)).unwrap_or(Seq(0)), seq);
-                new.write(id);
-                assert!(new.lamp_messages().last() > last.lamp_messages().last(), "a device would skip this message");
+                restored.append_record(id);
+                assert!(
+                    restored.lamp_messages().last() > final_state.lamp_messages().last(),
+                    "a device would skip this message"
+                );
             }
-            new.apply_cluster_command(spawn("further"));
-            assert!(new.cluster.state().named("further") > Some(later.cluster.state().born));
+
+            // A new agent does not reuse an ID.
+            restored.apply_cluster_command(spawn_command("further"));
+            assert!(restored.cluster.state().agent_id_by_name("further") > Some(later.cluster.state().born));
         }
     }
 }
 
 #[test]
 fn restore_rejects_data_newer_than_cluster_state() {
-    let history = history();
-    assert!(restore(&history[3], &history[0]).is_err(), "the backup contains an unknown agent");
-    assert!(restore(&history[15], &history[3]).is_err(), "the backup lacks a running agent");
+    let states = states_after_each_step();
+    assert!(restore(&states[3], &states[0]).is_err(), "the backup contains an unknown agent");
+    assert!(restore(&states[15], &states[3]).is_err(), "the backup lacks a running agent");
 }
 
 #[test]
 fn region_restore_leaves_global_agents_to_global_level() {
-    let mut region = history().remove(0);
+    let mut region = states_after_each_step().remove(0);
     let agents = [(AgentId::global(1), (Epoch(1), "relay".into(), Resources::default()))].into();
     region.apply_cluster_command(Command::Mirror(Mirror { agents, ..Mirror::default() }));
-    assert!(restore(&region, &region).unwrap().cluster.state().agents.keys().eq(&[MOVED]));
-    assert_eq!(join(region.cluster.state(), &mut new_cluster(2).of_regions(), &mut region.data), Err(Mismatch));
+    assert!(restore(&region, &region).unwrap().cluster.state().agents.keys().eq(&[MOVED_AGENT]));
+    assert_eq!(
+        restore_agents(region.cluster.state(), &mut new_cluster(2).into_global(), &mut region.data),
+        Err(InconsistentBackup)
+    );
 }

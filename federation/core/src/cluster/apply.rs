@@ -22,10 +22,10 @@ impl ClusterGroup {
     pub(super) fn on_command(&mut self, command: Command) -> Result<(), ClusterRejection> {
         let suspect = Health::Suspect(self.state.index, self.state.log_time);
         match command {
-            Command::Join(application) => {
-                let node = application.applicant.node;
+            Command::Join(request) => {
+                let node = request.applicant.node;
                 let was_member = self.state.roster.members().contains_key(&node);
-                self.state.roster.admit(&application, self.state.log_time, self.rules)?;
+                self.state.roster.admit(&request, self.state.log_time, self.rules)?;
                 if !was_member {
                     self.decisions.push(Decision::Joined(node));
                 }
@@ -34,7 +34,7 @@ impl ClusterGroup {
             Command::Up(node, process) => self.on_up(node, process)?,
             Command::Refute(node, suspicion) => {
                 self.check_trusted(node)?;
-                require(self.suspicion(node) == Some(suspicion))?;
+                require(self.suspicion_index(node) == Some(suspicion))?;
                 self.set_health(node, Health::Up, Decision::Refuted(node));
             }
             Command::Report(node, agent, step) => self.on_report(node, agent, step)?,
@@ -44,17 +44,17 @@ impl ClusterGroup {
                 self.set_health(verdict.node, suspect, Decision::Suspected(verdict));
             }
             Command::Confirm(node, suspicion) => {
-                let current_suspicion = self.suspicion(node).ok_or(ClusterRejection::Outdated)?;
+                let current_suspicion = self.suspicion_index(node).ok_or(ClusterRejection::Outdated)?;
                 require(current_suspicion == suspicion || !self.rules.on(Rule::ConfirmByIndex))?;
                 self.set_health(node, Health::Down, Decision::Confirmed(node));
-                self.drop_copies(node, false);
+                self.drop_copies(node);
             }
             Command::Spawn(specs) => self.on_spawn(specs)?,
             Command::Migrate { agent, epoch, to, mode } => self.on_migrate(agent, epoch, to, mode)?,
             Command::Abort(id, epoch) => {
                 let agent = self.live_agent(id)?;
                 require(agent.epoch == epoch && agent.moving.is_some())?;
-                self.abort(id, AbortCause::Operator);
+                self.abort_migration(id, AbortCause::Operator);
             }
             Command::Quarantine(node) => {
                 self.check_trusted(node)?;
@@ -73,15 +73,15 @@ impl ClusterGroup {
             Command::Leave(node) => self.on_leave(node)?,
             Command::Promote(node) => self.on_promote(node)?,
             Command::Demote(node) => self.on_demote(node)?,
-            Command::Aligned(node, index, group) => self.on_aligned(node, index, group)?,
+            Command::MembershipApplied(node, index, group) => self.on_membership_applied(node, index, group)?,
             Command::Resign(node, process) => {
                 self.check_trusted(node)?;
                 let member = self.state.members.get(&node);
                 require(member.is_some_and(|member| member.process == process && member.health != Health::Down))?;
                 self.set_health(node, Health::Down, Decision::Resigned(node));
-                self.drop_copies(node, false);
+                self.drop_copies(node);
             }
-            Command::Knows(node, version) => {
+            Command::SupportsVersion(node, version) => {
                 self.check_trusted(node)?;
                 self.on_version_report(node, version)?;
             }
@@ -115,7 +115,8 @@ impl ClusterGroup {
         self.set_health(node, Health::Up, Decision::Up(node, process));
         // A gateway's restart does not end the leases of its region's hosts.
         if !self.state.is_global() || !self.rules.on(Rule::RegionOutlivesGateway) {
-            self.drop_copies(node, !self.rules.on(Rule::RestartNewEpoch));
+            let keep_holders = !self.rules.on(Rule::RestartNewEpoch);
+            self.release_reservations(node, keep_holders);
         }
         Ok(())
     }
@@ -123,7 +124,7 @@ impl ClusterGroup {
     fn on_report(&mut self, node: NodeId, id: AgentId, step: CompletedStep) -> Result<(), ClusterRejection> {
         self.check_trusted(node)?;
         let agent = self.state.agents.get(&id).ok_or(ClusterRejection::NoAgent(id))?;
-        let copy = agent.copy(node).ok_or(ClusterRejection::Outdated)?;
+        let copy = agent.copy_on(node).ok_or(ClusterRejection::Outdated)?;
         let mut moving = agent.moving;
         match (step, copy.role, &mut moving) {
             (CompletedStep::Quiesced(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => {
@@ -148,7 +149,7 @@ impl ClusterGroup {
         }
 
         self.decisions.push(Decision::Reported(node, id, step));
-        self.edit(id, |agent| {
+        self.edit_agent(id, |agent| {
             agent.moving = moving;
             if copy.role == Role::Leaving {
                 agent.copies.retain(|(host, _)| *host != node);
@@ -166,7 +167,7 @@ impl ClusterGroup {
             if !is_valid_spec(spec) {
                 return Err(ClusterRejection::BadSpec);
             }
-            let is_name_taken = match state.named(&spec.name).and_then(|id| state.agents.get(&id)) {
+            let is_name_taken = match state.agent_id_by_name(&spec.name).and_then(|id| state.agents.get(&id)) {
                 Some(existing_agent) => existing_agent.ended || existing_agent.spec != *spec,
                 None => {
                     let earlier_spec = new_specs.insert(&spec.name, spec);
@@ -198,7 +199,7 @@ impl ClusterGroup {
     /// Starts a new epoch, which fences off the old program's records. Idempotent.
     fn on_upgrade(&mut self, id: AgentId, epoch: Epoch, program: String) -> Result<(), ClusterRejection> {
         let agent = self.live_agent(id)?;
-        if self.state.adopts(id) {
+        if self.state.is_adopted(id) {
             return Err(ClusterRejection::Global(id));
         }
         if !has_valid_length(&program) {
@@ -212,7 +213,7 @@ impl ClusterGroup {
         }
         require(agent.epoch == epoch)?;
 
-        self.edit(id, |agent| {
+        self.edit_agent(id, |agent| {
             agent.spec.program = program;
             agent.epoch = epoch.next();
         });
@@ -221,7 +222,7 @@ impl ClusterGroup {
 
     /// Idempotent, even after the agent has been removed from the state.
     fn on_end(&mut self, id: AgentId) -> Result<(), ClusterRejection> {
-        if self.state.adopts(id) {
+        if self.state.is_adopted(id) {
             return Err(ClusterRejection::Global(id));
         }
         match self.live_agent(id) {
@@ -234,7 +235,7 @@ impl ClusterGroup {
     }
 
     pub(super) fn terminate(&mut self, id: AgentId) {
-        self.edit(id, |agent| {
+        self.edit_agent(id, |agent| {
             agent.ended = true;
             agent.moving = None;
             for (_, copy) in &mut agent.copies {
@@ -256,10 +257,10 @@ impl ClusterGroup {
         self.state.roster.depart(node, Departure::Leaving);
         self.decisions.push(Decision::Departed(node, Departure::Leaving));
         if !self.rules.on(Rule::DrainFirst) {
-            self.drop_copies(node, false);
+            self.drop_copies(node);
         }
-        for id in self.state.hosted(node).collect::<Vec<_>>() {
-            self.edit(id, |agent| {
+        for id in self.state.agents_on(node).collect::<Vec<_>>() {
+            self.edit_agent(id, |agent| {
                 for (host, copy) in &mut agent.copies {
                     if *host == node && copy.role != Role::Holder {
                         copy.role = Role::Leaving;
@@ -293,7 +294,7 @@ impl ClusterGroup {
         }
     }
 
-    fn suspicion(&self, node: NodeId) -> Option<LogIndex> {
+    fn suspicion_index(&self, node: NodeId) -> Option<LogIndex> {
         match self.state.members.get(&node)?.health {
             Health::Suspect(index, _) => Some(index),
             Health::Up | Health::Down => None,
@@ -313,9 +314,13 @@ impl ClusterGroup {
     }
 
     /// Releases the reservations of a node that has lost its in-memory state.
-    fn drop_copies(&mut self, node: NodeId, keep_holders: bool) {
-        for id in self.state.hosted(node).collect::<Vec<_>>() {
-            self.edit(id, |agent| {
+    fn drop_copies(&mut self, node: NodeId) {
+        self.release_reservations(node, false);
+    }
+
+    fn release_reservations(&mut self, node: NodeId, keep_holders: bool) {
+        for id in self.state.agents_on(node).collect::<Vec<_>>() {
+            self.edit_agent(id, |agent| {
                 agent.copies.retain(|(host, copy)| *host != node || (keep_holders && copy.role == Role::Holder));
             });
         }

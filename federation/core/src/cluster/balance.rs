@@ -45,8 +45,8 @@ impl ClusterGroup {
     }
 
     /// Returns the log time of the next rebalancing round, or `None` if rebalancing is inactive.
-    pub(super) fn next_round(&self) -> Option<WallTime> {
-        let version = if self.rules.on(Rule::SchedulerVersion) { self.state.scheduler } else { self.program };
+    pub(super) fn next_rebalance_time(&self) -> Option<WallTime> {
+        let version = if self.rules.on(Rule::SchedulerVersion) { self.state.scheduler } else { self.supported_version };
         if version < Version::BALANCING || self.state.agents.is_empty() {
             return None;
         }
@@ -55,7 +55,7 @@ impl ClusterGroup {
     }
 
     pub(super) fn rebalance(&mut self) {
-        let is_due = self.next_round().is_some_and(|round_time| self.state.log_time >= round_time);
+        let is_due = self.next_rebalance_time().is_some_and(|round_time| self.state.log_time >= round_time);
         if !is_due || !self.state.due.is_empty() {
             return;
         }
@@ -73,17 +73,17 @@ impl ClusterGroup {
                 self.state.round = (next_round_time, id);
                 return;
             }
-            if let Some((gain, placement)) = self.state.agents.get(&id).and_then(|agent| self.better_node(agent)) {
+            if let Some((gain, placement)) = self.state.agents.get(&id).and_then(|agent| self.find_better_node(agent)) {
                 self.decisions.push(Decision::Rebalanced(id, gain));
-                self.begin_move(id, placement, MigrationMode::Live, MigrationReason::Balance);
+                self.start_migration(id, placement, MigrationMode::Live, MigrationReason::Balance);
             }
         }
     }
 
     /// Returns the score gain and the best node for the holder, if the gain justifies a migration.
-    fn better_node(&self, agent: &Agent) -> Option<(u32, Placement)> {
+    fn find_better_node(&self, agent: &Agent) -> Option<(u32, Placement)> {
         let holder = agent.holder()?;
-        if !self.can_move(agent) || agent.pinned || !self.has_elapsed(MOVE_COOLDOWN, agent.epoch_began) {
+        if !self.can_migrate(agent) || agent.pinned || !self.has_elapsed(MOVE_COOLDOWN, agent.epoch_began) {
             return None;
         }
 
@@ -98,7 +98,7 @@ impl ClusterGroup {
         }
 
         // Explanations are expensive, so compute one only for a migration that will start.
-        Some((gain, self.choose(&self.scheduler, agent, Role::Target)?))
+        Some((gain, self.choose_node(&self.scheduler, agent, Role::Target)?))
     }
 
     /// Returns whether `delay` has passed since `start`, in log time. Always true without the rule `no-rush-back`.

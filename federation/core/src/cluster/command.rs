@@ -51,7 +51,7 @@ pub enum Command {
     /// A voter has forwarded a decision to the data group.
     Done(NodeId, DataTask),
     /// A voter reports that it supports this scheduler version. The voter must not be downgraded afterwards.
-    Knows(NodeId, Version),
+    SupportsVersion(NodeId, Version),
     /// A gateway sends its region the list of global agents assigned to it. Retried until it succeeds.
     Mirror(Mirror),
     /// An operator promotes a node to voter.
@@ -59,7 +59,7 @@ pub enum Command {
     /// An operator demotes a voter. The node may be down.
     Demote(NodeId),
     /// The leader of the given group reports that it has applied the membership change decided at this index.
-    Aligned(NodeId, LogIndex, u8),
+    MembershipApplied(NodeId, LogIndex, u8),
     /// An operator replaces the program of an agent in this epoch. The agent keeps its state and starts a new epoch.
     Upgrade(AgentId, Epoch, String),
 }
@@ -160,7 +160,8 @@ pub enum ClusterRejection {
 /// The reason a node was chosen for a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PlacementReason {
-    /// The scheduler chose the node. The explanation is present only if [enabled](super::ClusterGroup::explaining).
+    /// The scheduler chose the node. The explanation is present only if
+    /// [enabled](super::ClusterGroup::with_explanations).
     Scheduled(Option<Explanation>),
     /// The operator specified the node.
     Named,
@@ -259,9 +260,9 @@ pub struct LocalView {
     /// Whether the node has left the cluster.
     pub left: bool,
     /// The decisions that the node must forward to the data group.
-    pub chores: Vec<DataTask>,
+    pub data_tasks: Vec<DataTask>,
     /// The scheduler version that the node has reported to support. `None` for non-voters.
-    pub knows: Option<Version>,
+    pub reported_version: Option<Version>,
 }
 
 /// One copy that a node has to keep or delete.

@@ -1,6 +1,6 @@
 //! Keeps the secondary indexes consistent with the cluster state.
 //!
-//! Every change to an agent goes through `edit`, and every change to a node through `refresh_node`. The cost of
+//! Every change to an agent goes through `edit_agent`, and every change to a node through `refresh_node`. The cost of
 //! applying an entry is therefore proportional to what it changes rather than to the cluster size.
 
 use quorumscope_core::types::NodeId;
@@ -14,10 +14,10 @@ use crate::types::AgentId;
 impl ClusterState {
     /// The nodes with their unreserved capacity.
     #[must_use]
-    pub fn board(&self, rules: Rules) -> Scheduler {
+    pub fn build_scheduler(&self, rules: Rules) -> Scheduler {
         let candidates = self.roster.members().keys().filter_map(|node| {
             let mut candidate = self.candidate(*node)?;
-            for agent in self.hosted(*node).filter_map(|id| self.agents.get(&id)) {
+            for agent in self.agents_on(*node).filter_map(|id| self.agents.get(&id)) {
                 candidate.free = candidate.free.saturating_sub(agent.spec.need);
             }
             Some((*node, candidate))
@@ -42,7 +42,9 @@ impl ClusterState {
         match (need, agent.holder()) {
             (PlacementNeed::Holder, holder) => holder.is_none() && !agent.ended,
             (PlacementNeed::Drain, Some(holder)) => agent.moving.is_none() && self.roster.departure(holder).is_some(),
-            (PlacementNeed::Standby, Some(_)) => agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into(),
+            (PlacementNeed::Standby, Some(_)) => {
+                agent.nodes_with_role(Role::Standby).count() + 1 < agent.spec.replicas.into()
+            }
             (PlacementNeed::Drain | PlacementNeed::Standby, None) => false,
         }
     }
@@ -61,7 +63,7 @@ impl ClusterState {
 
 impl ClusterGroup {
     /// Modifies an agent and updates the indexes.
-    pub(super) fn edit(&mut self, id: AgentId, change: impl FnOnce(&mut Agent)) {
+    pub(super) fn edit_agent(&mut self, id: AgentId, change: impl FnOnce(&mut Agent)) {
         let hosts_of = |agent: &Agent| agent.copies.iter().map(|(node, _)| *node).collect::<Vec<_>>();
         let state = &mut self.state;
         let Some(agent) = state.agents.get_mut(&id) else { return };
@@ -100,7 +102,7 @@ impl ClusterGroup {
             self.refresh_node(node);
         }
 
-        if is_droppable && self.state.adopts(id) {
+        if is_droppable && self.state.is_adopted(id) {
             self.remove_agent(id);
         } else if is_droppable {
             self.queue_task(DataTask::Drop(id));
@@ -110,7 +112,7 @@ impl ClusterGroup {
     /// Updates derived state after a node's admission, health or free capacity has changed.
     pub(super) fn refresh_node(&mut self, node: NodeId) {
         let state = &mut self.state;
-        if state.roster.departure(node) == Some(Departure::Leaving) && state.hosted(node).next().is_none() {
+        if state.roster.departure(node) == Some(Departure::Leaving) && state.agents_on(node).next().is_none() {
             state.roster.depart(node, Departure::Left);
             if let Some(member) = state.members.get_mut(&node) {
                 member.health = Health::Down;

@@ -133,7 +133,7 @@ pub enum MigrationMode {
 impl MigrationMode {
     /// Returns the migration timeout, in log time. Clients are blocked for the whole of a stop-start migration.
     #[must_use]
-    pub fn deadline(self) -> TimeDelta {
+    pub fn timeout(self) -> TimeDelta {
         match self {
             Self::Live => TimeDelta::from_secs(30),
             Self::StopStart => TimeDelta::from_secs(5),
@@ -205,19 +205,19 @@ impl PlacementNeed {
 
 impl Agent {
     /// The nodes whose copy has this role.
-    pub fn nodes(&self, role: Role) -> impl Iterator<Item = NodeId> {
+    pub fn nodes_with_role(&self, role: Role) -> impl Iterator<Item = NodeId> {
         self.copies.iter().filter(move |(_, copy)| copy.role == role).map(|(node, _)| *node)
     }
 
     /// The node that holds the epoch.
     #[must_use]
     pub fn holder(&self) -> Option<NodeId> {
-        self.nodes(Role::Holder).next()
+        self.nodes_with_role(Role::Holder).next()
     }
 
     /// The copy on a node.
     #[must_use]
-    pub fn copy(&self, node: NodeId) -> Option<Reservation> {
+    pub fn copy_on(&self, node: NodeId) -> Option<Reservation> {
         self.copies.iter().find(|(host, _)| *host == node).map(|(_, copy)| *copy)
     }
 }
@@ -278,12 +278,12 @@ impl ClusterState {
 
     /// Looks up an agent by name.
     #[must_use]
-    pub fn named(&self, name: &str) -> Option<AgentId> {
+    pub fn agent_id_by_name(&self, name: &str) -> Option<AgentId> {
         self.names.get(name).copied()
     }
 
     /// The agents that have a copy on a node.
-    pub fn hosted(&self, node: NodeId) -> impl Iterator<Item = AgentId> {
+    pub fn agents_on(&self, node: NodeId) -> impl Iterator<Item = AgentId> {
         self.hosted.range((node, AgentId(0))..=(node, AgentId(u64::MAX))).map(|(_, agent)| *agent)
     }
 
@@ -303,7 +303,7 @@ impl ClusterState {
         let topology = self.topology();
         let live_members = self.members.iter().filter(|(_, member)| member.health != Health::Down);
         let profiles = live_members.filter_map(|(id, _)| Some((*id, admissions.get(id)?.applicant.profile)));
-        let links = topology.links(node, profiles.collect());
+        let neighbours = topology.neighbours(node, profiles.collect());
 
         let forwards_tasks = admission.applicant.profile.kind == NodeKind::Voter && !admission.quarantined;
         let max_tasks = if forwards_tasks { MAX_TASKS } else { 0 };
@@ -314,19 +314,19 @@ impl ClusterState {
             changed: member.changed,
             quarantined: admission.quarantined,
             topology,
-            watched: links.watched.iter().filter_map(|id| Some((*id, self.members.get(id)?.since))).collect(),
-            peers: links.peers,
-            assignments: self.hosted(node).filter_map(|id| self.assignment(node, id)).collect(),
-            knows: self.knows.get(&node).copied(),
+            watched: neighbours.watched.iter().filter_map(|id| Some((*id, self.members.get(id)?.since))).collect(),
+            peers: neighbours.peers,
+            assignments: self.agents_on(node).filter_map(|id| self.assignment(node, id)).collect(),
+            reported_version: self.knows.get(&node).copied(),
             left: admission.departure == Some(Departure::Left),
-            chores: self.chores.iter().copied().take(max_tasks).collect(),
+            data_tasks: self.chores.iter().copied().take(max_tasks).collect(),
         })
     }
 
     /// Describes the copy of agent `id` on `node`, if there is one.
     fn assignment(&self, node: NodeId, id: AgentId) -> Option<Assignment> {
         let agent = self.agents.get(&id)?;
-        let copy = agent.copy(node)?;
+        let copy = agent.copy_on(node)?;
         Some(Assignment {
             agent: id,
             name: agent.spec.name.clone(),
@@ -346,13 +346,13 @@ impl ClusterState {
 #[derive(Clone, Debug)]
 pub struct ClusterGroup {
     rules: Rules,
-    explains: bool,
+    explains_placements: bool,
     /// The number of groups that the voters run.
-    groups: u8,
+    group_count: u8,
     /// The latest scheduler version that this replica supports. Only used if the rule `scheduler-version` is off.
-    pub program: Version,
+    pub supported_version: Version,
     state: ClusterState,
-    /// A cache of [`ClusterState::board`], which would otherwise scan all agents.
+    /// A cache of [`ClusterState::build_scheduler`], which would otherwise scan all agents.
     scheduler: Scheduler,
     decisions: Vec<Decision>,
 }
@@ -386,10 +386,10 @@ impl ClusterGroup {
         };
         Self {
             rules,
-            explains: false,
-            groups: 2,
-            program: Version::LATEST,
-            scheduler: state.board(rules),
+            explains_placements: false,
+            group_count: 2,
+            supported_version: Version::LATEST,
+            scheduler: state.build_scheduler(rules),
             state,
             decisions: Vec::new(),
         }
@@ -397,8 +397,8 @@ impl ClusterGroup {
 
     /// Makes each placement evaluate every node, to explain the choice in its [`Decision`]. Does not affect the state.
     #[must_use]
-    pub fn explaining(self) -> Self {
-        Self { explains: true, ..self }
+    pub fn with_explanations(self) -> Self {
+        Self { explains_placements: true, ..self }
     }
 
     /// Returns the replicated state.
@@ -467,7 +467,7 @@ impl LogApplier for ClusterGroup {
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.state = decode(&snapshot.data.load()?).ok_or(InvalidSnapshot)?;
-        self.scheduler = self.state.board(self.rules);
+        self.scheduler = self.state.build_scheduler(self.rules);
         Ok(())
     }
 
@@ -475,6 +475,6 @@ impl LogApplier for ClusterGroup {
         let deadlines = self.state.moving.iter().filter_map(|id| Some(self.state.agents.get(id)?.moving?.deadline));
         // Deferred placements need another entry as soon as possible.
         let backlog_deadline = if self.state.backlog { Some(self.state.log_time + TimeDelta(1)) } else { None };
-        deadlines.chain(self.next_round()).chain(backlog_deadline).min()
+        deadlines.chain(self.next_rebalance_time()).chain(backlog_deadline).min()
     }
 }

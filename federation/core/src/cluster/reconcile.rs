@@ -38,7 +38,7 @@ impl ClusterState {
             zone: spec.zone,
             data: &spec.data,
             related: &related_holders,
-            taken: &hosts,
+            hosts_with_copy: &hosts,
             zones: &zones,
         })
     }
@@ -58,7 +58,7 @@ impl ClusterGroup {
     pub(super) fn reconcile(&mut self) {
         for id in self.state.moving.clone() {
             self.promote_successor(id);
-            self.advance_move(id);
+            self.advance_migration(id);
         }
 
         // Without the rule, all placements of this entry see the capacity that was free before the first one.
@@ -83,21 +83,21 @@ impl ClusterGroup {
     ) -> Result<(), ClusterRejection> {
         let agent = self.live_agent(id)?;
         require(agent.epoch == epoch)?;
-        if !self.can_move(agent) {
+        if !self.can_migrate(agent) {
             return Err(ClusterRejection::NotSettled(id));
         }
         let target = match to {
-            None => self.choose(&self.scheduler, agent, Role::Target).ok_or(ClusterRejection::NoTarget)?,
+            None => self.choose_node(&self.scheduler, agent, Role::Target).ok_or(ClusterRejection::NoTarget)?,
             Some(node) => (node, self.target_score(agent, node)?, PlacementReason::Named),
         };
-        self.begin_move(id, target, mode, MigrationReason::Operator);
+        self.start_migration(id, target, mode, MigrationReason::Operator);
         Ok(())
     }
 
     /// Returns the score of a target that the operator has named, or the reason why the node is not eligible.
     fn target_score(&self, agent: &Agent, node: NodeId) -> Result<Score, ClusterRejection> {
         // A standby has its reservation and most of the state.
-        if let Some(copy) = agent.copy(node)
+        if let Some(copy) = agent.copy_on(node)
             && copy.role == Role::Standby
             && self.state.is_up(node)
         {
@@ -109,10 +109,10 @@ impl ClusterGroup {
 
     /// Aborts a migration and starts a new epoch. The source's `Quiesced` report may still be in flight, and in the old
     /// epoch it would be attributed to the next migration.
-    pub(super) fn abort(&mut self, id: AgentId, cause: AbortCause) {
+    pub(super) fn abort_migration(&mut self, id: AgentId, cause: AbortCause) {
         let starts_new_epoch = self.rules.on(Rule::AbortNewEpoch);
         let mut epoch = Epoch(0);
-        self.edit(id, |agent| {
+        self.edit_agent(id, |agent| {
             epoch = if starts_new_epoch { agent.epoch.next() } else { agent.epoch };
             agent.moving = None;
             agent.epoch = epoch;
@@ -121,24 +121,34 @@ impl ClusterGroup {
         self.decisions.push(Decision::Aborted(id, epoch, cause));
     }
 
-    pub(super) fn can_move(&self, agent: &Agent) -> bool {
+    pub(super) fn can_migrate(&self, agent: &Agent) -> bool {
         agent.moving.is_none() && agent.holder().is_some_and(|source| self.state.is_up(source))
     }
 
-    pub(super) fn begin_move(&mut self, id: AgentId, target: Placement, mode: MigrationMode, reason: MigrationReason) {
-        let deadline = self.state.log_time + mode.deadline();
+    pub(super) fn start_migration(
+        &mut self,
+        id: AgentId,
+        target: Placement,
+        mode: MigrationMode,
+        reason: MigrationReason,
+    ) {
+        let deadline = self.state.log_time + mode.timeout();
         let moving = Migration { mode, reason, deadline, quiesced: false, serialized: false, ready: false };
-        self.edit(id, |agent| agent.moving = Some(moving));
-        self.assign(id, Role::Target, target);
+        self.edit_agent(id, |agent| agent.moving = Some(moving));
+        self.assign_copy(id, Role::Target, target);
     }
 
     /// If a migrating agent has lost its holder, promotes the target or a standby.
     fn promote_successor(&mut self, id: AgentId) {
-        let Some(agent) = self.state.agents.get(&id).filter(|agent| agent.holder().is_none()) else { return };
-        if let Some(successor) = self.successor(agent) {
-            self.assign(id, Role::Holder, successor);
+        let Some(agent) = self.state.agents.get(&id) else { return };
+        if agent.holder().is_some() {
+            return;
         }
-        self.edit(id, |agent| {
+
+        if let Some(successor) = self.successor(agent) {
+            self.assign_copy(id, Role::Holder, successor);
+        }
+        self.edit_agent(id, |agent| {
             agent.moving = None;
             agent.change_role(Role::Target, Role::Leaving);
         });
@@ -146,33 +156,36 @@ impl ClusterGroup {
 
     /// Returns a live target or standby as the successor. Either can load the missing records from the data group.
     fn successor(&self, agent: &Agent) -> Option<Placement> {
-        let node = agent.nodes(Role::Target).chain(agent.nodes(Role::Standby)).find(|node| self.state.is_up(*node))?;
-        agent.copy(node).map(|copy| (node, copy.score, PlacementReason::Promoted(copy.role)))
+        let node = agent
+            .nodes_with_role(Role::Target)
+            .chain(agent.nodes_with_role(Role::Standby))
+            .find(|node| self.state.is_up(*node))?;
+        agent.copy_on(node).map(|copy| (node, copy.score, PlacementReason::Promoted(copy.role)))
     }
 
-    fn advance_move(&mut self, id: AgentId) {
+    fn advance_migration(&mut self, id: AgentId) {
         let Some(agent) = self.state.agents.get(&id) else { return };
         let Some(migration) = agent.moving else { return };
-        let Some(target) = agent.nodes(Role::Target).find(|target| self.state.is_up(*target)) else {
-            return self.abort(id, AbortCause::TargetLost);
+        let Some(target) = agent.nodes_with_role(Role::Target).find(|target| self.state.is_up(*target)) else {
+            return self.abort_migration(id, AbortCause::TargetLost);
         };
         let is_source_lost = !agent.holder().is_some_and(|source| self.state.is_up(source));
         if migration.quiesced && migration.ready {
-            self.resume(id, target);
+            self.resume_on_target(id, target);
         } else if self.state.log_time >= migration.deadline {
-            self.abort(id, AbortCause::Deadline);
+            self.abort_migration(id, AbortCause::Deadline);
         } else if migration.quiesced && is_source_lost && !migration.serialized {
             // The data group has every record, so the target need not wait for a checkpoint or for lease expiry.
-            self.edit(id, |agent| agent.moving = Some(Migration { serialized: true, ..migration }));
+            self.edit_agent(id, |agent| agent.moving = Some(Migration { serialized: true, ..migration }));
         }
     }
 
     /// Makes the target the holder (step 4). The source keeps its reservation while its copy is still in memory.
-    fn resume(&mut self, id: AgentId, target: NodeId) {
-        let frees_last = self.rules.on(Rule::FreeLast);
+    fn resume_on_target(&mut self, id: AgentId, target: NodeId) {
+        let keeps_source_reservation = self.rules.on(Rule::FreeLast);
         let mut epoch = Epoch(0);
-        self.edit(id, |agent| {
-            if !frees_last {
+        self.edit_agent(id, |agent| {
+            if !keeps_source_reservation {
                 agent.copies.retain(|(_, copy)| copy.role != Role::Holder);
             }
             agent.change_role(Role::Holder, Role::Leaving);
@@ -186,53 +199,57 @@ impl ClusterGroup {
 
     /// Attempts one placement for an agent. Returns false if it must be retried later.
     fn try_place(&mut self, id: AgentId, need: PlacementNeed, stale_scheduler: Option<&Scheduler>) -> bool {
-        let Some(agent) = self.state.agents.get(&id).filter(|agent| self.state.needs_placement(agent, need)) else {
+        let Some(agent) = self.state.agents.get(&id) else { return true };
+        if !self.state.needs_placement(agent, need) {
             return true;
-        };
+        }
+
         let scheduler = stale_scheduler.unwrap_or(&self.scheduler);
         let placement = match need {
-            PlacementNeed::Holder => self.successor(agent).or_else(|| self.choose(scheduler, agent, Role::Holder)),
-            PlacementNeed::Drain if !self.can_move(agent) => None,
-            PlacementNeed::Drain => self.choose(scheduler, agent, Role::Target).or_else(|| self.successor(agent)),
-            PlacementNeed::Standby => self.choose(scheduler, agent, Role::Standby),
+            PlacementNeed::Holder => self.successor(agent).or_else(|| self.choose_node(scheduler, agent, Role::Holder)),
+            PlacementNeed::Drain if !self.can_migrate(agent) => None,
+            PlacementNeed::Drain => self.choose_node(scheduler, agent, Role::Target).or_else(|| self.successor(agent)),
+            PlacementNeed::Standby => self.choose_node(scheduler, agent, Role::Standby),
         };
+
         let Some(placement) = placement else {
             if need == PlacementNeed::Holder && !agent.told_pending {
-                let explanation = if self.explains {
+                let explanation = if self.explains_placements {
                     Some(self.state.with_demand(agent, Role::Holder, |demand| scheduler.explain(demand)))
                 } else {
                     None
                 };
                 self.decisions.push(Decision::Pending(id, explanation));
-                // Bypass `edit`, which would requeue the agent. No index depends on this flag.
+                // Bypass `edit_agent`, which would requeue the agent. No index depends on this flag.
                 if let Some(agent) = self.state.agents.get_mut(&id) {
                     agent.told_pending = true;
                 }
             }
             return false;
         };
+
         match need {
-            PlacementNeed::Holder => self.assign(id, Role::Holder, placement),
-            PlacementNeed::Drain => self.begin_move(id, placement, MigrationMode::Live, MigrationReason::Drain),
-            PlacementNeed::Standby => self.assign(id, Role::Standby, placement),
+            PlacementNeed::Holder => self.assign_copy(id, Role::Holder, placement),
+            PlacementNeed::Drain => self.start_migration(id, placement, MigrationMode::Live, MigrationReason::Drain),
+            PlacementNeed::Standby => self.assign_copy(id, Role::Standby, placement),
         }
         true
     }
 
-    pub(super) fn choose(&self, scheduler: &Scheduler, agent: &Agent, role: Role) -> Option<Placement> {
+    pub(super) fn choose_node(&self, scheduler: &Scheduler, agent: &Agent, role: Role) -> Option<Placement> {
         self.state.with_demand(agent, role, |demand| {
             let (node, score) = scheduler.choose(demand)?;
-            let explanation = if self.explains { Some(scheduler.explain(demand)) } else { None };
+            let explanation = if self.explains_placements { Some(scheduler.explain(demand)) } else { None };
             Some((node, score, PlacementReason::Scheduled(explanation)))
         })
     }
 
-    fn assign(&mut self, id: AgentId, role: Role, (node, score, choice): Placement) {
+    fn assign_copy(&mut self, id: AgentId, role: Role, (node, score, choice): Placement) {
         let entry_index = self.state.index;
         let mut epoch = Epoch(0);
         let is_named = choice == PlacementReason::Named;
-        self.edit(id, |agent| {
-            let index = agent.copy(node).map_or(entry_index, |copy| copy.index);
+        self.edit_agent(id, |agent| {
+            let index = agent.copy_on(node).map_or(entry_index, |copy| copy.index);
             agent.copies.retain(|(host, _)| *host != node);
             agent.copies.push((node, Reservation { role, index, score }));
             agent.copies.sort_by_key(|(host, _)| *host);

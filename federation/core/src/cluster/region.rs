@@ -36,7 +36,7 @@ impl ClusterState {
 
     /// Returns whether this region runs `agent` on behalf of the global group. Only that group can terminate it.
     #[must_use]
-    pub fn adopts(&self, agent: AgentId) -> bool {
+    pub fn is_adopted(&self, agent: AgentId) -> bool {
         agent.is_global() && !self.is_global()
     }
 }
@@ -44,7 +44,7 @@ impl ClusterState {
 impl ClusterGroup {
     /// Turns a new group into the global one.
     #[must_use]
-    pub fn of_regions(mut self) -> Self {
+    pub fn into_global(mut self) -> Self {
         self.state.born = AgentId::GLOBAL;
         self
     }
@@ -58,7 +58,7 @@ impl ClusterGroup {
         self.state.mirrored = index;
 
         let is_listed = |id: &AgentId, agent: &Agent| {
-            let (global_epoch, _) = agent.epoch.parts();
+            let (global_epoch, _) = agent.epoch.global_and_regional();
             agents.get(id).is_some_and(|(epoch, ..)| *epoch == global_epoch)
         };
         let global_agents = self.state.agents.range(AgentId::GLOBAL..);

@@ -49,20 +49,20 @@ impl Voters {
 
     /// Returns the node's voting status, or `None` if it has never been a voter.
     #[must_use]
-    pub fn of(&self, node: NodeId) -> Option<VoterStatus> {
+    pub fn status_of(&self, node: NodeId) -> Option<VoterStatus> {
         self.votes.get(&node).copied()
     }
 
     /// Returns the voters of the target configuration, sorted.
     #[must_use]
-    pub fn wanted(&self) -> Vec<NodeId> {
-        self.with(&[VoterStatus::Gaining, VoterStatus::Held])
+    pub fn target_voters(&self) -> Vec<NodeId> {
+        self.nodes_with_status(&[VoterStatus::Gaining, VoterStatus::Held])
     }
 
     /// Returns the nodes that may be a voter in at least one group, sorted.
     #[must_use]
-    pub fn counted(&self) -> Vec<NodeId> {
-        self.with(&[VoterStatus::Gaining, VoterStatus::Held, VoterStatus::Losing])
+    pub fn possible_voters(&self) -> Vec<NodeId> {
+        self.nodes_with_status(&[VoterStatus::Gaining, VoterStatus::Held, VoterStatus::Losing])
     }
 
     /// Returns whether a membership change is in progress.
@@ -77,16 +77,21 @@ impl Voters {
     /// `stops_immediately` for a quarantined node, which stops immediately, possibly before the groups have removed it.
     /// The others must then form a majority of all current voters.
     #[must_use]
-    pub fn can_spare(&self, node: NodeId, stops_immediately: bool, is_up: impl Fn(NodeId) -> bool) -> bool {
-        let mut other_voters = self.with(&[VoterStatus::Held]);
+    pub fn keeps_majority_without(
+        &self,
+        node: NodeId,
+        stops_immediately: bool,
+        is_up: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        let mut other_voters = self.nodes_with_status(&[VoterStatus::Held]);
         other_voters.retain(|voter| *voter != node);
-        let voter_count = if stops_immediately { self.counted().len() } else { other_voters.len() };
+        let voter_count = if stops_immediately { self.possible_voters().len() } else { other_voters.len() };
         let live_count = other_voters.iter().filter(|voter| is_up(**voter)).count();
         live_count > voter_count / 2
     }
 
     /// Returns the nodes whose status is one of `statuses`.
-    pub fn with(&self, statuses: &[VoterStatus]) -> Vec<NodeId> {
+    pub fn nodes_with_status(&self, statuses: &[VoterStatus]) -> Vec<NodeId> {
         self.votes.iter().filter(|(_, status)| statuses.contains(status)).map(|(node, _)| *node).collect()
     }
 }
@@ -95,13 +100,13 @@ impl ClusterGroup {
     /// Sets the number of groups (numbered from 0) that must apply each membership change. The default is two: the
     /// cluster group and the data group. Must be the same on all replicas.
     #[must_use]
-    pub fn with_groups(self, groups: u8) -> Self {
-        Self { groups, ..self }
+    pub fn with_group_count(self, group_count: u8) -> Self {
+        Self { group_count, ..self }
     }
 
     pub(super) fn on_promote(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
         self.check_trusted(node)?;
-        let target_voters = self.state.voters.wanted();
+        let target_voters = self.state.voters.target_voters();
         if target_voters.contains(&node) {
             return Ok(());
         }
@@ -120,7 +125,7 @@ impl ClusterGroup {
         if !self.state.roster.members().contains_key(&node) {
             return Err(ClusterRejection::NotAMember(node));
         }
-        if self.state.voters.wanted().contains(&node) {
+        if self.state.voters.target_voters().contains(&node) {
             self.check_majority(node, false)?;
             self.set_voter_status(node, VoterStatus::Losing);
         }
@@ -128,25 +133,30 @@ impl ClusterGroup {
     }
 
     pub(super) fn demote_for_quarantine(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
-        if self.state.voters.counted().contains(&node) {
+        if self.state.voters.possible_voters().contains(&node) {
             self.check_majority(node, true)?;
             self.set_voter_status(node, VoterStatus::Losing);
         }
         Ok(())
     }
 
-    pub(super) fn on_aligned(&mut self, node: NodeId, index: LogIndex, group: u8) -> Result<(), ClusterRejection> {
+    pub(super) fn on_membership_applied(
+        &mut self,
+        node: NodeId,
+        index: LogIndex,
+        group: u8,
+    ) -> Result<(), ClusterRejection> {
         let voters = &self.state.voters;
-        require(index == voters.index && voters.are_changing() && voters.wanted().contains(&node))?;
-        require(group < self.groups)?;
+        require(index == voters.index && voters.are_changing() && voters.target_voters().contains(&node))?;
+        require(group < self.group_count)?;
         let is_first_report = self.state.aligned.insert(group);
         require(is_first_report)?;
 
-        if self.state.aligned.len() == usize::from(self.groups) {
-            for node in self.state.voters.with(&[VoterStatus::Gaining]) {
+        if self.state.aligned.len() == usize::from(self.group_count) {
+            for node in self.state.voters.nodes_with_status(&[VoterStatus::Gaining]) {
                 self.set_voter_status(node, VoterStatus::Held);
             }
-            for node in self.state.voters.with(&[VoterStatus::Losing]) {
+            for node in self.state.voters.nodes_with_status(&[VoterStatus::Losing]) {
                 self.state.knows.remove(&node);
                 self.set_voter_status(node, VoterStatus::Lost);
             }
@@ -156,7 +166,8 @@ impl ClusterGroup {
     }
 
     fn check_majority(&self, node: NodeId, stops_immediately: bool) -> Result<(), ClusterRejection> {
-        let keeps_majority = self.state.voters.can_spare(node, stops_immediately, |voter| self.state.is_up(voter));
+        let keeps_majority =
+            self.state.voters.keeps_majority_without(node, stops_immediately, |voter| self.state.is_up(voter));
         if !keeps_majority && self.rules.on(Rule::KeepMajority) {
             return Err(ClusterRejection::NoMajority(node));
         }

@@ -17,7 +17,7 @@ use crate::types::{AgentId, Seq};
 /// The soft size limit of a response, applied separately to its changes and to its keys.
 pub(super) const CHUNK_BYTES: u64 = 512 << 10;
 /// The fixed overhead charged per change, so that the size limits also bound the number of empty changes.
-const CHANGE_BYTES: u64 = 64;
+const CHANGE_OVERHEAD_BYTES: u64 = 64;
 /// The size limit of the tail of recent changes lies between `1 / TAIL_CHUNKS` and `TAIL_CHUNKS` chunks.
 const TAIL_CHUNKS: u64 = 8;
 /// Within those bounds, the tail may be this many times as large as the state.
@@ -44,7 +44,7 @@ pub struct LoadResponse {
     seq: Seq,
     last_key: Option<Bytes>,
     /// Whether later records exist.
-    behind: bool,
+    is_behind: bool,
 }
 
 /// A host's copy of an agent's state, which may be only partially loaded.
@@ -74,7 +74,7 @@ impl LoadedState {
         }
         self.seq = response.seq;
         self.last_key = response.last_key;
-        !response.behind && self.last_key.is_none()
+        !response.is_behind && self.last_key.is_none()
     }
 }
 
@@ -110,17 +110,19 @@ impl StoredState {
         let mut response = match self.tail_index_after(after) {
             Some(first) => {
                 let changes: Vec<_> =
-                    chunk(self.tail.range(first..), chunk_bytes, |change| charged_bytes(change)).cloned().collect();
+                    take_one_chunk(self.tail.range(first..), chunk_bytes, |change| charged_bytes(change))
+                        .cloned()
+                        .collect();
                 let seq = Seq(after.0 + changes.len() as u64);
-                LoadResponse { restart: false, changes, seq, last_key, behind: seq < self.seq }
+                LoadResponse { restart: false, changes, seq, last_key, is_behind: seq < self.seq }
             }
             None => LoadResponse { restart: true, seq: self.seq, ..LoadResponse::default() },
         };
 
         // The stored keys reflect the latest record, so only send them to a reader that has caught up.
-        if !response.behind && (response.restart || response.last_key.is_some()) {
-            let remaining_entries = self.state.keys_after(response.last_key.as_ref());
-            let entries = chunk(remaining_entries, chunk_bytes, |(.., bytes)| *bytes);
+        if !response.is_behind && (response.restart || response.last_key.is_some()) {
+            let remaining_entries = self.state.entries_after(response.last_key.as_ref());
+            let entries = take_one_chunk(remaining_entries, chunk_bytes, |(.., bytes)| *bytes);
             let keys = WriteSet(entries.map(|(key, value, _)| (key.clone(), Some(value.clone()))).collect());
             let is_chunk_full = keys.bytes() >= chunk_bytes;
             response.last_key = if is_chunk_full { keys.0.keys().next_back().cloned() } else { None };
@@ -140,15 +142,19 @@ impl StoredState {
 }
 
 fn charged_bytes(change: &WriteSet) -> u64 {
-    CHANGE_BYTES + change.bytes()
+    CHANGE_OVERHEAD_BYTES + change.bytes()
 }
 
 /// Yields items up to and including the one that fills the chunk.
-fn chunk<T>(items: impl Iterator<Item = T>, chunk_bytes: u64, bytes: impl Fn(&T) -> u64) -> impl Iterator<Item = T> {
-    let mut sum = 0;
+fn take_one_chunk<T>(
+    items: impl Iterator<Item = T>,
+    chunk_bytes: u64,
+    item_bytes: impl Fn(&T) -> u64,
+) -> impl Iterator<Item = T> {
+    let mut taken_bytes = 0;
     items.take_while(move |item| {
-        let fits = sum < chunk_bytes;
-        sum += bytes(item);
+        let fits = taken_bytes < chunk_bytes;
+        taken_bytes += item_bytes(item);
         fits
     })
 }
@@ -160,14 +166,14 @@ mod tests {
     use super::*;
     use crate::types::encode;
 
-    const CHUNK: u64 = 400;
+    const TEST_CHUNK_BYTES: u64 = 400;
 
     /// Sets or deletes one of 50 keys.
     fn write_random_key(stored: &mut StoredState, rng: &mut Rng) {
         let is_delete = rng.below(4) == 0;
         let value = if is_delete { None } else { Some(Bytes::from(vec![rng.bits() as u8; rng.below(40) as usize])) };
         let key = Bytes::from(vec![rng.below(50) as u8]);
-        stored.append(WriteSet([(key, value)].into()), CHUNK);
+        stored.append(WriteSet([(key, value)].into()), TEST_CHUNK_BYTES);
     }
 
     #[test]
@@ -189,12 +195,12 @@ mod tests {
                 for _ in 0..writes {
                     write_random_key(&mut stored, &mut rng);
                 }
-                let response = stored.load(memory.next_load(AgentId(1)), CHUNK);
-                assert!((encode(&response).len() as u64) < 2 * CHUNK);
+                let response = stored.load(memory.next_load(AgentId(1)), TEST_CHUNK_BYTES);
+                assert!((encode(&response).len() as u64) < 2 * TEST_CHUNK_BYTES);
                 if response.restart && round > 0 {
                     restarts += 1;
                 }
-                if response.behind {
+                if response.is_behind {
                     lagging_loads += 1;
                 }
                 if response.last_key.is_some() {

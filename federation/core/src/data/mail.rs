@@ -95,18 +95,19 @@ impl Mail {
 
     /// Returns the name of the full mailbox on which the first message for `name` is blocked, if any.
     #[must_use]
-    pub fn waits_for(&self, name: &str) -> Option<&str> {
+    pub fn blocking_mailbox(&self, name: &str) -> Option<&str> {
         let wait = self.get(name)?.wait.as_ref()?;
-        (self.first_number(&wait.name) == wait.first).then_some(&wait.name)
+        let is_still_blocked = self.first_message_number(&wait.name) == wait.first;
+        if is_still_blocked { Some(wait.name.as_str()) } else { None }
     }
 
-    pub(super) fn first_number(&self, name: &str) -> Option<RequestNumber> {
+    pub(super) fn first_message_number(&self, name: &str) -> Option<RequestNumber> {
         Some(self.get(name)?.effects.front()?.number)
     }
 
     /// Sets or clears a mailbox's receiver. Queued messages are kept.
     pub(super) fn set_receiver(&mut self, name: &str, receiver: Option<(AgentId, NodeId)>) {
-        self.edit(name, |mailbox| {
+        self.edit_mailbox(name, |mailbox| {
             mailbox.receiver = receiver;
             if receiver.is_none() {
                 mailbox.wait = None;
@@ -116,11 +117,11 @@ impl Mail {
         });
     }
 
-    pub(super) fn post(&mut self, (from, epoch, seq): (AgentId, Epoch, Seq), messages: Vec<AgentMessage>) {
+    pub(super) fn enqueue(&mut self, (from, epoch, seq): (AgentId, Epoch, Seq), messages: Vec<AgentMessage>) {
         for AgentMessage { to, bytes } in messages {
             self.posted.0 += 1;
             let message = QueuedMessage { number: self.posted, from, epoch, seq, bytes };
-            self.edit(&to, |mailbox| {
+            self.edit_mailbox(&to, |mailbox| {
                 mailbox.bytes += message_bytes(&message.bytes);
                 mailbox.effects.push_back(message);
             });
@@ -128,13 +129,13 @@ impl Mail {
     }
 
     /// Returns whether the messages sent by a client request fit.
-    pub(super) fn fits(&self, messages: &[AgentMessage], limit: u64, rules: Rules) -> bool {
+    pub(super) fn has_space_for(&self, messages: &[AgentMessage], limit_bytes: u64, rules: Rules) -> bool {
         if !rules.on(Rule::BoundMailbox) {
             return true;
         }
         let is_receiver_full =
-            |message: &AgentMessage| self.get(&message.to).is_some_and(|mailbox| mailbox.bytes >= limit);
-        !messages.iter().any(is_receiver_full) && self.fits_total_limit(messages, 0, limit)
+            |message: &AgentMessage| self.get(&message.to).is_some_and(|mailbox| mailbox.bytes >= limit_bytes);
+        !messages.iter().any(is_receiver_full) && self.fits_total_limit(messages, 0, limit_bytes)
     }
 
     /// Dequeues the mailbox's first message, which has run with the given fault or outgoing messages, unless it must
@@ -144,7 +145,7 @@ impl Mail {
         name: &str,
         fault: Option<Fault>,
         messages: &[AgentMessage],
-        limit: u64,
+        limit_bytes: u64,
         rules: Rules,
     ) -> bool {
         let Some(mailbox) = self.get(name) else { return true };
@@ -158,8 +159,8 @@ impl Mail {
             }
             // For fairness, a full mailbox accepts one record from each sender that has waited longer than all queued
             // messages. Otherwise a sender close to the leader would always win the free space.
-            let has_turn = self.first_number(receiver) > Some(waiting_since) && rules.on(Rule::WaitHasTurn);
-            queued_bytes >= 2 * limit && !has_turn && rules.on(Rule::BoundMailbox)
+            let has_turn = self.first_message_number(receiver) > Some(waiting_since) && rules.on(Rule::WaitHasTurn);
+            queued_bytes >= 2 * limit_bytes && !has_turn && rules.on(Rule::BoundMailbox)
         };
         let full_receiver = messages.iter().map(|message| message.to.as_str()).find(|receiver| is_full(receiver));
 
@@ -168,15 +169,16 @@ impl Mail {
         {
             let would_deadlock = rules.on(Rule::NoCircularWait) && self.would_deadlock(name, receiver);
             if !would_deadlock {
-                let wait = Wait { name: receiver.into(), first: self.first_number(receiver), since: waiting_since };
-                self.edit(name, |mailbox| mailbox.wait = Some(wait));
+                let wait =
+                    Wait { name: receiver.into(), first: self.first_message_number(receiver), since: waiting_since };
+                self.edit_mailbox(name, |mailbox| mailbox.wait = Some(wait));
                 return false;
             }
         }
 
-        let messages_fit = full_receiver.is_none() && self.fits_total_limit(messages, freed_bytes, limit);
+        let messages_fit = full_receiver.is_none() && self.fits_total_limit(messages, freed_bytes, limit_bytes);
         let fault = if messages_fit { fault } else { Some(Fault::Full) };
-        self.edit(name, |mailbox| {
+        self.edit_mailbox(name, |mailbox| {
             mailbox.effects.pop_front();
             mailbox.bytes -= freed_bytes;
             mailbox.wait = None;
@@ -191,7 +193,7 @@ impl Mail {
     /// Returns whether blocking `sender` on the mailbox of `receiver` would close a cycle in the wait-for graph.
     fn would_deadlock(&self, sender: &str, receiver: &str) -> bool {
         // The graph is acyclic, so this walk terminates.
-        successors(Some(receiver), |name| self.waits_for(name)).any(|name| name == sender)
+        successors(Some(receiver), |name| self.blocking_mailbox(name)).any(|name| name == sender)
     }
 
     /// Removes a device's messages up to and including `number`.
@@ -202,7 +204,7 @@ impl Mail {
         if number > self.posted {
             return Outcome::Diverged;
         }
-        self.edit(name, |mailbox| {
+        self.edit_mailbox(name, |mailbox| {
             let is_acknowledged =
                 |first: &mut QueuedMessage| first.number <= number || !rules.on(Rule::AcknowledgeByNumber);
             while let Some(first) = mailbox.effects.pop_front_if(is_acknowledged) {
@@ -212,25 +214,26 @@ impl Mail {
         Outcome::Done
     }
 
-    fn fits_total_limit(&self, messages: &[AgentMessage], freed_bytes: u64, limit: u64) -> bool {
+    fn fits_total_limit(&self, messages: &[AgentMessage], freed_bytes: u64, limit_bytes: u64) -> bool {
         let sent_bytes: u64 = messages.iter().map(|message| message_bytes(&message.bytes)).sum();
-        sent_bytes <= freed_bytes || self.bytes - freed_bytes + sent_bytes <= TOTAL_CAPACITY_FACTOR * limit
+        sent_bytes <= freed_bytes || self.bytes - freed_bytes + sent_bytes <= TOTAL_CAPACITY_FACTOR * limit_bytes
     }
 
     /// Modifies a mailbox. All modifications go through here to keep `bytes` and `due` consistent.
-    fn edit(&mut self, name: &str, change: impl FnOnce(&mut Mailbox)) {
+    fn edit_mailbox(&mut self, name: &str, change: impl FnOnce(&mut Mailbox)) {
         let (name, mut mailbox) = self.boxes.remove_entry(name).unwrap_or_else(|| (name.into(), Mailbox::default()));
         self.bytes -= mailbox.bytes;
         if let Some((agent, _)) = mailbox.receiver {
             self.due.remove(&agent);
         }
         change(&mut mailbox);
-        self.put_back(name, mailbox);
+        self.reinsert(name, mailbox);
     }
 
-    fn put_back(&mut self, name: String, mut mailbox: Mailbox) {
+    fn reinsert(&mut self, name: String, mut mailbox: Mailbox) {
         self.bytes += mailbox.bytes;
-        if 4 * mailbox.effects.len() < mailbox.effects.capacity() {
+        let is_mostly_unused = 4 * mailbox.effects.len() < mailbox.effects.capacity();
+        if is_mostly_unused {
             mailbox.effects.shrink_to_fit();
         }
         let has_messages = !mailbox.effects.is_empty();
@@ -256,28 +259,31 @@ mod tests {
     #[test]
     fn total_mailbox_limit_still_allows_forwarding() {
         let mut mail = Mail::default();
-        let limit = message_bytes(&[]);
+        let limit_bytes = message_bytes(&[]);
         let rules = Rules::default();
         for name in (0..TOTAL_CAPACITY_FACTOR).map(|number| number.to_string()) {
-            assert!(mail.fits(&messages_to(&[&name]), limit, rules));
-            mail.post(ORIGIN, messages_to(&[&name]));
+            assert!(mail.has_space_for(&messages_to(&[&name]), limit_bytes, rules));
+            mail.enqueue(ORIGIN, messages_to(&[&name]));
         }
-        assert!(!mail.fits(&messages_to(&["new"]), limit, rules) && mail.fits(&[], limit, rules));
-        assert!(!mail.dequeue("0", None, &messages_to(&["new", "other"]), limit / 2, rules));
-        assert!(mail.dequeue("1", None, &messages_to(&["new"]), limit / 2, rules));
+        assert!(
+            !mail.has_space_for(&messages_to(&["new"]), limit_bytes, rules)
+                && mail.has_space_for(&[], limit_bytes, rules)
+        );
+        assert!(!mail.dequeue("0", None, &messages_to(&["new", "other"]), limit_bytes / 2, rules));
+        assert!(mail.dequeue("1", None, &messages_to(&["new"]), limit_bytes / 2, rules));
     }
 
     #[test]
     fn mailbox_accepts_ack_only_after_receiver_ends() {
         let mut mail = Mail::default();
         let rules = Rules::default();
-        mail.post(ORIGIN, messages_to(&["a", "a"]));
+        mail.enqueue(ORIGIN, messages_to(&["a", "a"]));
         mail.set_receiver("a", Some((AgentId(2), NodeId(1))));
         assert_eq!((mail.acknowledge("a", RequestNumber(1), rules), mail.due.len()), (Outcome::Fenced, 1));
         mail.set_receiver("a", None);
         assert_eq!(mail.acknowledge("a", RequestNumber(3), rules), Outcome::Diverged);
         assert_eq!(mail.acknowledge("a", RequestNumber(1), rules), Outcome::Done);
-        assert_eq!((mail.first_number("a"), mail.due.len()), (Some(RequestNumber(2)), 0));
+        assert_eq!((mail.first_message_number("a"), mail.due.len()), (Some(RequestNumber(2)), 0));
         mail.acknowledge("a", RequestNumber(2), rules);
         assert_eq!((mail.boxes.len(), mail.bytes), (0, 0));
     }

@@ -11,16 +11,16 @@ use quorumscope_core::types::{ClientId, Digest};
 pub(super) struct Fingerprints(BTreeMap<ClientId, Digest>);
 
 impl Fingerprints {
-    pub(super) fn remember(&mut self, client: ClientId, request: &[u8]) {
+    pub(super) fn insert(&mut self, client: ClientId, request: &[u8]) {
         self.0.insert(client, Digest::of(&request));
     }
 
-    pub(super) fn forget(&mut self, client: ClientId) {
+    pub(super) fn remove(&mut self, client: ClientId) {
         self.0.remove(&client);
     }
 
     /// Returns whether `request` is known to differ from the client's last request.
-    pub(super) fn differs(&self, client: ClientId, request: &[u8]) -> bool {
+    pub(super) fn differs_from_last(&self, client: ClientId, request: &[u8]) -> bool {
         self.0.get(&client).is_some_and(|last| *last != Digest::of(&request))
     }
 }
@@ -36,20 +36,20 @@ mod tests {
     use super::*;
     use crate::agent::WriteSet;
     use crate::data::{Command, DataGroup, Operation, Outcome, Record};
-    use crate::testing::stored;
+    use crate::testing::file_backed_blob;
     use crate::types::{AgentId, Epoch, Seq};
 
     fn append(group: &mut DataGroup, request: &'static str) -> Outcome {
         let record = Record {
             seq: Seq(1),
-            before: Digest(0),
+            state_digest: Digest(0),
             client: ClientId(7),
             number: RequestNumber(1),
             seen: Seq(0),
             request: request.into(),
             change: WriteSet::default(),
-            answer: Ok(Bytes::new()),
-            effects: Vec::new(),
+            response: Ok(Bytes::new()),
+            messages: Vec::new(),
         };
         group.execute(NodeId(1), Command { agent: AgentId(1), epoch: Epoch(0), operation: Operation::Append(record) })
     }
@@ -59,15 +59,15 @@ mod tests {
         let (index, term, log_time, digest, subscription) = Default::default();
         let meta =
             SnapshotMeta { index, term, log_time, membership: Membership::of(vec![NodeId(1)]), digest, subscription };
-        group.restore(&Snapshot { meta, data: stored(data) }).expect("a state of the data group");
+        group.restore(&Snapshot { meta, data: file_backed_blob(data) }).expect("a state of the data group");
         group
     }
 
     #[test]
     fn reused_number_is_rejected_after_snapshot() {
         let mut group = DataGroup::default();
-        let first = append(&mut group, "+wash");
+        let original_outcome = append(&mut group, "+wash");
         let mut group = restore_group(group.snapshot(None).1);
-        assert_eq!([append(&mut group, "+dry"), append(&mut group, "+wash")], [Outcome::Outdated, first]);
+        assert_eq!([append(&mut group, "+dry"), append(&mut group, "+wash")], [Outcome::Outdated, original_outcome]);
     }
 }

@@ -8,7 +8,7 @@ use crate::types::AgentId;
 const RESTORE_MESSAGE_OFFSET: u64 = 1 << 32;
 
 impl DataGroup {
-    pub(crate) fn rejects(&self, agent: AgentId) -> bool {
+    pub(crate) fn is_dropped(&self, agent: AgentId) -> bool {
         self.denylist.contains(agent)
     }
 

@@ -17,8 +17,8 @@ const PHI_TABLE: [u64; 45] = [
     13496, 14338, 15206,
 ];
 
-/// The table reaches [`Phi::DOUBT`] at this many thousandths of a standard deviation.
-const DOUBT_DEVIATIONS: u64 = 5_611;
+/// The table reaches [`Phi::THRESHOLD`] at this many thousandths of a standard deviation.
+const THRESHOLD_DEVIATIONS: u64 = 5_611;
 
 /// Intervals are capped at one minute, so that the sum of squares fits in 64 bits.
 const MAX_INTERVAL: TimeDelta = TimeDelta::from_secs(60);
@@ -32,7 +32,7 @@ pub struct Phi(pub u16);
 
 impl Phi {
     /// The threshold at which indirect probing begins.
-    pub const DOUBT: Self = Self(8_000);
+    pub const THRESHOLD: Self = Self(8_000);
     /// The maximum level. Uncapped, φ would become infinite, which JSON cannot represent.
     pub const MAX: Self = Self(15_000);
 }
@@ -51,7 +51,7 @@ pub struct DetectorSettings {
     /// The acceptable pause, which is added to the mean interval.
     pub allowed_pause: TimeDelta,
     /// The minimum standard deviation. Without it, the first late ack on a very regular link would cause a verdict.
-    pub least_deviation: TimeDelta,
+    pub min_deviation: TimeDelta,
     /// The number of intervals in the sampling window. Zero makes the detector a fixed timeout.
     pub history: u16,
     /// The number of nodes asked to probe an unresponsive node indirectly.
@@ -66,8 +66,8 @@ pub struct Accrual {
     sum: u64,
     sum_of_squares: u64,
     /// The mean interval plus the allowed pause, in microseconds.
-    expected: u64,
-    deviation: u64,
+    expected_us: u64,
+    deviation_us: u64,
 }
 
 impl Accrual {
@@ -75,7 +75,7 @@ impl Accrual {
     #[must_use]
     pub fn new(settings: DetectorSettings) -> Self {
         let mut accrual =
-            Self { settings, intervals: VecDeque::new(), sum: 0, sum_of_squares: 0, expected: 0, deviation: 1 };
+            Self { settings, intervals: VecDeque::new(), sum: 0, sum_of_squares: 0, expected_us: 0, deviation_us: 1 };
         accrual.push(settings.probe);
         accrual
     }
@@ -91,21 +91,23 @@ impl Accrual {
     #[must_use]
     pub fn phi(&self, silence: TimeDelta) -> Phi {
         // The table starts three standard deviations before the expected time.
-        let shifted_silence = silence.0.saturating_add(self.deviation.saturating_mul(3));
-        let Some(since_table_start) = shifted_silence.checked_sub(self.expected) else { return Phi(0) };
+        let shifted_silence = silence.0.saturating_add(self.deviation_us.saturating_mul(3));
+        let Some(since_table_start) = shifted_silence.checked_sub(self.expected_us) else { return Phi(0) };
 
         // The position in the table, in thousandths of a row. There are four rows per standard deviation.
-        let offset = since_table_start.saturating_mul(4_000) / self.deviation;
+        let offset = since_table_start.saturating_mul(4_000) / self.deviation_us;
         let rows = usize::try_from(offset / 1_000).ok().and_then(|row| PHI_TABLE.get(row..));
         let Some([low, high, ..]) = rows else { return Phi::MAX };
         let interpolated = low + (high - low) * (offset % 1_000) / 1_000;
         Phi(interpolated as u16).min(Phi::MAX)
     }
 
-    /// Returns the time since the last ack at which φ reaches [`Phi::DOUBT`].
+    /// Returns the time since the last ack at which φ reaches [`Phi::THRESHOLD`].
     #[must_use]
     pub fn timeout(&self) -> TimeDelta {
-        TimeDelta(self.expected.saturating_add(self.deviation.saturating_mul(DOUBT_DEVIATIONS).div_ceil(1_000)))
+        TimeDelta(
+            self.expected_us.saturating_add(self.deviation_us.saturating_mul(THRESHOLD_DEVIATIONS).div_ceil(1_000)),
+        )
     }
 
     fn push(&mut self, interval: TimeDelta) {
@@ -122,8 +124,8 @@ impl Accrual {
 
         let count = self.intervals.len() as u64;
         let mean = self.sum / count;
-        self.expected = mean.saturating_add(self.settings.allowed_pause.0);
+        self.expected_us = mean.saturating_add(self.settings.allowed_pause.0);
         let variance = self.sum_of_squares / count - mean * mean;
-        self.deviation = variance.isqrt().max(self.settings.least_deviation.0).max(1);
+        self.deviation_us = variance.isqrt().max(self.settings.min_deviation.0).max(1);
     }
 }

@@ -171,7 +171,7 @@ impl Detector {
     }
 
     /// Returns the current suspicion level of each monitored node.
-    pub fn levels(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, Phi)> {
+    pub fn suspicion_levels(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, Phi)> {
         self.watches.iter().map(move |(node, watch)| (*node, watch.accrual.phi(now - watch.silent_since)))
     }
 

@@ -5,22 +5,24 @@ use crate::topology::Timing;
 
 const SETTINGS: DetectorSettings = Timing::SMALL.detection;
 const WATCHED: NodeId = NodeId(2);
+/// The time until φ reaches its threshold, rounded up to a tick, plus one probe interval for the indirect probes.
+const VERDICT_DELAY_MS: u64 = 1_050;
 const ACK: Probe = Probe::Ack { origin: None, leased: true };
 
-fn at(millis: u64) -> MonoTime {
+fn time_at_ms(millis: u64) -> MonoTime {
     MonoTime(millis * 1_000)
 }
 
-fn detector() -> Detector {
-    let mut detector = Detector::new(NodeId(1), SETTINGS, Timing::SMALL.lease, Rules::default(), at(0));
-    detector.watch(at(0), &[(WATCHED, LogIndex(1))], &[2, 3, 4, 5, 6].map(NodeId));
+fn new_detector() -> Detector {
+    let mut detector = Detector::new(NodeId(1), SETTINGS, Timing::SMALL.lease, Rules::default(), time_at_ms(0));
+    detector.watch(time_at_ms(0), &[(WATCHED, LogIndex(1))], &[2, 3, 4, 5, 6].map(NodeId));
     detector
 }
 
 /// Ticks every 50 ms starting at `start_ms`, with no acks. Returns the time of the verdict in milliseconds.
 fn tick_until_verdict(detector: &mut Detector, start_ms: u64) -> u64 {
     for millis in (start_ms..start_ms + 100_000).step_by(50) {
-        detector.tick(at(millis), |_, _| ());
+        detector.tick(time_at_ms(millis), |_, _| ());
         if detector.verdicts().next().is_some() {
             return millis;
         }
@@ -46,32 +48,32 @@ fn phi_is_monotonic_and_reaches_threshold_at_timeout() {
     for interval in [250_000, 0, 900_000, u64::MAX] {
         accrual.add_sample(TimeDelta(interval));
         assert!((0..64).map(|bits| accrual.phi(TimeDelta(1 << bits))).is_sorted());
-        assert_eq!((accrual.phi(TimeDelta(u64::MAX)), accrual.phi(accrual.timeout())), (Phi::MAX, Phi::DOUBT));
+        assert_eq!((accrual.phi(TimeDelta(u64::MAX)), accrual.phi(accrual.timeout())), (Phi::MAX, Phi::THRESHOLD));
     }
 }
 
 #[test]
 fn silent_node_gets_verdict_one_interval_after_suspicion() {
-    let mut detector = detector();
-    assert_eq!(tick_until_verdict(&mut detector, 0), 1_050);
+    let mut detector = new_detector();
+    assert_eq!(tick_until_verdict(&mut detector, 0), VERDICT_DELAY_MS);
     assert!(matches!(detector.verdicts().next().unwrap().cause, Cause::Silent { helpers: 3, phi: Phi::MAX, .. }));
 }
 
 #[test]
 fn indirect_ack_clears_verdict() {
-    let mut detector = detector();
-    let now = at(tick_until_verdict(&mut detector, 0));
+    let mut detector = new_detector();
+    let now = time_at_ms(tick_until_verdict(&mut detector, 0));
     detector.receive(now, NodeId(3), Probe::AckFor { node: WATCHED, leased: true }, true);
     assert_eq!((detector.verdicts().count(), detector.phi(now, WATCHED)), (0, Some(Phi(0))));
 }
 
 #[test]
 fn long_outage_does_not_delay_next_verdict() {
-    let mut detector = detector();
+    let mut detector = new_detector();
     for millis in (0..=90_000).step_by(250) {
-        detector.tick(at(millis), |_, _| ());
+        detector.tick(time_at_ms(millis), |_, _| ());
         if millis <= 30_000 || millis == 90_000 {
-            detector.receive(at(millis), WATCHED, ACK, true);
+            detector.receive(time_at_ms(millis), WATCHED, ACK, true);
         }
     }
     assert!(tick_until_verdict(&mut detector, 90_000) <= 91_100);
@@ -79,13 +81,13 @@ fn long_outage_does_not_delay_next_verdict() {
 
 #[test]
 fn local_pause_resets_silence_timer() {
-    assert_eq!(tick_until_verdict(&mut detector(), 10_000), 11_050);
+    assert_eq!(tick_until_verdict(&mut new_detector(), 10_000), 10_000 + VERDICT_DELAY_MS);
 }
 
 #[test]
 fn node_declared_up_starts_without_verdict() {
-    let mut detector = detector();
+    let mut detector = new_detector();
     let now = tick_until_verdict(&mut detector, 0);
-    detector.watch(at(now), &[(WATCHED, LogIndex(7))], &[NodeId(3)]);
-    assert_eq!(tick_until_verdict(&mut detector, now), now + 1_050);
+    detector.watch(time_at_ms(now), &[(WATCHED, LogIndex(7))], &[NodeId(3)]);
+    assert_eq!(tick_until_verdict(&mut detector, now), now + VERDICT_DELAY_MS);
 }

@@ -44,8 +44,8 @@ impl Permissions {
     /// The permissions of a founder.
     pub const ALL: Self = Self { host: true, invite: true };
 
-    fn include(self, other: Self) -> bool {
-        (self.host || !other.host) && (self.invite || !other.invite)
+    fn includes(self, required: Self) -> bool {
+        (self.host || !required.host) && (self.invite || !required.invite)
     }
 }
 
@@ -116,14 +116,14 @@ impl Token {
     #[must_use]
     pub fn issue(grant: Grant, issuer: &dyn Signer, secret: [u8; 32]) -> Self {
         let key = Ed25519Signer::new(Identity::Node(grant.issuer), secret).public_key();
-        Self { grant, key, signature: issuer.sign(&statement(TOKEN_TAG, &(grant, key))) }
+        Self { grant, key, signature: issuer.sign(&statement_to_sign(TOKEN_TAG, &(grant, key))) }
     }
 
     /// Creates a join request signed with the token's secret.
     #[must_use]
     pub fn redeem(self, secret: [u8; 32], applicant: Applicant) -> JoinRequest {
         let holder = Ed25519Signer::new(Identity::Node(applicant.node), secret);
-        JoinRequest { token: self, applicant, proof: holder.sign(&statement(PROOF_TAG, &(self, applicant))) }
+        JoinRequest { token: self, applicant, proof: holder.sign(&statement_to_sign(PROOF_TAG, &(self, applicant))) }
     }
 }
 
@@ -238,7 +238,9 @@ impl Roster {
     pub fn admit(&mut self, request: &JoinRequest, log_time: WallTime, rules: Rules) -> Result<(), JoinRejection> {
         let JoinRequest { token, applicant, proof } = *request;
         self.check_issuer(&token)?;
-        if rules.on(Rule::TokenProof) && !is_signed_by(token.key, statement(PROOF_TAG, &(token, applicant)), proof) {
+        if rules.on(Rule::TokenProof)
+            && !is_signed_by(token.key, statement_to_sign(PROOF_TAG, &(token, applicant)), proof)
+        {
             return Err(JoinRejection::NoProof);
         }
 
@@ -255,7 +257,7 @@ impl Roster {
         if token.grant.expires - log_time > MAX_TOKEN_LIFE {
             return Err(JoinRejection::TooLong);
         }
-        if !token.grant.permissions.include(applicant.permissions) {
+        if !token.grant.permissions.includes(applicant.permissions) {
             return Err(JoinRejection::NotPermitted);
         }
         if applicant.profile.kind == NodeKind::Voter {
@@ -305,7 +307,7 @@ impl Roster {
             return Err(JoinRejection::OtherCluster);
         }
         let issuer = self.members.get(&grant.issuer).ok_or(JoinRejection::Forged)?;
-        if !is_signed_by(issuer.applicant.key, statement(TOKEN_TAG, &(grant, token.key)), token.signature) {
+        if !is_signed_by(issuer.applicant.key, statement_to_sign(TOKEN_TAG, &(grant, token.key)), token.signature) {
             return Err(JoinRejection::Forged);
         }
         if issuer.quarantined {
@@ -318,7 +320,7 @@ impl Roster {
         // A voter may grant any permission. Otherwise no node could invite once the founders are gone.
         let is_voter = issuer.applicant.profile.kind == NodeKind::Voter;
         let required_permissions = Permissions { invite: true, ..grant.permissions };
-        if !is_voter && !issuer.applicant.permissions.include(required_permissions) {
+        if !is_voter && !issuer.applicant.permissions.includes(required_permissions) {
             return Err(JoinRejection::IssuerNotEntitled(grant.issuer));
         }
         Ok(())
@@ -326,7 +328,7 @@ impl Roster {
 }
 
 /// Builds a statement to sign. The content includes the full cluster ID, so the domain's numeric fields are zero.
-fn statement(kind: u8, content: &impl Serialize) -> Statement {
+fn statement_to_sign(kind: u8, content: &impl Serialize) -> Statement {
     let domain = Domain { cluster: 0, configuration: 0, instance: 0, family: Family::Session };
     Statement::new(&domain, kind).hash(&Hash256::of(&encode(content)))
 }

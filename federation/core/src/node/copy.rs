@@ -21,7 +21,7 @@ use crate::rules::Rule;
 use crate::types::{Seq, decode};
 
 /// The maximum number of queued client requests per agent. One extra slot is reserved for a mailbox message.
-const MAX_QUEUE: usize = 1_024;
+const MAX_QUEUED_REQUESTS: usize = 1_024;
 /// A target has caught up once a load returns at most this many bytes. About as much remains to be transferred after
 /// the source stops, while clients wait.
 const CAUGHT_UP_BYTES: usize = 64 << 10;
@@ -30,9 +30,9 @@ const CAUGHT_UP_BYTES: usize = 64 << 10;
 pub(super) struct Context<'a> {
     pub config: &'a Config,
     pub now: MonoTime,
-    pub leased: bool,
+    pub has_lease: bool,
     pub global_lease: &'a GlobalLease,
-    pub link: &'a mut GroupClient,
+    pub group_client: &'a mut GroupClient,
     pub turn: &'a mut Turn,
     pub out: &'a mut Vec<Effect>,
 }
@@ -53,16 +53,16 @@ struct Progress {
     loaded: bool,
     fenced: bool,
     next_load: MonoTime,
-    moving: MoveProgress,
+    migration: MigrationProgress,
 }
 
 #[derive(Clone, Debug, Default)]
-struct MoveProgress {
+struct MigrationProgress {
     quiesced: bool,
     checkpointed: bool,
     transferring: bool,
     caught_up: bool,
-    /// The last migration step reported. The link retries the report until it is applied.
+    /// The last migration step reported. The group client retries the report until it is applied.
     reported: Option<CompletedStep>,
 }
 
@@ -89,24 +89,24 @@ impl AgentCopy {
         &self.assignment.program
     }
 
-    pub(super) fn assign(&mut self, new: Assignment, cx: &mut Context) {
-        let old = core::mem::replace(&mut self.assignment, new);
+    pub(super) fn assign(&mut self, new_assignment: Assignment, cx: &mut Context) {
+        let old_assignment = core::mem::replace(&mut self.assignment, new_assignment);
         let Assignment { agent, role, epoch, reservation, holder, .. } = self.assignment;
-        if (old.role, old.epoch, old.reservation) != (role, epoch, reservation) {
+        if (old_assignment.role, old_assignment.epoch, old_assignment.reservation) != (role, epoch, reservation) {
             // Requeue the in-flight request. If its record is still accepted, the session deduplicates the retry.
             if let Some(InFlight::Record(request, _)) = self.in_flight.take() {
                 self.queue.push_front(request);
             }
-            cx.link.cancel(|topic| topic == Topic::History(agent));
+            cx.group_client.cancel(|topic| topic == Topic::History(agent));
             self.progress = Progress::default();
         }
         if self.assignment.moving.is_none() && role != Role::Leaving {
-            self.progress.moving = MoveProgress::default();
+            self.progress.migration = MigrationProgress::default();
         }
 
-        match (old.role, role) {
-            (Role::Target, Role::Holder) => self.note_step(MigrationStep::Resume, cx),
-            (Role::Holder, Role::Leaving) => self.note_step(MigrationStep::Reroute, cx),
+        match (old_assignment.role, role) {
+            (Role::Target, Role::Holder) => self.emit_step_event(MigrationStep::Resume, cx),
+            (Role::Holder, Role::Leaving) => self.emit_step_event(MigrationStep::Reroute, cx),
             _ => {}
         }
         if role == Role::Leaving {
@@ -125,7 +125,7 @@ impl AgentCopy {
     pub(super) fn tick(&mut self, cx: &mut Context) {
         if self.assignment.role == Role::Leaving && self.has_memory() {
             self.memory = None;
-            self.note_step(MigrationStep::CleanUp, cx);
+            self.emit_step_event(MigrationStep::CleanUp, cx);
         }
         self.drive(cx);
     }
@@ -149,10 +149,10 @@ impl AgentCopy {
             let other_holder = self.assignment.holder.filter(|holder| *holder != cx.config.id);
             return reply(&request, Reply::Elsewhere(other_holder), cx);
         }
-        if request.read && self.is_serving() && cx.turn.admits(request.agent) {
-            return self.run(request, cx);
+        if request.read && self.is_serving() && cx.turn.try_admit(request.agent) {
+            return self.run_request(request, cx);
         }
-        let capacity = if request.client == MAILBOX { MAX_QUEUE + 1 } else { MAX_QUEUE };
+        let capacity = if request.client == MAILBOX { MAX_QUEUED_REQUESTS + 1 } else { MAX_QUEUED_REQUESTS };
         if self.queue.len() >= capacity {
             return reply(&request, Reply::Overloaded, cx);
         }
@@ -194,9 +194,9 @@ impl AgentCopy {
             return;
         }
         self.progress.loaded = true;
-        self.progress.next_load = cx.now + cx.config.timing.renewal();
-        if self.progress.moving.transferring && response_bytes <= CAUGHT_UP_BYTES {
-            self.progress.moving.caught_up = true;
+        self.progress.next_load = cx.now + cx.config.timing.renewal_interval();
+        if self.progress.migration.transferring && response_bytes <= CAUGHT_UP_BYTES {
+            self.progress.migration.caught_up = true;
         }
     }
 
@@ -213,7 +213,7 @@ impl AgentCopy {
                 self.progress.acquired = true;
                 self.progress.loaded = self.apply_chunk(chunk);
             }
-            (Outcome::Done, InFlight::Checkpoint) => self.progress.moving.checkpointed = true,
+            (Outcome::Done, InFlight::Checkpoint) => self.progress.migration.checkpointed = true,
             (Outcome::Recorded(receipt), InFlight::Record(request, change)) => {
                 self.on_recorded(receipt, &request, &change, cx)
             }
@@ -250,51 +250,61 @@ impl AgentCopy {
             }
             *last_seq = last_seq.next();
         }
-        reply(request, Reply::Completed { answer: response, seq, epoch, stale: false }, cx);
+        reply(request, Reply::Completed { response, seq, epoch, stale: false }, cx);
     }
 
     /// Returns whether any state has been loaded from the data group.
-    fn has_started(&self) -> bool {
+    fn has_started_loading(&self) -> bool {
         self.progress.loaded || self.memory.as_ref().is_some_and(|memory| memory.seq > Seq(0))
     }
 
     fn is_serving(&self) -> bool {
         let progress = &self.progress;
-        progress.acquired && progress.loaded && !progress.fenced && !progress.moving.quiesced
+        progress.acquired && progress.loaded && !progress.fenced && !progress.migration.quiesced
     }
 
     /// Takes the next actions that the assignment requires, and reports a completed migration step.
     pub(super) fn drive(&mut self, cx: &mut Context) {
         let moving = self.assignment.moving;
         let must_stop = moving.is_some_and(|moving| moving.mode == MigrationMode::StopStart || moving.ready);
-        if self.assignment.role == Role::Holder && must_stop && !self.progress.moving.quiesced {
-            self.progress.moving.quiesced = true;
-            self.note_step(MigrationStep::Quiesce, cx);
+        if self.assignment.role == Role::Holder && must_stop && !self.progress.migration.quiesced {
+            self.progress.migration.quiesced = true;
+            self.emit_step_event(MigrationStep::Quiesce, cx);
         }
 
         if self.in_flight.is_none() && !self.progress.fenced {
             match self.assignment.role {
                 Role::Holder => self.drive_holder(cx),
-                Role::Target if moving.is_some_and(|moving| moving.serialized) && !self.progress.moving.caught_up => {
-                    if !self.progress.moving.transferring {
-                        self.progress.moving.transferring = true;
-                        self.note_step(MigrationStep::Transfer, cx);
+                Role::Target
+                    if moving.is_some_and(|moving| moving.serialized) && !self.progress.migration.caught_up =>
+                {
+                    if !self.progress.migration.transferring {
+                        self.progress.migration.transferring = true;
+                        self.emit_step_event(MigrationStep::Transfer, cx);
                     }
-                    self.load(cx);
+                    self.request_next_chunk(cx);
                 }
-                Role::Standby if cx.now >= self.progress.next_load && (self.has_started() || cx.link.may_start()) => {
-                    self.load(cx)
+                Role::Standby
+                    if cx.now >= self.progress.next_load
+                        && (self.has_started_loading() || cx.group_client.try_start_agent()) =>
+                {
+                    self.request_next_chunk(cx)
                 }
                 Role::Target | Role::Standby | Role::Leaving => {}
             }
         }
 
         if let Some(step) = self.completed_step()
-            && self.progress.moving.reported != Some(step)
+            && self.progress.migration.reported != Some(step)
         {
             let agent = self.assignment.agent;
-            self.progress.moving.reported = Some(step);
-            cx.link.command(cx.now, Topic::Report(agent), &cluster::Command::Report(cx.config.id, agent, step), cx.out);
+            self.progress.migration.reported = Some(step);
+            cx.group_client.send_command(
+                cx.now,
+                Topic::Report(agent),
+                &cluster::Command::Report(cx.config.id, agent, step),
+                cx.out,
+            );
         }
     }
 
@@ -304,26 +314,26 @@ impl AgentCopy {
         if !self.progress.acquired && may_acquire {
             self.acquire(cx);
         } else if !self.progress.loaded {
-            self.load(cx);
+            self.request_next_chunk(cx);
         } else if self.needs_checkpoint()
             && let Some(LoadedState { seq, state, .. }) = &self.memory
         {
             self.send_command(Operation::Checkpoint { seq: *seq, digest: state.digest() }, InFlight::Checkpoint, cx);
-            self.note_step(MigrationStep::Serialize, cx);
+            self.emit_step_event(MigrationStep::Serialize, cx);
         }
 
         while self.in_flight.is_none()
             && self.is_serving()
             && !self.waits_for_program(cx)
-            && let Some(request) = self.queue.pop_front_if(|request| cx.turn.admits(request.agent))
+            && let Some(request) = self.queue.pop_front_if(|request| cx.turn.try_admit(request.agent))
         {
-            self.run(request, cx);
+            self.run_request(request, cx);
         }
     }
 
     /// Acquires the epoch. A copy that has part of the state loads the next chunk in the same request.
     fn acquire(&mut self, cx: &mut Context) {
-        if !cx.link.may_start() {
+        if !cx.group_client.try_start_agent() {
             return;
         }
         let name = self.assignment.name.clone();
@@ -339,7 +349,7 @@ impl AgentCopy {
     fn needs_checkpoint(&self) -> bool {
         let Some(migration) = self.assignment.moving else { return false };
         let is_due = migration.mode == MigrationMode::Live || migration.quiesced;
-        is_due && !self.progress.moving.checkpointed
+        is_due && !self.progress.migration.checkpointed
     }
 
     fn waits_for_program(&self, cx: &Context) -> bool {
@@ -349,9 +359,9 @@ impl AgentCopy {
     /// Returns the migration step that this node has completed but the cluster group has not recorded.
     fn completed_step(&self) -> Option<CompletedStep> {
         let Assignment { role, epoch, reservation, .. } = &self.assignment;
-        let progress = &self.progress.moving;
+        let progress = &self.progress.migration;
         match (role, self.assignment.moving) {
-            (Role::Leaving, _) => self.memory.is_none().then_some(CompletedStep::Cleaned(*reservation)),
+            (Role::Leaving, _) if self.memory.is_none() => Some(CompletedStep::Cleaned(*reservation)),
             (Role::Holder, Some(moving)) if progress.quiesced && !moving.quiesced => {
                 Some(CompletedStep::Quiesced(*epoch))
             }
@@ -359,55 +369,55 @@ impl AgentCopy {
                 Some(CompletedStep::Serialized(*epoch))
             }
             (Role::Target, Some(moving)) if progress.caught_up && !moving.ready => Some(CompletedStep::Ready(*epoch)),
-            (Role::Holder | Role::Target | Role::Standby, _) => None,
+            (Role::Holder | Role::Target | Role::Standby | Role::Leaving, _) => None,
         }
     }
 
-    fn run(&mut self, request: Request, cx: &mut Context) {
+    fn run_request(&mut self, request: Request, cx: &mut Context) {
         let Some(LoadedState { seq: last_seq, state, .. }) = &self.memory else { return };
-        let RunResult { response, change, messages: effects, fuel } =
+        let RunResult { response, change, messages, fuel } =
             state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
         cx.turn.spend(fuel);
         let epoch = self.assignment.epoch;
         let seq = last_seq.next();
 
         if request.read {
-            let has_global_lease = cx.global_lease.covers(cx.now, self.assignment.agent, epoch);
-            let stale = !cx.leased || (!has_global_lease && cx.config.rules.on(Rule::RegionLease));
-            return reply(&request, Reply::Completed { answer: response, seq: *last_seq, epoch, stale }, cx);
+            let has_global_lease = cx.global_lease.is_valid_for(cx.now, self.assignment.agent, epoch);
+            let stale = !cx.has_lease || (!has_global_lease && cx.config.rules.on(Rule::RegionLease));
+            return reply(&request, Reply::Completed { response, seq: *last_seq, epoch, stale }, cx);
         }
 
         if !cx.config.rules.on(Rule::AcceptFirst) {
-            reply(&request, Reply::Completed { answer: response.clone(), seq, epoch, stale: false }, cx);
+            reply(&request, Reply::Completed { response: response.clone(), seq, epoch, stale: false }, cx);
         }
         let record = Record {
             seq,
-            before: state.digest(),
+            state_digest: state.digest(),
             client: request.client,
             number: request.number,
             seen: request.seen,
             request: request.bytes.clone(),
             change: change.clone(),
-            answer: response,
-            effects,
+            response,
+            messages,
         };
         self.send_command(Operation::Append(record), InFlight::Record(request, change), cx);
     }
 
     fn send_command(&mut self, operation: Operation, in_flight: InFlight, cx: &mut Context) {
         let Assignment { agent, epoch, .. } = self.assignment;
-        cx.link.command(cx.now, Topic::History(agent), &Command { agent, epoch, operation }, cx.out);
+        cx.group_client.send_command(cx.now, Topic::History(agent), &Command { agent, epoch, operation }, cx.out);
         self.in_flight = Some(in_flight);
     }
 
-    fn load(&mut self, cx: &mut Context) {
+    fn request_next_chunk(&mut self, cx: &mut Context) {
         let Some(memory) = &self.memory else { return };
         let agent = self.assignment.agent;
-        cx.link.read(cx.now, Topic::History(agent), &memory.next_load(agent), cx.out);
+        cx.group_client.send_read(cx.now, Topic::History(agent), &memory.next_load(agent), cx.out);
         self.in_flight = Some(InFlight::Load);
     }
 
-    fn note_step(&self, step: MigrationStep, cx: &mut Context) {
+    fn emit_step_event(&self, step: MigrationStep, cx: &mut Context) {
         cx.out.push(Effect::Note(Event::Began(self.assignment.agent, step)));
     }
 }

@@ -15,7 +15,7 @@ use crate::types::{AgentId, Epoch, Seq};
 /// The timeout after which an undelivered message is sent again.
 const RESEND_TIMEOUT: TimeDelta = TimeDelta::from_millis(500);
 /// The maximum number of messages sent per call. The next call resumes after the last receiver served.
-const WINDOW: usize = 128;
+const MAX_MESSAGES_PER_CALL: usize = 128;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deliveries {
@@ -34,7 +34,7 @@ struct Delivery {
 impl AgentHost {
     /// Delivers mailbox messages. A voter of the data group calls this after each tick and after applying entries.
     /// `data` is the applied state if this node is the leader, and `None` otherwise.
-    pub fn deliver(&mut self, now: MonoTime, data: Option<&DataGroup>, out: &mut Vec<Effect>) {
+    pub fn deliver_messages(&mut self, now: MonoTime, data: Option<&DataGroup>, out: &mut Vec<Effect>) {
         let Deliveries { in_flight, last_receiver } = &mut self.deliveries;
         if self.config.rules.on(Rule::RepeatEffects) {
             in_flight.retain(|_, delivery| now < delivery.resend_at);
@@ -42,8 +42,8 @@ impl AgentHost {
         let Some(data) = data else { return };
 
         let mut sent_count = 0;
-        for DueMessage { agent, host, attempt, message } in data.due_after(*last_receiver) {
-            if sent_count == WINDOW {
+        for DueMessage { agent, host, attempt, message } in data.due_messages_after(*last_receiver) {
+            if sent_count == MAX_MESSAGES_PER_CALL {
                 break;
             }
             let is_duplicate = in_flight.get(&agent).is_some_and(|delivery| delivery.attempt == attempt);

@@ -35,13 +35,13 @@ impl AgentHost {
     /// Makes a newly started node of the global group the gateway of the region with these voters. The transport must
     /// assign the voters IDs that differ from all gateway IDs.
     #[must_use]
-    pub fn gateway_of(mut self, region_voters: Vec<NodeId>) -> Self {
-        self.link.connect(region_voters, Vec::new());
+    pub fn into_gateway(mut self, region_voters: Vec<NodeId>) -> Self {
+        self.group_client.set_remote_voters(region_voters, Vec::new());
         self.gateway = Some(Gateway { last_response: self.next_tick, ..Gateway::default() });
         self
     }
 
-    pub(super) fn region_is_silent(&self, now: MonoTime) -> bool {
+    pub(super) fn is_region_silent(&self, now: MonoTime) -> bool {
         let Some(gateway) = &self.gateway else { return false };
         let timeout = TimeDelta(self.config.timing.lease.0.saturating_mul(2));
         now >= gateway.last_response + timeout && self.config.rules.on(Rule::SilentRegionIsSuspect)
@@ -55,18 +55,18 @@ impl AgentHost {
         let Some(gateway) = &mut self.gateway else { return };
         let timing = self.config.timing;
 
-        if now >= gateway.next_read && !self.link.is_open(Topic::Region) {
-            gateway.next_read = now + timing.renewal();
-            self.link.read(now, Topic::Region, &(), out);
+        if now >= gateway.next_read && !self.group_client.is_in_flight(Topic::Region) {
+            gateway.next_read = now + timing.renewal_interval();
+            self.group_client.send_read(now, Topic::Region, &(), out);
         }
 
         let is_mirror_due = !gateway.is_mirrored && now >= gateway.next_mirror;
         if is_mirror_due
             && let Some(mirror) = &gateway.mirror
-            && !self.link.is_open(Topic::Mirror)
+            && !self.group_client.is_in_flight(Topic::Mirror)
         {
-            gateway.next_mirror = now + TimeDelta(timing.renewal().0 / 4);
-            self.link.command(now, Topic::Mirror, &Command::Mirror(mirror.clone()), out);
+            gateway.next_mirror = now + TimeDelta(timing.renewal_interval().0 / 4);
+            self.group_client.send_command(now, Topic::Mirror, &Command::Mirror(mirror.clone()), out);
         }
     }
 
@@ -87,9 +87,9 @@ impl AgentHost {
         self.set_mirror(Mirror { index, agents });
         self.maintain_region(now, out);
 
-        if self.region_is_silent(now) && view.health == Health::Up {
+        if self.is_region_silent(now) && view.health == Health::Up {
             let verdict = Verdict { node: id, since: view.since, by: id, cause: Cause::RegionSilent };
-            self.link.command(now, Topic::Registration, &Command::Suspect(verdict), out);
+            self.group_client.send_command(now, Topic::Registration, &Command::Suspect(verdict), out);
         }
 
         // Report steps only after the region has applied the mirror, because its hosts serve until then.
@@ -100,7 +100,7 @@ impl AgentHost {
         for assignment in &assignments {
             if let Some(step) = completed_step(assignment) {
                 let agent = assignment.agent;
-                self.link.command(now, Topic::Report(agent), &Command::Report(id, agent, step), out);
+                self.group_client.send_command(now, Topic::Report(agent), &Command::Report(id, agent, step), out);
             }
         }
     }
@@ -110,7 +110,7 @@ impl AgentHost {
         gateway.last_response = now;
         if topic == Topic::Mirror && decode::<Result<(), ClusterRejection>>(response) == Some(Ok(())) {
             gateway.is_mirrored = true;
-            self.renew_now(now, out);
+            self.renew_lease_now(now, out);
         }
     }
 
@@ -121,7 +121,7 @@ impl AgentHost {
             gateway.mirror = Some(mirror);
             gateway.is_mirrored = false;
             gateway.next_mirror = MonoTime(0);
-            self.link.cancel(|topic| topic == Topic::Mirror);
+            self.group_client.cancel(|topic| topic == Topic::Mirror);
         }
     }
 }

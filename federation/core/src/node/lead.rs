@@ -33,10 +33,10 @@ struct LeaseWait {
 impl AgentHost {
     /// Performs the leader's duties. A voter of the cluster group calls this after each tick and after applying
     /// entries. `cluster` is the applied state if this node is the leader, and `None` otherwise.
-    pub fn lead(&mut self, now: Now, cluster: Option<&ClusterState>, out: &mut Vec<Effect>) {
+    pub fn run_leader_duties(&mut self, now: Now, cluster: Option<&ClusterState>, out: &mut Vec<Effect>) {
         let Some(cluster) = cluster else {
             if self.leadership.take().is_some() {
-                self.link.cancel(|topic| matches!(topic, Topic::Health(_)));
+                self.group_client.cancel(|topic| matches!(topic, Topic::Health(_)));
             }
             return;
         };
@@ -53,17 +53,20 @@ impl AgentHost {
         let mut commands = Vec::new();
         for (&node, member) in &cluster.members {
             if member.changed > leadership.notified_index {
-                out.push(Effect::Send(node, Message::Hint));
+                out.push(Effect::Send(node, Message::ViewChanged));
             }
             let Health::Suspect(suspicion, log_time) = member.health else { continue };
             // Every lease that the node holds was requested before this replica applied the suspicion.
-            let new_wait = LeaseWait { suspicion, end: now.mono + timing.wait() };
+            let new_wait = LeaseWait { suspicion, end: now.mono + timing.lease_expiry_wait() };
             let wait = leadership.waits.entry(node).or_insert(new_wait);
             if wait.suspicion != suspicion && rules.on(Rule::ConfirmByIndex) {
                 *wait = new_wait;
             }
-            let has_lease_expired =
-                if rules.on(Rule::WaitByMono) { now.mono >= wait.end } else { now.wall >= log_time + timing.wait() };
+            let has_lease_expired = if rules.on(Rule::WaitByMono) {
+                now.mono >= wait.end
+            } else {
+                now.wall >= log_time + timing.lease_expiry_wait()
+            };
             if has_lease_expired {
                 commands.push((node, Command::Confirm(node, wait.suspicion)));
             }
@@ -90,8 +93,8 @@ impl AgentHost {
         }
 
         for (node, command) in commands {
-            if !self.link.is_open(Topic::Health(node)) {
-                self.link.command(now.mono, Topic::Health(node), &command, out);
+            if !self.group_client.is_in_flight(Topic::Health(node)) {
+                self.group_client.send_command(now.mono, Topic::Health(node), &command, out);
             }
         }
     }

@@ -10,7 +10,7 @@ use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RequestNumber, TimeDelta};
 use serde::Serialize;
 
-use super::message::START_MASK;
+use super::message::INCARNATION_MASK;
 use super::{Effect, Group, GroupRequest};
 use crate::cluster::DataTask;
 use crate::types::{AgentId, encode};
@@ -19,7 +19,7 @@ use crate::types::{AgentId, encode};
 const RETRY_TIMEOUT: TimeDelta = TimeDelta::from_millis(300);
 /// Backpressure limit. While this many history requests are in flight, a node starts only one agent per tick. It also
 /// retries at most this many per tick. Otherwise thousands of retries would keep a slow data group from catching up.
-const WINDOW: usize = 128;
+const MAX_HISTORY_REQUESTS: usize = 128;
 
 /// Indexes into [`GroupClient::groups`].
 const LOCAL_CLUSTER: usize = 0;
@@ -39,12 +39,12 @@ pub(super) enum Topic {
     Health(NodeId),
     /// The node's own `Resign`.
     Resign,
-    /// The node's own `Knows`.
+    /// The node's own `SupportsVersion`.
     Version,
     /// A leader's read of the voters.
     Voters,
     /// A leader's report that its group has applied a membership change.
-    Aligned(u8),
+    MembershipApplied(u8),
     /// The report that a `DataTask` is done.
     Done(DataTask),
     /// A command or read on an agent's history.
@@ -52,7 +52,7 @@ pub(super) enum Topic {
     /// A decision forwarded to the data group.
     DataTask(DataTask),
     /// An empty read that checks whether the data group is reachable.
-    Reach,
+    Reachability,
     /// A host's read of its region's view in the global group, which renews the lease for global agents.
     GlobalView,
     /// A gateway's `Mirror`.
@@ -81,10 +81,10 @@ impl Topic {
             | Self::Resign
             | Self::Version
             | Self::Voters
-            | Self::Aligned(_)
+            | Self::MembershipApplied(_)
             | Self::Done(_) => LOCAL_CLUSTER,
             Self::History(agent) if agent.is_global() => REMOTE_DATA,
-            Self::History(_) | Self::DataTask(_) | Self::Reach => LOCAL_DATA,
+            Self::History(_) | Self::DataTask(_) | Self::Reachability => LOCAL_DATA,
             Self::GlobalView | Self::Mirror | Self::Region => REMOTE_CLUSTER,
         }
     }
@@ -110,20 +110,20 @@ pub(super) struct CompletedRequest {
 
 #[derive(Clone, Debug)]
 struct GroupVoters {
-    all: Vec<NodeId>,
+    nodes: Vec<NodeId>,
     /// The probable leader.
     leader_hint: NodeId,
 }
 
 impl GroupVoters {
-    fn of(all: Vec<NodeId>) -> Self {
-        Self { leader_hint: all.first().copied().unwrap_or_default(), all }
+    fn new(nodes: Vec<NodeId>) -> Self {
+        Self { leader_hint: nodes.first().copied().unwrap_or_default(), nodes }
     }
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct GroupClient {
-    start: Incarnation,
+    incarnation: Incarnation,
     last_number: u64,
     /// The number of agents that may still start before the next tick.
     start_budget: usize,
@@ -133,30 +133,36 @@ pub(super) struct GroupClient {
 }
 
 impl GroupClient {
-    pub(super) fn new(start: Incarnation, cluster_voters: Vec<NodeId>, data_voters: Vec<NodeId>) -> Self {
-        let groups = [cluster_voters, data_voters, Vec::new(), Vec::new()].map(GroupVoters::of);
-        Self { start, last_number: 0, start_budget: WINDOW, groups, pending_requests: BTreeMap::new() }
+    pub(super) fn new(incarnation: Incarnation, cluster_voters: Vec<NodeId>, data_voters: Vec<NodeId>) -> Self {
+        let groups = [cluster_voters, data_voters, Vec::new(), Vec::new()].map(GroupVoters::new);
+        Self {
+            incarnation,
+            last_number: 0,
+            start_budget: MAX_HISTORY_REQUESTS,
+            groups,
+            pending_requests: BTreeMap::new(),
+        }
     }
 
     /// Sets the voters of the remote cluster group and data group.
-    pub(super) fn connect(&mut self, cluster: Vec<NodeId>, data: Vec<NodeId>) {
-        self.groups[REMOTE_CLUSTER] = GroupVoters::of(cluster);
-        self.groups[REMOTE_DATA] = GroupVoters::of(data);
+    pub(super) fn set_remote_voters(&mut self, cluster: Vec<NodeId>, data: Vec<NodeId>) {
+        self.groups[REMOTE_CLUSTER] = GroupVoters::new(cluster);
+        self.groups[REMOTE_DATA] = GroupVoters::new(data);
     }
 
     /// Updates the voters of the node's own two groups.
-    pub(super) fn replace_voters(&mut self, all: &[NodeId]) {
+    pub(super) fn replace_voters(&mut self, nodes: &[NodeId]) {
         for index in [LOCAL_CLUSTER, LOCAL_DATA] {
             let voters = &mut self.groups[index];
             let old_hint = voters.leader_hint;
-            *voters = GroupVoters::of(all.to_vec());
-            if all.contains(&old_hint) {
+            *voters = GroupVoters::new(nodes.to_vec());
+            if nodes.contains(&old_hint) {
                 voters.leader_hint = old_hint;
             }
         }
     }
 
-    pub(super) fn is_open(&self, topic: Topic) -> bool {
+    pub(super) fn is_in_flight(&self, topic: Topic) -> bool {
         self.pending_requests.contains_key(&topic)
     }
 
@@ -166,7 +172,7 @@ impl GroupClient {
     }
 
     /// Returns when the oldest in-flight request to the node's own data group was first sent.
-    pub(super) fn awaits_data_since(&self) -> Option<MonoTime> {
+    pub(super) fn oldest_data_request_time(&self) -> Option<MonoTime> {
         self.pending_requests
             .iter()
             .filter(|(topic, _)| topic.group_index() == LOCAL_DATA)
@@ -179,16 +185,22 @@ impl GroupClient {
         self.pending_requests.retain(|topic, _| !is_cancelled(*topic));
     }
 
-    pub(super) fn command(&mut self, now: MonoTime, topic: Topic, command: &impl Serialize, out: &mut Vec<Effect>) {
+    pub(super) fn send_command(
+        &mut self,
+        now: MonoTime,
+        topic: Topic,
+        command: &impl Serialize,
+        out: &mut Vec<Effect>,
+    ) {
         self.submit(now, topic, false, encode(command), out);
     }
 
-    pub(super) fn read(&mut self, now: MonoTime, topic: Topic, query: &impl Serialize, out: &mut Vec<Effect>) {
+    pub(super) fn send_read(&mut self, now: MonoTime, topic: Topic, query: &impl Serialize, out: &mut Vec<Effect>) {
         self.submit(now, topic, true, encode(query), out);
     }
 
     /// Takes one agent start from this tick's budget. On `false`, the agent must try again at the next tick.
-    pub(super) fn may_start(&mut self) -> bool {
+    pub(super) fn try_start_agent(&mut self) -> bool {
         if self.start_budget == 0 {
             return false;
         }
@@ -198,12 +210,12 @@ impl GroupClient {
 
     pub(super) fn tick(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let history_requests = self.pending_requests.keys().filter(|topic| matches!(topic, Topic::History(_))).count();
-        self.start_budget = WINDOW.saturating_sub(history_requests).max(1);
+        self.start_budget = MAX_HISTORY_REQUESTS.saturating_sub(history_requests).max(1);
 
         let mut history_retries = 0;
         for (topic, pending) in self.pending_requests.iter_mut().filter(|(_, pending)| now >= pending.retry_at) {
             if matches!(topic, Topic::History(_)) {
-                if history_retries == WINDOW {
+                if history_retries == MAX_HISTORY_REQUESTS {
                     continue;
                 }
                 history_retries += 1;
@@ -212,8 +224,8 @@ impl GroupClient {
             // Try the next voter, unless another request has already found a new hint.
             let voters = &mut self.groups[topic.group_index()];
             if voters.leader_hint == pending.to {
-                let next = voters.all.iter().skip_while(|voter| **voter != pending.to).nth(1);
-                voters.leader_hint = next.or(voters.all.first()).copied().unwrap_or_default();
+                let next_voter = voters.nodes.iter().skip_while(|voter| **voter != pending.to).nth(1);
+                voters.leader_hint = next_voter.or(voters.nodes.first()).copied().unwrap_or_default();
             }
             pending.to = voters.leader_hint;
             pending.retry_at = now + RETRY_TIMEOUT;
@@ -231,7 +243,7 @@ impl GroupClient {
         outcome: Outcome,
         out: &mut Vec<Effect>,
     ) -> Option<CompletedRequest> {
-        let is_for_this_incarnation = u64::from(start) == (u64::from(self.start.0) & START_MASK);
+        let is_for_this_incarnation = u64::from(start) == (u64::from(self.incarnation.0) & INCARNATION_MASK);
         if !is_for_this_incarnation {
             return None;
         }
@@ -264,7 +276,8 @@ impl GroupClient {
     fn submit(&mut self, now: MonoTime, topic: Topic, read: bool, bytes: Bytes, out: &mut Vec<Effect>) {
         let group = topic.group();
         self.last_number += 1;
-        let request = GroupRequest { group, start: self.start, number: RequestNumber(self.last_number), read, bytes };
+        let request =
+            GroupRequest { group, start: self.incarnation, number: RequestNumber(self.last_number), read, bytes };
         let to = self.groups[topic.group_index()].leader_hint;
         out.push(Effect::Submit(to, request.clone()));
         self.pending_requests.insert(
@@ -280,13 +293,16 @@ mod tests {
 
     #[test]
     fn retries_to_silent_group_are_bounded_per_tick() {
-        let mut link = GroupClient::new(Incarnation(1), vec![NodeId(1)], vec![NodeId(1)]);
+        let mut client = GroupClient::new(Incarnation(1), vec![NodeId(1)], vec![NodeId(1)]);
         let mut out = Vec::new();
         for agent in 0..1_000 {
-            link.read(MonoTime(0), Topic::History(AgentId(agent)), &(), &mut Vec::new());
+            client.send_read(MonoTime(0), Topic::History(AgentId(agent)), &(), &mut Vec::new());
         }
-        link.read(MonoTime(0), Topic::Reach, &(), &mut Vec::new());
-        link.tick(MonoTime(0) + RETRY_TIMEOUT, &mut out);
-        assert_eq!((out.len(), link.may_start(), link.may_start()), (WINDOW + 1, true, false));
+        client.send_read(MonoTime(0), Topic::Reachability, &(), &mut Vec::new());
+        client.tick(MonoTime(0) + RETRY_TIMEOUT, &mut out);
+        assert_eq!(
+            (out.len(), client.try_start_agent(), client.try_start_agent()),
+            (MAX_HISTORY_REQUESTS + 1, true, false)
+        );
     }
 }

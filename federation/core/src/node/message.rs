@@ -10,7 +10,7 @@ use strum::Display;
 use crate::agent::AgentResponse;
 use crate::cluster::{ClusterRejection, Voters};
 use crate::detector::{Probe, Verdict};
-use crate::types::{AgentId, Epoch, INCARNATION_BITS, Seq, sender};
+use crate::types::{AgentId, Epoch, INCARNATION_BITS, Seq, sender_node};
 
 /// One of the consensus groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ impl GroupRequest {
     /// Converts the request to protocol input. The client ID encodes the sender's process, for [`Message::response`].
     #[must_use]
     pub fn input<M>(self, from: NodeId) -> Input<M> {
-        let incarnation = u64::from(self.start.0) & START_MASK;
+        let incarnation = u64::from(self.start.0) & INCARNATION_MASK;
         let client = ClientId((u64::from(from.0) << INCARNATION_BITS) | incarnation);
         if self.read {
             Input::Read(vec![ReadRequest::linearizable(client, self.number, self.bytes)])
@@ -58,7 +58,7 @@ impl GroupRequest {
 }
 
 /// Selects the incarnation in a client ID. No response is delayed by a million restarts.
-pub(super) const START_MASK: u64 = (1 << INCARNATION_BITS) - 1;
+pub(super) const INCARNATION_MASK: u64 = (1 << INCARNATION_BITS) - 1;
 
 /// A message to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,7 +68,7 @@ pub enum Message {
     /// Gossiped failure verdicts.
     Rumours(Vec<Verdict>),
     /// A notification that the receiver's view has changed and should be read now.
-    Hint,
+    ViewChanged,
     /// A request from a client or the agent's previous host, or a mailbox message from the data group's leader.
     Request(Request),
     /// A voter's response to a [`GroupRequest`].
@@ -81,9 +81,9 @@ pub enum Message {
         outcome: Outcome,
     },
     /// The sender cannot reach the data group and asks the receiver to try.
-    TryData,
-    /// The response to `TryData`: the sender has reached the data group.
-    DataAnswers,
+    ProbeDataGroup,
+    /// The response to `ProbeDataGroup`: the sender has reached the data group.
+    DataGroupReachable,
     /// The latest voter configuration known to the sender. The process filters out untrusted announcements.
     Voters(Voters),
 }
@@ -92,7 +92,7 @@ impl Message {
     /// Converts the protocol's response to [`GroupRequest::input`] into a receiver and a message.
     #[must_use]
     pub fn response(client: ClientId, number: RequestNumber, outcome: Outcome) -> (NodeId, Self) {
-        (sender(client), Self::Response { start: (client.0 & START_MASK) as u32, number, outcome })
+        (sender_node(client), Self::Response { start: (client.0 & INCARNATION_MASK) as u32, number, outcome })
     }
 }
 
@@ -120,7 +120,7 @@ pub enum Reply {
     /// The program has run.
     Completed {
         /// The program's response.
-        answer: AgentResponse,
+        response: AgentResponse,
         /// For a write, its record. For a read, the last record that it observed.
         seq: Seq,
         /// The epoch in which the request ran.

@@ -2,8 +2,8 @@
 //!
 //! An [`AgentHost`] hosts agents, probes other nodes, and performs the leader's duties if it leads the cluster group.
 //! It is driven by a [`Process`](crate::process::Process), which calls [`AgentHost::tick`] when the clock reaches
-//! [`AgentHost::next_tick`], passes messages to [`AgentHost::receive`], calls [`AgentHost::lead`],
-//! [`AgentHost::deliver`] and [`AgentHost::begin_turn`], and executes the resulting [`Effect`]s.
+//! [`AgentHost::next_tick`], passes messages to [`AgentHost::receive`], calls [`AgentHost::run_leader_duties`],
+//! [`AgentHost::deliver_messages`] and [`AgentHost::begin_turn`], and executes the resulting [`Effect`]s.
 //!
 //! A node persists only its incarnation number. It obtains its lease through a linearizable read of its [`LocalView`].
 //! The lease protects only local reads; writes are fenced by the data group.
@@ -28,7 +28,7 @@ use quorumscope_core::types::{Incarnation, MonoTime, NodeId};
 
 pub use message::{Effect, Event, Group, GroupRequest, Message, MigrationStep, Reply, Request};
 pub use region::GlobalConfig;
-pub use voters::counts_before_up;
+pub use voters::is_allowed_before_acceptance;
 
 use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
 use crate::cluster::{ClusterRejection, Command, Health, LocalView};
@@ -82,16 +82,16 @@ enum Registration {
 pub struct AgentHost {
     config: Config,
     /// The latest scheduler version that this node supports. Only simulations lower it.
-    pub program: Version,
+    pub supported_version: Version,
     process: ProcessId,
     registration: Registration,
     lease_end: MonoTime,
     /// Whether the lease was valid at the last tick or renewal. Only used if the rule `clock-per-read` is off.
-    was_leased: bool,
+    had_lease: bool,
     next_renewal: MonoTime,
     next_tick: MonoTime,
     copies: BTreeMap<AgentId, AgentCopy>,
-    link: GroupClient,
+    group_client: GroupClient,
     detector: Detector,
     /// The nodes on which the detector had a verdict at the last tick.
     suspected_nodes: Vec<NodeId>,
@@ -101,7 +101,7 @@ pub struct AgentHost {
     leadership: Option<Leadership>,
     deliveries: Deliveries,
     turn: Turn,
-    reach: Reachability,
+    reachability: Reachability,
     voter_view: VoterView,
     global_lease: GlobalLease,
     gateway: Option<Gateway>,
@@ -112,15 +112,15 @@ impl AgentHost {
     #[must_use]
     pub fn start(config: Config, start: Incarnation, now: MonoTime) -> Self {
         Self {
-            program: Version::LATEST,
+            supported_version: Version::LATEST,
             process: ProcessId { start, deaths: 0, disk: 0 },
             registration: if config.application.is_some() { Registration::Joining } else { Registration::Starting },
             lease_end: now,
-            was_leased: false,
+            had_lease: false,
             next_renewal: now,
             next_tick: now,
             copies: BTreeMap::new(),
-            link: GroupClient::new(start, config.cluster_voters.clone(), config.data_voters.clone()),
+            group_client: GroupClient::new(start, config.cluster_voters.clone(), config.data_voters.clone()),
             detector: Detector::new(config.id, config.timing.detection, config.timing.lease, config.rules, now),
             suspected_nodes: Vec::new(),
             gossip: GossipState::default(),
@@ -128,7 +128,7 @@ impl AgentHost {
             leadership: None,
             deliveries: Deliveries::default(),
             turn: Turn::default(),
-            reach: Reachability::default(),
+            reachability: Reachability::default(),
             voter_view: VoterView::default(),
             global_lease: GlobalLease::default(),
             gateway: None,
@@ -173,12 +173,12 @@ impl AgentHost {
 
     /// Runs the periodic work: retries, probes, lease renewal and the hosted agents.
     pub fn tick(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
-        self.next_tick = now + self.config.timing.tick();
-        self.was_leased = now < self.lease_end;
-        self.link.tick(now, out);
+        self.next_tick = now + self.config.timing.tick_interval();
+        self.had_lease = now < self.lease_end;
+        self.group_client.tick(now, out);
         self.detect_failures(now, out);
-        self.check_reach(now, out);
-        self.renew_global(now, out);
+        self.check_data_group_reachability(now, out);
+        self.renew_global_lease(now, out);
         self.maintain_region(now, out);
         self.renew_lease(now, out);
 
@@ -208,9 +208,9 @@ impl AgentHost {
                     }
                 }
             }
-            Message::Hint => self.renew_now(now, out),
-            Message::TryData => self.on_try_data(now, from, out),
-            Message::DataAnswers => self.on_data_reachable(now),
+            Message::ViewChanged => self.renew_lease_now(now, out),
+            Message::ProbeDataGroup => self.on_data_probe_request(now, from, out),
+            Message::DataGroupReachable => self.on_peer_reached_data_group(now),
             Message::Voters(voters) => self.on_voters_announced(now, &voters),
             Message::Request(request) => {
                 let (copies, mut cx) = self.context(now, out);
@@ -221,7 +221,7 @@ impl AgentHost {
                 }
             }
             Message::Response { start, number, outcome } => {
-                if let Some(completed) = self.link.on_response(now, start, number, outcome, out) {
+                if let Some(completed) = self.group_client.on_response(now, start, number, outcome, out) {
                     self.on_request_completed(now, completed, out);
                 }
             }
@@ -249,8 +249,8 @@ impl AgentHost {
             Topic::GlobalView => self.on_global_view(first_sent, &response),
             Topic::Mirror | Topic::Region => self.on_region_response(now, topic, &response, out),
             Topic::Voters => self.on_voters_read(first_sent, &response),
-            Topic::Reach => self.on_reached(now, out),
-            Topic::Aligned(_)
+            Topic::Reachability => self.on_data_probe_succeeded(now, out),
+            Topic::MembershipApplied(_)
             | Topic::Report(_)
             | Topic::Health(_)
             | Topic::Resign
@@ -280,7 +280,7 @@ impl AgentHost {
             .tick(now, &self.gossip_peers, |to, verdicts| out.push(Effect::Send(to, Message::Rumours(verdicts))));
     }
 
-    fn renew_now(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
+    fn renew_lease_now(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         self.next_renewal = now;
         self.renew_lease(now, out);
     }
@@ -289,19 +289,19 @@ impl AgentHost {
     /// that views arrive in order.
     fn renew_lease(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let topic = if self.registration == Registration::Started { Topic::View } else { Topic::Registration };
-        if now < self.next_renewal || self.link.is_open(topic) {
+        if now < self.next_renewal || self.group_client.is_in_flight(topic) {
             return;
         }
-        self.next_renewal = now + self.config.timing.renewal();
+        self.next_renewal = now + self.config.timing.renewal_interval();
         match (self.registration, &self.config.application) {
-            (Registration::Starting, _) if self.region_is_silent(now) => {}
+            (Registration::Starting, _) if self.is_region_silent(now) => {}
             (Registration::Joining, Some(application)) => {
-                self.link.command(now, topic, &Command::Join(application.clone()), out)
+                self.group_client.send_command(now, topic, &Command::Join(application.clone()), out)
             }
             (Registration::Joining | Registration::Starting, _) => {
-                self.link.command(now, topic, &Command::Up(self.config.id, self.process), out)
+                self.group_client.send_command(now, topic, &Command::Up(self.config.id, self.process), out)
             }
-            (Registration::Started, _) => self.link.read(now, topic, &self.config.id, out),
+            (Registration::Started, _) => self.group_client.send_read(now, topic, &self.config.id, out),
             (Registration::Stranded | Registration::Rejected, _) => {}
         }
     }
@@ -324,7 +324,7 @@ impl AgentHost {
         if self.registration == Registration::Started {
             self.voter_view.accepted = true;
         }
-        self.renew_now(now, out);
+        self.renew_lease_now(now, out);
     }
 
     fn on_view(&mut self, now: MonoTime, sent_at: MonoTime, mut view: LocalView, out: &mut Vec<Effect>) {
@@ -346,18 +346,30 @@ impl AgentHost {
                 self.lease_end = sent_at + self.config.timing.lease
             }
             Health::Up => self.lease_end = now + self.config.timing.lease,
-            Health::Suspect(suspicion, _) if !view.quarantined && !self.region_is_silent(now) => {
-                self.link.command(now, Topic::Registration, &Command::Refute(self.config.id, suspicion), out);
+            Health::Suspect(suspicion, _) if !view.quarantined && !self.is_region_silent(now) => {
+                self.group_client.send_command(
+                    now,
+                    Topic::Registration,
+                    &Command::Refute(self.config.id, suspicion),
+                    out,
+                );
             }
             Health::Suspect(..) | Health::Down => {}
         }
-        self.was_leased = now < self.lease_end;
+        self.had_lease = now < self.lease_end;
 
         self.detector.watch(now, &view.watched, &view.peers);
         self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
-        self.run_tasks(now, &view.chores, out);
-        if view.knows.is_some_and(|reported_version| reported_version < self.program) && !view.quarantined {
-            self.link.command(now, Topic::Version, &Command::Knows(self.config.id, self.program), out);
+        self.forward_data_tasks(now, &view.data_tasks, out);
+        if view.reported_version.is_some_and(|reported_version| reported_version < self.supported_version)
+            && !view.quarantined
+        {
+            self.group_client.send_command(
+                now,
+                Topic::Version,
+                &Command::SupportsVersion(self.config.id, self.supported_version),
+                out,
+            );
         }
 
         let (copies, mut cx) = self.context(now, out);
@@ -368,7 +380,7 @@ impl AgentHost {
             copy.assign(assignment, &mut cx);
             copies.insert(agent, copy);
         }
-        cx.link.cancel(
+        cx.group_client.cancel(
             |topic| matches!(topic, Topic::History(agent) | Topic::Report(agent) if old_copies.contains_key(&agent)),
         );
     }
@@ -376,11 +388,11 @@ impl AgentHost {
     /// Resets the node after it was declared down. Its reservations were released, so it discards all copies.
     fn become_new_process(&mut self, now: MonoTime, registration: Registration) {
         self.copies.clear();
-        self.link.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::Aligned(_)));
+        self.group_client.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::MembershipApplied(_)));
         self.process.deaths = self.process.deaths.saturating_add(1);
         self.registration = registration;
         self.lease_end = now;
-        self.was_leased = false;
+        self.had_lease = false;
         self.next_renewal = now;
     }
 
@@ -390,8 +402,8 @@ impl AgentHost {
         out: &'a mut Vec<Effect>,
     ) -> (&'a mut BTreeMap<AgentId, AgentCopy>, Context<'a>) {
         // Check the clock, because a process that resumes from a pause may handle a request before its next tick.
-        let leased = if self.config.rules.on(Rule::ClockPerRead) { now < self.lease_end } else { self.was_leased };
-        let Self { copies, config, global_lease, link, turn, .. } = self;
-        (copies, Context { config, now, leased, global_lease, link, turn, out })
+        let has_lease = if self.config.rules.on(Rule::ClockPerRead) { now < self.lease_end } else { self.had_lease };
+        let Self { copies, config, global_lease, group_client, turn, .. } = self;
+        (copies, Context { config, now, has_lease, global_lease, group_client, turn, out })
     }
 }

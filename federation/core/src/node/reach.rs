@@ -30,36 +30,45 @@ pub(super) struct Reachability {
 }
 
 impl AgentHost {
-    pub(super) fn run_tasks(&mut self, now: MonoTime, tasks: &[DataTask], out: &mut Vec<Effect>) {
-        self.link.cancel(|topic| matches!(topic, Topic::DataTask(task) if !tasks.contains(&task)));
+    pub(super) fn forward_data_tasks(&mut self, now: MonoTime, tasks: &[DataTask], out: &mut Vec<Effect>) {
+        self.group_client.cancel(|topic| matches!(topic, Topic::DataTask(task) if !tasks.contains(&task)));
         for &task in tasks {
             let (agent, operation) = match task {
                 DataTask::Ban(node) => (AgentId(0), Operation::Ban(node)),
                 DataTask::Drop(agent) => (agent, Operation::Drop),
             };
-            if !self.link.is_open(Topic::DataTask(task)) && !self.link.is_open(Topic::Done(task)) {
-                self.link.command(now, Topic::DataTask(task), &Command { agent, epoch: Epoch(0), operation }, out);
+            if !self.group_client.is_in_flight(Topic::DataTask(task))
+                && !self.group_client.is_in_flight(Topic::Done(task))
+            {
+                self.group_client.send_command(
+                    now,
+                    Topic::DataTask(task),
+                    &Command { agent, epoch: Epoch(0), operation },
+                    out,
+                );
             }
         }
     }
 
     pub(super) fn on_task_response(&mut self, now: MonoTime, task: DataTask, response: &[u8], out: &mut Vec<Effect>) {
         if decode(response) == Some(Outcome::Done) {
-            self.link.command(now, Topic::Done(task), &cluster::Command::Done(self.config.id, task), out);
+            self.group_client.send_command(now, Topic::Done(task), &cluster::Command::Done(self.config.id, task), out);
         }
     }
 
-    pub(super) fn check_reach(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
+    pub(super) fn check_data_group_reachability(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let rules = self.config.rules;
         let timing = self.config.timing;
-        let is_data_group_silent =
-            self.link.awaits_data_since().is_some_and(|since| now >= since.max(self.reach.last_success) + timing.lease);
+        let is_data_group_silent = self
+            .group_client
+            .oldest_data_request_time()
+            .is_some_and(|since| now >= since.max(self.reachability.last_success) + timing.lease);
         if !is_data_group_silent || self.copies.is_empty() || !rules.on(Rule::NoDataResigns) {
-            self.reach.peers_reached_at = None;
+            self.reachability.peers_reached_at = None;
             return;
         }
 
-        let must_resign = match self.reach.peers_reached_at {
+        let must_resign = match self.reachability.peers_reached_at {
             Some(reached_at) => now >= reached_at + timing.lease,
             None => !rules.on(Rule::AskBeforeResign),
         };
@@ -67,35 +76,35 @@ impl AgentHost {
             let resignation = cluster::Command::Resign(self.config.id, self.process);
             out.push(Effect::Note(Event::Stranded));
             self.become_new_process(now, Registration::Stranded);
-            self.link.command(now, Topic::Resign, &resignation, out);
+            self.group_client.send_command(now, Topic::Resign, &resignation, out);
             self.probe_data_group(now, out);
-        } else if now >= self.reach.next_check {
-            self.reach.next_check = now + timing.renewal();
+        } else if now >= self.reachability.next_check {
+            self.reachability.next_check = now + timing.renewal_interval();
             self.probe_data_group(now, out);
             for &voter in &self.config.cluster_voters {
                 if voter != self.config.id {
-                    out.push(Effect::Send(voter, Message::TryData));
+                    out.push(Effect::Send(voter, Message::ProbeDataGroup));
                 }
             }
         }
     }
 
-    pub(super) fn on_try_data(&mut self, now: MonoTime, from: NodeId, out: &mut Vec<Effect>) {
-        if self.reach.requesters.len() < MAX_NODES {
-            self.reach.requesters.insert(from);
+    pub(super) fn on_data_probe_request(&mut self, now: MonoTime, from: NodeId, out: &mut Vec<Effect>) {
+        if self.reachability.requesters.len() < MAX_NODES {
+            self.reachability.requesters.insert(from);
         }
         self.probe_data_group(now, out);
     }
 
-    pub(super) fn on_data_reachable(&mut self, now: MonoTime) {
-        self.reach.peers_reached_at.get_or_insert(now);
+    pub(super) fn on_peer_reached_data_group(&mut self, now: MonoTime) {
+        self.reachability.peers_reached_at.get_or_insert(now);
     }
 
-    pub(super) fn on_reached(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
-        self.reach.last_success = now;
-        self.reach.peers_reached_at = None;
-        for requester in core::mem::take(&mut self.reach.requesters) {
-            out.push(Effect::Send(requester, Message::DataAnswers));
+    pub(super) fn on_data_probe_succeeded(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
+        self.reachability.last_success = now;
+        self.reachability.peers_reached_at = None;
+        for requester in core::mem::take(&mut self.reachability.requesters) {
+            out.push(Effect::Send(requester, Message::DataGroupReachable));
         }
         if self.registration == Registration::Stranded {
             self.registration = Registration::Starting;
@@ -103,8 +112,8 @@ impl AgentHost {
     }
 
     fn probe_data_group(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
-        if !self.link.is_open(Topic::Reach) {
-            self.link.read(now, Topic::Reach, &(), out);
+        if !self.group_client.is_in_flight(Topic::Reachability) {
+            self.group_client.send_read(now, Topic::Reachability, &(), out);
         }
     }
 }

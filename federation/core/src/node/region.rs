@@ -40,11 +40,11 @@ pub(super) struct GlobalLease {
 
 impl GlobalLease {
     /// Returns whether it is guaranteed that no other region serves `agent`.
-    pub(super) fn covers(&self, now: MonoTime, agent: AgentId, epoch: Epoch) -> bool {
+    pub(super) fn is_valid_for(&self, now: MonoTime, agent: AgentId, epoch: Epoch) -> bool {
         if !agent.is_global() {
             return true;
         }
-        let (global_epoch, _) = epoch.parts();
+        let (global_epoch, _) = epoch.global_and_regional();
         now < self.end && self.epochs.get(&agent) == Some(&global_epoch)
     }
 }
@@ -53,7 +53,7 @@ impl AgentHost {
     /// Enables a newly started node to host global agents.
     #[must_use]
     pub fn in_region(mut self, global: GlobalConfig) -> Self {
-        self.link.connect(global.cluster_voters, global.data_voters);
+        self.group_client.set_remote_voters(global.cluster_voters, global.data_voters);
         self.global_lease.global = Some((global.region, global.timing));
         self
     }
@@ -62,15 +62,18 @@ impl AgentHost {
     /// gateway to its region. The transport must drop all other responses from that level.
     #[must_use]
     pub fn is_remote_request(&self, number: RequestNumber) -> bool {
-        self.link.is_remote_request(number)
+        self.group_client.is_remote_request(number)
     }
 
-    pub(super) fn renew_global(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
+    pub(super) fn renew_global_lease(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         let Some((region, timing)) = self.global_lease.global else { return };
         let hosts_global_agent = self.copies.last_key_value().is_some_and(|(agent, _)| agent.is_global());
-        if hosts_global_agent && now >= self.global_lease.next_renewal && !self.link.is_open(Topic::GlobalView) {
-            self.global_lease.next_renewal = now + timing.renewal();
-            self.link.read(now, Topic::GlobalView, &region, out);
+        if hosts_global_agent
+            && now >= self.global_lease.next_renewal
+            && !self.group_client.is_in_flight(Topic::GlobalView)
+        {
+            self.global_lease.next_renewal = now + timing.renewal_interval();
+            self.group_client.send_read(now, Topic::GlobalView, &region, out);
         }
     }
 

@@ -24,7 +24,7 @@ pub(super) struct Turn {
 
 impl Turn {
     /// Returns whether a request may start. If not, schedules `agent` for a later turn.
-    pub(super) fn admits(&mut self, agent: AgentId) -> bool {
+    pub(super) fn try_admit(&mut self, agent: AgentId) -> bool {
         if self.is_exhausted() {
             self.waiting.insert(agent);
             return false;
@@ -92,12 +92,13 @@ mod tests {
     const HOST: NodeId = NodeId(1);
 
     /// A host that serves one agent for each program.
-    fn host(programs: &[&str]) -> AgentHost {
+    fn host_with_programs(programs: &[&str]) -> AgentHost {
         let mut runtime = Wasm::builtin();
         let spin = r#"(module (memory 1) (func (export "handle")
             (loop (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))))"#;
         runtime.install("spin", spin.as_bytes()).unwrap();
         runtime.install("wide", br#"(module (memory (export "memory") 256) (func (export "handle")))"#).unwrap();
+
         let config = Config {
             id: HOST,
             cluster_voters: vec![HOST],
@@ -107,6 +108,7 @@ mod tests {
             rules: Default::default(),
             runtime: Arc::new(runtime),
         };
+
         let mut node = AgentHost::start(config, Incarnation(1), NOW);
         let mut out = Vec::new();
         let (copies, mut cx) = node.context(NOW, &mut out);
@@ -130,7 +132,7 @@ mod tests {
     }
 
     /// Returns a read whose request number equals the agent ID.
-    fn read(client: u64, agent: u64) -> Message {
+    fn read_request(client: u64, agent: u64) -> Message {
         Message::Request(Request {
             agent: AgentId(agent),
             client: ClientId(client),
@@ -142,16 +144,16 @@ mod tests {
     }
 
     /// Sends a read to each of `agents` in one turn. Returns the agents that responded in each turn.
-    fn turns(mut node: AgentHost, agents: &[u64]) -> Vec<Vec<u64>> {
+    fn responders_by_turn(mut node: AgentHost, agents: &[u64]) -> Vec<Vec<u64>> {
         let mut turns = Vec::<Vec<u64>>::new();
         let mut out = Vec::new();
         node.begin_turn(NOW, &mut out);
         for (client, agent) in (1..).zip(agents) {
-            node.receive(NOW, HOST, read(client, *agent), &mut out);
+            node.receive(NOW, HOST, read_request(client, *agent), &mut out);
         }
         while !out.is_empty() {
-            let number = |effect| if let Effect::Reply(_, number, _) = effect { number.0 } else { 0 };
-            turns.push(out.drain(..).map(number).collect());
+            let responder = |effect| if let Effect::Reply(_, number, _) = effect { number.0 } else { 0 };
+            turns.push(out.drain(..).map(responder).collect());
             assert_eq!(node.wants_turn(), turns.concat().len() < agents.len());
             node.begin_turn(NOW, &mut out);
         }
@@ -160,17 +162,17 @@ mod tests {
 
     #[test]
     fn expensive_request_ends_turn_and_agents_alternate() {
-        let turns = turns(host(&["spin", "spin", "counter"]), &[1, 1, 1, 2, 2, 3, 3]);
+        let turns = responders_by_turn(host_with_programs(&["spin", "spin", "counter"]), &[1, 1, 1, 2, 2, 3, 3]);
         assert_eq!(turns, [&[1][..], &[1], &[2], &[3, 3, 1], &[2]]);
     }
 
     #[test]
     fn duplicate_request_keeps_queue_position() {
-        let mut node = host(&["spin"]);
+        let mut node = host_with_programs(&["spin"]);
         let mut out = Vec::new();
         node.begin_turn(NOW, &mut out);
         for client in [1, 2, 3, 2] {
-            node.receive(NOW, HOST, read(client, 1), &mut out);
+            node.receive(NOW, HOST, read_request(client, 1), &mut out);
         }
         for _ in 0..3 {
             node.begin_turn(NOW, &mut out);
@@ -181,7 +183,7 @@ mod tests {
 
     #[test]
     fn turn_batches_requests_by_memory_cost() {
-        assert_eq!(turns(host(&["counter"]), &[1; 100]).len(), 1);
-        assert_eq!(turns(host(&["wide"]), &[1; 4]), [[1, 1], [1, 1]]);
+        assert_eq!(responders_by_turn(host_with_programs(&["counter"]), &[1; 100]).len(), 1);
+        assert_eq!(responders_by_turn(host_with_programs(&["wide"]), &[1; 4]), [[1, 1], [1, 1]]);
     }
 }

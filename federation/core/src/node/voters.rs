@@ -54,7 +54,7 @@ struct Tenure {
 /// A replica at term 0 either belongs to a new cluster or has lost its disk. It therefore only takes part in an
 /// election among logs that no leader has written to, which are empty or restored from a backup.
 #[must_use]
-pub fn counts_before_up(raft: &Raft, message: &raft::Message) -> bool {
+pub fn is_allowed_before_acceptance(raft: &Raft, message: &raft::Message) -> bool {
     use raft::Message::{PreVote, PreVoteReply, RequestVote};
     raft.current_term() > Term(0)
         || matches!(message, PreVote(request) | RequestVote(request) if request.last_log_term == Term(0))
@@ -64,12 +64,13 @@ pub fn counts_before_up(raft: &Raft, message: &raft::Message) -> bool {
 impl AgentHost {
     /// Sets the disk ID of a newly started node. The ID must change whenever the disk is formatted.
     #[must_use]
-    pub fn on_disk(mut self, disk: u32) -> Self {
+    pub fn with_disk_id(mut self, disk: u32) -> Self {
         self.process.disk = disk;
         self
     }
 
-    /// Returns whether the replicas may process all messages, rather than only those that pass [`counts_before_up`].
+    /// Returns whether the replicas may process all messages, rather than only those that pass
+    /// [`is_allowed_before_acceptance`].
     #[must_use]
     pub fn is_accepted(&self) -> bool {
         self.voter_view.accepted || !self.config.rules.on(Rule::EmptyStoreWaits)
@@ -82,20 +83,26 @@ impl AgentHost {
     }
 
     /// Returns the voter announcement to broadcast, if one is due. Call this after each tick.
-    pub fn announcement(&mut self, now: MonoTime) -> Option<Message> {
+    pub fn take_due_announcement(&mut self, now: MonoTime) -> Option<Message> {
         let VoterView { voters, next_announcement, .. } = &mut self.voter_view;
-        let is_due = now >= *next_announcement && voters.of(self.config.id).is_some();
+        let is_due = now >= *next_announcement && voters.status_of(self.config.id).is_some();
         if !is_due || !self.config.rules.on(Rule::AnnounceVoters) {
             return None;
         }
-        *next_announcement = now + self.config.timing.renewal();
+        *next_announcement = now + self.config.timing.renewal_interval();
         Some(Message::Voters(voters.clone()))
     }
 
     /// Returns the next membership change for `group`, if this node leads it. Call this for each replica after each
     /// tick and propose the change to Raft; a rejection can be ignored. Group 0 is the cluster group. All other groups
     /// start with the data group's voters.
-    pub fn align(&mut self, now: MonoTime, group: u8, raft: &Raft, out: &mut Vec<Effect>) -> Option<MembershipChange> {
+    pub fn next_membership_change(
+        &mut self,
+        now: MonoTime,
+        group: u8,
+        raft: &Raft,
+        out: &mut Vec<Effect>,
+    ) -> Option<MembershipChange> {
         if raft.role() != Role::Leader {
             return None;
         }
@@ -116,15 +123,20 @@ impl AgentHost {
 
         // Read the voters first, because a previous leader may have acted on a newer decision than this node knows.
         if *last_read_at < tenure.since.max(*learned_at) && self.config.rules.on(Rule::ReadVotersFirst) {
-            if !self.link.is_open(Topic::Voters) {
-                self.link.read(now, Topic::Voters, &(), out);
+            if !self.group_client.is_in_flight(Topic::Voters) {
+                self.group_client.send_read(now, Topic::Voters, &(), out);
             }
             return None;
         }
 
         if change.is_none() && members_are_committed(raft) {
             tenure.reported_index = voters.index;
-            self.link.command(now, Topic::Aligned(group), &Command::Aligned(self.config.id, voters.index, group), out);
+            self.group_client.send_command(
+                now,
+                Topic::MembershipApplied(group),
+                &Command::MembershipApplied(self.config.id, voters.index, group),
+                out,
+            );
         }
         change
     }
@@ -149,9 +161,9 @@ impl AgentHost {
     }
 
     fn adopt_voters(&mut self, voters: &Voters) {
-        self.config.cluster_voters = voters.wanted();
-        self.config.data_voters = voters.wanted();
-        self.link.replace_voters(&voters.counted());
+        self.config.cluster_voters = voters.target_voters();
+        self.config.data_voters = voters.target_voters();
+        self.group_client.replace_voters(&voters.possible_voters());
         self.voter_view.voters = voters.clone();
         self.voter_view.next_announcement = MonoTime(0);
     }

@@ -29,11 +29,11 @@ pub enum Level {
 }
 
 impl Level {
-    pub(super) fn connect(&self, node: AgentHost) -> AgentHost {
+    pub(super) fn configure_host(&self, host: AgentHost) -> AgentHost {
         match self {
-            Self::Standalone => node,
-            Self::Gateway(voters) => node.gateway_of(voters.clone()),
-            Self::Region(global, _) => node.in_region(global.clone()),
+            Self::Standalone => host,
+            Self::Gateway(voters) => host.into_gateway(voters.clone()),
+            Self::Region(global, _) => host.in_region(global.clone()),
         }
     }
 }
@@ -73,12 +73,12 @@ impl Border {
 impl Process {
     /// Announces the region's leader to the gateways, so that they need not track the region's voters.
     pub(super) fn notify_gateways(&mut self, cx: &mut Context) {
-        if !cx.leads(Group::Cluster) {
+        if !cx.is_leader_of(Group::Cluster) {
             return;
         }
         let gateways = self.border.gateways().to_vec();
         for gateway in gateways {
-            self.send(gateway, Packet::Leads, cx);
+            self.send(gateway, Packet::RegionLeader, cx);
         }
     }
 
@@ -92,20 +92,20 @@ impl Process {
         let Level::Region(GlobalConfig { region, .. }, _) = self.border.level else { return };
         match packet {
             Packet::Node(message) => self.on_remote_response(from, message, cx),
-            Packet::Ask(request)
-                if self.guard(Rule::GatewayMayAsk, sender_region == region && gateway_may_request(&request)) =>
+            Packet::GroupRequest(request)
+                if self.passes_check(Rule::GatewayMayAsk, sender_region == region && gateway_may_request(&request)) =>
             {
                 cx.submit(from, request);
             }
-            Packet::Call(request) if self.guard(Rule::GlobalCallsOnly, request.agent.is_global()) => {
-                self.relay(from, request, cx);
+            Packet::Call(request) if self.passes_check(Rule::GlobalCallsOnly, request.agent.is_global()) => {
+                self.relay_to_host(from, request, cx);
             }
             Packet::Program(program) => self.install(program, cx),
-            Packet::Ask(_)
+            Packet::GroupRequest(_)
             | Packet::Call(_)
             | Packet::Reply(..)
             | Packet::Fetch(_)
-            | Packet::Leads
+            | Packet::RegionLeader
             | Packet::Relayed(..) => {}
         }
     }
@@ -118,25 +118,25 @@ impl Process {
         };
         match packet {
             Packet::Node(message) if region == self.id => self.on_remote_response(from, message, cx),
-            Packet::Ask(request)
-                if self.guard(Rule::RegionMayAsk, region_may_request(region, held_epoch, &request)) =>
+            Packet::GroupRequest(request)
+                if self.passes_check(Rule::RegionMayAsk, region_may_request(region, held_epoch, &request)) =>
             {
                 cx.submit(from, request);
             }
             Packet::Reply(client, number, reply)
-                if self.guard(
+                if self.passes_check(
                     Rule::RepliesFromHolder,
-                    self.calls.agent((client, number)).and_then(held_epoch).is_some(),
+                    self.calls.target_agent((client, number)).and_then(held_epoch).is_some(),
                 ) =>
             {
                 self.on_reply(from, (client, number), reply, cx);
             }
-            Packet::Leads => {
+            Packet::RegionLeader => {
                 self.border.leaders.insert(region, from);
             }
             Packet::Fetch(name) => self.on_fetch(from, &name, cx),
             Packet::Node(_)
-            | Packet::Ask(_)
+            | Packet::GroupRequest(_)
             | Packet::Call(_)
             | Packet::Reply(..)
             | Packet::Program(_)
@@ -147,14 +147,14 @@ impl Process {
     /// Accepts a response only if the request went to the other level, so that it cannot forge a lease at this level.
     fn on_remote_response(&mut self, from: NodeId, message: Message, cx: &Context) {
         if let Message::Response { number, .. } = message
-            && self.guard(Rule::AnswersByLevel, self.node.is_remote_request(number))
+            && self.passes_check(Rule::AnswersByLevel, self.host.is_remote_request(number))
         {
-            self.node.receive(cx.now.mono, from, message, &mut self.effects);
+            self.host.receive(cx.now.mono, from, message, &mut self.effects);
         }
     }
 
     /// Forwards a gateway's call from this voter to the host, which replies directly to the gateway.
-    fn relay(&mut self, gateway: NodeId, request: Request, cx: &mut Context) {
+    fn relay_to_host(&mut self, gateway: NodeId, request: Request, cx: &mut Context) {
         match self.holder(request.agent, cx) {
             None => self.on_call(gateway, request, cx),
             Some((host, _)) if self.is_reachable(host, cx) => self.send(host, Packet::Relayed(gateway, request), cx),
@@ -181,7 +181,7 @@ pub(super) fn region_may_request(
                 Operation::Resume(_, load) => load.agent == agent,
                 Operation::Drop | Operation::Ban(_) | Operation::Acknowledge(..) => false,
             };
-            let (global_epoch, _) = epoch.parts();
+            let (global_epoch, _) = epoch.global_and_regional();
             affects_only_agent && held_epoch(agent) == Some(global_epoch)
         }
     }

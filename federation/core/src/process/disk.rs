@@ -30,17 +30,17 @@ impl Process {
     }
 
     /// Returns whether to drop the host's request because the disk is slow.
-    pub(super) fn withholds(&self, request: &GroupRequest, cx: &Context) -> bool {
+    pub(super) fn must_drop_request(&self, request: &GroupRequest, cx: &Context) -> bool {
         request.group == Group::Cluster && is_disk_slow(cx) && self.rules.on(Rule::SlowDiskNoLease)
     }
 
     /// Probes potential successors after each tick, since the detector does not probe all voters in a gossip topology.
     pub(super) fn probe_successors(&mut self, cx: &mut Context) {
-        if !self.must_transfer(cx) {
+        if !self.must_transfer_leadership(cx) {
             return self.transfer.healthy_voters.clear();
         }
         for voter in self.voters.clone() {
-            if voter != self.id && self.node.detector().phi(cx.now.mono, voter).is_none() {
+            if voter != self.id && self.host.detector().phi(cx.now.mono, voter).is_none() {
                 self.send(voter, Packet::Node(Message::Probe(Probe::Ping { origin: None })), cx);
             }
         }
@@ -49,7 +49,7 @@ impl Process {
     /// Transfers leadership once the healthy voters form a majority without this node, which may fail to persist a
     /// vote.
     pub(super) fn on_probe_ack(&mut self, from: NodeId, cx: &mut Context) {
-        if !self.must_transfer(cx) {
+        if !self.must_transfer_leadership(cx) {
             return;
         }
         let Some(raft) = cx.platform.raft(Group::Cluster) else { return };
@@ -67,8 +67,8 @@ impl Process {
         }
     }
 
-    fn must_transfer(&self, cx: &Context) -> bool {
-        cx.leads(Group::Cluster) && is_disk_slow(cx) && self.rules.on(Rule::SlowLeaderYields)
+    fn must_transfer_leadership(&self, cx: &Context) -> bool {
+        cx.is_leader_of(Group::Cluster) && is_disk_slow(cx) && self.rules.on(Rule::SlowLeaderYields)
     }
 }
 

@@ -17,7 +17,7 @@ pub enum Packet {
     /// A message for the host.
     Node(Message),
     /// A command or read for a group.
-    Ask(GroupRequest),
+    GroupRequest(GroupRequest),
     /// A client request or mailbox message, sent by a voter to the agent's host.
     Call(Request),
     /// The host's reply to a call.
@@ -27,7 +27,7 @@ pub enum Packet {
     /// The response to `Fetch`.
     Program(Bytes),
     /// The sender leads its region's cluster group.
-    Leads,
+    RegionLeader,
     /// A call from this gateway, forwarded to the host by one of the region's voters.
     Relayed(NodeId, Request),
 }
@@ -46,7 +46,7 @@ pub enum Input {
         /// The request.
         request: Request,
         /// Whether the client accepts a read from a host without a lease.
-        takes_stale: bool,
+        accepts_stale: bool,
     },
     /// Cancels a call whose client is no longer waiting.
     Cancel(ClientId, RequestNumber),

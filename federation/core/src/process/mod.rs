@@ -53,7 +53,7 @@ const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(200);
 pub struct Process {
     id: NodeId,
     rules: Rules,
-    node: AgentHost,
+    host: AgentHost,
     /// The initial voters of the cluster group.
     initial_cluster_voters: Vec<NodeId>,
     /// The initial voters of the other groups.
@@ -67,7 +67,7 @@ pub struct Process {
     next_sweep: MonoTime,
     /// The host's pending effects and the loopback packets. Both are empty between steps.
     effects: Vec<Effect>,
-    local: VecDeque<Packet>,
+    loopback_packets: VecDeque<Packet>,
 }
 
 /// The arguments of one step.
@@ -95,7 +95,7 @@ impl Process {
         let mut process = Self {
             id,
             rules,
-            node: level.connect(AgentHost::start(config, start, now).on_disk(disk)),
+            host: level.configure_host(AgentHost::start(config, start, now).with_disk_id(disk)),
             initial_cluster_voters,
             initial_data_voters,
             voters: Vec::new(),
@@ -105,7 +105,7 @@ impl Process {
             transfer: LeaderTransfer::default(),
             next_sweep: now,
             effects: Vec::new(),
-            local: VecDeque::new(),
+            loopback_packets: VecDeque::new(),
         };
         process.voters = process.trusted_voters(platform);
         process
@@ -114,14 +114,14 @@ impl Process {
     /// Sets the latest scheduler version that this node supports. Used to simulate older builds.
     #[must_use]
     pub fn with_scheduler(mut self, version: Version) -> Self {
-        self.node.program = version;
+        self.host.supported_version = version;
         self
     }
 
     /// Returns the agent host.
     #[must_use]
     pub fn node(&self) -> &AgentHost {
-        &self.node
+        &self.host
     }
 
     /// Returns the local replica of the cluster state, or `None` if this node is not a voter.
@@ -133,10 +133,10 @@ impl Process {
     /// Returns when the process next needs [`Input::Time`].
     #[must_use]
     pub fn next_deadline(&self) -> MonoTime {
-        if self.node.wants_turn() {
+        if self.host.wants_turn() {
             return MonoTime(0);
         }
-        let next_tick = self.node.next_tick();
+        let next_tick = self.host.next_tick();
         self.calls.next_retry().map_or(next_tick, |next_retry| next_retry.min(next_tick))
     }
 
@@ -150,23 +150,23 @@ impl Process {
                 self.send(to, Packet::Node(response), cx);
             }
             Input::Applied(Group::Cluster) => {
-                self.lead(cx);
-                self.follow_holders(cx);
+                self.run_leader_duties(cx);
+                self.reroute_moved_calls(cx);
             }
-            Input::Applied(Group::Data) => self.deliver(cx),
+            Input::Applied(Group::Data) => self.deliver_messages(cx),
             Input::Applied(Group::Programs) => {}
-            Input::Call { request, takes_stale } => self.call(request, takes_stale, cx),
+            Input::Call { request, accepts_stale } => self.start_call(request, accepts_stale, cx),
             Input::Cancel(client, number) => self.calls.cancel((client, number)),
             Input::Request(from, request) => self.on_call(from, request, cx),
-            Input::Turn => self.node.begin_turn(now.mono, &mut self.effects),
+            Input::Turn => self.host.begin_turn(now.mono, &mut self.effects),
             Input::Time => self.on_time(cx),
         }
 
-        while !self.effects.is_empty() || !self.local.is_empty() {
+        while !self.effects.is_empty() || !self.loopback_packets.is_empty() {
             for effect in core::mem::take(&mut self.effects) {
                 self.on_effect(effect, cx);
             }
-            for packet in core::mem::take(&mut self.local) {
+            for packet in core::mem::take(&mut self.loopback_packets) {
                 self.on_packet(self.id, packet, cx);
             }
         }
@@ -174,32 +174,32 @@ impl Process {
 
     fn on_time(&mut self, cx: &mut Context) {
         let now = cx.now.mono;
-        if now >= self.node.next_tick() {
-            self.node.tick(now, &mut self.effects);
-            self.lead(cx);
+        if now >= self.host.next_tick() {
+            self.host.tick(now, &mut self.effects);
+            self.run_leader_duties(cx);
             self.maintain_voters(cx);
-            self.deliver(cx);
+            self.deliver_messages(cx);
             self.probe_successors(cx);
         }
         self.retry_calls(cx);
         if now >= self.next_sweep {
             self.next_sweep = now + SWEEP_INTERVAL;
-            self.calls.sweep(now);
+            self.calls.remove_stale_callers(now);
             self.notify_gateways(cx);
-            self.fetch_missing(cx);
+            self.fetch_missing_programs(cx);
         }
     }
 
-    fn lead(&mut self, cx: &Context) {
-        let cluster = if cx.leads(Group::Cluster) { cx.platform.cluster() } else { None };
-        self.node.lead(cx.now, cluster, &mut self.effects);
+    fn run_leader_duties(&mut self, cx: &Context) {
+        let cluster = if cx.is_leader_of(Group::Cluster) { cx.platform.cluster() } else { None };
+        self.host.run_leader_duties(cx.now, cluster, &mut self.effects);
     }
 
     /// Delivers mailbox messages. They may add data, so they stay queued while disk space is low.
-    fn deliver(&mut self, cx: &Context) {
-        let may_deliver = cx.leads(Group::Data) && cx.platform.has_free_space();
+    fn deliver_messages(&mut self, cx: &Context) {
+        let may_deliver = cx.is_leader_of(Group::Data) && cx.platform.has_free_space();
         let data = if may_deliver { cx.platform.data() } else { None };
-        self.node.deliver(cx.now.mono, data, &mut self.effects);
+        self.host.deliver_messages(cx.now.mono, data, &mut self.effects);
     }
 
     fn on_effect(&mut self, effect: Effect, cx: &mut Context) {
@@ -212,13 +212,13 @@ impl Process {
                 self.reply((request.client, request.number), Reply::Elsewhere(Some(to)), cx);
             }
             Effect::Send(to, message) => self.send(to, Packet::Node(message), cx),
-            Effect::Submit(_, request) if self.withholds(&request, cx) => {}
+            Effect::Submit(_, request) if self.must_drop_request(&request, cx) => {}
             Effect::Submit(to, request) if cx.platform.origin(to) != Origin::Home => {
-                self.send(self.border.next_hop(to, cx.platform), Packet::Ask(request), cx);
+                self.send(self.border.next_hop(to, cx.platform), Packet::GroupRequest(request), cx);
             }
             // Prefer the leader known to the local replica over the host's guess.
             Effect::Submit(leader_hint, request) => {
-                self.send(cx.leader(request.group).unwrap_or(leader_hint), Packet::Ask(request), cx)
+                self.send(cx.leader(request.group).unwrap_or(leader_hint), Packet::GroupRequest(request), cx)
             }
             Effect::Reply(client, number, reply) => self.reply((client, number), reply, cx),
             Effect::Note(event) => cx.out.push(Output::Note(event)),
@@ -226,7 +226,7 @@ impl Process {
     }
 
     fn send(&mut self, to: NodeId, packet: Packet, cx: &mut Context) {
-        if to == self.id { self.local.push_back(packet) } else { cx.out.push(Output::Send(to, packet)) }
+        if to == self.id { self.loopback_packets.push_back(packet) } else { cx.out.push(Output::Send(to, packet)) }
     }
 
     /// Returns whether `node` is this node or a connected peer.
@@ -240,7 +240,7 @@ impl Context<'_> {
         self.platform.raft(group)?.leader()
     }
 
-    fn leads(&self, group: Group) -> bool {
+    fn is_leader_of(&self, group: Group) -> bool {
         self.platform.raft(group).is_some_and(|raft| raft.role() == Role::Leader)
     }
 

@@ -96,8 +96,8 @@ impl Process {
     }
 
     /// Prefetches the programs of all local copies, so that a standby has its program before its first request.
-    pub(super) fn fetch_missing(&mut self, cx: &mut Context) {
-        let programs: BTreeSet<_> = self.node.copies().filter_map(|agent| self.node.program_of(agent)).collect();
+    pub(super) fn fetch_missing_programs(&mut self, cx: &mut Context) {
+        let programs: BTreeSet<_> = self.host.copies().filter_map(|agent| self.host.program_of(agent)).collect();
         let missing: Vec<_> =
             programs.into_iter().filter(|program| !cx.platform.can_run(program)).map(str::to_owned).collect();
         for program in &missing {
@@ -134,7 +134,7 @@ impl Process {
     pub(super) fn install(&mut self, program: Bytes, cx: &mut Context) {
         let name = program_name(&program);
         let was_requested = self.fetches.missing.remove(&name).is_some();
-        if self.guard(Rule::InstallOnDemand, was_requested) {
+        if self.passes_check(Rule::InstallOnDemand, was_requested) {
             self.fetches.installed.insert(name.clone());
             cx.out.push(Output::Install(name, program));
         }
@@ -156,7 +156,7 @@ fn full_store_rejects_new_program_but_accepts_duplicate() {
 
     let names = (1..MAX_STORED_BYTES / MIN_CHARGED_BYTES).map(|number| (number.to_string(), Bytes::new()));
     let mut programs = Programs(names.collect());
-    let stores = |program: &'static str| {
+    let is_stored_after_upload = |program: &'static str| {
         let (index, term, log_time, client, number, class, tags) = Default::default();
         let kind = EntryKind::Command;
         let payload = program.into();
@@ -164,5 +164,5 @@ fn full_store_rejects_new_program_but_accepts_duplicate() {
         let applied = programs.apply(entry.borrowed())?;
         decode(&applied.result)
     };
-    assert_eq!(["last", "further", "last"].map(stores), [Some(true), Some(false), Some(true)]);
+    assert_eq!(["last", "further", "last"].map(is_stored_after_upload), [Some(true), Some(false), Some(true)]);
 }

@@ -12,7 +12,7 @@ use crate::cluster::Command;
 use crate::data::{self, Operation};
 use crate::detector::Probe;
 use crate::join::{Departure, Roster};
-use crate::node::{Group, GroupRequest, Message, counts_before_up};
+use crate::node::{Group, GroupRequest, Message, is_allowed_before_acceptance};
 use crate::rules::Rule;
 use crate::types::decode;
 
@@ -20,8 +20,8 @@ impl Process {
     /// Returns whether a Raft message may be passed to the replica. Raft itself trusts every sender.
     #[must_use]
     pub fn admits(&self, from: NodeId, raft: &Raft, message: &raft::Message) -> bool {
-        self.guard(Rule::RaftFromVoters, self.voters.contains(&from))
-            && (self.node.is_accepted() || counts_before_up(raft, message))
+        self.passes_check(Rule::RaftFromVoters, self.voters.contains(&from))
+            && (self.host.is_accepted() || is_allowed_before_acceptance(raft, message))
     }
 
     pub(super) fn on_packet(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
@@ -33,7 +33,7 @@ impl Process {
     }
 
     /// Returns whether a check passes, or is skipped because its rule is disabled.
-    pub(super) fn guard(&self, rule: Rule, is_allowed: bool) -> bool {
+    pub(super) fn passes_check(&self, rule: Rule, is_allowed: bool) -> bool {
         is_allowed || !self.rules.on(rule)
     }
 
@@ -43,47 +43,56 @@ impl Process {
         let is_member = self.cluster(cx.platform).map(|cluster| is_in_good_standing(&cluster.roster, from));
         let is_trusted = is_member != Some(false);
         // Accept calls only from voters, because only they verify client tokens.
-        let may_call = self.guard(Rule::CallsFromVoters, is_voter && is_trusted);
+        let may_call = self.passes_check(Rule::CallsFromVoters, is_voter && is_trusted);
 
         match packet {
             Packet::Node(Message::Probe(Probe::Ping { .. })) if self.ignores_probes(cx) => {}
             Packet::Node(Message::Request(_)) => {}
             Packet::Node(Message::Voters(voters)) => self.on_announcement(from, voters, cx),
-            Packet::Node(message @ (Message::Response { .. } | Message::Hint)) => {
-                if self.guard(Rule::AnswersFromVoters, is_voter) {
-                    self.node.receive(cx.now.mono, from, message, &mut self.effects);
+            Packet::Node(message @ (Message::Response { .. } | Message::ViewChanged)) => {
+                if self.passes_check(Rule::AnswersFromVoters, is_voter) {
+                    self.host.receive(cx.now.mono, from, message, &mut self.effects);
                 }
             }
             Packet::Node(
-                message @ (Message::Probe(_) | Message::Rumours(_) | Message::TryData | Message::DataAnswers),
+                message @ (Message::Probe(_)
+                | Message::Rumours(_)
+                | Message::ProbeDataGroup
+                | Message::DataGroupReachable),
             ) => {
-                if self.guard(Rule::ProbesFromMembers, is_trusted) {
+                if self.passes_check(Rule::ProbesFromMembers, is_trusted) {
                     if matches!(message, Message::Probe(Probe::Ack { origin: None, .. })) {
                         self.on_probe_ack(from, cx);
                     }
-                    self.node.receive(cx.now.mono, from, message, &mut self.effects);
+                    self.host.receive(cx.now.mono, from, message, &mut self.effects);
                 }
             }
-            Packet::Ask(request) if self.guard(Rule::MayAsk, may_request(from, is_voter, is_trusted, &request)) => {
+            Packet::GroupRequest(request)
+                if self.passes_check(Rule::MayAsk, may_request(from, is_voter, is_trusted, &request)) =>
+            {
                 cx.submit(from, request)
             }
             Packet::Call(request) if may_call => self.on_call(from, request, cx),
             Packet::Relayed(gateway, request) if may_call => self.on_call(gateway, request, cx),
             // A node that was just demoted may still have calls in flight.
-            Packet::Reply(client, number, reply) if self.guard(Rule::RepliesFromMembers, is_member == Some(true)) => {
+            Packet::Reply(client, number, reply)
+                if self.passes_check(Rule::RepliesFromMembers, is_member == Some(true)) =>
+            {
                 self.on_reply(from, (client, number), reply, cx);
             }
-            Packet::Fetch(name) if self.guard(Rule::ProgramsForMembers, is_trusted) && self.is_voter(cx.platform) => {
+            Packet::Fetch(name)
+                if self.passes_check(Rule::ProgramsForMembers, is_trusted) && self.is_voter(cx.platform) =>
+            {
                 self.on_fetch(from, &name, cx);
             }
             Packet::Program(program) if is_voter => self.install(program, cx),
-            Packet::Ask(_)
+            Packet::GroupRequest(_)
             | Packet::Call(_)
             | Packet::Relayed(..)
             | Packet::Reply(..)
             | Packet::Fetch(_)
             | Packet::Program(_)
-            | Packet::Leads => {}
+            | Packet::RegionLeader => {}
         }
     }
 }
@@ -110,12 +119,12 @@ pub(super) fn may_request(from: NodeId, is_voter: bool, is_trusted: bool, reques
             | Command::Refute(node, _)
             | Command::Report(node, ..)
             | Command::Resign(node, _)
-            | Command::Knows(node, _)
+            | Command::SupportsVersion(node, _)
             | Command::Done(node, _) => node == from,
             // A gateway reports itself as suspect if its region is unresponsive.
             Command::Suspect(verdict) => is_voter || (verdict.node, verdict.by) == (from, from),
             Command::Confirm(..) => is_voter,
-            Command::Aligned(node, ..) => is_voter && node == from,
+            Command::MembershipApplied(node, ..) => is_voter && node == from,
             Command::Join(_)
             | Command::Promote(_)
             | Command::Demote(_)

@@ -12,7 +12,7 @@ use crate::node::{Group, Message};
 use crate::rules::Rule;
 
 /// The grace period that a newly started node gets to connect to the voters that it knows.
-const LOST_AFTER: TimeDelta = TimeDelta::from_secs(2);
+const ISOLATION_GRACE_PERIOD: TimeDelta = TimeDelta::from_secs(2);
 
 impl Process {
     /// Returns the nodes that are trusted as voters, sorted.
@@ -33,11 +33,11 @@ impl Process {
         let platform = cx.platform;
         for group in Group::ALL {
             let Some(raft) = platform.raft(group) else { continue };
-            if let Some(change) = self.node.align(now, group as u8, raft, &mut self.effects) {
+            if let Some(change) = self.host.next_membership_change(now, group as u8, raft, &mut self.effects) {
                 cx.out.push(Output::Submit(group, Input::Reconfigure(Box::new(change))));
             }
         }
-        if let Some(message) = self.node.announcement(now) {
+        if let Some(message) = self.host.take_due_announcement(now) {
             for node in platform.links().into_iter().filter(|node| platform.origin(*node) == Origin::Home) {
                 self.send(node, Packet::Node(message.clone()), cx);
             }
@@ -50,12 +50,12 @@ impl Process {
     pub(super) fn on_announcement(&mut self, from: NodeId, voters: Voters, cx: &mut Context) {
         let is_sender_trusted = match cx.leader(Group::Cluster) {
             Some(leader) if self.is_voter(cx.platform) => from == leader,
-            Some(_) | None => self.voters.contains(&from) || self.is_lost(cx),
+            Some(_) | None => self.voters.contains(&from) || self.is_isolated(cx),
         };
         let admission = self.cluster(cx.platform).and_then(|cluster| cluster.roster.members().get(&from));
         let is_quarantined = admission.is_some_and(|admission| admission.quarantined);
-        if self.guard(Rule::VotersNameVoters, is_sender_trusted && !is_quarantined) {
-            self.node.receive(cx.now.mono, from, Message::Voters(voters), &mut self.effects);
+        if self.passes_check(Rule::VotersNameVoters, is_sender_trusted && !is_quarantined) {
+            self.host.receive(cx.now.mono, from, Message::Voters(voters), &mut self.effects);
             self.refresh_voters(cx);
         }
     }
@@ -63,9 +63,9 @@ impl Process {
     /// Computes the trusted voters. Includes those in the local Raft configurations, which may be needed for an
     /// election before any announcement names them.
     pub(super) fn trusted_voters(&self, platform: &dyn Platform) -> Vec<NodeId> {
-        let announced_voters = self.node.voters();
+        let announced_voters = self.host.voters();
         let has_announcement = announced_voters.index > LogIndex::ZERO;
-        let mut voters = announced_voters.counted();
+        let mut voters = announced_voters.possible_voters();
         for group in Group::ALL {
             if self.rules.on(Rule::LogNamesVoters)
                 && let Some(raft) = platform.raft(group)
@@ -96,8 +96,8 @@ impl Process {
 
     /// Returns whether the node has had no lease for a while and cannot reach a majority. Most of the voters that it
     /// knows may have been replaced, so it then accepts announcements from any authenticated node.
-    fn is_lost(&self, cx: &Context) -> bool {
-        let is_in_grace_period = cx.now.mono < self.node.lease_end() + LOST_AFTER;
+    fn is_isolated(&self, cx: &Context) -> bool {
+        let is_in_grace_period = cx.now.mono < self.host.lease_end() + ISOLATION_GRACE_PERIOD;
         if !self.rules.on(Rule::LostNodeListens) || is_in_grace_period {
             return false;
         }
@@ -107,6 +107,6 @@ impl Process {
 
     /// A node that was down while it was demoted is still a voter according to its own Raft log.
     fn is_demoted(&self) -> bool {
-        self.node.voters().of(self.id) == Some(VoterStatus::Lost)
+        self.host.voters().status_of(self.id) == Some(VoterStatus::Lost)
     }
 }

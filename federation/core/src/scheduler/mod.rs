@@ -80,7 +80,7 @@ pub struct Demand<'a> {
     /// The nodes that run related agents.
     pub related: &'a [NodeId],
     /// The nodes that already have a copy, including one that is awaiting deletion.
-    pub taken: &'a [NodeId],
+    pub hosts_with_copy: &'a [NodeId],
     /// The zone of each copy that will be kept.
     pub zones: &'a [Zone],
 }
@@ -124,7 +124,7 @@ pub struct Score {
 }
 
 impl Score {
-    fn of(id: NodeId, node: &Candidate, demand: &Demand) -> Self {
+    fn compute(id: NodeId, node: &Candidate, demand: &Demand) -> Self {
         Self {
             copies_in_zone: demand.zones.iter().filter(|zone| **zone == node.profile.zone).count() as u32,
             data: if demand.data.contains(&id) { DATA_SCORE } else { 0 },
@@ -179,10 +179,10 @@ impl Scheduler {
 
     /// Adds a node, or replaces it.
     pub fn set(&mut self, id: NodeId, node: Candidate) {
-        if let Some(old) = self.nodes.insert(id, node)
-            && let Some(nodes) = self.by_load.get_mut(&(old.profile.zone, old.profile.kind))
+        if let Some(previous) = self.nodes.insert(id, node)
+            && let Some(nodes) = self.by_load.get_mut(&(previous.profile.zone, previous.profile.kind))
         {
-            nodes.remove(&(Reverse(old.load_score()), id));
+            nodes.remove(&(Reverse(previous.load_score()), id));
         }
         if node.is_usable() {
             self.by_load
@@ -207,13 +207,13 @@ impl Scheduler {
         if demand.kind.is_some_and(|kind| kind != node.profile.kind) {
             return Err(FilterReason::Kind);
         }
-        if demand.taken.contains(&id) {
+        if demand.hosts_with_copy.contains(&id) {
             return Err(FilterReason::HasCopy);
         }
         if !node.free.covers(demand.need) {
             return Err(FilterReason::Full);
         }
-        Ok(Score::of(id, node, demand))
+        Ok(Score::compute(id, node, demand))
     }
 
     /// Returns the score of a node that already hosts the copy, as if the copy's reservation were free.
@@ -221,7 +221,7 @@ impl Scheduler {
     pub fn score_in_place(&self, id: NodeId, demand: &Demand) -> Option<Score> {
         let mut node = self.get(id)?;
         node.free = node.free.saturating_add(demand.need);
-        Some(Score::of(id, &node, demand))
+        Some(Score::compute(id, &node, demand))
     }
 
     /// Filters and ranks every node.

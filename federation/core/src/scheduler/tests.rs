@@ -9,26 +9,27 @@ fn resources(amount: u32) -> Resources {
     Resources { cpu_milli: amount, memory_mib: amount }
 }
 
-fn node(zone: u32, free: u32) -> Candidate {
+fn candidate(zone: u32, free: u32) -> Candidate {
     let profile = NodeProfile { zone: Zone(zone), kind: NodeKind::Observer, capacity: resources(100) };
     Candidate { profile, free: resources(free), up: true, may_host: true, is_leaving: false }
 }
 
-fn scheduler(nodes: &[Candidate]) -> Scheduler {
+fn scheduler_with(nodes: &[Candidate]) -> Scheduler {
     Scheduler::new((1..).map(NodeId).zip(nodes.iter().copied()), Rules::default())
 }
 
 #[test]
 fn explanation_lists_filter_or_score_per_node() {
-    let eligible = node(1, 50);
+    let eligible = candidate(1, 50);
     let edge = Candidate { profile: NodeProfile { kind: NodeKind::Edge, ..eligible.profile }, ..eligible };
     let down = Candidate { up: false, ..eligible };
     let unpermitted = Candidate { may_host: false, ..eligible };
-    let scheduler = scheduler(&[down, unpermitted, edge, eligible, node(1, 9), node(2, 100), eligible]);
-    let seventh = [NodeId(7)];
+    let scheduler = scheduler_with(&[down, unpermitted, edge, eligible, candidate(1, 9), candidate(2, 100), eligible]);
+    let node_7 = [NodeId(7)];
     let kind = Some(NodeKind::Observer);
-    let demand = Demand { need: resources(10), kind, zone: Some(Zone(1)), taken: &[NodeId(4)], ..Demand::default() };
-    let explanation = scheduler.explain(&Demand { data: &seventh, related: &seventh, ..demand });
+    let demand =
+        Demand { need: resources(10), kind, zone: Some(Zone(1)), hosts_with_copy: &[NodeId(4)], ..Demand::default() };
+    let explanation = scheduler.explain(&Demand { data: &node_7, related: &node_7, ..demand });
 
     let reasons = [
         FilterReason::NotUp,
@@ -44,20 +45,21 @@ fn explanation_lists_filter_or_score_per_node() {
 
 #[test]
 fn scarcest_resource_determines_load_score() {
-    let lopsided = Candidate { free: Resources { cpu_milli: 100, memory_mib: 20 }, ..node(1, 0) };
-    assert_eq!(scheduler(&[lopsided]).evaluate(NodeId(1), &Demand::default()).unwrap().load, 200);
+    let short_of_memory = Candidate { free: Resources { cpu_milli: 100, memory_mib: 20 }, ..candidate(1, 0) };
+    assert_eq!(scheduler_with(&[short_of_memory]).evaluate(NodeId(1), &Demand::default()).unwrap().load, 200);
 }
 
 #[test]
 fn unused_zone_outranks_other_scores() {
-    let first = [NodeId(1)];
-    let demand = Demand { data: &first, related: &first, zone: Some(Zone(1)), zones: &[Zone(1)], ..Demand::default() };
-    assert_eq!(scheduler(&[node(1, 100), node(2, 1)]).choose(&demand).unwrap().0, NodeId(2));
+    let node_1 = [NodeId(1)];
+    let demand =
+        Demand { data: &node_1, related: &node_1, zone: Some(Zone(1)), zones: &[Zone(1)], ..Demand::default() };
+    assert_eq!(scheduler_with(&[candidate(1, 100), candidate(2, 1)]).choose(&demand).unwrap().0, NodeId(2));
 }
 
 #[test]
 fn equal_agents_spread_evenly_until_nodes_are_full() {
-    let mut scheduler = scheduler(&[node(1, 100), node(1, 100), node(2, 100)]);
+    let mut scheduler = scheduler_with(&[candidate(1, 100), candidate(1, 100), candidate(2, 100)]);
     let demand = Demand { need: resources(50), ..Demand::default() };
     let mut order = Vec::new();
     while let Some((id, _)) = scheduler.choose(&demand) {
@@ -75,7 +77,7 @@ fn indexed_choice_matches_explanation_ranking() {
     let mut placed = 0;
     let mut pending = 0;
     for _ in 0..sweep::cases(200) {
-        let mut nodes = [node(0, 0); 12];
+        let mut nodes = [candidate(0, 0); 12];
         for node in &mut nodes {
             let profile = NodeProfile {
                 zone: Zone(random_below(3)),
@@ -90,16 +92,18 @@ fn indexed_choice_matches_explanation_ranking() {
                 is_leaving: random_below(16) == 0,
             };
         }
-        let mut scheduler = scheduler(&nodes);
+
+        let mut scheduler = scheduler_with(&nodes);
         for _ in 0..30 {
-            let [data, related, taken] = [(); 3].map(|()| [NodeId(random_below(30)), NodeId(random_below(30))]);
+            let [data, related, hosts_with_copy] =
+                [(); 3].map(|()| [NodeId(random_below(30)), NodeId(random_below(30))]);
             let demand = Demand {
                 need: Resources { cpu_milli: random_below(40), memory_mib: random_below(40) },
                 kind: kinds.get(random_below(8) as usize).copied(),
                 zone: Some(Zone(random_below(5))),
                 data: &data,
                 related: &related,
-                taken: &taken,
+                hosts_with_copy: &hosts_with_copy,
                 zones: &[Zone(random_below(5)), Zone(random_below(5))],
             };
             let chosen = scheduler.choose(&demand);

@@ -28,7 +28,8 @@ impl CrossShardView<'_> {
 
         // One more item than fits shows whether another page follows.
         let max_items = list.limit.clamp(1, MAX_PAGE_KEYS) as usize + 1;
-        let mut items: Vec<_> = self.0.iter().flat_map(|store| store.sorted(list).take(max_items)).collect();
+        let mut items: Vec<_> =
+            self.stores().iter().flat_map(|store| store.items_in_key_order(list).take(max_items)).collect();
         // A lagging source may still serve keys that have moved to the target. Keep the newer revision.
         items.sort_unstable_by(|(first_key, first), (second_key, second)| {
             first_key.cmp(second_key).then(second.revision.cmp(&first.revision))
@@ -37,8 +38,12 @@ impl CrossShardView<'_> {
         Some(list.fill(items.into_iter(), PAGE_BYTES))
     }
 
+    fn stores(&self) -> &[&Store] {
+        &self.0
+    }
+
     fn serves_all_slots(&self) -> bool {
-        let mut ranges: Vec<_> = self.0.iter().flat_map(|store| store.served()).collect();
+        let mut ranges: Vec<_> = self.stores().iter().flat_map(|store| store.served_ranges()).collect();
         ranges.sort_unstable_by_key(|range| range.start);
         let mut covered_end = Slot(0);
         for range in ranges {
@@ -54,8 +59,8 @@ impl CrossShardView<'_> {
     /// its target, because older changes would then follow newer ones; the caller should retry.
     #[must_use]
     pub fn cursor(&self) -> Option<Cursor> {
-        let cursor = Cursor(self.0.iter().map(|store| store.revision).collect());
-        let mut sources = self.0.iter().flat_map(|store| store.sources());
+        let cursor = Cursor(self.stores().iter().map(|store| store.revision).collect());
+        let mut sources = self.stores().iter().flat_map(|store| store.source_revisions());
         let has_lagging_source = sources.any(|(from, through)| !has_reached(&cursor, *from, *through));
         if has_lagging_source { None } else { Some(cursor) }
     }
@@ -65,10 +70,10 @@ impl CrossShardView<'_> {
     /// # Errors
     /// Returns `Gone` if the cursor predates a group's history, and `Foreign` if it has the wrong number of groups.
     pub fn changes(&self, prefix: &str, after: &Cursor) -> Result<ChangeBatch, WatchError> {
-        if after.0.len() != self.0.len() {
+        if after.0.len() != self.stores().len() {
             return Err(WatchError::Foreign);
         }
-        let oldest = Cursor(self.0.iter().map(|store| store.history().oldest()).collect());
+        let oldest = Cursor(self.stores().iter().map(|store| store.history().oldest()).collect());
         if after.0.iter().zip(&oldest.0).any(|(position, oldest)| position < oldest) {
             return Err(WatchError::Gone { oldest });
         }
@@ -76,8 +81,8 @@ impl CrossShardView<'_> {
         let mut batch = ChangeBatch { changes: Vec::new(), next: after.clone() };
         // Only groups with unread changes share the budget, or a watcher could not keep up with a single busy group.
         let busy_groups =
-            self.0.iter().zip(&after.0).filter(|(store, position)| store.history().last() > **position).count();
-        for (index, store) in self.0.iter().enumerate() {
+            self.stores().iter().zip(&after.0).filter(|(store, position)| store.history().last() > **position).count();
+        for (index, store) in self.stores().iter().enumerate() {
             read_changes(store, index, prefix, BATCH_BYTES / busy_groups.max(1), &mut batch);
         }
         Ok(batch)
@@ -86,12 +91,12 @@ impl CrossShardView<'_> {
     /// Keeps the changes after `cursor` in the histories of these replicas until the hold is dropped.
     #[must_use]
     pub fn hold(&self, cursor: &Cursor) -> HistoryHold {
-        self.0.iter().zip(&cursor.0).map(|(store, position)| store.history().hold(*position)).collect()
+        self.stores().iter().zip(&cursor.0).map(|(store, position)| store.history().hold(*position)).collect()
     }
 
     /// Revokes the largest hold if the holds on all these replicas together retain more than [`MAX_HELD_BYTES`].
     pub fn limit_holds(&self) {
-        let histories = || self.0.iter().map(|store| store.history());
+        let histories = || self.stores().iter().map(|store| store.history());
         if histories().map(|history| history.held_bytes()).sum::<usize>() > MAX_HELD_BYTES
             && let Some(largest) = histories().max_by_key(|history| history.held_bytes())
         {

@@ -4,9 +4,9 @@
 //! therefore contains every write that its group acknowledged before the backup began. The copies are taken at
 //! different times, so a range may be frozen in one and partially received in another.
 //!
-//! [`join`] completes or aborts each move in the copied map, using the same steps as a [`Mover`](super::Mover). The
-//! target's copy determines the outcome, as the target's log does in a running cluster. If the copies are inconsistent,
-//! the caller must take new ones.
+//! [`resolve_moves`] completes or aborts each move in the copied map, using the same steps as a
+//! [`Mover`](super::Mover). The target's copy determines the outcome, as the target's log does in a running cluster. If
+//! the copies are inconsistent, the caller must take new ones.
 
 use quorumscope_core::types::LogIndex;
 
@@ -23,7 +23,7 @@ pub struct InconsistentBackup;
 ///
 /// # Errors
 /// Fails if a move began after the global group was copied, or a source dropped its range after the target was copied.
-pub fn join(index: LogIndex, groups: &mut [Group]) -> Result<(), InconsistentBackup> {
+pub fn resolve_moves(index: LogIndex, groups: &mut [Group]) -> Result<(), InconsistentBackup> {
     let (global, shards) = groups.split_first_mut().ok_or(InconsistentBackup)?;
     let map = global.map.as_mut().ok_or(InconsistentBackup)?;
     // This check is the only way to detect a range that moved away and back again.
@@ -40,14 +40,14 @@ pub fn join(index: LogIndex, groups: &mut [Group]) -> Result<(), InconsistentBac
             source.freeze(id, range);
         }
         source.release(id, outcome);
-        map.record(id, outcome);
+        map.record_outcome(id, outcome);
         map.finish(id);
     }
 
     for (range, owner) in map.ranges() {
-        let covers = |served: Range| served.start <= range.start && range.end <= served.end;
+        let covers_range = |served: Range| served.start <= range.start && range.end <= served.end;
         let GroupId::Shard(number) = owner else { return Err(InconsistentBackup) };
-        if !shard_group(shards, number)?.store.served().any(covers) {
+        if !shard_group(shards, number)?.store.served_ranges().any(covers_range) {
             return Err(InconsistentBackup);
         }
     }

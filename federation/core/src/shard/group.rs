@@ -31,8 +31,10 @@ impl Group {
     pub fn new(id: GroupId, settings: Settings) -> Self {
         let map = ShardMap::new(settings.shards);
         let store = match id {
-            GroupId::Global | GroupId::Local(_) => Store::serving([Range::ALL]),
-            GroupId::Shard(_) => Store::serving(map.ranges().filter(|(_, group)| *group == id).map(|(range, _)| range)),
+            GroupId::Global | GroupId::Local(_) => Store::with_served_ranges([Range::ALL]),
+            GroupId::Shard(_) => {
+                Store::with_served_ranges(map.ranges().filter(|(_, group)| *group == id).map(|(range, _)| range))
+            }
         };
         let map = if id == GroupId::Global { Some(map) } else { None };
         Self { id, settings, store, map, format: 0 }
@@ -74,7 +76,7 @@ impl Group {
                 self.format = self.format.max(level);
                 ShardResponse::Done
             }
-            (Command::Expect(id, range), _) => store.expect(id, range),
+            (Command::Expect(id, range), _) => store.prepare_to_receive(id, range),
             (Command::Freeze(id, range), _) => store.freeze(id, range),
             (Command::Install(id, chunk), _) => store.install(id, *chunk, settings),
             (Command::Reject(id), _) => store.reject(id),
@@ -88,7 +90,7 @@ impl Group {
                 Ok(id) => ShardResponse::Ordered(id),
                 Err(rejection) => ShardResponse::Rejected(rejection),
             },
-            (Command::Record(id, verdict), Some(map)) => map.record(id, verdict),
+            (Command::Record(id, verdict), Some(map)) => map.record_outcome(id, verdict),
             (Command::Finish(id), Some(map)) => map.finish(id),
             (
                 Command::Open | Command::Split(_) | Command::Move(..) | Command::Record(..) | Command::Finish(_),
@@ -115,7 +117,7 @@ impl Group {
 
 impl LogApplier for Group {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        self.store.advance(entry.log_time, &self.settings);
+        self.store.advance_time(entry.log_time, &self.settings);
         if entry.kind != EntryKind::Command {
             return None;
         }
@@ -124,7 +126,7 @@ impl LogApplier for Group {
             None => ShardResponse::Malformed,
         };
         // Expire keys again, because a range that the command activated may contain expired keys.
-        self.store.advance(entry.log_time, &self.settings);
+        self.store.advance_time(entry.log_time, &self.settings);
         Some(ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&response) })
     }
 
@@ -138,7 +140,7 @@ impl LogApplier for Group {
     }
 
     fn stream(&self) -> (Digest, Stream<'_>) {
-        let trailer = self.store.trailer(&self.settings);
+        let trailer = self.store.snapshot_trailer(&self.settings);
         let write = move |out: Sink<'_>| put(out, &(&self.store, &trailer, &self.map, self.format));
         (Digest::of(&(self.store.without_history(), &self.map, self.format)), Box::new(write))
     }

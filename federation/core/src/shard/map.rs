@@ -88,8 +88,8 @@ impl ShardMap {
         if range.start == slot {
             return Ok(());
         }
-        if let Some(other) = self.moves.iter().find(|other| other.range == range) {
-            return Err(MapRejection::Busy(other.id));
+        if let Some(range_move) = self.moves.iter().find(|range_move| range_move.range == range) {
+            return Err(MapRejection::Busy(range_move.id));
         }
         if self.starts.len() >= MAX_RANGES {
             return Err(MapRejection::TooManyRanges);
@@ -104,12 +104,14 @@ impl ShardMap {
         if !(1..=self.shards).contains(&to) {
             return Err(MapRejection::NoGroup(self.shards));
         }
-        if let Some(same_move) = self.moves.iter().find(|other| (other.range, other.to) == (range, to)) {
+        if let Some(same_move) = self.moves.iter().find(|range_move| (range_move.range, range_move.to) == (range, to)) {
             return Ok(same_move.id);
         }
         let is_involved = |number| number == from || number == to;
-        if let Some(other) = self.moves.iter().find(|other| is_involved(other.from) || is_involved(other.to)) {
-            return Err(MapRejection::Busy(other.id));
+        if let Some(range_move) =
+            self.moves.iter().find(|range_move| is_involved(range_move.from) || is_involved(range_move.to))
+        {
+            return Err(MapRejection::Busy(range_move.id));
         }
         if from == to {
             return Err(MapRejection::AlreadyThere);
@@ -118,7 +120,7 @@ impl ShardMap {
         Ok(id)
     }
 
-    pub(super) fn record(&mut self, id: MoveId, verdict: MoveOutcome) -> ShardResponse {
+    pub(super) fn record_outcome(&mut self, id: MoveId, verdict: MoveOutcome) -> ShardResponse {
         let Some(range_move) = self.moves.iter_mut().find(|range_move| range_move.id == id) else {
             return ShardResponse::Over;
         };
@@ -130,7 +132,7 @@ impl ShardMap {
     }
 
     pub(super) fn finish(&mut self, id: MoveId) -> ShardResponse {
-        self.moves.retain(|other| other.id != id);
+        self.moves.retain(|range_move| range_move.id != id);
         ShardResponse::Over
     }
 

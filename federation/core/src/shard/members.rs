@@ -15,7 +15,7 @@ use quorumscope_core::types::NodeId;
 use super::GroupId;
 
 /// The highest node ID that takes part in leader balancing. Nodes with higher IDs lead only by winning an election.
-const LAST_PREFERRED: u32 = 128;
+const MAX_PREFERRED_NODE_ID: u32 = 128;
 
 /// A group's membership, as seen by one replica.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ pub struct GroupMembership<'a> {
 impl<'a> GroupMembership<'a> {
     /// Reads the membership from a replica.
     #[must_use]
-    pub fn of(group: GroupId, raft: &'a Raft) -> Self {
+    pub fn from_replica(group: GroupId, raft: &'a Raft) -> Self {
         let members = raft.membership();
         let log = raft.log();
         let mut uncommitted_entries = log.between(raft.commit_index().next(), log.last_index());
@@ -80,15 +80,16 @@ pub enum MemberChangeError {
 }
 
 impl MemberChange {
-    /// Returns the next action, given the leader's replicas with the global group first. `last` is the highest node ID
-    /// known to the leader. Removal is idempotent, so only the removal of a higher ID can be rejected as unknown.
+    /// Returns the next action, given the leader's replicas with the global group first. `highest_known_id` is the
+    /// highest node ID known to the leader. Removal is idempotent, so only the removal of a higher ID can be rejected
+    /// as unknown.
     ///
     /// # Errors
     /// Returns the reason if the change is invalid or currently unsafe. Nothing is changed in that case.
-    pub fn step(
+    pub fn next_step(
         &self,
         groups: &[GroupMembership<'_>],
-        last: NodeId,
+        highest_known_id: NodeId,
         is_up: impl Fn(NodeId) -> bool,
     ) -> Result<ChangeStep, MemberChangeError> {
         // A removed node remains a member until the group leaves the joint configuration.
@@ -96,7 +97,7 @@ impl MemberChange {
             Some(global) if global.is_settled => global.members,
             Some(_) | None => return Ok(ChangeStep::Wait),
         };
-        let highest_id = groups.iter().flat_map(|group| group.members.members()).fold(last, NodeId::max);
+        let highest_id = groups.iter().flat_map(|group| group.members.members()).fold(highest_known_id, NodeId::max);
         self.validate(members, highest_id, &is_up)?;
 
         // If the global group has made the change, wait for the other groups.
@@ -113,7 +114,7 @@ impl MemberChange {
             if let Some(node) = change.add.iter().find(|node| members.contains(**node)) {
                 return Err(MemberChangeError::Leaving(*node, *group));
             }
-            if !change.remove.is_empty() && !can_spare(members, &change.remove, &is_up) {
+            if !change.remove.is_empty() && !keeps_majority_without(members, &change.remove, &is_up) {
                 return Err(MemberChangeError::NoMajority(*group));
             }
         }
@@ -153,7 +154,7 @@ impl MemberChange {
 }
 
 /// Returns whether a majority of the remaining voters is up. Without one, the change could neither finish nor revert.
-fn can_spare(members: &Membership, leaving: &[NodeId], is_up: impl Fn(NodeId) -> bool) -> bool {
+fn keeps_majority_without(members: &Membership, leaving: &[NodeId], is_up: impl Fn(NodeId) -> bool) -> bool {
     let remaining_voters = members.voters.iter().filter(|voter| !leaving.contains(voter));
     let voter_count = remaining_voters.clone().count() as u32;
     let live_count = remaining_voters.filter(|voter| is_up(**voter)).count() as u32;
@@ -172,7 +173,7 @@ pub fn next_changes(
 ) -> Vec<MembershipChange> {
     let mut changes = Vec::new();
     let remove: Vec<_> = members.members().filter(|node| !target_voters.contains(node)).collect();
-    if !remove.is_empty() && can_spare(members, &remove, &is_up) {
+    if !remove.is_empty() && keeps_majority_without(members, &remove, &is_up) {
         changes.push(MembershipChange { remove, ..MembershipChange::default() });
     }
     let add: Vec<_> = target_voters.iter().copied().filter(|node| !members.contains(*node)).collect();
@@ -201,7 +202,7 @@ pub fn preferred_leaders(group: GroupId, founders: &[NodeId]) -> Vec<Vec<NodeId>
     let founder_count = founders.len() as u32;
     let last_founder = founders.iter().map(|node| node.0).max().unwrap_or(0);
     for rank in 0..founder_count {
-        let later_ids = last_founder.saturating_add(1)..=LAST_PREFERRED;
+        let later_ids = last_founder.saturating_add(1)..=MAX_PREFERRED_NODE_ID;
         let zone: Vec<_> = later_ids.filter(|id| (id + group_number) % founder_count == rank).map(NodeId).collect();
         if !zone.is_empty() {
             zones.push(zone);
@@ -214,17 +215,22 @@ pub fn preferred_leaders(group: GroupId, founders: &[NodeId]) -> Vec<Vec<NodeId>
 mod tests {
     use super::*;
 
-    fn nodes(bits: u32) -> Vec<NodeId> {
-        (1..=5).filter(|node| bits >> (node - 1) & 1 == 1).map(NodeId).collect()
+    fn nodes(ids: &[u32]) -> Vec<NodeId> {
+        ids.iter().copied().map(NodeId).collect()
+    }
+
+    /// Returns every non-empty subset of n1 to n5.
+    fn node_subsets() -> impl Iterator<Item = Vec<NodeId>> {
+        (1..32_u32).map(|bits| (1..=5_u32).filter(|node| (bits >> (node - 1)) & 1 == 1).map(NodeId).collect())
     }
 
     #[test]
     fn reconfiguration_reaches_target_without_losing_majority() {
-        for (target_voters, up) in
-            (1..32).flat_map(|target_voters| (1..32).map(move |up| (nodes(target_voters), nodes(up))))
-        {
-            let mut members = Membership::of(nodes(0b111));
-            let is_up = |node| up.contains(&node);
+        let cases =
+            node_subsets().flat_map(|voters| node_subsets().map(move |live_nodes| (voters.clone(), live_nodes)));
+        for (target_voters, live_nodes) in cases {
+            let mut members = Membership::of(nodes(&[1, 2, 3]));
+            let is_up = |node| live_nodes.contains(&node);
             let has_majority = |members: &Membership| {
                 2 * members.voters.iter().filter(|voter| is_up(**voter)).count() > members.voters.len()
             };
@@ -233,7 +239,7 @@ mod tests {
             }
             while let Some(change) = next_changes(&members, &target_voters, is_up).first() {
                 members = members.after(change).unwrap();
-                assert!(has_majority(&members), "{members:?} with {up:?}");
+                assert!(has_majority(&members), "{members:?} with {live_nodes:?}");
             }
             if target_voters.iter().all(|node| is_up(*node)) {
                 assert_eq!(members, Membership::of(target_voters));
@@ -242,45 +248,63 @@ mod tests {
     }
 
     /// Returns the next step when the global group has these members, g1 has n1 to n3, and n3 is down.
-    fn step(change: &MemberChange, global: &Membership) -> Result<ChangeStep, MemberChangeError> {
-        let shard = Membership::of(nodes(0b111));
+    fn next_step_with(change: &MemberChange, global: &Membership) -> Result<ChangeStep, MemberChangeError> {
+        let shard = Membership::of(nodes(&[1, 2, 3]));
         let membership =
             |(group, members)| GroupMembership { group, members, is_settled: !Membership::is_joint(members) };
-        change.step(&[(GroupId::Global, global), (GroupId::Shard(1), &shard)].map(membership), NodeId(4), |node| {
+        change.next_step(&[(GroupId::Global, global), (GroupId::Shard(1), &shard)].map(membership), NodeId(4), |node| {
             node.0 != 3
         })
     }
 
     #[test]
     fn removal_is_idempotent_at_each_step() {
-        let change = MemberChange { remove: nodes(0b100), ..MemberChange::default() };
-        let before = Membership::of(nodes(0b111));
-        let Ok(ChangeStep::Propose(proposed)) = step(&change, &before) else { panic!("the removal is not proposed") };
+        let change = MemberChange { remove: nodes(&[3]), ..MemberChange::default() };
+        let before = Membership::of(nodes(&[1, 2, 3]));
+        let Ok(ChangeStep::Propose(proposed)) = next_step_with(&change, &before) else {
+            panic!("the removal is not proposed")
+        };
         let after = before.after(&proposed).unwrap();
-        assert_eq!(step(&change, &Membership { outgoing: before.voters, ..after.clone() }), Ok(ChangeStep::Wait));
-        assert_eq!(step(&change, &after), Ok(ChangeStep::Pending(vec![GroupId::Shard(1)])));
+        assert_eq!(
+            next_step_with(&change, &Membership { outgoing: before.voters, ..after.clone() }),
+            Ok(ChangeStep::Wait)
+        );
+        assert_eq!(next_step_with(&change, &after), Ok(ChangeStep::Pending(vec![GroupId::Shard(1)])));
     }
 
     #[test]
     fn change_is_rejected_if_invalid_for_any_group() {
-        let add = |bits| MemberChange { add: nodes(bits), ..MemberChange::default() };
-        let remove = |bits| MemberChange { remove: nodes(bits), ..MemberChange::default() };
+        let add = |ids: &[u32]| MemberChange { add: nodes(ids), ..MemberChange::default() };
+        let remove = |ids: &[u32]| MemberChange { remove: nodes(ids), ..MemberChange::default() };
         let shard = GroupId::Shard(1);
-        let four = Membership::of(nodes(0b1111));
-        assert_eq!(step(&remove(0b1), &four), Err(MemberChangeError::NoMajority(shard)), "n4 does not vote there yet");
-        assert_eq!(step(&add(0b10), &Membership::of(nodes(0b1))), Err(MemberChangeError::Leaving(NodeId(2), shard)));
-        assert_eq!(step(&add(0b100), &four), Err(MemberChangeError::NotConnected(NodeId(3))));
-        assert_eq!(step(&remove(0b10000), &four), Err(InvalidMembershipChange::IsNoMember(NodeId(5)).into()));
-        assert_eq!(step(&MemberChange::default(), &four), Err(InvalidMembershipChange::Nothing.into()));
+        let four_voters = Membership::of(nodes(&[1, 2, 3, 4]));
+        assert_eq!(
+            next_step_with(&remove(&[1]), &four_voters),
+            Err(MemberChangeError::NoMajority(shard)),
+            "n4 does not vote there yet"
+        );
+        assert_eq!(
+            next_step_with(&add(&[2]), &Membership::of(nodes(&[1]))),
+            Err(MemberChangeError::Leaving(NodeId(2), shard))
+        );
+        assert_eq!(next_step_with(&add(&[3]), &four_voters), Err(MemberChangeError::NotConnected(NodeId(3))));
+        assert_eq!(
+            next_step_with(&remove(&[5]), &four_voters),
+            Err(InvalidMembershipChange::IsNoMember(NodeId(5)).into())
+        );
+        assert_eq!(
+            next_step_with(&MemberChange::default(), &four_voters),
+            Err(InvalidMembershipChange::Nothing.into())
+        );
     }
 
     #[test]
     fn preferred_leaders_stay_spread_after_replacing_founders() {
         let leader = |group, present: &[NodeId]| {
-            let zones = preferred_leaders(GroupId::Shard(group), &nodes(0b111));
+            let zones = preferred_leaders(GroupId::Shard(group), &nodes(&[1, 2, 3]));
             zones.into_iter().flatten().find(|node| present.contains(node)).map(|node| node.0)
         };
-        assert_eq!([1, 2, 3].map(|group| leader(group, &nodes(0b1011))), [2, 4, 1].map(Some));
+        assert_eq!([1, 2, 3].map(|group| leader(group, &nodes(&[1, 2, 4]))), [2, 4, 1].map(Some));
         assert_eq!([1, 2, 3].map(|group| leader(group, &[4, 5, 6].map(NodeId))), [5, 4, 6].map(Some));
     }
 }

@@ -33,7 +33,7 @@ use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
 pub use across::CrossShardView;
-pub use backup::{InconsistentBackup, join};
+pub use backup::{InconsistentBackup, resolve_moves};
 pub use group::Group;
 pub use map::{MAX_RANGES, MapRejection, RangeMove, ShardMap};
 pub use message::{
@@ -59,7 +59,7 @@ pub struct Slot(pub u32);
 impl Slot {
     /// Returns the key's slot: the first two bytes of its SHA-256 hash, big-endian.
     #[must_use]
-    pub fn of(key: &str) -> Self {
+    pub fn of_key(key: &str) -> Self {
         let [high, low, ..] = Hash256::of(key.as_bytes()).0;
         Self(u16::from_be_bytes([high, low]).into())
     }

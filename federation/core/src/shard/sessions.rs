@@ -18,6 +18,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{ShardResponse, WriteResult};
 
+/// The number of random bits at the low end of a session's nonce.
+const RANDOM_BITS: u32 = 32;
+
+/// One owner may use at most one of this many equal shares of the session table.
+const SHARES_PER_TABLE: u32 = 4;
+
 /// The receipt of a closed session. No request has a higher number.
 pub(super) const CLOSED: Receipt = (RequestNumber(u64::MAX), WriteResult::NoKey);
 
@@ -33,19 +39,19 @@ pub struct Session {
 impl Session {
     /// Creates a session for `owner`.
     #[must_use]
-    pub fn of(owner: Owner, opened: LogIndex, random: u32) -> Self {
-        let owner_bits = owner.0 >> 32;
-        Self { opened, nonce: (owner_bits << 32) | u64::from(random) }
+    pub fn for_owner(owner: Owner, opened: LogIndex, random: u32) -> Self {
+        let owner_bits = owner.0 >> RANDOM_BITS;
+        Self { opened, nonce: (owner_bits << RANDOM_BITS) | u64::from(random) }
     }
 
-    /// Returns whether [`Self::of`] created the session for `owner`.
+    /// Returns whether [`Self::for_owner`] created the session for `owner`.
     #[must_use]
     pub fn belongs_to(self, owner: Owner) -> bool {
-        self.owner() == owner.0 >> 32
+        self.owner() == owner.0 >> RANDOM_BITS
     }
 
     fn owner(self) -> u64 {
-        self.nonce >> 32
+        self.nonce >> RANDOM_BITS
     }
 }
 
@@ -184,7 +190,7 @@ impl Sessions {
     fn store_fingerprint(&mut self, session: Session, fingerprint: Digest, max_sessions: u32) {
         let share = self.owned.0.entry(session.owner()).or_default();
         share.requests.insert(session, fingerprint);
-        if share.requests.len() > max_sessions.div_ceil(4) as usize
+        if share.requests.len() > max_sessions.div_ceil(SHARES_PER_TABLE) as usize
             && let Some((oldest, _)) = share.requests.pop_first()
         {
             share.forgotten = share.forgotten.max(Some(oldest));
@@ -211,17 +217,18 @@ impl OwnerShare {
 mod tests {
     use super::*;
 
+    const MAX_SESSIONS: u32 = 8;
     const DONE: Receipt = (RequestNumber(2), WriteResult::Done { revision: 1, existed: false });
 
     fn session(subject: &str, opened: u64) -> Session {
-        Session::of(Owner::named(subject), LogIndex(opened), 7)
+        Session::for_owner(Owner::named(subject), LogIndex(opened), 7)
     }
 
     /// Returns the sessions of an empty group after it has received `source` in a move.
     fn after_move(source: &Sessions) -> Sessions {
         let mut target = Sessions::default();
         let receipts = Vec::from_iter(source.last.clone());
-        target.merge(source.forgotten, receipts.clone(), &source.owned.subset_for(&receipts), 8);
+        target.merge(source.forgotten, receipts.clone(), &source.owned.subset_for(&receipts), MAX_SESSIONS);
         target
     }
 
@@ -230,11 +237,12 @@ mod tests {
         let mut sessions = Sessions::default();
         let app_session = session("app", 1);
         assert!(app_session.belongs_to(Owner::named("app")) && !app_session.belongs_to(Owner::named("admin")));
-        sessions.store_receipt(app_session, DONE, Some(Digest(1)), 8);
+        sessions.store_receipt(app_session, DONE, Some(Digest(1)), MAX_SESSIONS);
         let responses =
             [1, 2].map(|request| after_move(&sessions).cached_response(app_session, DONE.0, Some(Digest(request))));
         assert_eq!(responses, [Some(ShardResponse::Written(DONE.1)), Some(ShardResponse::Reused)]);
-        sessions.store_receipt(app_session, CLOSED, Some(Digest(0)), 8);
+
+        sessions.store_receipt(app_session, CLOSED, Some(Digest(0)), MAX_SESSIONS);
         assert_eq!(
             after_move(&sessions).cached_response(app_session, RequestNumber(3), None),
             Some(ShardResponse::NoSession)
@@ -244,13 +252,17 @@ mod tests {
     #[test]
     fn owner_evicts_only_own_sessions() {
         let mut sessions = Sessions::default();
-        sessions.store_receipt(session("admin", 1), DONE, Some(Digest(1)), 8);
+        sessions.store_receipt(session("admin", 1), DONE, Some(Digest(1)), MAX_SESSIONS);
         for opened in 2..20 {
-            sessions.store_receipt(session("app", opened), DONE, Some(Digest(1)), 8);
+            sessions.store_receipt(session("app", opened), DONE, Some(Digest(1)), MAX_SESSIONS);
         }
+
         let sessions = after_move(&sessions);
-        let next = |session| sessions.cached_response(session, RequestNumber(3), None);
-        assert_eq!([session("admin", 1), session("app", 17)].map(next), [None, Some(ShardResponse::NoSession)]);
+        let response_to_next_request = |session| sessions.cached_response(session, RequestNumber(3), None);
+        assert_eq!(
+            [session("admin", 1), session("app", 17)].map(response_to_next_request),
+            [None, Some(ShardResponse::NoSession)]
+        );
         assert_eq!(sessions.last.len(), 3);
     }
 }

@@ -21,7 +21,7 @@ use super::{Chunk, Cursor, MoveId, MoveOutcome, Range, Rule, Session, Settings, 
 use recent::Recent;
 
 /// The fixed overhead charged per key or session, so that the size limits also bound the number of empty values.
-const ITEM_BYTES: u64 = 64;
+const ITEM_OVERHEAD_BYTES: u64 = 64;
 
 type SlotKey = (Slot, String);
 
@@ -70,7 +70,7 @@ impl Store {
         }
     }
 
-    pub(super) fn serving(ranges: impl IntoIterator<Item = Range>) -> Self {
+    pub(super) fn with_served_ranges(ranges: impl IntoIterator<Item = Range>) -> Self {
         let mut store = Self::default();
         for range in ranges {
             store.toggle_serving(range);
@@ -84,12 +84,12 @@ impl Store {
     }
 
     /// Returns the ranges that the group serves.
-    pub fn served(&self) -> impl Iterator<Item = Range> {
+    pub fn served_ranges(&self) -> impl Iterator<Item = Range> {
         self.edges.as_chunks().0.iter().map(|&[start, end]| Range { start, end })
     }
 
     /// Returns the frozen range and the range being received, if any.
-    pub fn in_transit(&self) -> (Option<Range>, Option<Range>) {
+    pub fn ranges_in_transit(&self) -> (Option<Range>, Option<Range>) {
         let incoming_range = if let MoveState::Receiving(range, _) = self.part { Some(range) } else { None };
         (self.frozen_range(self.latest), incoming_range)
     }
@@ -100,7 +100,7 @@ impl Store {
 
     /// The value of a key, or [`ShardResponse::NotHere`].
     pub fn get(&self, key: String) -> ShardResponse {
-        let slot = Slot::of(&key);
+        let slot = Slot::of_key(&key);
         if self.serves(slot) {
             ShardResponse::Value(self.keys.get(&(slot, key)).cloned())
         } else {
@@ -117,7 +117,7 @@ impl Store {
         fingerprint: Option<Digest>,
         settings: &Settings,
     ) -> ShardResponse {
-        let slot = Slot::of(&update.key);
+        let slot = Slot::of_key(&update.key);
         if !self.serves(slot) && settings.rules.on(Rule::CheckAtApply) {
             return ShardResponse::NotHere;
         }
@@ -184,7 +184,7 @@ impl Store {
         ShardResponse::Released
     }
 
-    pub(super) fn expect(&mut self, id: MoveId, range: Range) -> ShardResponse {
+    pub(super) fn prepare_to_receive(&mut self, id: MoveId, range: Range) -> ShardResponse {
         if id > self.latest {
             self.latest = id;
             self.part = MoveState::Receiving(range, Cursor::Key(range.start, String::new()));
@@ -279,7 +279,7 @@ impl Store {
             if bytes >= settings.chunk_bytes {
                 return Some(Cursor::Session(*session));
             }
-            bytes += ITEM_BYTES;
+            bytes += ITEM_OVERHEAD_BYTES;
             chunk.sessions.push((*session, *receipt));
         }
         None
@@ -295,7 +295,7 @@ impl Store {
                 Err(index) => self.edges.insert(index, edge),
             }
         }
-        self.reschedule(range);
+        self.update_expiry_queue(range);
     }
 
     fn delete_range(&mut self, range: Range) {
@@ -305,7 +305,7 @@ impl Store {
                 self.bytes = self.bytes.saturating_sub(entry_bytes(&slot_key, &value));
             }
         }
-        self.forget_deadlines(range);
+        self.remove_deadlines(range);
     }
 }
 
@@ -315,5 +315,5 @@ fn entries_in<V>(map: &PagedMap<SlotKey, V>, range: Range) -> impl Iterator<Item
 }
 
 fn entry_bytes((_, key): &SlotKey, value: &Value) -> u64 {
-    ITEM_BYTES + (key.len() + value.bytes.len()) as u64
+    ITEM_OVERHEAD_BYTES + (key.len() + value.bytes.len()) as u64
 }

@@ -88,7 +88,7 @@ impl World {
         let resignation = |node| Some(encode(&Command::Resign(node, cluster.members.get(&node)?.process)));
         let start = Incarnation(1);
         let number = RequestNumber(1);
-        let group_command = |group, bytes| Peer::Ask(GroupRequest { group, start, number, read: false, bytes });
+        let group_command = |group, bytes| Peer::GroupRequest(GroupRequest { group, start, number, read: false, bytes });
 
         let packets = match forgery {
             Forgery::Resign(node) => vec![(leader?, group_command(Group::Cluster, resignation(node)?))],
@@ -120,7 +120,7 @@ impl World {
             }
             Forgery::Reply => {
                 let reply =
-                    Reply::Completed { answer: Ok(Bytes::new()), seq: Seq(UNREACHABLE), epoch: Epoch(1), stale: false };
+                    Reply::Completed { response: Ok(Bytes::new()), seq: Seq(UNREACHABLE), epoch: Epoch(1), stale: false };
                 let calls = self.clients.iter().filter_map(|client| client.open_call());
                 let writes = calls.filter(|(_, request)| !request.read);
                 writes

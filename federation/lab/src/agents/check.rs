@@ -15,7 +15,7 @@ use quorumscope_federation::cluster::{Agent, ClusterGroup, ClusterState, Decisio
 use quorumscope_federation::data::{Command, DataGroup, LoadedState, MAILBOX, Operation, Outcome, Receipt, Record};
 use quorumscope_federation::node::{AgentHost, Group, Reply, Request};
 use quorumscope_federation::process::Programs;
-use quorumscope_federation::types::{AgentId, Epoch, ProcessId, Resources, Seq, decode, digest, sender};
+use quorumscope_federation::types::{AgentId, Epoch, ProcessId, Resources, Seq, decode, digest, sender_node};
 
 use super::effects::Mailboxes;
 use super::programs::shipped;
@@ -219,7 +219,7 @@ impl Checker {
         if let Some(node) = cluster.roster.members().keys().find(|node| !self.invited.contains(node)) {
             self.fail(Invariant::Invited, format!("{node} has joined"));
         }
-        for id in old_cluster.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.adopts(**id)) {
+        for id in old_cluster.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.is_adopted(**id)) {
             let dropped = self.models.get(id).is_some_and(|model| model.dropped);
             self.require(dropped, Invariant::Dropped, || format!("{id} was removed before its data was dropped"));
         }
@@ -255,7 +255,7 @@ impl Checker {
 
     /// Checks an entry that a replica of the data group has applied.
     pub fn on_data_entry(&mut self, entry: EntryRef<'_>, applied: Option<&ApplyResult>, group: &DataGroup) {
-        let node = sender(entry.client);
+        let node = sender_node(entry.client);
         let digest = group.digest();
         let is_unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
         let is_new_entry = self.record_digest(Group::Data, entry.index, digest);
@@ -326,10 +326,10 @@ impl Checker {
         let mut state = model.state(model.last_seq()).unwrap_or_default();
 
         let expected = state.run(&*self.runtime, model.program(), &record.request);
-        let extends_history = seq == model.last_seq().next() && record.before == state.digest() && epoch >= model.epoch;
-        let has_expected_result = record.answer == expected.response
+        let extends_history = seq == model.last_seq().next() && record.state_digest == state.digest() && epoch >= model.epoch;
+        let has_expected_result = record.response == expected.response
             && record.change == expected.change
-            && record.effects == expected.messages;
+            && record.messages == expected.messages;
         let is_first_run = client == MAILBOX || model.executed_requests.insert((client, number));
 
         let outcome = applied.and_then(|applied| decode(&applied.result));
@@ -370,7 +370,7 @@ impl Checker {
             return;
         }
         for agent in node.copies() {
-            let is_reserved = self.cluster.agents.get(&agent).is_some_and(|agent| agent.copy(id).is_some());
+            let is_reserved = self.cluster.agents.get(&agent).is_some_and(|agent| agent.copy_on(id).is_some());
             self.require(is_reserved, Invariant::Capacity, || {
                 format!("{id} has a copy of {agent} without a reservation")
             });
@@ -385,7 +385,7 @@ impl Checker {
 
     /// Checks a reply as a host sends it.
     pub fn on_reply_sent(&mut self, host: (NodeId, ProcessId), request_id: (ClientId, RequestNumber), reply: &Reply) {
-        let Reply::Completed { answer: response, seq, epoch, stale } = reply else { return };
+        let Reply::Completed { response, seq, epoch, stale } = reply else { return };
         let Some((request, _)) = self.requests.get(&request_id) else { return };
         let agent = request.agent;
         let (node, _) = host;
@@ -395,7 +395,7 @@ impl Checker {
         if !request.read {
             let is_recorded = model
                 .record_at(*seq)
-                .is_some_and(|(record, _)| (record.client, record.number) == request_id && record.answer == *response);
+                .is_some_and(|(record, _)| (record.client, record.number) == request_id && record.response == *response);
             return self.require(is_recorded, Invariant::AnswerIsRecorded, || {
                 format!("{node} responded to {client} with {seq} of {agent}, which the data group does not have")
             });
@@ -491,8 +491,8 @@ impl Checker {
             let mut staying_copies = agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving);
             staying_copies.any(|(host, _)| *host != node && zone_of(*host) == zone_of(node))
         };
-        let is_new = |node: NodeId| old_agent.is_none_or(|old_agent| old_agent.copy(node).is_none());
-        if let Some(standby) = agent.nodes(Role::Standby).find(|node| is_new(*node) && shares_zone(*node))
+        let is_new = |node: NodeId| old_agent.is_none_or(|old_agent| old_agent.copy_on(node).is_none());
+        if let Some(standby) = agent.nodes_with_role(Role::Standby).find(|node| is_new(*node) && shares_zone(*node))
             && let Some(better_node) = eligible_nodes.find(|node| !shares_zone(*node))
         {
             self.fail(
@@ -512,7 +512,7 @@ fn can_host(cluster: &ClusterState, node: NodeId, free: Resources, agent: &Agent
         && admission.departure.is_none()
         && cluster.is_up(node)
         && free.covers(agent.spec.need)
-        && agent.copy(node).is_none()
+        && agent.copy_on(node).is_none()
 }
 
 /// Returns whether `agent` lacks a holder, a standby, or a migration away from a leaving node.
@@ -522,6 +522,6 @@ fn needs_placement(cluster: &ClusterState, agent: &Agent) -> bool {
     }
     let Some(holder) = agent.holder() else { return true };
     let must_drain = cluster.roster.departure(holder).is_some() && cluster.is_up(holder) && agent.moving.is_none();
-    let lacks_standby = agent.nodes(Role::Standby).count() + 1 < usize::from(agent.spec.replicas);
+    let lacks_standby = agent.nodes_with_role(Role::Standby).count() + 1 < usize::from(agent.spec.replicas);
     must_drain || lacks_standby
 }

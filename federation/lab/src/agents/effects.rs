@@ -66,10 +66,10 @@ impl Mailboxes {
         is_rejected: bool,
         mail: &Mail,
     ) -> CheckResult {
-        let messages = core::mem::take(&mut record.effects);
+        let messages = core::mem::take(&mut record.messages);
         let number = record.number;
         if is_rejected {
-            record.answer = Err(Fault::Full);
+            record.response = Err(Fault::Full);
             record.change = WriteSet::default();
             let is_full = messages.iter().any(|message| self.queued_bytes(&message.to) >= self.limit);
             require(is_full, Invariant::MailboxFits, || format!("{from} cannot send although no mailbox is full"))?;
@@ -149,7 +149,7 @@ impl Mailboxes {
     /// Describes a mailbox that still holds a message from before the fault-free period, unless it is blocked by a
     /// receiver that is not running.
     pub fn undelivered(&self, cluster: &ClusterState) -> Option<String> {
-        let holder = |name: &str| cluster.agents.get(&cluster.named(name)?)?.holder();
+        let holder = |name: &str| cluster.agents.get(&cluster.agent_id_by_name(name)?)?.holder();
         let is_absent = |name: &str| name != DEVICE && holder(name).is_none();
         for (name, expected) in &self.boxes {
             let is_overdue = expected.effects.front().is_some_and(|first| first.number <= self.last_due);
@@ -220,7 +220,7 @@ impl World {
         let checker = &mut *checker.borrow_mut();
         let voters = match checker.cluster.voters.index {
             LogIndex::ZERO => self.script.data_voters.clone(),
-            _ => checker.cluster.voters.counted(),
+            _ => checker.cluster.voters.possible_voters(),
         };
         if self.sim.now < self.sim.fault_free_at + POLL_INTERVAL {
             checker.mailboxes.last_due = checker.mailboxes.posted;

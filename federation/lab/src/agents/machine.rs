@@ -228,7 +228,7 @@ impl HostStep<'_> {
             }
             Packet::Command(request) => self.run_replica(request.group, Some(request.input(from))),
             Packet::Request(request) => self.run_process(Input::Request(from, request), None),
-            Packet::Call(request) => self.run_process(Input::Call { request, takes_stale: false }, None),
+            Packet::Call(request) => self.run_process(Input::Call { request, accepts_stale: false }, None),
             Packet::Cancel(client, number) => self.run_process(Input::Cancel(client, number), None),
             Packet::Submit(group, input) => self.run_replica(group, Some(input)),
         }
@@ -252,12 +252,12 @@ impl HostStep<'_> {
         let time = self.world.sim.now;
         let mut outputs = Vec::new();
         let now = self.host().now(time);
-        let is_peer_request = matches!(input, Input::Packet(_, process::Packet::Ask(_)));
+        let is_peer_request = matches!(input, Input::Packet(_, process::Packet::GroupRequest(_)));
         self.process.step(now, input, &self.world.platform(self.id), &mut outputs);
         for output in outputs {
             match output {
                 // A join request goes to the API.
-                Output::Send(to, process::Packet::Ask(request)) if self.is_join_request(&request) => {
+                Output::Send(to, process::Packet::GroupRequest(request)) if self.is_join_request(&request) => {
                     self.out.packets.push((to, Packet::Command(request)));
                 }
                 Output::Send(to, packet) => {
@@ -323,18 +323,18 @@ pub fn traffic_of(request: &GroupRequest) -> Traffic {
 }
 
 fn traffic(packet: &process::Packet, responding_group: Option<Group>) -> Traffic {
-    use process::Packet::{Ask, Call, Fetch, Leads, Node, Program, Relayed, Reply};
+    use process::Packet::{Call, Fetch, GroupRequest, Node, Program, RegionLeader, Relayed, Reply};
     match packet {
-        Ask(request) => traffic_of(request),
+        GroupRequest(request) => traffic_of(request),
         Node(Message::Probe(_)) => Traffic::Probes,
         Node(Message::Response { .. }) if responding_group != Some(Group::Cluster) => Traffic::Data,
-        Node(Message::Response { .. } | Message::Hint | Message::Voters(_)) => Traffic::Views,
-        Node(Message::Rumours(_) | Message::Request(_) | Message::TryData | Message::DataAnswers)
+        Node(Message::Response { .. } | Message::ViewChanged | Message::Voters(_)) => Traffic::Views,
+        Node(Message::Rumours(_) | Message::Request(_) | Message::ProbeDataGroup | Message::DataGroupReachable)
         | Call(_)
         | Reply(..)
         | Fetch(_)
         | Program(_)
-        | Leads
+        | RegionLeader
         | Relayed(..) => Traffic::Any,
     }
 }

@@ -222,7 +222,7 @@ impl Coverage {
 }
 
 fn is_first_epoch(epoch: Epoch) -> bool {
-    let (_, regional_epoch) = epoch.parts();
+    let (_, regional_epoch) = epoch.global_and_regional();
     regional_epoch <= 1
 }
 

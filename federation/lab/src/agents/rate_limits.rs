@@ -38,7 +38,7 @@ impl RateLimitCheck {
             if !starts_rebalancing {
                 continue;
             }
-            let Some(target) = agent.nodes(Role::Target).next() else { continue };
+            let Some(target) = agent.nodes_with_role(Role::Target).next() else { continue };
             if self.up_since.get(&target).is_some_and(|since| now < *since + MIN_UPTIME) {
                 violation = Some(format!("{id} moves to {target}, which has just come up"));
             } else if self.epoch_since.get(id).is_some_and(|since| now < *since + MOVE_COOLDOWN) {

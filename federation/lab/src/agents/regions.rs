@@ -224,6 +224,6 @@ fn runs_assigned_agents(number: u32, region: &World, global: &World) -> bool {
     let held_agents = global_cluster.agents.iter().filter(|(_, agent)| agent.holder() == Some(NodeId(number)));
     let assigned_epochs = held_agents.map(|(id, agent)| (id, agent.epoch));
     let running_epochs =
-        regional_cluster.agents.range(AgentId::GLOBAL..).map(|(id, agent)| (id, agent.epoch.parts().0));
+        regional_cluster.agents.range(AgentId::GLOBAL..).map(|(id, agent)| (id, agent.epoch.global_and_regional().0));
     assigned_epochs.eq(running_epochs)
 }

@@ -129,7 +129,7 @@ impl Checker {
         if voters.index == LogIndex::ZERO || voters.are_changing() {
             return;
         }
-        let expected = Membership::of(voters.wanted());
+        let expected = Membership::of(voters.target_voters());
         let Some(unexpected) = self.members.iter().flatten().find(|members| **members != expected) else { return };
         self.require(false, Invariant::Voters, || {
             let names: Vec<String> = unexpected.members().map(|node| node.to_string()).collect();

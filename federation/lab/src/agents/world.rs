@@ -117,8 +117,8 @@ impl World {
     pub fn new(script: &Script, options: &Options) -> Self {
         let sim = Sim::new(script.seed, Network::new(script.latency, script.loss_ppm), &script.steps);
         let genesis = super::faults::genesis(script);
-        let cluster = ClusterGroup::new(&genesis, options.rules).with_groups(group_count(script));
-        let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
+        let cluster = ClusterGroup::new(&genesis, options.rules).with_group_count(group_count(script));
+        let cluster = if script.regions.is_empty() { cluster } else { cluster.into_global() };
         let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone(), sim.violations.clone());
         checker.mailboxes.limit = script.mailbox_bytes;
         let mut world = Self {
@@ -134,7 +134,7 @@ impl World {
             border: Border::default(),
             coverage: Coverage::default(),
             meter: None,
-            blank: if options.timeline { cluster.explaining() } else { cluster },
+            blank: if options.timeline { cluster.with_explanations() } else { cluster },
             outbox: Outbox::default(),
         };
 
@@ -216,7 +216,7 @@ impl World {
         let checker = self.checker.clone();
         if group == Group::Cluster {
             let mut state = self.blank.clone();
-            state.program = self.scheduler_version(node);
+            state.supported_version = self.scheduler_version(node);
             return Observed::new(state, move |entry, group, _| checker.borrow_mut().on_cluster_entry(entry, group));
         }
         if group == Group::Programs {
@@ -226,8 +226,8 @@ impl World {
         }
         // A chunk holds one change or key, or two changes. With the smaller size, even a counter needs two loads.
         let chunk_bytes = if self.script.seed.is_multiple_of(2) { 64 } else { 200 };
-        let state = DataGroup::new(self.options.rules).with_sessions(self.script.sessions).with_chunks(chunk_bytes);
-        let state = state.with_mailboxes(self.script.mailbox_bytes);
+        let state = DataGroup::new(self.options.rules).with_max_sessions(self.script.sessions).with_chunk_bytes(chunk_bytes);
+        let state = state.with_mailbox_bytes(self.script.mailbox_bytes);
         Observed::new(state, move |entry, group, applied| checker.borrow_mut().on_data_entry(entry, applied, group))
     }
 
@@ -437,13 +437,13 @@ impl World {
         }
         // With this rule disabled, it is the log's fault if the remaining voters lack a majority.
         if !self.options.rules.on(Rule::KeepMajority) {
-            return has_majority(&voters.counted());
+            return has_majority(&voters.possible_voters());
         }
         // A change first removes the demoted voters and then adds the promoted ones.
-        has_majority(&voters.with(&[VoterStatus::Held, VoterStatus::Losing]))
-            && has_majority(&voters.with(&[VoterStatus::Held]))
-            && has_majority(&voters.wanted())
-            && voters.with(&[VoterStatus::Gaining]).iter().all(is_alive)
+        has_majority(&voters.nodes_with_status(&[VoterStatus::Held, VoterStatus::Losing]))
+            && has_majority(&voters.nodes_with_status(&[VoterStatus::Held]))
+            && has_majority(&voters.target_voters())
+            && voters.nodes_with_status(&[VoterStatus::Gaining]).iter().all(is_alive)
     }
 
     /// Returns the first reason why the run has not settled, if any.
@@ -464,7 +464,7 @@ impl World {
         }
 
         for (id, agent) in &cluster.agents {
-            if agent.moving.is_some() || agent.nodes(Role::Leaving).next().is_some() {
+            if agent.moving.is_some() || agent.nodes_with_role(Role::Leaving).next().is_some() {
                 return Some(format!("the move of {id} never finishes"));
             }
         }

@@ -212,7 +212,7 @@ impl<'a> Frame<'a> {
 fn watches(live: &World) -> impl Iterator<Item = (NodeId, NodeId, Phi)> {
     (1..).map(NodeId).zip(&live.machines).flat_map(|(id, machine)| {
         let now = machine.host.now(live.sim.now).mono;
-        let levels = machine.node().into_iter().flat_map(move |node| node.detector().levels(now));
+        let levels = machine.node().into_iter().flat_map(move |node| node.detector().suspicion_levels(now));
         levels.map(move |(watched, phi)| (id, watched, phi))
     })
 }

@@ -69,8 +69,8 @@ pub(crate) struct MoveView {
 
 impl GroupView {
     fn of(world: &World, id: GroupId, voters: &[NodeId], store: &Store) -> Self {
-        let mut parts: Vec<_> = store.served().map(|range| (slot_bounds(range), "served")).collect();
-        let (frozen_range, arriving_range) = store.in_transit();
+        let mut parts: Vec<_> = store.served_ranges().map(|range| (slot_bounds(range), "served")).collect();
+        let (frozen_range, arriving_range) = store.ranges_in_transit();
         if let Some(range) = frozen_range {
             parts.push((slot_bounds(range), "frozen"));
         }

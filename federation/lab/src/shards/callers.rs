@@ -176,7 +176,7 @@ impl World {
             return (GroupId::Global, ShardRequest::Query(Query::Map));
         };
         let (_, key) = &request.key;
-        let group = client.scope.unwrap_or_else(|| map.group_of(Slot::of(key)));
+        let group = client.scope.unwrap_or_else(|| map.group_of(Slot::of_key(key)));
         (group, request.operation.clone())
     }
 

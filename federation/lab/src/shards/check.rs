@@ -224,7 +224,7 @@ impl Checker {
         }
         for (range, id) in map.ranges() {
             let store = &self.group(id)?.store;
-            if !store.served().any(|served| served.start <= range.start && range.end <= served.end) {
+            if !store.served_ranges().any(|served| served.start <= range.start && range.end <= served.end) {
                 return Some(format!("{id} does not serve {range}"));
             }
         }
@@ -255,7 +255,7 @@ impl Checker {
             });
         }
 
-        let slot = Slot::of(&key);
+        let slot = Slot::of_key(&key);
         if let Some(other) = self.find_other_group(id, |group| group.store.serves(slot)) {
             self.require(false, Invariant::OneGroup, || format!("{id} wrote {key}, which {other} serves"));
         }
@@ -282,9 +282,9 @@ impl Checker {
     }
 
     fn check_state(&mut self, id: GroupId, group: &Group) {
-        for range in group.store.served() {
+        for range in group.store.served_ranges() {
             let overlaps =
-                |other: &Group| other.store.served().any(|served| served.start < range.end && range.start < served.end);
+                |other: &Group| other.store.served_ranges().any(|served| served.start < range.end && range.start < served.end);
             if let Some(other) = self.find_other_group(id, overlaps) {
                 self.require(false, Invariant::OneGroup, || {
                     format!("{id} serves {range}, but {other} also serves some of them")

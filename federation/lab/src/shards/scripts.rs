@@ -25,7 +25,7 @@ pub fn named(name: &str) -> Option<Script> {
 /// n1 hosts the global group, n2 the source and n3 the target. One client writes one key, whose range is moved.
 #[must_use]
 pub fn witness(rule: Rule) -> (Script, Invariant) {
-    let slot = Slot::of("k0");
+    let slot = Slot::of_key("k0");
     let (from, to) = if ShardMap::new(2).group_of(slot) == GroupId::Shard(1) { (1, 2) } else { (2, 1) };
     let lose = |from, to, duration_ms| {
         let from = NodeSet::of(&[from]);

@@ -24,7 +24,7 @@ use quorumscope_node::runtime::{Event, Extension, GroupId};
 use quorumscope_node::storage::disk::Disk;
 use tokio::sync::oneshot;
 
-use super::platform::{NativePlatform, NodeContext, id_of, machine};
+use super::platform::{NativePlatform, NodeContext, runtime_group_id, state_machine};
 use super::{CLUSTER, DATA, Replica};
 
 /// Interval between checks for abandoned calls.
@@ -40,7 +40,7 @@ pub(crate) struct Handle {
 }
 
 /// The state of a federation node outside its Raft groups.
-pub(super) struct Member {
+pub(super) struct ProcessDriver {
     pub(super) process: Process,
     pub(super) context: NodeContext,
     /// Client calls that are waiting for a response from an agent's host.
@@ -52,7 +52,7 @@ pub(super) struct Member {
 
 /// A federation node, as seen from its event loop.
 pub(crate) struct LocalNode<'a> {
-    pub(super) member: &'a mut Member,
+    pub(super) driver: &'a mut ProcessDriver,
     pub(super) groups: &'a mut Groups,
 }
 
@@ -65,11 +65,11 @@ impl Handle {
     }
 
     /// Runs `work` on the event loop. Returns `None` if the node has stopped.
-    pub(crate) async fn with<T: Send + 'static>(
+    pub(crate) async fn on_event_loop<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LocalNode<'_>) -> T + Send + 'static,
     ) -> Option<T> {
-        self.replicas.first()?.with_extension(|member, groups| work(&mut LocalNode { member, groups })).await
+        self.replicas.first()?.with_extension(|driver, groups| work(&mut LocalNode { driver, groups })).await
     }
 
     /// Proposes an operator command to a group. If `command` is `None`, performs an empty linearizable read.
@@ -86,15 +86,15 @@ impl Handle {
     }
 }
 
-impl Member {
+impl ProcessDriver {
     pub(super) fn new(process: Process, context: NodeContext) -> Self {
         Self { process, context, calls: BTreeMap::new(), outputs: Vec::new(), next_sweep: MonoTime(0) }
     }
 }
 
-impl Extension<Raft> for Member {
+impl Extension<Raft> for ProcessDriver {
     fn on_turn(&mut self, groups: &mut Groups, events: &mut Vec<Event>) {
-        let mut node = LocalNode { member: self, groups };
+        let mut node = LocalNode { driver: self, groups };
         node.step(Input::Turn);
         for event in events.drain(..) {
             node.on_event(event);
@@ -119,19 +119,19 @@ impl LocalNode<'_> {
     }
 
     /// This node's agent host.
-    pub(crate) fn node(&self) -> &AgentHost {
-        self.member.process.node()
+    pub(crate) fn agent_host(&self) -> &AgentHost {
+        self.driver.process.node()
     }
 
     /// The local replica of the cluster group's state. `None` unless this node is a voter.
     pub(crate) fn cluster(&self) -> Option<&ClusterState> {
-        let Replica::Cluster(group, _) = machine(self.groups, CLUSTER)? else { return None };
+        let Replica::Cluster(group, _) = state_machine(self.groups, CLUSTER)? else { return None };
         if self.is_voter() { Some(group.state()) } else { None }
     }
 
     /// The most recent decisions about an agent that this replica has applied.
-    pub(crate) fn reasons(&self, agent: AgentId) -> Option<&VecDeque<(LogIndex, Decision)>> {
-        let Replica::Cluster(_, decision_log) = machine(self.groups, CLUSTER)? else { return None };
+    pub(crate) fn recent_decisions(&self, agent: AgentId) -> Option<&VecDeque<(LogIndex, Decision)>> {
+        let Replica::Cluster(_, decision_log) = state_machine(self.groups, CLUSTER)? else { return None };
         decision_log.by_agent.get(&agent)
     }
 
@@ -142,7 +142,7 @@ impl LocalNode<'_> {
 
     /// The local replica of the data group's state.
     pub(crate) fn data(&self) -> Option<&DataGroup> {
-        let Replica::Data(group) = machine(self.groups, DATA)? else { return None };
+        let Replica::Data(group) = state_machine(self.groups, DATA)? else { return None };
         Some(group)
     }
 
@@ -156,27 +156,27 @@ impl LocalNode<'_> {
 
     /// Retries a request until a host responds or the receiver is dropped. Replaces a pending call with the same
     /// number.
-    pub(crate) fn call(&mut self, request: Request, takes_stale: bool) -> oneshot::Receiver<CallResult> {
+    pub(crate) fn call(&mut self, request: Request, accepts_stale: bool) -> oneshot::Receiver<CallResult> {
         let (result_sender, result_receiver) = oneshot::channel();
-        self.member.calls.insert((request.client, request.number), result_sender);
-        self.step(Input::Call { request, takes_stale });
+        self.driver.calls.insert((request.client, request.number), result_sender);
+        self.step(Input::Call { request, accepts_stale });
         result_receiver
     }
 
     pub(super) fn platform(&self) -> NativePlatform<'_> {
-        NativePlatform { groups: self.groups, context: &self.member.context }
+        NativePlatform { groups: self.groups, context: &self.driver.context }
     }
 
     /// Passes one input to the process and executes its output.
     pub(super) fn step(&mut self, input: Input) {
         let now = self.now();
-        let mut outputs = std::mem::take(&mut self.member.outputs);
-        let platform = NativePlatform { groups: self.groups, context: &self.member.context };
-        self.member.process.step(now, input, &platform, &mut outputs);
+        let mut outputs = std::mem::take(&mut self.driver.outputs);
+        let platform = NativePlatform { groups: self.groups, context: &self.driver.context };
+        self.driver.process.step(now, input, &platform, &mut outputs);
         for output in outputs.drain(..) {
             self.handle_output(output);
         }
-        self.member.outputs = outputs;
+        self.driver.outputs = outputs;
     }
 
     fn on_event(&mut self, event: Event) {
@@ -200,10 +200,10 @@ impl LocalNode<'_> {
     /// Cancels calls whose clients have disconnected.
     fn cancel_abandoned_calls(&mut self) {
         let now = self.now().mono;
-        if now >= self.member.next_sweep {
-            self.member.next_sweep = now + SWEEP_INTERVAL;
+        if now >= self.driver.next_sweep {
+            self.driver.next_sweep = now + SWEEP_INTERVAL;
             let abandoned_calls: Vec<_> =
-                self.member.calls.extract_if(.., |_, response| response.is_closed()).collect();
+                self.driver.calls.extract_if(.., |_, response| response.is_closed()).collect();
             for ((client, number), _) in abandoned_calls {
                 self.step(Input::Cancel(client, number));
             }
@@ -213,14 +213,14 @@ impl LocalNode<'_> {
     fn handle_output(&mut self, output: Output) {
         match output {
             Output::Send(to, packet) => self.groups.send(to, encode(&packet)),
-            Output::Submit(group, input) => self.groups.submit(id_of(group), input),
+            Output::Submit(group, input) => self.groups.submit(runtime_group_id(group), input),
             Output::Respond(client, number, result) => {
-                if let Some(result_sender) = self.member.calls.remove(&(client, number)) {
+                if let Some(result_sender) = self.driver.calls.remove(&(client, number)) {
                     // The client may have disconnected.
                     let _ = result_sender.send(result);
                 }
             }
-            Output::Install(name, program) => self.member.context.installed.clone().install(name, program),
+            Output::Install(name, program) => self.driver.context.installed.clone().install(name, program),
             Output::Note(node::Event::Rejected(rejection)) => {
                 self.groups.fail(&StopReason::JoinRejected(rejection.to_string()))
             }
@@ -228,7 +228,7 @@ impl LocalNode<'_> {
             Output::Note(event @ node::Event::Serving(..)) => tracing::debug!("{event}"),
             Output::Note(event) => tracing::info!("{event}"),
             Output::VotersChanged => {
-                let voters = self.member.process.voters();
+                let voters = self.driver.process.voters();
                 self.groups.admit_only(voters.to_vec());
                 let voters: Vec<_> = voters.iter().map(NodeId::to_string).collect();
                 tracing::info!(?voters, "the voter set changed");

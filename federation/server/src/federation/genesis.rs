@@ -6,7 +6,7 @@ use quorumscope_federation::types::{NodeKind, NodeProfile, Resources, Zone};
 use quorumscope_node::setup::config::{Capacity, Cluster, Member, Role};
 
 /// Returns `None` unless the cluster is a federation. All members except joining ones are founders.
-pub(super) fn of(cluster: &Cluster) -> Option<Genesis> {
+pub(super) fn from_config(cluster: &Cluster) -> Option<Genesis> {
     let capacity = cluster.agents?;
     let founders = cluster.members.iter().filter(|member| member.role != Role::Joining);
     let mut founders: Vec<_> = founders.map(|member| applicant(member, capacity, Permissions::ALL)).collect();
@@ -15,7 +15,7 @@ pub(super) fn of(cluster: &Cluster) -> Option<Genesis> {
 }
 
 /// Derives a zone's ID by hashing its name, so that nodes agree without a list of all zones.
-pub(crate) fn zone(name: &str) -> Zone {
+pub(crate) fn zone_id(name: &str) -> Zone {
     Zone(crc32c::crc32c(name.as_bytes()))
 }
 
@@ -25,7 +25,7 @@ pub(crate) fn applicant(
     permissions: Permissions,
 ) -> Applicant {
     let kind = if member.role == Role::Voter { NodeKind::Voter } else { NodeKind::Observer };
-    let zone = zone(member.zone.as_deref().unwrap_or_default());
+    let zone = zone_id(member.zone.as_deref().unwrap_or_default());
     let capacity = Resources { cpu_milli, memory_mib };
     Applicant { node: member.id, key: member.key, profile: NodeProfile { zone, kind, capacity }, permissions }
 }

@@ -34,9 +34,9 @@ use quorumscope_federation::rules::Rules;
 
 use crate::group_daemon::RunningGroups;
 use crate::group_stores::{self, NewStore};
-use extension::Member;
+use extension::ProcessDriver;
 pub(crate) use extension::{Handle, LocalNode};
-pub(crate) use genesis::zone;
+pub(crate) use genesis::zone_id;
 pub(crate) use invitation::parse_join_request;
 pub use invitation::{InvalidInvitation, Invitation};
 use platform::{NativePlatform, NodeContext};
@@ -65,7 +65,7 @@ pub(crate) fn init(config: &NodeConfig) -> Result<(), NodeError> {
     let genesis = genesis(config)?.id();
     let voters = config.cluster.with_role(Role::Voter);
     let stores = GROUPS.map(|(_, name)| NewStore {
-        settings: disk(config, name, genesis),
+        settings: store_settings(config, name, genesis),
         voters: voters.clone(),
         snapshot: None,
     });
@@ -80,27 +80,28 @@ pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Resu
     let rules = Rules::default();
     let raft = settings::raft(&config.replica())?;
 
-    let cluster = ClusterGroup::new(&genesis, rules).with_groups(GROUPS.len() as u8);
-    let cluster = Box::new(regions::configure_level(cluster, config).explaining());
+    let cluster = ClusterGroup::new(&genesis, rules).with_group_count(GROUPS.len() as u8);
+    let cluster = Box::new(regions::configure_level(cluster, config).with_explanations());
     let machines = [
         Replica::Cluster(cluster, DecisionLog::default()),
         Replica::Data(DataGroup::new(rules)),
         Replica::Programs(Programs::default()),
     ];
-    let spec = |((id, name), machine)| {
+    let group_spec = |((id, name), machine)| {
         let options = Options { tracing: tracing.clone(), ..Options::new(Machine::cloning(machine)) };
-        GroupSpec { id, disk: disk(config, name, genesis.id()), raft: raft.clone(), is_local: false, options }
+        GroupSpec { id, disk: store_settings(config, name, genesis.id()), raft: raft.clone(), is_local: false, options }
     };
-    let specs = GROUPS.into_iter().zip(machines).map(spec).collect();
-    let opened = groups::open(&config.replica(), specs).await?;
-    let (listener, api) = listen(config)?;
-    let incarnation = opened.incarnation;
-    let store_id = opened.store_id;
+    let specs = GROUPS.into_iter().zip(machines).map(group_spec).collect();
+
+    let opened_stores = groups::open(&config.replica(), specs).await?;
+    let (listener, api_address) = listen(config)?;
+    let incarnation = opened_stores.incarnation;
+    let store_id = opened_stores.store_id;
     let network = Peers::start(&config.replica(), incarnation).await?;
-    let mut groups = opened.recover(&config.replica(), network)?;
+    let mut groups = opened_stores.recover(&config.replica(), network)?;
 
     let installed = Arc::new(InstalledPrograms::new());
-    let host = Config {
+    let host_config = Config {
         id,
         cluster_voters: voters.clone(),
         data_voters: voters,
@@ -113,23 +114,23 @@ pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Resu
     let level = regions::level(config);
     let now = groups.clock.now().mono;
     let platform = NativePlatform { groups: &groups, context: &context };
-    let process = Process::start(host, level, (incarnation, store_id), now, &platform);
+    let process = Process::start(host_config, level, (incarnation, store_id), now, &platform);
     groups.admit_only(process.voters().to_vec());
     let cluster = format!("{:016x}", config.cluster.id);
-    tracing::info!(node = %id, cluster, protocol = "federation", incarnation = incarnation.0, %api, "started");
+    tracing::info!(node = %id, cluster, protocol = "federation", incarnation = incarnation.0, api = %api_address, "started");
 
     let peers = groups.peers().clone();
     let handle = Handle::new(&groups);
-    Ok(RunningGroups { handle, node: groups.run(Box::new(Member::new(process, context))), listener, peers })
+    Ok(RunningGroups { handle, node: groups.run(Box::new(ProcessDriver::new(process, context))), listener, peers })
 }
 
 pub(crate) fn genesis(config: &NodeConfig) -> Result<Genesis, NodeError> {
-    let missing = || NodeError::input("this cluster runs no agents; generate one with --federation");
-    genesis::of(&config.cluster).ok_or_else(missing)
+    let not_a_federation = || NodeError::input("this cluster runs no agents; generate one with --federation");
+    genesis::from_config(&config.cluster).ok_or_else(not_a_federation)
 }
 
 /// The store's identity includes the genesis hash. With different founders, a replica's placements would diverge.
-fn disk(config: &NodeConfig, name: &str, genesis: Hash256) -> DiskSettings {
+fn store_settings(config: &NodeConfig, name: &str, genesis: Hash256) -> DiskSettings {
     let mut settings = groups::disk_settings(&config.replica(), name);
     settings.identity.protocol = format!("federation {genesis} {name}");
     settings

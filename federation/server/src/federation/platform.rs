@@ -27,32 +27,32 @@ pub(super) struct NativePlatform<'a> {
     pub(super) context: &'a NodeContext,
 }
 
-pub(super) fn id_of(group: Group) -> GroupId {
+pub(super) fn runtime_group_id(group: Group) -> GroupId {
     GroupId(group as u32)
 }
 
 /// The state machine of a group's local replica.
-pub(super) fn machine(groups: &Groups, id: GroupId) -> Option<&Replica> {
+pub(super) fn state_machine(groups: &Groups, id: GroupId) -> Option<&Replica> {
     groups.get(id)?.machine()
 }
 
 impl Platform for NativePlatform<'_> {
     fn raft(&self, group: Group) -> Option<&Raft> {
-        Some(self.groups.get(id_of(group))?.protocol())
+        Some(self.groups.get(runtime_group_id(group))?.protocol())
     }
 
     fn cluster(&self) -> Option<&ClusterState> {
-        let Replica::Cluster(group, _) = machine(self.groups, CLUSTER)? else { return None };
+        let Replica::Cluster(group, _) = state_machine(self.groups, CLUSTER)? else { return None };
         Some(group.state())
     }
 
     fn data(&self) -> Option<&DataGroup> {
-        let Replica::Data(group) = machine(self.groups, DATA)? else { return None };
+        let Replica::Data(group) = state_machine(self.groups, DATA)? else { return None };
         Some(group)
     }
 
     fn programs(&self) -> Option<&Programs> {
-        let Replica::Programs(group) = machine(self.groups, PROGRAMS)? else { return None };
+        let Replica::Programs(group) = state_machine(self.groups, PROGRAMS)? else { return None };
         Some(group)
     }
 
@@ -77,6 +77,6 @@ impl Platform for NativePlatform<'_> {
     }
 
     fn can_run(&self, program: &str) -> bool {
-        self.context.installed.has(program)
+        self.context.installed.has_program(program)
     }
 }

@@ -22,8 +22,8 @@ impl InstalledPrograms {
         Self { built_in: Wasm::builtin(), uploaded: Mutex::default() }
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
-        self.built_in.has(name) || lock(&self.uploaded).contains_key(name)
+    pub(super) fn has_program(&self, name: &str) -> bool {
+        self.built_in.has_program(name) || lock(&self.uploaded).contains_key(name)
     }
 
     /// Compiles a program on another thread.
@@ -47,14 +47,14 @@ impl Runtime for InstalledPrograms {
     }
 
     fn is_fetching(&self, program: &str) -> bool {
-        !self.has(program)
+        !self.has_program(program)
     }
 }
 
 impl LocalNode<'_> {
     /// Whether a program is built in or stored in the local replica.
     pub(crate) fn has_program(&self, name: &str) -> bool {
-        self.member.context.installed.built_in.has(name)
+        self.driver.context.installed.built_in.has_program(name)
             || self.platform().programs().is_some_and(|programs| programs.0.contains_key(name))
     }
 }

@@ -10,7 +10,7 @@ use quorumscope_node::setup::config::{NodeConfig, Regions};
 
 /// On a gateway, configures the cluster group as the global one.
 pub(super) fn configure_level(group: ClusterGroup, config: &NodeConfig) -> ClusterGroup {
-    if config.cluster.regions.is_gateway(config.node.id) { group.of_regions() } else { group }
+    if config.cluster.regions.is_gateway(config.node.id) { group.into_global() } else { group }
 }
 
 /// This node's role in the hierarchy of regions.

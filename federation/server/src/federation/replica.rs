@@ -17,10 +17,10 @@ use quorumscope_federation::types::AgentId;
 use super::DecisionCounts;
 
 /// Maximum number of decisions kept per agent.
-const MAX_REASONS: usize = 12;
+const MAX_DECISIONS_PER_AGENT: usize = 12;
 
 /// Maximum number of ranked nodes, and of filtered nodes, kept in a placement explanation.
-const MAX_NODES: usize = 9;
+const MAX_EXPLAINED_NODES: usize = 9;
 
 #[derive(Clone, Debug)]
 pub(super) enum Replica {
@@ -49,13 +49,13 @@ impl DecisionLog {
                 | Decision::Aborted(agent, ..)
                 | Decision::Rebalanced(agent, _)
                 | Decision::Ended(agent) => {
-                    let reasons = self.by_agent.entry(agent).or_default();
-                    let is_first = reasons.back().is_none_or(|(last, _)| *last != index);
-                    if is_first && let Some(cause) = cause {
-                        reasons.push_back((index, cause.clone()));
+                    let agent_decisions = self.by_agent.entry(agent).or_default();
+                    let is_first_in_entry = agent_decisions.back().is_none_or(|(last_index, _)| *last_index != index);
+                    if is_first_in_entry && let Some(cause) = cause {
+                        agent_decisions.push_back((index, cause.clone()));
                     }
-                    reasons.push_back((index, abridged(decision)));
-                    reasons.drain(..reasons.len().saturating_sub(MAX_REASONS));
+                    agent_decisions.push_back((index, with_short_explanation(decision)));
+                    agent_decisions.drain(..agent_decisions.len().saturating_sub(MAX_DECISIONS_PER_AGENT));
                 }
                 Decision::Done(DataTask::Drop(agent)) | Decision::Released(agent) => {
                     self.by_agent.remove(&agent);
@@ -67,20 +67,20 @@ impl DecisionLog {
     }
 }
 
-/// Copies a decision, and limits the lists of nodes in its explanation to [`MAX_NODES`].
-fn abridged(decision: &Decision) -> Decision {
+/// Copies a decision, and limits the lists of nodes in its explanation to [`MAX_EXPLAINED_NODES`].
+fn with_short_explanation(decision: &Decision) -> Decision {
     let mut copy = decision.clone();
-    if let Decision::Placed { choice: PlacementReason::Scheduled(Some(reason)), .. }
-    | Decision::Pending(_, Some(reason)) = &mut copy
+    if let Decision::Placed { choice: PlacementReason::Scheduled(Some(explanation)), .. }
+    | Decision::Pending(_, Some(explanation)) = &mut copy
     {
-        reason.ranked = reason.ranked.iter().copied().take(MAX_NODES).collect();
-        reason.filtered = reason.filtered.iter().copied().take(MAX_NODES).collect();
+        explanation.ranked = explanation.ranked.iter().copied().take(MAX_EXPLAINED_NODES).collect();
+        explanation.filtered = explanation.filtered.iter().copied().take(MAX_EXPLAINED_NODES).collect();
     }
     copy
 }
 
 impl Replica {
-    fn inner(&self) -> &dyn LogApplier {
+    fn as_applier(&self) -> &dyn LogApplier {
         match self {
             Self::Cluster(group, _) => &**group,
             Self::Data(group) => group,
@@ -104,15 +104,15 @@ impl LogApplier for Replica {
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
-        self.inner().read(query)
+        self.as_applier().read(query)
     }
 
     fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        self.inner().snapshot(ranges)
+        self.as_applier().snapshot(ranges)
     }
 
     fn allows_replay(&self) -> bool {
-        self.inner().allows_replay()
+        self.as_applier().allows_replay()
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
@@ -128,6 +128,6 @@ impl LogApplier for Replica {
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.inner().next_expiry()
+        self.as_applier().next_expiry()
     }
 }

@@ -6,7 +6,7 @@ use quorumscope_core::types::{TimeDelta, WallTime};
 use quorumscope_federation::cluster::{Decision, PlacementReason, Role};
 use quorumscope_federation::detector::Phi;
 
-use super::platform::machine;
+use super::platform::state_machine;
 use super::{CLUSTER, GROUPS, LocalNode, Replica};
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::runtime::observed::ReplicaReading;
@@ -32,7 +32,7 @@ pub(crate) struct NodeStats {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DecisionCounts {
     /// Entries before this time are replayed at startup. Counting them would look like a burst of failures.
-    since: WallTime,
+    started_at: WallTime,
     pub(crate) suspected: u64,
     pub(crate) refuted: u64,
     pub(crate) confirmed: u64,
@@ -43,14 +43,14 @@ pub(crate) struct DecisionCounts {
 
 impl Default for DecisionCounts {
     fn default() -> Self {
-        let since = WallTime(unix_now_us());
-        Self { since, suspected: 0, refuted: 0, confirmed: 0, moves_started: 0, moves_done: 0, moves_aborted: 0 }
+        let started_at = WallTime(unix_now_us());
+        Self { started_at, suspected: 0, refuted: 0, confirmed: 0, moves_started: 0, moves_done: 0, moves_aborted: 0 }
     }
 }
 
 impl DecisionCounts {
     pub(super) fn count(&mut self, entry: EntryRef<'_>, decisions: &[Decision]) {
-        if entry.log_time < self.since {
+        if entry.log_time < self.started_at {
             return;
         }
         for decision in decisions {
@@ -72,7 +72,7 @@ impl DecisionCounts {
 
 impl LocalNode<'_> {
     /// Whether there is enough disk space to accept a request that adds `bytes` to `group`.
-    pub(crate) fn admits(&self, group: quorumscope_node::runtime::GroupId, bytes: usize) -> bool {
+    pub(crate) fn has_space_for(&self, group: quorumscope_node::runtime::GroupId, bytes: usize) -> bool {
         self.groups.admits(group, bytes)
     }
 
@@ -90,17 +90,17 @@ impl LocalNode<'_> {
         let mut decisions = None;
         if self.is_voter() {
             readings = GROUPS.iter().filter_map(|(id, name)| self.groups.read(*id, (*name).into())).collect();
-            if let Some(Replica::Cluster(_, decision_log)) = machine(self.groups, CLUSTER) {
+            if let Some(Replica::Cluster(_, decision_log)) = state_machine(self.groups, CLUSTER) {
                 decisions = Some(decision_log.counts);
             }
         }
         NodeStats {
             readings,
-            voters: Membership::of(self.member.process.voters().to_vec()),
-            lease: self.node().lease_end().max(now) - now,
-            phi: self.node().detector().levels(now).map(|(_, phi)| phi).max().unwrap_or_default(),
-            copies: self.node().copies().count(),
-            calls: self.member.calls.len(),
+            voters: Membership::of(self.driver.process.voters().to_vec()),
+            lease: self.agent_host().lease_end().max(now) - now,
+            phi: self.agent_host().detector().suspicion_levels(now).map(|(_, phi)| phi).max().unwrap_or_default(),
+            copies: self.agent_host().copies().count(),
+            calls: self.driver.calls.len(),
             decisions,
         }
     }

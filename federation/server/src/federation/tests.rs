@@ -23,6 +23,13 @@ const VOTER: NodeId = NodeId(1);
 const MEMBER: NodeId = NodeId(2);
 const LEAVING_NODE: NodeId = NodeId(4);
 
+/// A term far above any that these tests reach by election.
+const FORGED_TERM: Term = Term(1_000);
+
+/// A test waits for up to a minute for a condition.
+const MAX_POLLS: u32 = 6_000;
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
 
 /// A test federation in which only one node runs.
@@ -36,14 +43,14 @@ struct Fixture {
 impl Fixture {
     async fn start() -> Self {
         let fixture = Self::start_node(VOTER).await;
-        fixture.wait_for(|local| is_leased(local)).await;
+        fixture.wait_for(|local| has_lease(local)).await;
         fixture
     }
 
     async fn start_node(node: NodeId) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let listeners: Vec<_> = (0..4).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let load = |file| {
+        let load_config = |file| {
             let mut config = NodeConfig::load_with(file, []).unwrap();
             for (member, listener) in config.cluster.members.iter_mut().zip(&listeners) {
                 member.peer = listener.local_addr().unwrap().to_string();
@@ -53,9 +60,10 @@ impl Fixture {
             config.node.segment_bytes = Some(64 << 10);
             config
         };
+
         let agents = Some(Capacity { cpu_milli: 1_000, memory_mib: 1_000 });
         let plan = ClusterPlan { nodes: 1, observers: 3, agents, ..ClusterPlan::default() };
-        let configs: Vec<_> = keys::generate(dir.path(), &plan).unwrap().into_iter().map(load).collect();
+        let configs: Vec<_> = keys::generate(dir.path(), &plan).unwrap().into_iter().map(load_config).collect();
         let config = configs[node.0 as usize - 1].clone();
         init(&config).unwrap();
         Self { server: start(&config, None).await.unwrap(), configs, listeners, _dir: dir }
@@ -66,53 +74,53 @@ impl Fixture {
         let index = from.0 as usize - 1;
         let (peers, mut inbox) =
             Peers::on(&self.listeners[index], &self.configs[index].replica(), Incarnation(1)).unwrap();
-        let is_ack = |mut payload: &[u8]| {
+        let contains_probe_ack = |mut payload: &[u8]| {
             std::iter::from_fn(|| take_packet::<raft::Message>(&mut payload, true)).any(|(_, packet)| {
                 let packet::Packet::Extension(message) = packet else { return false };
                 matches!(decode(&message), Some(Packet::Node(Message::Probe(Probe::Ack { .. }))))
             })
         };
+
         let exchange = async {
             // The response to the final ping shows that all packets have arrived.
-            while !std::iter::from_fn(|| inbox.try_recv().ok()).any(|(_, bytes)| is_ack(&bytes)) {
-                for packet in packets.iter().cloned().chain([for_process(&PING)]) {
+            while !std::iter::from_fn(|| inbox.try_recv().ok()).any(|(_, bytes)| contains_probe_ack(&bytes)) {
+                for packet in packets.iter().cloned().chain([encode_for_process(&PING)]) {
                     peers.send(to, packet);
                 }
-                pause().await;
+                sleep_one_poll_interval().await;
             }
         };
         tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("the node responds to a member");
     }
 
-    async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut LocalNode<'_>) -> T + Send + 'static) -> T {
-        self.server.handle.with(work).await.expect("the node runs, and no assertion fails in its loop")
+    async fn on_event_loop<T: Send + 'static>(&self, work: impl FnOnce(&mut LocalNode<'_>) -> T + Send + 'static) -> T {
+        self.server.handle.on_event_loop(work).await.expect("the node runs, and no assertion fails in its loop")
     }
 
     async fn wait_for(&self, condition: fn(&mut LocalNode<'_>) -> bool) {
-        for _ in 0..6_000 {
-            if self.with(condition).await {
+        for _ in 0..MAX_POLLS {
+            if self.on_event_loop(condition).await {
                 return;
             }
-            pause().await;
+            sleep_one_poll_interval().await;
         }
         panic!("timed out waiting for the condition");
     }
 
     async fn commit(&self, group: GroupId, command: Bytes) {
         while self.server.handle.submit(group, Some(command.clone())).await.is_err() {
-            pause().await;
+            sleep_one_poll_interval().await;
         }
     }
 }
 
-async fn pause() {
-    tokio::time::sleep(Duration::from_millis(10)).await;
+async fn sleep_one_poll_interval() {
+    tokio::time::sleep(POLL_INTERVAL).await;
 }
 
-/// A heartbeat for the data group.
-fn heartbeat() -> Bytes {
+fn data_group_heartbeat() -> Bytes {
     let heartbeat = raft::Message::AppendEntries(AppendEntries {
-        term: Term(1_000),
+        term: FORGED_TERM,
         prev_log_index: LogIndex::ZERO,
         prev_log_term: Term(0),
         entries: Default::default(),
@@ -122,12 +130,12 @@ fn heartbeat() -> Bytes {
     packet::Packet::Message(1, heartbeat).encode_for(Some(DATA))
 }
 
-fn for_process(packet: &Packet) -> Bytes {
+fn encode_for_process(packet: &Packet) -> Bytes {
     packet::Packet::<()>::Extension(encode(packet)).encode_for(Some(GroupId::FIRST))
 }
 
-fn is_leased(local: &LocalNode<'_>) -> bool {
-    local.now().mono < local.node().lease_end()
+fn has_lease(local: &LocalNode<'_>) -> bool {
+    local.now().mono < local.agent_host().lease_end()
 }
 
 /// The member has no link, so a response shows up as a send failure.
@@ -144,21 +152,22 @@ async fn non_voter_cannot_send_operator_commands_or_lead() {
     let start = Incarnation(1);
     let number = RequestNumber(1);
     let bytes = encode(&Command::Quarantine(MEMBER));
-    let request = Packet::Ask(GroupRequest { group: Group::Cluster, start, number, read: false, bytes });
-    fixture.send(MEMBER, VOTER, &[heartbeat(), for_process(&request)]).await;
+    let request = Packet::GroupRequest(GroupRequest { group: Group::Cluster, start, number, read: false, bytes });
+    fixture.send(MEMBER, VOTER, &[data_group_heartbeat(), encode_for_process(&request)]).await;
     fixture.commit(CLUSTER, encode(&Command::Leave(LEAVING_NODE))).await;
+
     let check = |local: &mut LocalNode<'_>| {
-        assert!(local.groups.get(DATA).unwrap().protocol().current_term() < Term(1_000));
+        assert!(local.groups.get(DATA).unwrap().protocol().current_term() < FORGED_TERM);
         assert!(!local.cluster().unwrap().roster.members()[&MEMBER].quarantined);
     };
-    fixture.with(check).await;
+    fixture.on_event_loop(check).await;
 }
 
 #[tokio::test]
 async fn unpromoted_replica_ignores_leader_heartbeats() {
     let fixture = Fixture::start_node(MEMBER).await;
-    fixture.send(VOTER, MEMBER, &[heartbeat()]).await;
-    assert_eq!(fixture.with(|local| local.groups.get(DATA).unwrap().protocol().current_term()).await, Term(0));
+    fixture.send(VOTER, MEMBER, &[data_group_heartbeat()]).await;
+    assert_eq!(fixture.on_event_loop(|local| local.groups.get(DATA).unwrap().protocol().current_term()).await, Term(0));
 }
 
 /// The cluster group's own disk still works, so the node could otherwise keep granting leases.
@@ -166,14 +175,18 @@ async fn unpromoted_replica_ignores_leader_heartbeats() {
 async fn hung_disk_stops_probe_responses_and_lease_renewal() {
     let fixture = Fixture::start().await;
     fixture.commit(PROGRAMS, Bytes::new()).await;
-    let disk = fixture.with(|local| local.groups.get(PROGRAMS).unwrap().disk().clone()).await;
+    let disk = fixture.on_event_loop(|local| local.groups.get(PROGRAMS).unwrap().disk().clone()).await;
+
+    // Start a write that never completes.
     disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
     let handle = fixture.server.handle.clone();
     tokio::spawn(async move { handle.submit(PROGRAMS, Some(Bytes::new())).await });
-    fixture.wait_for(|local| local.groups.disk_wait() > Duration::from_secs(1) && !is_leased(local)).await;
-    assert!(!fixture.with(responds_to_probe).await);
+    fixture.wait_for(|local| local.groups.disk_wait() > Duration::from_secs(1) && !has_lease(local)).await;
+    assert!(!fixture.on_event_loop(responds_to_probe).await);
+
+    // The node recovers together with its disk.
     disk.set_faults(DiskFaults::default());
-    fixture.wait_for(|local| is_leased(local) && responds_to_probe(local)).await;
+    fixture.wait_for(|local| has_lease(local) && responds_to_probe(local)).await;
 }
 
 #[tokio::test]

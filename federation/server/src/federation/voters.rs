@@ -9,12 +9,12 @@ use super::extension::LocalNode;
 impl LocalNode<'_> {
     /// Whether this node is a voter in the cluster group. If not, its replicas are empty or stale.
     pub(crate) fn is_voter(&self) -> bool {
-        self.member.process.is_voter(&self.platform())
+        self.driver.process.is_voter(&self.platform())
     }
 
     /// The other voters that this node is connected to.
     pub(crate) fn connected_voters(&self) -> impl Iterator<Item = NodeId> {
-        self.platform().links().into_iter().filter(|node| self.member.process.voters().contains(node))
+        self.platform().links().into_iter().filter(|node| self.driver.process.voters().contains(node))
     }
 
     /// The index of the cluster group's next entry.
@@ -23,7 +23,7 @@ impl LocalNode<'_> {
     }
 
     /// Returns this node and, if it leads the cluster group, the followers that have stored the entry at `index`.
-    pub(crate) fn stored_by(&self, index: LogIndex) -> Vec<NodeId> {
+    pub(crate) fn nodes_with_entry(&self, index: LogIndex) -> Vec<NodeId> {
         let mut nodes = Vec::new();
         if let Some(reading) = self.groups.read(CLUSTER, String::new()) {
             for follower in reading.now.status.progress {
@@ -32,7 +32,7 @@ impl LocalNode<'_> {
                 }
             }
         }
-        nodes.push(self.member.context.id);
+        nodes.push(self.driver.context.id);
         nodes
     }
 }

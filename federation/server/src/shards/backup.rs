@@ -1,7 +1,7 @@
 //! Backup and restore of a sharded cluster.
 //!
-//! Any node can make a backup from its local replicas. `shard::join` checks that the copies are consistent and merges
-//! them on restore. Local keys are not backed up, because they belong to one node and the restored cluster has
+//! Any node can make a backup from its local replicas. `shard::resolve_moves` checks that the copies are consistent and
+//! merges them on restore. Local keys are not backed up, because they belong to one node and the restored cluster has
 //! different nodes.
 
 use futures_util::future::try_join_all;
@@ -9,7 +9,7 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_federation::shard::{self, Group, GroupId, Query, Settings, ShardRequest};
 use tokio::time::Instant;
 
-use super::{Handle, RequestError, disk, groups_of, voters, wire_id};
+use super::{Handle, RequestError, group_ids, initial_voters, store_settings, wire_id};
 use crate::group_backup;
 use crate::group_stores::{self, NewStore};
 use quorumscope_node::runtime::NodeError;
@@ -21,54 +21,60 @@ impl Handle {
     /// Attempts a backup. [`RequestError::Moving`] means that a range move made the copies inconsistent; a retry may
     /// succeed.
     pub(crate) async fn back_up(&self, shards: u16, deadline: Instant) -> Result<GroupsBackup, RequestError> {
-        let global = self.copy(GroupId::Global, deadline).await?;
-        let shard_copies = try_join_all((1..=shards).map(|number| self.copy(GroupId::Shard(number), deadline))).await?;
-        let save = move || {
+        let global = self.copy_state(GroupId::Global, deadline).await?;
+        let shard_copies =
+            try_join_all((1..=shards).map(|number| self.copy_state(GroupId::Shard(number), deadline))).await?;
+        let build_backup = move || {
             let groups: Option<Vec<_>> =
                 [global].into_iter().chain(shard_copies).map(StateCopy::build_snapshot).collect();
             let groups = groups.ok_or(RequestError::Stopped)?;
-            let joined = join(&groups, shards).map_err(|_| RequestError::Moving)?;
-            Ok(GroupsBackup::Shards { keys: joined.iter().map(|group| group.usage().keys).sum(), groups })
+            let restored_groups = restore_groups(&groups, shards).map_err(|_| RequestError::Moving)?;
+            Ok(GroupsBackup::Shards { keys: restored_groups.iter().map(|group| group.usage().keys).sum(), groups })
         };
-        tokio::task::spawn_blocking(save).await.map_err(|_| RequestError::Stopped)?
+        tokio::task::spawn_blocking(build_backup).await.map_err(|_| RequestError::Stopped)?
     }
 
     /// Copies the local replica. The read is a barrier: it completes once all earlier writes are applied.
-    async fn copy(&self, id: GroupId, deadline: Instant) -> Result<StateCopy, RequestError> {
+    async fn copy_state(&self, id: GroupId, deadline: Instant) -> Result<StateCopy, RequestError> {
         self.request(|_| id, ShardRequest::Query(Query::Map), deadline).await?;
-        self.with(move |_, groups| groups.get(wire_id(id))?.copy()).await?.ok_or(RequestError::Overloaded)
+        self.on_event_loop(move |_, groups| groups.get(wire_id(id))?.copy()).await?.ok_or(RequestError::Overloaded)
     }
 }
 
 /// Formats a node's data directory from the snapshots of the global group and of each shard group.
-pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), NodeError> {
-    let shards = config.cluster.shards.ok_or_else(group_backup::damaged)?;
-    let mut groups = join(saved, shards)?;
+pub(crate) fn restore(config: &NodeConfig, snapshots: &[Snapshot]) -> Result<(), NodeError> {
+    let shards = config.cluster.shards.ok_or_else(group_backup::corrupt_backup_error)?;
+    let mut groups = restore_groups(snapshots, shards)?;
     groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
+
     let highest_revision = groups.iter().map(|group| group.store.revision).max().unwrap_or(0);
-    let rewind = group_backup::rewind(config, saved);
+    let rewind = group_backup::log_time_rewind(config, snapshots);
     for group in &mut groups {
         group.store.restart_revisions(highest_revision, config.cluster.revision_floor());
         group.store.rewind_deadlines(rewind);
     }
+
     // The local group starts empty, at the global group's index and time.
     let mut stores = Vec::new();
-    for ((id, group), saved) in groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle()) {
-        let snapshot = group_backup::initial_snapshot(saved, &group, voters(config, id), rewind);
+    for ((id, group), backup_snapshot) in group_ids(config.node.id, shards).zip(groups).zip(snapshots.iter().cycle()) {
+        let snapshot = group_backup::initial_snapshot(backup_snapshot, &group, initial_voters(config, id), rewind);
         stores.push(NewStore {
-            settings: disk(config, id, shards),
-            voters: voters(config, id),
+            settings: store_settings(config, id, shards),
+            voters: initial_voters(config, id),
             snapshot: Some(snapshot),
         });
     }
     Ok(group_stores::format_all(stores)?)
 }
 
-fn join(saved: &[Snapshot], shards: u16) -> Result<Vec<Group>, NodeError> {
+/// Decodes the snapshots, global group first, and resolves the range moves that were in progress.
+fn restore_groups(snapshots: &[Snapshot], shards: u16) -> Result<Vec<Group>, NodeError> {
     let ids = [GroupId::Global].into_iter().chain((1..=shards).map(GroupId::Shard));
-    let groups = ids.zip(saved).map(|(id, saved)| group_backup::read(Group::new(id, Settings::new(shards)), saved));
+    let groups = ids.zip(snapshots).map(|(id, backup_snapshot)| {
+        group_backup::restore_machine(Group::new(id, Settings::new(shards)), backup_snapshot)
+    });
     let mut groups = groups.collect::<Result<Vec<_>, _>>()?;
-    let index = saved.first().ok_or_else(group_backup::damaged)?.meta.index;
-    shard::join(index, &mut groups).map_err(|_| group_backup::damaged())?;
+    let index = snapshots.first().ok_or_else(group_backup::corrupt_backup_error)?.meta.index;
+    shard::resolve_moves(index, &mut groups).map_err(|_| group_backup::corrupt_backup_error())?;
     Ok(groups)
 }

@@ -83,6 +83,7 @@ impl Extension<Raft> for Coordinator {
         if events.iter().any(|event| matches!(event, Event::Applied(_))) {
             self.applied.send_replace(());
         }
+
         for event in events {
             if let Event::Message(_, message) = event
                 && let Some(target) = decode(message)
@@ -90,6 +91,7 @@ impl Extension<Raft> for Coordinator {
                 members::reconcile(groups, &target);
             }
         }
+
         let now = groups.clock.now().mono;
         if now >= self.next_maintenance {
             self.next_maintenance = now + MAINTENANCE_INTERVAL;
@@ -102,11 +104,11 @@ impl Extension<Raft> for Coordinator {
 }
 
 fn broadcast_members(groups: &mut Groups) {
-    let Some((target, nodes)) = members::target(groups) else { return };
+    let Some((target, recipients)) = members::target_to_broadcast(groups) else { return };
     members::reconcile(groups, &target);
     let local_node = groups.node;
     let message = encode(&target);
-    for node in nodes {
+    for node in recipients {
         if node != local_node {
             groups.send(node, message.clone());
         }

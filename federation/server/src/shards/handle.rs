@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::extension::Coordinator;
-use super::{groups_of, wire_id};
+use super::{group_ids, wire_id};
 use quorumscope_node::os::clock::Clock;
 use quorumscope_node::runtime::groups::Groups;
 use quorumscope_node::runtime::observed::ReplicaReading;
@@ -81,11 +81,17 @@ impl Handle {
     }
 
     /// Runs `work` on the event loop.
-    pub(super) async fn with<T: Send + 'static>(
+    pub(super) async fn on_event_loop<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut Coordinator, &mut Groups) -> T + Send + 'static,
     ) -> Result<T, RequestError> {
         self.replica(GroupId::Global)?.with_extension(work).await.ok_or(RequestError::Stopped)
+    }
+
+    /// Returns the global group's applied index on this node.
+    pub(crate) fn global_applied_index(&self) -> LogIndex {
+        let (applied_index, _) = *self.map.borrow();
+        applied_index
     }
 
     fn replica(&self, id: GroupId) -> Result<&replica::Handle, RequestError> {
@@ -108,7 +114,8 @@ impl Handle {
                 (encode(&command), command.adds_data() || is_move, command.is_retryable())
             }
         };
-        let mut is_in_doubt = false;
+
+        let mut may_have_applied = false;
         loop {
             let group = route(&self.map.borrow().1);
             let command = replica::Command { bytes: bytes.clone(), adds_data, timeout: deadline - Instant::now() };
@@ -116,10 +123,10 @@ impl Handle {
                 let replica = self.replica(group)?;
                 decode_response(if is_read { replica.query(command).await } else { replica.submit(command).await })
             };
-            let timed_out = if is_read { RequestError::ReadTimedOut } else { RequestError::Unknown };
-            let error = match timeout_at(deadline, attempt).await.unwrap_or(Err(timed_out)) {
+            let timeout_error = if is_read { RequestError::ReadTimedOut } else { RequestError::Unknown };
+            let error = match timeout_at(deadline, attempt).await.unwrap_or(Err(timeout_error)) {
                 // An earlier attempt may have been applied before the session or its result was discarded.
-                Ok(ShardResponse::NoSession | ShardResponse::Outdated) if is_in_doubt => {
+                Ok(ShardResponse::NoSession | ShardResponse::Outdated) if may_have_applied => {
                     return Err(RequestError::Unknown);
                 }
                 Ok(response) => return Ok((group, response)),
@@ -128,7 +135,7 @@ impl Handle {
             };
 
             if error == RequestError::Unknown {
-                is_in_doubt = true;
+                may_have_applied = true;
             }
             let may_retry = match error {
                 RequestError::NoLeader | RequestError::Moving => true,
@@ -137,7 +144,7 @@ impl Handle {
             };
             // Leave time for the last attempt's response, or a definite rejection would become an unknown outcome.
             if !may_retry || Instant::now() + MIN_ATTEMPT_TIME >= deadline {
-                return Err(if is_in_doubt { RequestError::Unknown } else { error });
+                return Err(if may_have_applied { RequestError::Unknown } else { error });
             }
             sleep(RETRY_DELAY).await;
         }
@@ -146,17 +153,17 @@ impl Handle {
     /// Waits until [`Self::map`] reflects everything that the global group committed before the call.
     pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<(), RequestError> {
         self.request(|_| GroupId::Global, ShardRequest::Query(Query::Map), deadline).await?;
-        self.with(|coordinator, groups| coordinator.publish_map(groups)).await
+        self.on_event_loop(|coordinator, groups| coordinator.publish_map(groups)).await
     }
 
     /// Returns the status of each group on this node.
     pub(crate) async fn status(&self) -> Result<Vec<GroupStatus>, RequestError> {
-        let ids = groups_of(self.node, self.shards);
-        let status = |groups: &Groups, id: GroupId| {
+        let ids = group_ids(self.node, self.shards);
+        let group_status = |groups: &Groups, id: GroupId| {
             let usage = groups.get(wire_id(id))?.machine::<Group>()?.usage();
             Some(GroupStatus { id, usage, reading: groups.read(wire_id(id), id.to_string())? })
         };
-        self.with(move |_, groups| ids.filter_map(|id| status(groups, id)).collect()).await
+        self.on_event_loop(move |_, groups| ids.filter_map(|id| group_status(groups, id)).collect()).await
     }
 
     pub(super) async fn run_mover(self, range_move: RangeMove) {

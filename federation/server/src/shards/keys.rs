@@ -14,6 +14,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Handle, RequestError, wire_id};
 
+/// A prefix for a read that only validates a cursor, and whose changes are discarded.
+const UNUSED_PREFIX: &str = "\0";
+
 /// A key namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
@@ -31,13 +34,14 @@ impl Handle {
         request: Option<(Session, RequestNumber)>,
         deadline: Instant,
     ) -> Result<(GroupId, ShardResponse), RequestError> {
-        let route = self.route(scope, &update.key);
+        let route = self.router_for(scope, &update.key);
         self.request(route, ShardRequest::Command(Command::Update(Box::new(update), request)), deadline).await
     }
 
     /// Closes a session in the global group, in every shard group and in this node's local group.
-    pub(crate) async fn close(&self, session: Session, deadline: Instant) -> Result<(), RequestError> {
-        let groups = [Scope::Sharded, Scope::Global, Scope::Local].into_iter().flat_map(|scope| self.groups(scope));
+    pub(crate) async fn close_session(&self, session: Session, deadline: Instant) -> Result<(), RequestError> {
+        let groups =
+            [Scope::Sharded, Scope::Global, Scope::Local].into_iter().flat_map(|scope| self.groups_in_scope(scope));
         let close = |group| self.request(move |_| group, ShardRequest::Command(Command::Close(session)), deadline);
         for result in join_all(groups.map(close)).await {
             result?;
@@ -52,7 +56,7 @@ impl Handle {
         key: String,
         deadline: Instant,
     ) -> Result<(GroupId, Option<Item>), RequestError> {
-        match self.request(self.route(scope, &key), ShardRequest::Query(Query::Read(key)), deadline).await? {
+        match self.request(self.router_for(scope, &key), ShardRequest::Query(Query::Read(key)), deadline).await? {
             (group, ShardResponse::Item(item)) => Ok((group, item)),
             _ => Err(RequestError::Unknown),
         }
@@ -62,7 +66,7 @@ impl Handle {
     /// groups at once, so it takes as long as the slowest.
     pub(crate) async fn barrier(&self, scope: Scope, deadline: Instant) -> Result<(), RequestError> {
         let barrier = |group| self.request(move |_| group, ShardRequest::Query(Query::Barrier), deadline);
-        try_join_all(self.groups(scope).into_iter().map(barrier)).await.map(drop)
+        try_join_all(self.groups_in_scope(scope).into_iter().map(barrier)).await.map(drop)
     }
 
     /// Reads one page of keys from the local replicas, with the cursor that follows it. After [`Self::barrier`], each
@@ -73,18 +77,22 @@ impl Handle {
         list: ListRequest,
         deadline: Instant,
     ) -> Result<(Page, Cursor), RequestError> {
-        self.read_stable(scope, move |view| Some((view.list(&list)?, view.cursor()?)), deadline).await
+        self.read_when_no_move_interferes(scope, move |view| Some((view.list(&list)?, view.cursor()?)), deadline).await
     }
 
     /// Returns a cursor positioned after all writes acknowledged before the call, and a hold on the later changes.
-    pub(crate) async fn cursor(&self, scope: Scope, deadline: Instant) -> Result<(Cursor, HistoryHold), RequestError> {
+    pub(crate) async fn current_cursor(
+        &self,
+        scope: Scope,
+        deadline: Instant,
+    ) -> Result<(Cursor, HistoryHold), RequestError> {
         self.barrier(scope, deadline).await?;
         let cursor_with_hold = |view: &CrossShardView<'_>| {
             let cursor = view.cursor()?;
             let hold = view.hold(&cursor);
             Some((cursor, hold))
         };
-        self.read_stable(scope, cursor_with_hold, deadline).await
+        self.read_when_no_move_interferes(scope, cursor_with_hold, deadline).await
     }
 
     /// Waits until the cursor can advance, returns the next changes, and moves `hold` past them. Returns `None` if the
@@ -118,19 +126,19 @@ impl Handle {
     /// Checks that a watch can start at `cursor`, and holds the later changes. Returns `None` if the node has stopped.
     pub(crate) async fn check_cursor(&self, scope: Scope, cursor: &Cursor) -> Option<Result<HistoryHold, WatchError>> {
         let cursor = cursor.clone();
-        self.local_read(scope, move |view| view.changes("\0", &cursor).map(|_| view.hold(&cursor))).await
+        self.local_read(scope, move |view| view.changes(UNUSED_PREFIX, &cursor).map(|_| view.hold(&cursor))).await
     }
 
     /// Whether the node is running and none of the scope's replicas has stalled.
     pub(crate) async fn is_following(&self, scope: Scope) -> bool {
-        let ids = self.groups(scope);
-        let is_following = self.with(move |_, groups| {
+        let ids = self.groups_in_scope(scope);
+        let is_following = self.on_event_loop(move |_, groups| {
             ids.into_iter().filter_map(|id| groups.get(wire_id(id))).all(|replica| replica.stall().is_none())
         });
         is_following.await == Ok(true)
     }
 
-    fn groups(&self, scope: Scope) -> Vec<GroupId> {
+    fn groups_in_scope(&self, scope: Scope) -> Vec<GroupId> {
         match scope {
             Scope::Sharded => (1..=self.shards).map(GroupId::Shard).collect(),
             Scope::Global => vec![GroupId::Global],
@@ -138,8 +146,8 @@ impl Handle {
         }
     }
 
-    fn route(&self, scope: Scope, key: &str) -> impl Fn(&ShardMap) -> GroupId + use<> {
-        let slot = Slot::of(key);
+    fn router_for(&self, scope: Scope, key: &str) -> impl Fn(&ShardMap) -> GroupId + use<> {
+        let slot = Slot::of_key(key);
         let node = self.node;
         move |map| match scope {
             Scope::Sharded => map.group_of(slot),
@@ -149,7 +157,7 @@ impl Handle {
     }
 
     /// Retries `read` on the local replicas until no range move interferes.
-    async fn read_stable<T: Send + 'static>(
+    async fn read_when_no_move_interferes<T: Send + 'static>(
         &self,
         scope: Scope,
         read: impl Fn(&CrossShardView<'_>) -> Option<T> + Clone + Send + 'static,
@@ -170,8 +178,8 @@ impl Handle {
         scope: Scope,
         read: impl FnOnce(&CrossShardView<'_>) -> T + Send + 'static,
     ) -> Option<T> {
-        let ids = self.groups(scope);
-        let local_read = self.with(move |_, groups| {
+        let ids = self.groups_in_scope(scope);
+        let local_read = self.on_event_loop(move |_, groups| {
             let replicas = ids.into_iter().filter_map(|id| groups.get(wire_id(id))?.machine::<Group>());
             read(&CrossShardView(replicas.map(|group| &group.store).collect()))
         });

@@ -41,21 +41,21 @@ pub(crate) enum ChangeProgress {
 
 impl Handle {
     /// Starts a membership change unless it is already under way. Call it repeatedly to poll the progress.
-    pub(crate) async fn change(
+    pub(crate) async fn change_members(
         &self,
         change: MemberChange,
     ) -> Result<Result<ChangeProgress, MemberChangeError>, RequestError> {
-        self.with(move |_, groups| self::change(groups, &change)).await
+        self.on_event_loop(move |_, groups| advance_change(groups, &change)).await
     }
 }
 
 /// The replicas of all groups but the local one. The global group comes first.
-fn replicas(groups: &Groups) -> impl Iterator<Item = (GroupId, &Raft)> {
-    groups.iter().filter_map(|group| Some((group_of(group.id())?, group.protocol())))
+fn shared_replicas(groups: &Groups) -> impl Iterator<Item = (GroupId, &Raft)> {
+    groups.iter().filter_map(|group| Some((group_from_wire_id(group.id())?, group.protocol())))
 }
 
 /// The inverse of [`wire_id`]. Returns `None` for a local group.
-fn group_of(id: runtime::GroupId) -> Option<GroupId> {
+fn group_from_wire_id(id: runtime::GroupId) -> Option<GroupId> {
     match u16::try_from(id.0).ok()? {
         0 => Some(GroupId::Global),
         shard => Some(GroupId::Shard(shard)),
@@ -63,20 +63,21 @@ fn group_of(id: runtime::GroupId) -> Option<GroupId> {
 }
 
 /// This node and all connected peers.
-fn reachable(groups: &Groups) -> Vec<NodeId> {
+fn list_reachable_nodes(groups: &Groups) -> Vec<NodeId> {
     groups.peers().list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).chain([groups.node]).collect()
 }
 
-fn change(groups: &mut Groups, request: &MemberChange) -> Result<ChangeProgress, MemberChangeError> {
-    let Some((_, global)) = replicas(groups).next() else { return Ok(ChangeProgress::NotLeader(None)) };
+fn advance_change(groups: &mut Groups, request: &MemberChange) -> Result<ChangeProgress, MemberChangeError> {
+    let Some((_, global)) = shared_replicas(groups).next() else { return Ok(ChangeProgress::NotLeader(None)) };
     if global.role() != Role::Leader {
         return Ok(ChangeProgress::NotLeader(global.leader()));
     }
 
-    let memberships: Vec<_> = replicas(groups).map(|(id, raft)| GroupMembership::of(id, raft)).collect();
-    let reachable_nodes = reachable(groups);
-    let last_node = groups.peers().list().last().map_or(groups.node, |peer| peer.node);
-    match request.step(&memberships, last_node, |node| reachable_nodes.contains(&node))? {
+    let memberships: Vec<_> =
+        shared_replicas(groups).map(|(id, raft)| GroupMembership::from_replica(id, raft)).collect();
+    let reachable_nodes = list_reachable_nodes(groups);
+    let highest_known_id = groups.peers().list().last().map_or(groups.node, |peer| peer.node);
+    match request.next_step(&memberships, highest_known_id, |node| reachable_nodes.contains(&node))? {
         ChangeStep::Pending(pending) => {
             return Ok(ChangeProgress::Committed {
                 index: global.commit_index(),
@@ -93,30 +94,30 @@ fn change(groups: &mut Groups, request: &MemberChange) -> Result<ChangeProgress,
 /// If this node leads the global group and some group's membership differs, returns the target and its recipients.
 ///
 /// The recipients include removed nodes, because one of them may still lead a group.
-pub(super) fn target(groups: &Groups) -> Option<(TargetMembers, Vec<NodeId>)> {
-    let (_, global) = replicas(groups).next()?;
+pub(super) fn target_to_broadcast(groups: &Groups) -> Option<(TargetMembers, Vec<NodeId>)> {
+    let (_, global) = shared_replicas(groups).next()?;
     if global.role() != Role::Leader {
         return None;
     }
 
     let nodes: Vec<_> = global.membership().members().collect();
-    let differs = |raft: &Raft| raft.membership().voters != nodes || !raft.membership().learners.is_empty();
-    let is_due =
-        replicas(groups).any(|(_, raft)| differs(raft)) && GroupMembership::of(GroupId::Global, global).is_settled;
+    let differs_from_target = |raft: &Raft| raft.membership().voters != nodes || !raft.membership().learners.is_empty();
+    let is_due = shared_replicas(groups).any(|(_, raft)| differs_from_target(raft))
+        && GroupMembership::from_replica(GroupId::Global, global).is_settled;
     if !is_due {
         return None;
     }
-    Some((TargetMembers { term: global.current_term(), nodes }, reachable(groups)))
+    Some((TargetMembers { term: global.current_term(), nodes }, list_reachable_nodes(groups)))
 }
 
 /// Moves each group that this node leads one step toward `target`. Ignores a target from a deposed leader.
 pub(super) fn reconcile(groups: &mut Groups, target: &TargetMembers) {
-    if replicas(groups).next().is_none_or(|(_, global)| target.term < global.current_term()) {
+    if shared_replicas(groups).next().is_none_or(|(_, global)| target.term < global.current_term()) {
         return;
     }
-    let reachable_nodes = reachable(groups);
+    let reachable_nodes = list_reachable_nodes(groups);
     let mut changes_by_group = Vec::new();
-    for (id, raft) in replicas(groups) {
+    for (id, raft) in shared_replicas(groups) {
         if raft.role() == Role::Leader {
             let changes = next_changes(raft.membership(), &target.nodes, |node| reachable_nodes.contains(&node));
             changes_by_group.push((id, changes));

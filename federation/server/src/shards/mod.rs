@@ -3,8 +3,8 @@
 //! Every node has a replica of the global group and of each shard group, and is the only voter of its local group. The
 //! state machines are in `quorumscope_federation::shard`. See `docs/how-to/shards.md` for the operator's guide.
 //!
-//! `handle` sends requests to the groups, and `extension` coordinates them. `members` adds and removes nodes, and `backup` saves
-//! and restores the keys. Changing the number of groups is not supported.
+//! `handle` sends requests to the groups, and `extension` coordinates them. `members` adds and removes nodes, and
+//! `backup` saves and restores the keys. Changing the number of groups is not supported.
 
 mod backup;
 mod extension;
@@ -38,8 +38,12 @@ const _: () = assert!(config::MAX_SHARDS == quorumscope_federation::shard::MAX_S
 
 /// Formats the data directory of a node that has never run.
 pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), NodeError> {
-    let store = |id| NewStore { settings: disk(config, id, shards), voters: voters(config, id), snapshot: None };
-    Ok(group_stores::format_all(groups_of(config.node.id, shards).map(store))?)
+    let store = |id| NewStore {
+        settings: store_settings(config, id, shards),
+        voters: initial_voters(config, id),
+        snapshot: None,
+    };
+    Ok(group_stores::format_all(group_ids(config.node.id, shards).map(store))?)
 }
 
 /// Starts a node from its formatted data directory.
@@ -54,21 +58,22 @@ pub(crate) async fn start(
         let is_local = matches!(id, GroupId::Local(_));
         Ok(GroupSpec {
             id: wire_id(id),
-            disk: disk(config, id, shards),
+            disk: store_settings(config, id, shards),
             raft: raft_config(config, id, shards)?,
             is_local,
             options,
         })
     };
     let node = config.node.id;
-    let specs = groups_of(node, shards).map(spec).collect::<Result<_, NodeError>>()?;
-    let opened = groups::open(&config.replica(), specs).await?;
-    let (listener, api) = listen(config)?;
-    let incarnation = opened.incarnation;
+    let specs = group_ids(node, shards).map(spec).collect::<Result<_, NodeError>>()?;
+
+    let opened_stores = groups::open(&config.replica(), specs).await?;
+    let (listener, api_address) = listen(config)?;
+    let incarnation = opened_stores.incarnation;
     let network = Peers::start(&config.replica(), incarnation).await?;
-    let groups = opened.recover(&config.replica(), network)?;
+    let groups = opened_stores.recover(&config.replica(), network)?;
     let cluster = format!("{:016x}", config.cluster.id);
-    tracing::info!(%node, cluster, shards, incarnation = incarnation.0, %api, "started");
+    tracing::info!(%node, cluster, shards, incarnation = incarnation.0, api = %api_address, "started");
 
     let peers = groups.peers().clone();
     let (coordinator, handle) = Coordinator::new(&groups, shards);
@@ -76,7 +81,7 @@ pub(crate) async fn start(
 }
 
 /// The groups of a node. The global group comes first.
-fn groups_of(node: NodeId, shards: u16) -> impl Iterator<Item = GroupId> {
+fn group_ids(node: NodeId, shards: u16) -> impl Iterator<Item = GroupId> {
     [GroupId::Global].into_iter().chain((1..=shards).map(GroupId::Shard)).chain([GroupId::Local(node)])
 }
 
@@ -90,14 +95,14 @@ fn wire_id(id: GroupId) -> runtime::GroupId {
 }
 
 /// A group's initial voters. Later changes are in its log.
-fn voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
+fn initial_voters(config: &NodeConfig, id: GroupId) -> Vec<NodeId> {
     if let GroupId::Local(node) = id { vec![node] } else { config.cluster.with_role(Role::Voter) }
 }
 
 /// Divides the snapshot thresholds among the shards, so that all logs together use as much memory as a single log.
 fn raft_config(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Config, NodeError> {
     let mut raft = settings::raft(&config.replica())?;
-    let voters = voters(config, id);
+    let voters = initial_voters(config, id);
     raft.snapshots.threshold = raft.snapshots.threshold.div_ceil(shards.into());
     raft.snapshots.threshold_bytes = raft.snapshots.threshold_bytes.div_ceil(shards.into());
     raft.snapshots.retained_entries = raft.snapshots.retained_entries.min(raft.snapshots.threshold / 4);
@@ -110,7 +115,7 @@ fn raft_config(config: &NodeConfig, id: GroupId, shards: u16) -> Result<raft::Co
 
 /// The store's identity includes the shard count. With another count, a replica's initial slots
 /// would not match its peers'.
-fn disk(config: &NodeConfig, id: GroupId, shards: u16) -> DiskSettings {
+fn store_settings(config: &NodeConfig, id: GroupId, shards: u16) -> DiskSettings {
     let mut settings = groups::disk_settings(&config.replica(), &id.to_string());
     settings.identity.protocol = format!("{id} with {shards} shards");
     settings.segment_bytes = config.node.segment_bytes.unwrap_or(SEGMENT_BYTES);

@@ -90,12 +90,12 @@ impl Store {
     }
 
     pub(in crate::shard) fn read(&self, key: String) -> ShardResponse {
-        let slot = Slot::of(&key);
+        let slot = Slot::of_key(&key);
         if self.serves(slot) { ShardResponse::Item(self.item(&(slot, key))) } else { ShardResponse::NotHere }
     }
 
     /// Advances log time and deletes the keys that have expired.
-    pub(in crate::shard) fn advance(&mut self, log_time: WallTime, settings: &Settings) {
+    pub(in crate::shard) fn advance_time(&mut self, log_time: WallTime, settings: &Settings) {
         self.recent.now = log_time;
         self.recent.history.trim();
         while self.next_expiry().is_some_and(|deadline| deadline <= log_time)
@@ -113,24 +113,24 @@ impl Store {
         &self.recent.history
     }
 
-    pub(in crate::shard) fn sources(&self) -> &BTreeMap<u16, u64> {
+    pub(in crate::shard) fn source_revisions(&self) -> &BTreeMap<u16, u64> {
         &self.recent.sources
     }
 
     /// Iterates in key order over the served keys that match the list's prefix, from its start position.
-    pub(in crate::shard) fn sorted(&self, list: &ListRequest) -> impl Iterator<Item = (&str, Item)> {
+    pub(in crate::shard) fn items_in_key_order(&self, list: &ListRequest) -> impl Iterator<Item = (&str, Item)> {
         let index =
             self.recent.sorted.get_or_init(|| self.keys.keys().map(|(slot, key)| (key.clone(), *slot)).collect());
         let start = match list.start() {
             Bound::Excluded(key) => Bound::Excluded((key.to_owned(), Slot(u32::MAX))),
-            other => other.map(|key| (key.to_owned(), Slot(0))),
+            bound => bound.map(|key| (key.to_owned(), Slot(0))),
         };
         let keys = index.range((start, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(&list.prefix));
-        let served = keys.filter(|(_, slot)| self.serves(*slot));
-        served.filter_map(|(key, slot)| Some((key.as_str(), self.item(&(*slot, key.clone()))?)))
+        let served_keys = keys.filter(|(_, slot)| self.serves(*slot));
+        served_keys.filter_map(|(key, slot)| Some((key.as_str(), self.item(&(*slot, key.clone()))?)))
     }
 
-    pub(in crate::shard) fn trailer(&self, settings: &Settings) -> Trailer {
+    pub(in crate::shard) fn snapshot_trailer(&self, settings: &Settings) -> Trailer {
         Trailer {
             history: self.history().save(history_share(SAVED_HISTORY_BYTES, settings)),
             deadlines: self.recent.deadlines.iter().map(|(slot_key, deadline)| (slot_key.clone(), *deadline)).collect(),
@@ -213,7 +213,7 @@ impl Store {
     }
 
     /// Updates the expiry queue after the group has started or stopped serving `range`.
-    pub(super) fn reschedule(&mut self, range: Range) {
+    pub(super) fn update_expiry_queue(&mut self, range: Range) {
         let is_served = self.serves(range.start);
         let Recent { deadlines, due, .. } = &mut self.recent;
         for (slot_key, deadline) in entries_in(deadlines, range) {
@@ -227,7 +227,7 @@ impl Store {
     }
 
     /// Removes the deadlines of a dropped range and invalidates the key index.
-    pub(super) fn forget_deadlines(&mut self, range: Range) {
+    pub(super) fn remove_deadlines(&mut self, range: Range) {
         self.recent.sorted.take();
         let slot_keys: Vec<_> =
             entries_in(&self.recent.deadlines, range).map(|(slot_key, _)| slot_key.clone()).collect();

@@ -2,6 +2,9 @@
 
 use super::*;
 
+/// One minute, by which time a mover has given up and asks the target to reject the range.
+const AFTER_MOVER_TIMEOUT: MonoTime = MonoTime(60_000_000);
+
 /// The groups after one step, and the length of each key's latest value.
 struct ClusterSnapshot {
     groups: [Group; 3],
@@ -10,7 +13,7 @@ struct ClusterSnapshot {
 }
 
 /// Splits a range, moves it away, has one move back rejected, and then moves it back. One value grows at each step.
-fn history(keys: &[String]) -> Vec<ClusterSnapshot> {
+fn snapshots_after_each_step(keys: &[String]) -> Vec<ClusterSnapshot> {
     let mut groups = Groups::new(Settings { chunk_bytes: 1, ..Settings::new(2) });
     let mut snapshots = Vec::<ClusterSnapshot>::new();
     let mut lengths = vec![1; keys.len()];
@@ -28,15 +31,16 @@ fn history(keys: &[String]) -> Vec<ClusterSnapshot> {
             lengths: lengths.clone(),
         });
     };
+
     write_and_snapshot(&mut groups);
-    groups.execute(GroupId::Global, Command::Split(Slot(Slot::of(&keys[1]).0 + 1)));
+    groups.execute(GroupId::Global, Command::Split(Slot(Slot::of_key(&keys[1]).0 + 1)));
     for (to, rejected_at) in [(2, None), (1, Some(4)), (1, None)] {
         write_and_snapshot(&mut groups);
         groups.execute(GroupId::Global, Command::Move(Slot(0), to));
         let mut mover = Mover::new(groups.map().moves()[0], Rules::default(), MonoTime(0));
         for step in 0.. {
             write_and_snapshot(&mut groups);
-            let now = MonoTime(if rejected_at == Some(step) { 60_000_000 } else { 0 });
+            let now = if rejected_at == Some(step) { AFTER_MOVER_TIMEOUT } else { MonoTime(0) };
             let Some((_, id, request)) = mover.next_request(now) else { break };
             let response = match request {
                 ShardRequest::Query(query) => groups.group_mut(id).query(query),
@@ -51,29 +55,33 @@ fn history(keys: &[String]) -> Vec<ClusterSnapshot> {
 
 #[test]
 fn backup_during_move_is_consistent_or_rejected() {
-    let mut keys: Vec<_> = keys().take(3).chain(["abc".into()]).collect();
-    keys.sort_by_key(|key| Slot::of(key));
-    let snapshots = history(&keys);
+    let mut keys: Vec<_> = keys_in_g1().take(3).chain(["abc".into()]).collect();
+    keys.sort_by_key(|key| Slot::of_key(key));
+    let snapshots = snapshots_after_each_step(&keys);
     let mut rejected_backups = 0;
     for (start, backup_start) in snapshots.iter().enumerate() {
         let later = &snapshots[start..];
-        for (first, second) in later.iter().flat_map(|first| later.iter().map(move |second| (first, second))) {
-            let case = (backup_start.index, first.index, second.index);
-            let mut copies = [backup_start.groups[0].clone(), first.groups[1].clone(), second.groups[2].clone()];
-            if join(backup_start.index, &mut copies).is_err() {
-                assert!(first.index > backup_start.index || second.index > backup_start.index, "{case:?}");
+        for (g1_copy, g2_copy) in later.iter().flat_map(|g1_copy| later.iter().map(move |g2_copy| (g1_copy, g2_copy))) {
+            let case = (backup_start.index, g1_copy.index, g2_copy.index);
+            let mut copies = [backup_start.groups[0].clone(), g1_copy.groups[1].clone(), g2_copy.groups[2].clone()];
+            if resolve_moves(backup_start.index, &mut copies).is_err() {
+                assert!(g1_copy.index > backup_start.index || g2_copy.index > backup_start.index, "{case:?}");
                 rejected_backups += 1;
                 continue;
             }
+
             let map = copies[0].map().unwrap();
-            assert!(map.moves().is_empty() && copies.iter().all(|copy| copy.store.in_transit() == (None, None)));
+            assert!(map.moves().is_empty() && copies.iter().all(|copy| copy.store.ranges_in_transit() == (None, None)));
             assert_eq!(copies.iter().map(|copy| copy.usage().keys).sum::<u64>(), keys.len() as u64, "{case:?}");
             for (key, length) in keys.iter().zip(&backup_start.lengths) {
-                let slot = Slot::of(key);
-                let servers: Vec<_> =
+                let slot = Slot::of_key(key);
+                let serving_groups: Vec<_> =
                     [1, 2].into_iter().filter(|number| copies[usize::from(*number)].store.serves(slot)).collect();
-                assert!(servers.len() == 1 && map.group_of(slot) == GroupId::Shard(servers[0]), "{case:?}");
-                let value = copies[usize::from(servers[0])].store.keys.get(&(slot, key.clone())).unwrap();
+                assert!(
+                    serving_groups.len() == 1 && map.group_of(slot) == GroupId::Shard(serving_groups[0]),
+                    "{case:?}"
+                );
+                let value = copies[usize::from(serving_groups[0])].store.keys.get(&(slot, key.clone())).unwrap();
                 assert!(value.bytes.len() >= *length, "{key} has lost a write: {case:?}");
             }
         }

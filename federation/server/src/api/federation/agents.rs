@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use quorumscope_federation::agent::{Wasm, is_name};
+use quorumscope_federation::agent::{Wasm, is_valid_name};
 use quorumscope_federation::cluster::{Agent, ClusterState, Command, MigrationMode, Role, Spec};
 use quorumscope_federation::join::Departure;
 use quorumscope_federation::scheduler::Score;
@@ -24,7 +24,7 @@ use quorumscope_server::api::openapi::{one_of, pattern, uniform_object, unsigned
 use quorumscope_server::api::problem::Problem;
 
 /// Maximum number of agents spawned per request, so that the command fits in one log entry.
-const MAX_COUNT: u32 = 2_048;
+const MAX_SPAWN_COUNT: u32 = 2_048;
 
 /// Number of times to poll for an uploaded program. Another node may lead the programs group, so the local replica can
 /// lag behind an upload.
@@ -137,22 +137,30 @@ struct DecisionInfo {
 }
 
 impl FederationService {
-    pub(super) async fn upload(&self, body: LimitedBody) -> Result<Response, Problem> {
+    pub(super) async fn upload_program(&self, body: LimitedBody) -> Result<Response, Problem> {
         let (program, _charge) = body.read(MAX_PROGRAM_BYTES).await?;
         let program = Bytes::from(program);
-        let _turn = self.compiler.acquire().await;
-        let copy = program.clone();
-        let check = move || Wasm::empty().install("", &copy).map(|()| federation::program_name(&copy));
-        let checked = tokio::task::spawn_blocking(check).await.map_err(|_| Problem::stopped())?;
-        let name = checked.map_err(|error| Problem::malformed(error.to_string()))?;
-        let new = name.clone();
-        let bytes = program.len();
-        if !self.with(move |local| local.has_space_for_program(&new, bytes)).await? {
+
+        // Compile the program once, so that an invalid one is never stored.
+        let _compiler_permit = self.compiler.acquire().await;
+        let source = program.clone();
+        let validate = move || Wasm::empty().install("", &source).map(|()| federation::program_name(&source));
+        let validation = tokio::task::spawn_blocking(validate).await.map_err(|_| Problem::stopped())?;
+        let name = validation.map_err(|error| Problem::malformed(error.to_string()))?;
+
+        let program_name = name.clone();
+        let program_bytes = program.len();
+        let has_space =
+            self.on_event_loop(move |local| local.has_space_for_program(&program_name, program_bytes)).await?;
+        if !has_space {
             let detail = "a voter has no disk space for another program; free up disk space or use a stored program";
             return Err(Problem::unavailable("disk-full", detail));
         }
         self.require_space(PROGRAMS, program.len()).await?;
-        if decode(&self.submit(PROGRAMS, Some(program)).await?) != Some(true) {
+
+        let response = self.submit(PROGRAMS, Some(program)).await?;
+        let is_stored = decode(&response) == Some(true);
+        if !is_stored {
             let detail = format!(
                 "the cluster's {} MiB of program storage is full; use a stored program",
                 MAX_STORED_BYTES >> 20
@@ -162,123 +170,151 @@ impl FederationService {
         Ok(body::json(&UploadResponse { program: name }))
     }
 
-    pub(super) async fn spawn(&self, body: LimitedBody) -> Result<Response, Problem> {
-        let requested: SpawnRequest = body.json(r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
-        if !is_name(&requested.name) || number(&requested.name).is_some() {
+    pub(super) async fn spawn_agents(&self, body: LimitedBody) -> Result<Response, Problem> {
+        let request: SpawnRequest = body.json(r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
+        if !is_valid_name(&request.name) || parse_agent_id(&request.name).is_some() {
             let detail = "a name must be 1 to 64 letters, digits, - or _, and must not be an id such as a1 or g1";
             return Err(Problem::malformed(detail));
         }
-        let names = match requested.count {
-            None => vec![requested.name],
-            Some(count @ 1..=MAX_COUNT) => (1..=count).map(|number| format!("{}-{number}", requested.name)).collect(),
-            Some(_) => return Err(Problem::malformed(format!("count must be from 1 to {MAX_COUNT}"))),
+        let names = match request.count {
+            None => vec![request.name],
+            Some(count @ 1..=MAX_SPAWN_COUNT) => {
+                (1..=count).map(|number| format!("{}-{number}", request.name)).collect()
+            }
+            Some(_) => return Err(Problem::malformed(format!("count must be from 1 to {MAX_SPAWN_COUNT}"))),
         };
+
         self.catch_up().await?;
-        self.await_program(&requested.program).await?;
-        let related =
-            self.local_read(move |_, cluster| requested.beside.iter().map(|id| Ok(find(cluster, id)?.0)).collect());
+        self.wait_for_program(&request.program).await?;
+        let related = self
+            .local_read(move |_, cluster| {
+                let mut related_ids = Vec::new();
+                for name in &request.beside {
+                    let (id, _) = find_agent(cluster, name)?;
+                    related_ids.push(id);
+                }
+                Ok(related_ids)
+            })
+            .await?;
+
         let spec = Spec {
-            program: requested.program,
+            program: request.program,
             need: Resources {
-                cpu_milli: requested.cpu_milli.unwrap_or(DEFAULT_RESOURCES.cpu_milli),
-                memory_mib: requested.memory_mib.unwrap_or(DEFAULT_RESOURCES.memory_mib),
+                cpu_milli: request.cpu_milli.unwrap_or(DEFAULT_RESOURCES.cpu_milli),
+                memory_mib: request.memory_mib.unwrap_or(DEFAULT_RESOURCES.memory_mib),
             },
-            replicas: requested.replicas.unwrap_or(1),
-            zone: requested.zone.as_deref().map(federation::zone),
-            data: requested.data.iter().map(|node| node.0).collect(),
-            related: related.await?,
+            replicas: request.replicas.unwrap_or(1),
+            zone: request.zone.as_deref().map(federation::zone_id),
+            data: request.data.iter().map(|node| node.0).collect(),
+            related,
             ..Spec::default()
         };
-        let hints = spec.clone();
-        self.local_read(move |_, cluster| check_hints(cluster, &hints)).await?;
+        let spec_to_check = spec.clone();
+        self.local_read(move |_, cluster| check_placement_hints(cluster, &spec_to_check)).await?;
+
         let specs = names.iter().map(|name| Spec { name: name.clone(), ..spec.clone() });
         let command = Command::Spawn(specs.collect());
         self.require_space(CLUSTER, encode(&command).len()).await?;
         self.commit(&command).await?;
-        self.listing(move |cluster| names.iter().filter_map(|name| find(cluster, name).ok()).map(describe).collect())
-            .await
+
+        self.agent_list_response(move |cluster| {
+            let spawned_agents = names.iter().filter_map(|name| find_agent(cluster, name).ok());
+            spawned_agents.map(|(id, agent)| describe_agent(id, agent)).collect()
+        })
+        .await
     }
 
-    pub(super) async fn list(&self) -> Result<Response, Problem> {
+    pub(super) async fn list_agents(&self) -> Result<Response, Problem> {
         self.catch_up().await?;
-        self.listing(|cluster| cluster.agents.iter().map(|(id, agent)| describe((*id, agent))).collect()).await
+        self.agent_list_response(|cluster| {
+            cluster.agents.iter().map(|(id, agent)| describe_agent(*id, agent)).collect()
+        })
+        .await
     }
 
     /// Describes an agent. Any client allowed to call the agent may do this, because it needs the last record number to
     /// start a session.
-    pub(super) async fn show(&self, capability: &Capability, id: &str) -> Result<Response, Problem> {
-        check_name(capability, id)?;
+    pub(super) async fn show_agent(&self, capability: &Capability, id: &str) -> Result<Response, Problem> {
+        check_name_visible(capability, id)?;
         self.catch_up().await?;
         let capability = capability.clone();
         let id = id.to_owned();
-        let shown = self.local_read(move |local, cluster| {
-            let (id, agent) = find_for(&capability, cluster, &id)?;
+        let read_info = self.local_read(move |local, cluster| {
+            let (id, agent) = find_visible_agent(&capability, cluster, &id)?;
             let record = Some(local.last_record(id).0);
-            Ok(AgentInfo { record, ..with_mailbox(local, describe((id, agent))) })
+            Ok(AgentInfo { record, ..with_mailbox(local, describe_agent(id, agent)) })
         });
-        Ok(body::json(&self.by_region(shown.await?)))
+        Ok(body::json(&self.json_with_region_names(read_info.await?)))
     }
 
     pub(super) async fn explain_placement(&self, id: &str) -> Result<Response, Problem> {
         self.catch_up().await?;
         let id = id.to_owned();
         let placement = self.local_read(move |local, cluster| {
-            let (id, agent) = find(cluster, &id)?;
+            let (id, agent) = find_agent(cluster, &id)?;
             let copies = agent.copies.iter().map(|(node, copy)| {
                 let role = format!("{:?}", copy.role).to_lowercase();
                 CopyInfo { node: node.to_string(), role, index: copy.index.0, score: copy.score }
             });
-            let decisions = local.reasons(id).into_iter().flatten();
+            let logged_decisions = local.recent_decisions(id).into_iter().flatten();
             let decisions =
-                decisions.map(|(index, decision)| DecisionInfo { index: index.0, text: decision.to_string() });
+                logged_decisions.map(|(index, decision)| DecisionInfo { index: index.0, text: decision.to_string() });
             Ok(Placement { id: id.to_string(), copies: copies.collect(), decisions: decisions.collect() })
         });
-        Ok(body::json(&self.by_region(placement.await?)))
+        Ok(body::json(&self.json_with_region_names(placement.await?)))
     }
 
     /// Starts a migration and responds without waiting for it to finish.
-    pub(super) async fn migrate(&self, id: &str, body: LimitedBody) -> Result<Response, Problem> {
+    pub(super) async fn migrate_agent(&self, id: &str, body: LimitedBody) -> Result<Response, Problem> {
         let MigrateRequest { to, stop_start } = body.json(r#"{"to":"n2","stop_start":false}"#).await?;
         let mode = if stop_start { MigrationMode::StopStart } else { MigrationMode::Live };
-        let (agent, state) = self.current(id).await?;
-        let to = to.map(|to| self.parse_target(&to)).transpose()?;
-        self.commit(&Command::Migrate { agent, epoch: state.epoch, to, mode }).await?;
-        let moving =
-            self.local_read(move |_, cluster| Ok(describe((agent, cluster.agents.get(&agent).unwrap_or(&state)))));
-        Ok(body::json(&self.by_region(moving.await?)))
+        let (agent_id, old_agent) = self.fetch_agent(id).await?;
+        let target = match to {
+            Some(name) => Some(self.parse_target(&name)?),
+            None => None,
+        };
+        self.commit(&Command::Migrate { agent: agent_id, epoch: old_agent.epoch, to: target, mode }).await?;
+
+        let read_info = self.local_read(move |_, cluster| {
+            let agent = cluster.agents.get(&agent_id).unwrap_or(&old_agent);
+            Ok(describe_agent(agent_id, agent))
+        });
+        Ok(body::json(&self.json_with_region_names(read_info.await?)))
     }
 
-    pub(super) async fn delete(&self, id: &str) -> Result<Response, Problem> {
-        let (agent, _) = self.current(id).await?;
+    pub(super) async fn delete_agent(&self, id: &str) -> Result<Response, Problem> {
+        let (agent, _) = self.fetch_agent(id).await?;
         self.commit(&Command::End(agent)).await?;
         Ok(body::json(&EndResponse { id: agent.to_string() }))
     }
 
     /// Rejects a request that adds `bytes` to `group` unless this voter and a quorum have enough disk space.
     async fn require_space(&self, group: GroupId, bytes: usize) -> Result<(), Problem> {
-        self.local_read(move |local, _| local.admits(group, bytes).then_some(()).ok_or_else(disk_full)).await
+        let has_space = self.local_read(move |local, _| Ok(local.has_space_for(group, bytes))).await?;
+        if has_space { Ok(()) } else { Err(disk_full()) }
     }
 
-    pub(super) async fn current(&self, id: &str) -> Result<(AgentId, Agent), Problem> {
+    /// Finds an agent by its ID or name, after a read barrier.
+    pub(super) async fn fetch_agent(&self, id: &str) -> Result<(AgentId, Agent), Problem> {
         self.catch_up().await?;
         let id = id.to_owned();
-        self.local_read(move |_, cluster| find(cluster, &id).map(|(id, agent)| (id, agent.clone()))).await
+        self.local_read(move |_, cluster| find_agent(cluster, &id).map(|(id, agent)| (id, agent.clone()))).await
     }
 
-    async fn listing(
+    async fn agent_list_response(
         &self,
-        list: impl FnOnce(&ClusterState) -> Vec<AgentInfo> + Send + 'static,
+        describe_agents: impl FnOnce(&ClusterState) -> Vec<AgentInfo> + Send + 'static,
     ) -> Result<Response, Problem> {
         let agents = self.local_read(|local, cluster| {
-            Ok(list(cluster).into_iter().map(|agent| with_mailbox(local, agent)).collect())
+            Ok(describe_agents(cluster).into_iter().map(|agent| with_mailbox(local, agent)).collect())
         });
-        Ok(self.large(&self.by_region(AgentList { agents: agents.await? })))
+        Ok(self.large_json_response(&self.json_with_region_names(AgentList { agents: agents.await? })))
     }
 
-    pub(super) async fn await_program(&self, name: &str) -> Result<(), Problem> {
+    pub(super) async fn wait_for_program(&self, name: &str) -> Result<(), Problem> {
         for _ in 0..PROGRAM_POLLS {
             let name = name.to_owned();
-            if self.with(move |local| local.has_program(&name)).await? {
+            if self.on_event_loop(move |local| local.has_program(&name)).await? {
                 return Ok(());
             }
             tokio::time::sleep(PROGRAM_POLL_INTERVAL).await;
@@ -290,24 +326,26 @@ impl FederationService {
 }
 
 /// Finds an agent by its id or its name.
-pub(super) fn find<'a>(cluster: &'a ClusterState, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
-    let found = number(id).or_else(|| cluster.named(id)).and_then(|id| Some((id, cluster.agents.get(&id)?)));
-    found.ok_or_else(no_agent)
+pub(super) fn find_agent<'a>(cluster: &'a ClusterState, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
+    let agent_id = parse_agent_id(id).or_else(|| cluster.agent_id_by_name(id)).ok_or_else(no_agent)?;
+    let agent = cluster.agents.get(&agent_id).ok_or_else(no_agent)?;
+    Ok((agent_id, agent))
 }
 
-/// Like [`find`], but reports an agent that the client may not see as not found.
-pub(super) fn find_for<'a>(
+/// Like [`find_agent`], but reports an agent that the client may not see as not found.
+pub(super) fn find_visible_agent<'a>(
     capability: &Capability,
     cluster: &'a ClusterState,
     id: &str,
 ) -> Result<(AgentId, &'a Agent), Problem> {
-    find(cluster, id).ok().filter(|(_, agent)| may_see(capability, &agent.spec.name)).ok_or_else(no_agent)
+    let (agent_id, agent) = find_agent(cluster, id)?;
+    if may_see(capability, &agent.spec.name) { Ok((agent_id, agent)) } else { Err(no_agent()) }
 }
 
 /// Rejects an agent name that the token does not cover, whether or not the agent exists. IDs always pass, because they
 /// reveal no name.
-pub(super) fn check_name(capability: &Capability, id: &str) -> Result<(), Problem> {
-    if number(id).is_some() || may_see(capability, id) {
+pub(super) fn check_name_visible(capability: &Capability, id: &str) -> Result<(), Problem> {
+    if parse_agent_id(id).is_some() || may_see(capability, id) {
         return Ok(());
     }
     Err(Problem::forbidden("this token does not cover agents of this name; use one that allows get or set on it"))
@@ -325,7 +363,8 @@ pub(super) fn no_agent() -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "no-agent", "no running agent has this name or id; list the agents")
 }
 
-pub(super) fn number(id: &str) -> Option<AgentId> {
+/// Parses an agent ID such as `a1` or `g1`.
+pub(super) fn parse_agent_id(id: &str) -> Option<AgentId> {
     match id.split_at_checked(1)? {
         ("a", digits) => digits.parse().ok().map(AgentId).filter(|id| !id.is_global()),
         ("g", digits) => digits.parse().ok().map(AgentId::global),
@@ -334,23 +373,27 @@ pub(super) fn number(id: &str) -> Option<AgentId> {
 }
 
 /// Validates placement hints. Otherwise a misspelt zone or node would silently have no effect on placement.
-fn check_hints(cluster: &ClusterState, spec: &Spec) -> Result<(), Problem> {
-    let present = cluster.roster.members().iter().filter(|(_, member)| member.departure != Some(Departure::Left));
-    let unknown = spec.data.iter().find(|node| present.clone().all(|(id, _)| id != *node));
-    let problem = match unknown {
-        Some(node) => format!("{node} is not a node of this federation; `federation status` lists the nodes"),
-        None if spec
-            .zone
-            .is_some_and(|zone| present.clone().all(|(_, member)| member.applicant.profile.zone != zone)) =>
-        {
-            "no node of this federation is in this zone; `federation status` lists the zones".into()
+fn check_placement_hints(cluster: &ClusterState, spec: &Spec) -> Result<(), Problem> {
+    let current_members =
+        || cluster.roster.members().iter().filter(|(_, member)| member.departure != Some(Departure::Left));
+
+    for node in &spec.data {
+        if !current_members().any(|(id, _)| id == node) {
+            let detail = format!("{node} is not a node of this federation; `federation status` lists the nodes");
+            return Err(Problem::conflict("refused", detail));
         }
-        None => return Ok(()),
-    };
-    Err(Problem::conflict("refused", problem))
+    }
+
+    if let Some(zone) = spec.zone
+        && !current_members().any(|(_, member)| member.applicant.profile.zone == zone)
+    {
+        let detail = "no node of this federation is in this zone; `federation status` lists the zones";
+        return Err(Problem::conflict("refused", detail));
+    }
+    Ok(())
 }
 
-pub(super) fn state(agent: &Agent) -> &'static str {
+pub(super) fn state_name(agent: &Agent) -> &'static str {
     match (agent.holder(), agent.moving) {
         _ if agent.ended => "ended",
         (None, _) => "pending",
@@ -359,17 +402,17 @@ pub(super) fn state(agent: &Agent) -> &'static str {
     }
 }
 
-pub(super) fn describe((id, agent): (AgentId, &Agent)) -> AgentInfo {
-    let nodes = |role| agent.nodes(role).map(|node| node.to_string());
+pub(super) fn describe_agent(id: AgentId, agent: &Agent) -> AgentInfo {
+    let node_names = |role| agent.nodes_with_role(role).map(|node| node.to_string());
     AgentInfo {
         id: id.to_string(),
         name: agent.spec.name.clone(),
         program: agent.spec.program.clone(),
-        state: state(agent),
+        state: state_name(agent),
         epoch: agent.epoch.0,
-        host: nodes(Role::Holder).next(),
-        standbys: nodes(Role::Standby).collect(),
-        target: nodes(Role::Target).next(),
+        host: node_names(Role::Holder).next(),
+        standbys: node_names(Role::Standby).collect(),
+        target: node_names(Role::Target).next(),
         mailbox: None,
         record: None,
     }
@@ -377,7 +420,7 @@ pub(super) fn describe((id, agent): (AgentId, &Agent)) -> AgentInfo {
 
 /// Adds the agent's mailbox summary from the local replica, which may be slightly stale.
 fn with_mailbox(local: &LocalNode<'_>, agent: AgentInfo) -> AgentInfo {
-    AgentInfo { mailbox: local.data().map(|data| mailboxes::summary(data.mail(), &agent.name)), ..agent }
+    AgentInfo { mailbox: local.data().map(|data| mailboxes::summarize(data.mail(), &agent.name)), ..agent }
 }
 
 pub(super) fn name_schema() -> ObjectBuilder {

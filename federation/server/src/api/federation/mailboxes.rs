@@ -4,7 +4,7 @@
 //! at least once: a message stays in the mailbox until it is acknowledged.
 
 use quorumscope_core::types::RequestNumber;
-use quorumscope_federation::agent::is_name;
+use quorumscope_federation::agent::is_valid_name;
 use quorumscope_federation::data::{self, Command, Mail, Outcome, QueuedMessage};
 use quorumscope_federation::types::{AgentId, Epoch, decode, encode};
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,7 @@ const MAX_MESSAGES: usize = 100;
 const MAX_BYTES: usize = 64 << 10;
 
 /// Maximum number of mailboxes in a listing. A program could create a million.
-const MAX_LISTED: usize = 4_096;
+const MAX_LISTED_MAILBOXES: usize = 4_096;
 
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -80,24 +80,21 @@ struct MailboxMessage {
 }
 
 impl FederationService {
-    pub(super) async fn mailboxes(&self) -> Result<Response, Problem> {
-        self.mail(|mail| {
-            let used = mail.iter().filter(|(_, mailbox)| !mailbox.effects.is_empty() || mailbox.failed > 0);
-            MailboxList { mailboxes: used.take(MAX_LISTED).map(|(name, _)| summary(mail, name)).collect() }
+    pub(super) async fn list_mailboxes(&self) -> Result<Response, Problem> {
+        self.respond_from_mail(|mail| {
+            let active_mailboxes = mail.iter().filter(|(_, mailbox)| !mailbox.effects.is_empty() || mailbox.failed > 0);
+            MailboxList {
+                mailboxes: active_mailboxes.take(MAX_LISTED_MAILBOXES).map(|(name, _)| summarize(mail, name)).collect(),
+            }
         })
         .await
     }
 
-    pub(super) async fn mailbox(&self, capability: &Capability, name: &str) -> Result<Response, Problem> {
-        let name = permitted(capability, Operation::Get, name)?;
-        self.mail(move |mail| {
-            let mut bytes = 0;
-            let effects = mail.get(&name).into_iter().flat_map(|mailbox| &mailbox.effects).take(MAX_MESSAGES);
-            let effects = effects.take_while(|effect| {
-                bytes += effect.bytes.len();
-                bytes - effect.bytes.len() < MAX_BYTES
-            });
-            MailboxContents { summary: summary(mail, &name), effects: effects.map(describe).collect() }
+    pub(super) async fn read_mailbox(&self, capability: &Capability, name: &str) -> Result<Response, Problem> {
+        let name = authorize_name(capability, Operation::Get, name)?;
+        self.respond_from_mail(move |mail| MailboxContents {
+            summary: summarize(mail, &name),
+            effects: oldest_messages(mail, &name),
         })
         .await
     }
@@ -108,14 +105,20 @@ impl FederationService {
         name: &str,
         body: LimitedBody,
     ) -> Result<Response, Problem> {
-        let name = permitted(capability, Operation::Delete, name)?;
+        let name = authorize_name(capability, Operation::Delete, name)?;
         let AckRequest { number } = body.json(r#"{"number":7}"#).await?;
-        // The data group learns of an agent only when a host starts it.
-        let copy = name.clone();
-        let is_agent = self.local_read(move |_, cluster| Ok(cluster.named(&copy).is_some())).await?;
-        let operation = data::Operation::Acknowledge(name, RequestNumber(number));
-        let command = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
-        let outcome = if is_agent { Some(Outcome::Fenced) } else { decode(&self.submit(DATA, Some(command)).await?) };
+
+        // Check the cluster state too, because the data group learns of an agent only when a host starts it.
+        let agent_name = name.clone();
+        let is_agent = self.local_read(move |_, cluster| Ok(cluster.agent_id_by_name(&agent_name).is_some())).await?;
+        let outcome = if is_agent {
+            Some(Outcome::Fenced)
+        } else {
+            let operation = data::Operation::Acknowledge(name, RequestNumber(number));
+            let command = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
+            decode(&self.submit(DATA, Some(command)).await?)
+        };
+
         let detail = match outcome {
             Some(Outcome::Done) => return Ok(body::json(&AckRequest { number })),
             Some(Outcome::Fenced) => {
@@ -127,23 +130,41 @@ impl FederationService {
     }
 
     /// Runs `read` on the up-to-date mailboxes of the data group's leader and responds with the result.
-    async fn mail<T: Serialize + Send + 'static>(
+    async fn respond_from_mail<T: Serialize + Send + 'static>(
         &self,
         read: impl FnOnce(&Mail) -> T + Send + 'static,
     ) -> Result<Response, Problem> {
         self.catch_up_with(DATA).await?;
-        let response = self.with(|local| local.data().map(|data| read(data.mail()))).await?;
-        Ok(self.large(&response.ok_or_else(Problem::stopped)?))
+        let response = self.on_event_loop(|local| local.data().map(|data| read(data.mail()))).await?;
+        Ok(self.large_json_response(&response.ok_or_else(Problem::stopped)?))
     }
 }
 
-fn permitted(capability: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
+/// Checks that `name` is valid and that the token allows `operation` on it. Returns the name.
+fn authorize_name(capability: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
     auth::permit(capability, operation, name)?;
-    let wrong = || Problem::malformed("a name must be 1 to 64 letters, digits, - or _");
-    is_name(name).then(|| name.into()).ok_or_else(wrong)
+    if !is_valid_name(name) {
+        return Err(Problem::malformed("a name must be 1 to 64 letters, digits, - or _"));
+    }
+    Ok(name.into())
 }
 
-pub(super) fn summary(mail: &Mail, name: &str) -> MailboxSummary {
+/// Returns as many of a mailbox's oldest messages as fit in one response.
+fn oldest_messages(mail: &Mail, name: &str) -> Vec<MailboxMessage> {
+    let Some(mailbox) = mail.get(name) else { return Vec::new() };
+    let mut messages = Vec::new();
+    let mut collected_bytes = 0;
+    for message in mailbox.effects.iter().take(MAX_MESSAGES) {
+        if collected_bytes >= MAX_BYTES {
+            break;
+        }
+        collected_bytes += message.bytes.len();
+        messages.push(describe_message(message));
+    }
+    messages
+}
+
+pub(super) fn summarize(mail: &Mail, name: &str) -> MailboxSummary {
     let empty = data::Mailbox::default();
     let mailbox = mail.get(name).unwrap_or(&empty);
     MailboxSummary {
@@ -152,15 +173,15 @@ pub(super) fn summary(mail: &Mail, name: &str) -> MailboxSummary {
         waiting: mailbox.effects.len(),
         bytes: mailbox.bytes,
         full: mailbox.bytes >= data::MAILBOX_BYTES,
-        waits_for: mail.waits_for(name).map(str::to_owned),
+        waits_for: mail.blocking_mailbox(name).map(str::to_owned),
         failed: mailbox.failed,
         fault: mailbox.fault.map(|fault| fault.to_string()),
     }
 }
 
-fn describe(QueuedMessage { number, from, epoch, seq, bytes, .. }: &QueuedMessage) -> MailboxMessage {
+fn describe_message(QueuedMessage { number, from, epoch, seq, bytes, .. }: &QueuedMessage) -> MailboxMessage {
     MailboxMessage {
-        payload: Payload::of(bytes),
+        payload: Payload::from_bytes(bytes),
         number: number.0,
         from: from.to_string(),
         epoch: epoch.0,

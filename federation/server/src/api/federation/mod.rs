@@ -55,7 +55,7 @@ pub(super) struct FederationService {
     compiler: Semaphore,
     /// Counters for agent calls. A successful call counts as committed.
     calls: Mutex<Counters>,
-    census: Arc<Mutex<monitoring::Census>>,
+    state_counts: Arc<Mutex<monitoring::StateCounts>>,
 }
 
 impl Deref for FederationService {
@@ -85,7 +85,7 @@ pub(crate) async fn serve(
         sessions,
         compiler,
         calls: Mutex::default(),
-        census: Arc::default(),
+        state_counts: Arc::default(),
     };
     service::serve(service, listener, Some(spans)).await
 }
@@ -102,7 +102,7 @@ impl Service for FederationService {
     }
 
     async fn readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
-        self.with(|local| local.stats().readings).await
+        self.on_event_loop(|local| local.stats().readings).await
     }
 
     async fn checks(&self) -> Result<Checks, Problem> {
@@ -114,23 +114,24 @@ impl Service for FederationService {
     }
 
     async fn disks(&self) -> Result<Vec<Disk>, Problem> {
-        self.with(|local| local.disks()).await
+        self.on_event_loop(|local| local.disks()).await
     }
 }
 
 impl FederationService {
     /// Builds a JSON response that is charged to the body memory budget until it has been sent.
-    fn large(&self, response: &impl Serialize) -> Response {
+    fn large_json_response(&self, response: &impl Serialize) -> Response {
         let text = body::sorted_json(response);
         let charge = self.bodies.force_reserve(text.len());
         body::full(body::JSON, body::guarded(text, charge))
     }
 
-    async fn with<T: Send + 'static>(
+    /// Runs `work` on the node's event loop.
+    async fn on_event_loop<T: Send + 'static>(
         &self,
         work: impl FnOnce(&mut LocalNode<'_>) -> T + Send + 'static,
     ) -> Result<T, Problem> {
-        self.handle.with(work).await.ok_or_else(Problem::stopped)
+        self.handle.on_event_loop(work).await.ok_or_else(Problem::stopped)
     }
 
     /// Runs `read` on the local replica, which may be stale. A non-voter redirects to a voter instead.
@@ -138,8 +139,11 @@ impl FederationService {
         &self,
         read: impl FnOnce(&LocalNode<'_>, &ClusterState) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
-        self.with(|local| {
-            read(local, local.cluster().ok_or_else(|| Problem::not_leader(local.connected_voters().next()))?)
+        self.on_event_loop(|local| {
+            let Some(cluster) = local.cluster() else {
+                return Err(Problem::not_leader(local.connected_voters().next()));
+            };
+            read(local, cluster)
         })
         .await?
     }
@@ -149,21 +153,21 @@ impl FederationService {
     }
 
     async fn with_timeout<T, E>(&self, response: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
-        Ok(tokio::time::timeout(self.timeout(), response)
-            .await
-            .ok()
-            .and_then(Result::ok)
-            .ok_or(ProposeError::TimedOut)?)
+        match tokio::time::timeout(self.timeout(), response).await {
+            Ok(Ok(value)) => Ok(value),
+            Ok(Err(_)) | Err(_) => Err(ProposeError::TimedOut.into()),
+        }
     }
 
     /// Commits `command` to `group`, or performs an empty read if it is `None`. Succeeds only on the group's leader.
     async fn submit(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
         self.require_voter().await?;
         let response = tokio::time::timeout(self.timeout(), self.handle.submit(group, command)).await;
-        response.unwrap_or(Err(ProposeError::TimedOut)).map_err(|error| match error {
-            ProposeError::TooLarge { limit, .. } => Problem::too_large("this command", limit as usize),
-            error => error.into(),
-        })
+        match response.unwrap_or(Err(ProposeError::TimedOut)) {
+            Ok(result) => Ok(result),
+            Err(ProposeError::TooLarge { limit, .. }) => Err(Problem::too_large("this command", limit as usize)),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Read barrier: waits until the local replica of the cluster group has applied everything committed before this
@@ -173,19 +177,24 @@ impl FederationService {
     }
 
     async fn catch_up_with(&self, group: GroupId) -> Result<(), Problem> {
-        self.submit(group, None).await.map(drop).map_err(|problem| match problem.code() {
-            "unknown-outcome" => Problem::read_timed_out(),
-            _ => problem,
-        })
+        match self.submit(group, None).await {
+            Ok(_) => Ok(()),
+            Err(problem) if problem.code() == "unknown-outcome" => Err(Problem::read_timed_out()),
+            Err(problem) => Err(problem),
+        }
     }
 
+    /// Commits `command` to the cluster group. Fails if the state machine rejects it.
     async fn commit(&self, command: &Command) -> Result<(), Problem> {
-        let response: Option<Result<(), ClusterRejection>> =
-            decode(&self.submit(CLUSTER, Some(encode(command))).await?);
-        response.unwrap_or(Err(ClusterRejection::Malformed)).map_err(|rejection| match rejection {
-            ClusterRejection::BadTarget(..) => Problem::conflict("refused", self.with_regions(&rejection.to_string())),
-            _ => cluster_problem(rejection),
-        })
+        let response = self.submit(CLUSTER, Some(encode(command))).await?;
+        let result: Option<Result<(), ClusterRejection>> = decode(&response);
+        match result.unwrap_or(Err(ClusterRejection::Malformed)) {
+            Ok(()) => Ok(()),
+            Err(rejection @ ClusterRejection::BadTarget(..)) => {
+                Err(Problem::conflict("refused", self.text_with_region_names(&rejection.to_string())))
+            }
+            Err(rejection) => Err(cluster_problem(rejection)),
+        }
     }
 }
 

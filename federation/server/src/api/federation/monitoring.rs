@@ -16,29 +16,39 @@ use quorumscope_node::runtime::health::{self, Checks, Health};
 use quorumscope_node::runtime::metrics::{Metric, Row, Value, counter, gauge, latency, seconds};
 use quorumscope_server::api::problem::Problem;
 
+const NODE_HEALTH_NAMES: [&str; 6] = ["up", "suspect", "down", "leaving", "left", "quarantined"];
+const AGENT_STATE_NAMES: [&str; 4] = ["pending", "placed", "moving", "ended"];
+
 /// Cached counts of nodes by health and of agents by state, as of one log index.
 ///
 /// Both endpoints are unauthenticated and counting blocks the Raft event loop, so the counts are recomputed at most
 /// once per log entry.
 #[derive(Clone, Default)]
-pub(super) struct Census {
+pub(super) struct StateCounts {
     index: Option<LogIndex>,
     nodes: Vec<(String, f64)>,
     agents: Vec<(String, f64)>,
 }
 
-impl Census {
-    fn of(&mut self, cluster: &ClusterState) -> Self {
-        if self.index.replace(cluster.index) != Some(cluster.index) {
-            let nodes = cluster.roster.members().iter().map(|(node, it)| nodes::health(cluster, *node, it));
-            self.nodes = count(&["up", "suspect", "down", "leaving", "left", "quarantined"], nodes);
-            self.agents = count(&["pending", "placed", "moving", "ended"], cluster.agents.values().map(agents::state));
+impl StateCounts {
+    /// Recounts if `cluster` is at another log index, and returns a copy of the counts.
+    fn refresh(&mut self, cluster: &ClusterState) -> Self {
+        if self.index != Some(cluster.index) {
+            self.index = Some(cluster.index);
+            let members = cluster.roster.members().iter();
+            let node_healths = members.map(|(node, admission)| nodes::health_name(cluster, *node, admission));
+            self.nodes = count_by_name(&NODE_HEALTH_NAMES, node_healths);
+            self.agents = count_by_name(&AGENT_STATE_NAMES, cluster.agents.values().map(agents::state_name));
         }
         self.clone()
     }
 
+    fn pending_agents(&self) -> f64 {
+        self.agents.iter().find(|(state, _)| state == "pending").map_or(0.0, |(_, count)| *count)
+    }
+
     #[rustfmt::skip]
-    fn rows(self) -> Vec<Row> {
+    fn into_rows(self) -> Vec<Row> {
         vec![
             ("consensus.federation.nodes", "", "The federation's nodes.", Value::Gauges("health", self.nodes)),
             ("consensus.federation.agents", "", "The federation's agents.", Value::Gauges("state", self.agents)),
@@ -47,24 +57,34 @@ impl Census {
 }
 
 impl FederationService {
-    async fn stats(&self) -> Result<(NodeStats, Option<Census>), Problem> {
-        let census = self.census.clone();
-        self.with(move |local| (local.stats(), local.cluster().map(|cluster| lock(&census).of(cluster)))).await
+    async fn stats(&self) -> Result<(NodeStats, Option<StateCounts>), Problem> {
+        let state_counts = self.state_counts.clone();
+        self.on_event_loop(move |local| {
+            let stats = local.stats();
+            let counts = local.cluster().map(|cluster| lock(&state_counts).refresh(cluster));
+            (stats, counts)
+        })
+        .await
     }
 
     pub(super) async fn health(&self) -> Result<Checks, Problem> {
-        let (stats, census) = self.stats().await?;
+        let (stats, state_counts) = self.stats().await?;
         let mut checks = Checks::of(&self.config.replica(), &self.peers, &stats.readings);
-        let lease = match stats.lease.0 {
-            0 => Health::Critical.because("the node has no lease from the cluster group").blocking(Stall::NoQuorum),
-            _ => Health::Healthy.because("the node has a lease"),
+
+        let has_lease = stats.lease.0 > 0;
+        let lease_check = if has_lease {
+            Health::Healthy.because("the node has a lease")
+        } else {
+            Health::Critical.because("the node has no lease from the cluster group").blocking(Stall::NoQuorum)
         };
-        checks.add("consensus", lease);
+        checks.add("consensus", lease_check);
+
         if stats.readings.is_empty() {
             checks.add("connectivity", health::connectivity(&self.config.replica(), &self.peers, &stats.voters));
         }
-        let agents = census.map(|it| it.agents).unwrap_or_default();
-        if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
+
+        let pending = state_counts.map_or(0.0, |counts| counts.pending_agents());
+        if pending > 0.0 {
             checks.add(
                 "capacity",
                 Health::Warning.because(format!("agents waiting for a node with free capacity: {pending}")),
@@ -74,22 +94,35 @@ impl FederationService {
     }
 
     pub(super) async fn metrics(&self) -> Result<Vec<Metric>, Problem> {
-        let (stats, census) = self.stats().await?;
-        let of_voters = census.map(Census::rows).into_iter().chain(stats.decisions.map(decisions)).flatten();
-        let mut all = self.metrics.meter.replicas(&self.peers, &stats.readings);
-        all.extend(Metric::all(None, self.own(&stats).into_iter().chain(of_voters)));
-        Ok(all)
+        let (stats, state_counts) = self.stats().await?;
+        let mut metrics = self.metrics.meter.replicas(&self.peers, &stats.readings);
+
+        // Only voters have state counts and decision counts.
+        let mut rows = self.local_rows(&stats);
+        if let Some(counts) = state_counts {
+            rows.extend(counts.into_rows());
+        }
+        if let Some(counts) = stats.decisions {
+            rows.extend(decision_rows(counts));
+        }
+        metrics.extend(Metric::all(None, rows));
+        Ok(metrics)
     }
 
     /// Runs `call` and records metrics. The call is counted up front, because the client may disconnect before it ends.
-    pub(super) async fn counted<T>(&self, call: impl Future<Output = Result<T, Problem>>) -> Result<T, Problem> {
-        let began = Instant::now();
+    pub(super) async fn record_call_metrics<T>(
+        &self,
+        call: impl Future<Output = Result<T, Problem>>,
+    ) -> Result<T, Problem> {
+        let started_at = Instant::now();
         lock(&self.calls).submitted += 1;
-        call.await.inspect(|_| lock(&self.calls).on_committed(began.elapsed().as_micros() as u64))
+        let response = call.await?;
+        lock(&self.calls).on_committed(started_at.elapsed().as_micros() as u64);
+        Ok(response)
     }
 
     #[rustfmt::skip]
-    fn own(&self, stats: &NodeStats) -> Vec<Row> {
+    fn local_rows(&self, stats: &NodeStats) -> Vec<Row> {
         let calls = lock(&self.calls);
         vec![
             ("consensus.federation.lease", "s", "Time remaining on the node's lease.", Value::Gauge(seconds(stats.lease.0))),
@@ -102,20 +135,26 @@ impl FederationService {
     }
 }
 
-#[rustfmt::skip]
-fn decisions(it: DecisionCounts) -> Vec<Row> {
-    let stages = |counts: [(&str, u64); 3]| Value::Counters("stage", counts.map(|(stage, n)| (stage.into(), n as f64)).into());
+fn decision_rows(counts: DecisionCounts) -> Vec<Row> {
+    let suspicions = [("begun", counts.suspected), ("refuted", counts.refuted), ("confirmed", counts.confirmed)];
+    let migrations = [("begun", counts.moves_started), ("done", counts.moves_done), ("aborted", counts.moves_aborted)];
     vec![
-        ("consensus.federation.suspicions", "", "Committed node suspicions.", stages([("begun", it.suspected), ("refuted", it.refuted), ("confirmed", it.confirmed)])),
-        ("consensus.federation.migrations", "", "Committed agent moves.", stages([("begun", it.moves_started), ("done", it.moves_done), ("aborted", it.moves_aborted)])),
+        ("consensus.federation.suspicions", "", "Committed node suspicions.", counters_by_stage(suspicions)),
+        ("consensus.federation.migrations", "", "Committed agent moves.", counters_by_stage(migrations)),
     ]
 }
 
-/// Counts the occurrences of each of `names` in `all`.
-fn count<'a>(names: &[&str], all: impl Iterator<Item = &'a str>) -> Vec<(String, f64)> {
+fn counters_by_stage(counts: [(&str, u64); 3]) -> Value {
+    Value::Counters("stage", counts.map(|(stage, count)| (stage.into(), count as f64)).into())
+}
+
+/// Counts how often each of `names` appears in `occurrences`.
+fn count_by_name<'a>(names: &[&str], occurrences: impl Iterator<Item = &'a str>) -> Vec<(String, f64)> {
     let mut counts: Vec<(String, f64)> = names.iter().map(|name| ((*name).into(), 0.0)).collect();
-    for name in all {
-        counts.iter_mut().filter(|(known, _)| known == name).for_each(|(_, count)| *count += 1.0);
+    for occurrence in occurrences {
+        if let Some((_, count)) = counts.iter_mut().find(|(name, _)| name == occurrence) {
+            *count += 1.0;
+        }
     }
     counts
 }

@@ -86,50 +86,50 @@ struct MemberStatus {
     free: Resources,
 }
 
+/// The agents and resources that are placed on one node.
+#[derive(Clone, Copy, Default)]
+struct NodeLoad {
+    /// The number of copies with the role of holder.
+    held_agents: u32,
+    copies: u32,
+    reserved: Resources,
+}
+
 impl FederationService {
     pub(super) async fn status(&self) -> Result<Response, Problem> {
-        let own = self.config.node.id;
+        let local_node = self.config.node.id;
         let peers = self.peers.clone();
         let mut zones: Vec<_> = peers.list().into_iter().filter_map(|peer| peer.zone).collect();
-        zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
-        let id = format!("{:016x}", self.config.cluster.id);
-        let region = self.config.cluster.regions.name_of(own).map(str::to_owned);
-        let gateway = self.gateway().map(NodeName);
+        zones.extend(self.config.cluster.member(local_node).and_then(|member| member.zone.clone()));
+        let cluster_id = format!("{:016x}", self.config.cluster.id);
+        let region = self.config.cluster.regions.name_of(local_node).map(str::to_owned);
+        let gateway = self.reachable_gateway().map(NodeName);
+
         let status = self.local_read(move |local, cluster| {
-            // Per node: hosted agents, agent copies, and the resources reserved by those copies.
-            let mut loads = BTreeMap::<NodeId, (u32, u32, Resources)>::new();
-            let mut agents = 0;
-            let mut pending = 0;
-            for agent in cluster.agents.values() {
-                agents += u32::from(!agent.ended);
-                pending += u32::from(!agent.ended && agent.holder().is_none());
-                for (node, copy) in &agent.copies {
-                    let (held, copies, used) = loads.entry(*node).or_default();
-                    *held += u32::from(copy.role == Role::Holder);
-                    *copies += 1;
-                    used.cpu_milli = used.cpu_milli.saturating_add(agent.spec.need.cpu_milli);
-                    used.memory_mib = used.memory_mib.saturating_add(agent.spec.need.memory_mib);
-                }
-            }
+            let live_agents = || cluster.agents.values().filter(|agent| !agent.ended);
+            let agents = live_agents().count() as u32;
+            let pending = live_agents().filter(|agent| agent.holder().is_none()).count() as u32;
+
+            let loads = load_by_node(cluster);
             let nodes = cluster.roster.members().iter().map(|(node, admission)| {
                 let profile = admission.applicant.profile;
-                let (held, copies, used) = loads.get(node).copied().unwrap_or_default();
+                let load = loads.get(node).copied().unwrap_or_default();
                 MemberStatus {
                     node: NodeName(*node),
-                    zone: zones.iter().find(|name| federation::zone(name) == profile.zone).cloned(),
+                    zone: zones.iter().find(|name| federation::zone_id(name) == profile.zone).cloned(),
                     votes: profile.kind == NodeKind::Voter,
-                    vote: super::voters::vote(cluster, *node),
-                    health: health(cluster, *node, admission),
+                    vote: super::voters::voting_status_name(cluster, *node),
+                    health: health_name(cluster, *node, admission),
                     api: peers.api_of(*node),
-                    agents: held,
-                    copies,
+                    agents: load.held_agents,
+                    copies: load.copies,
                     capacity: profile.capacity,
-                    free: profile.capacity.saturating_sub(used),
+                    free: profile.capacity.saturating_sub(load.reserved),
                 }
             });
             Ok(FederationStatus {
-                node: NodeName(own),
-                cluster: id,
+                node: NodeName(local_node),
+                cluster: cluster_id,
                 region,
                 gateway,
                 applied: cluster.index.0,
@@ -144,9 +144,11 @@ impl FederationService {
 
     pub(super) async fn invite(&self, body: LimitedBody) -> Result<Response, Problem> {
         let InviteRequest { expires_ms, host, invite } = body.json(r#"{"expires_ms":3600000,"host":true}"#).await?;
-        if !(1..=MAX_TOKEN_LIFE.0 / 1_000).contains(&expires_ms) {
+        let max_lifetime_ms = MAX_TOKEN_LIFE.0 / 1_000;
+        if !(1..=max_lifetime_ms).contains(&expires_ms) {
             return Err(Problem::malformed("an invitation's lifetime must be from 1 ms to 24 hours"));
         }
+
         // A voter may grant every permission.
         self.require_voter().await?;
         let expires = self.peers.log_time() + TimeDelta::from_millis(expires_ms);
@@ -162,34 +164,43 @@ impl FederationService {
         let malformed =
             || Problem::malformed("this is not a valid join request; `quorumscope federation join` creates one");
         let application = federation::parse_join_request(&application).ok_or_else(malformed)?;
+
+        // Try the admission on a copy of the roster.
         self.catch_up().await?;
         let now = self.peers.log_time();
-        let judged = self.local_read(move |_, cluster| {
+        self.local_read(move |_, cluster| {
             let now = now.max(cluster.log_time);
-            let admitted = cluster.roster.clone().admit(&application, now, Rules::default());
-            admitted.map_err(|rejection| cluster_problem(ClusterRejection::Join(rejection)))
-        });
-        judged.await?;
+            let admission = cluster.roster.clone().admit(&application, now, Rules::default());
+            admission.map_err(|rejection| cluster_problem(ClusterRejection::Join(rejection)))
+        })
+        .await?;
+
         self.commit(&Command::Join(Box::new(application))).await?;
         tracing::info!(peer = %application.applicant.node, "admitted a node");
         Ok(body::json(&NodeRequest { node: NodeName(application.applicant.node) }))
     }
 
-    pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: LimitedBody) -> Result<Response, Problem> {
+    /// Removes a node. `make_command` is `Command::Leave` or `Command::Quarantine`.
+    pub(super) async fn remove_node(
+        &self,
+        make_command: fn(NodeId) -> Command,
+        body: LimitedBody,
+    ) -> Result<Response, Problem> {
         let NodeRequest { node: NodeName(node) } = body.json(r#"{"node":"n6"}"#).await?;
-        let quarantines = matches!(command(node), Command::Quarantine(_));
-        let decided = async {
-            self.check_majority(&command(node)).await?;
-            self.commit(&command(node)).await
+        let command = make_command(node);
+        let is_quarantine = matches!(command, Command::Quarantine(_));
+
+        let removal = async {
+            self.check_majority(&command).await?;
+            self.commit(&command).await
         };
-        if let Err(problem) = decided.await {
+        if let Err(problem) = removal.await {
             // This may be a retry of a request that succeeded but whose response was lost.
-            let is_done = self.local_read(move |_, cluster| {
-                let member = cluster.roster.members().get(&node);
-                Ok(member
-                    .is_some_and(|member| if quarantines { member.quarantined } else { member.departure.is_some() }))
+            let is_removed = self.local_read(move |_, cluster| {
+                let Some(member) = cluster.roster.members().get(&node) else { return Ok(false) };
+                Ok(if is_quarantine { member.quarantined } else { member.departure.is_some() })
             });
-            if !is_done.await? {
+            if !is_removed.await? {
                 return Err(problem);
             }
         }
@@ -197,7 +208,23 @@ impl FederationService {
     }
 }
 
-pub(super) fn health(cluster: &ClusterState, node: NodeId, admission: &Admission) -> &'static str {
+fn load_by_node(cluster: &ClusterState) -> BTreeMap<NodeId, NodeLoad> {
+    let mut loads = BTreeMap::<NodeId, NodeLoad>::new();
+    for agent in cluster.agents.values() {
+        for (node, copy) in &agent.copies {
+            let load = loads.entry(*node).or_default();
+            if copy.role == Role::Holder {
+                load.held_agents += 1;
+            }
+            load.copies += 1;
+            load.reserved = load.reserved.saturating_add(agent.spec.need);
+        }
+    }
+    loads
+}
+
+/// Returns the node's health as shown in the status response and in metrics.
+pub(super) fn health_name(cluster: &ClusterState, node: NodeId, admission: &Admission) -> &'static str {
     match cluster.members.get(&node).map(|member| member.health) {
         _ if admission.quarantined => "quarantined",
         _ if admission.departure == Some(Departure::Left) => "left",

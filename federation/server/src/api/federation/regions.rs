@@ -20,6 +20,9 @@ use serde_json::{Value, json};
 
 use super::{FederationService, agents};
 
+/// The index of the path segment that names an agent or a mailbox, as in `/federation/agents/{id}`.
+const NAME_SEGMENT: usize = 3;
+
 /// The name or ID of an agent, from the path.
 pub(super) struct AgentPath(pub(super) String);
 
@@ -41,10 +44,10 @@ impl FromRequestParts<Arc<FederationService>> for AgentPath {
     type Rejection = Problem;
 
     async fn from_request_parts(head: &mut Parts, api: &Arc<FederationService>) -> Result<Self, Problem> {
-        let Ok(Segment(id)) = Segment::<3>::from_request_parts(head, api).await;
-        if api.is_in_region() && agents::number(&id).is_some_and(|id| id.is_global()) {
+        let Ok(Segment(id)) = Segment::<NAME_SEGMENT>::from_request_parts(head, api).await;
+        if api.is_in_region() && agents::parse_agent_id(&id).is_some_and(|id| id.is_global()) {
             api.authenticate(head)?;
-            return Err(api.to_gateway());
+            return Err(api.gateway_redirect());
         }
         Ok(Self(id))
     }
@@ -60,7 +63,7 @@ impl FromRequestParts<Arc<FederationService>> for MailboxPath {
                 client-REGION.toml";
             return Err(Problem::conflict("refused", detail));
         }
-        let Ok(Segment(name)) = Segment::<3>::from_request_parts(head, api).await;
+        let Ok(Segment(name)) = Segment::<NAME_SEGMENT>::from_request_parts(head, api).await;
         Ok(Self(name))
     }
 }
@@ -77,7 +80,7 @@ impl FromRequestParts<Arc<FederationService>> for SelectedLevel {
         if is_global && !api.is_gateway() {
             api.authenticate(head)?;
             if api.is_in_region() {
-                return Err(api.to_gateway());
+                return Err(api.gateway_redirect());
             }
             return Err(Problem::conflict("refused", "this federation has no regions; omit --global"));
         }
@@ -120,13 +123,13 @@ impl FederationService {
     }
 
     /// Redirects to a gateway if the region has no agent `id`, because that may be the name of a global agent.
-    pub(super) fn or_global<T>(&self, id: &str, result: Result<T, Problem>) -> Result<T, Problem> {
-        if self.may_be_global(id, &result) { Err(self.to_gateway()) } else { result }
+    pub(super) fn redirect_if_global<T>(&self, id: &str, result: Result<T, Problem>) -> Result<T, Problem> {
+        if self.may_be_global(id, &result) { Err(self.gateway_redirect()) } else { result }
     }
 
-    /// Like [`Self::or_global`], for a deletion. It is not redirected: a retry would delete a global agent with the
-    /// same name.
-    pub(super) fn or_suggest_global_id<T>(&self, id: &str, result: Result<T, Problem>) -> Result<T, Problem> {
+    /// Like [`Self::redirect_if_global`], for a deletion. It is not redirected: a retry would delete a global agent
+    /// with the same name.
+    pub(super) fn suggest_id_if_global<T>(&self, id: &str, result: Result<T, Problem>) -> Result<T, Problem> {
         if self.may_be_global(id, &result) {
             let detail =
                 "no running agent in this region has this name; to delete a global agent, use its id, such as g1";
@@ -141,12 +144,12 @@ impl FederationService {
     }
 
     /// Returns this node's gateway if connected, otherwise any connected gateway. A gateway returns itself.
-    pub(super) fn gateway(&self) -> Option<NodeId> {
+    pub(super) fn reachable_gateway(&self) -> Option<NodeId> {
         let regions = &self.config.cluster.regions;
-        let own = self.config.node.id;
-        let connected = self.peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node);
-        let gateways: Vec<_> = connected.chain([own]).filter(|node| regions.is_gateway(*node)).collect();
-        match regions.gateway_of(own) {
+        let local_node = self.config.node.id;
+        let connected_peers = self.peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node);
+        let gateways: Vec<_> = connected_peers.chain([local_node]).filter(|node| regions.is_gateway(*node)).collect();
+        match regions.gateway_of(local_node) {
             Some(preferred) if gateways.contains(&preferred) => Some(preferred),
             _ => gateways.first().copied(),
         }
@@ -166,16 +169,16 @@ impl FederationService {
     }
 
     /// On a gateway, replaces node IDs with region names in a JSON response about agents.
-    pub(super) fn by_region(&self, response: impl Serialize) -> Value {
+    pub(super) fn json_with_region_names(&self, response: impl Serialize) -> Value {
         let mut response = json!(response);
         if self.is_gateway() {
-            self.rename(&mut response);
+            self.replace_node_ids(&mut response);
         }
         response
     }
 
     /// On a gateway, replaces node IDs with region names in `text`.
-    pub(super) fn with_regions(&self, text: &str) -> String {
+    pub(super) fn text_with_region_names(&self, text: &str) -> String {
         if !self.is_gateway() {
             return text.to_owned();
         }
@@ -193,18 +196,18 @@ impl FederationService {
         renamed
     }
 
-    fn rename(&self, value: &mut Value) {
+    fn replace_node_ids(&self, value: &mut Value) {
         match value {
-            Value::String(text) => *text = self.with_regions(text),
+            Value::String(text) => *text = self.text_with_region_names(text),
             Value::Array(items) => {
                 for item in items {
-                    self.rename(item);
+                    self.replace_node_ids(item);
                 }
             }
             Value::Object(fields) => {
                 for (key, field) in fields {
                     if key != "name" {
-                        self.rename(field);
+                        self.replace_node_ids(field);
                     }
                 }
             }
@@ -220,8 +223,8 @@ impl FederationService {
         !self.config.cluster.regions.0.is_empty() && !self.is_gateway()
     }
 
-    fn to_gateway(&self) -> Problem {
-        match self.gateway() {
+    fn gateway_redirect(&self) -> Problem {
+        match self.reachable_gateway() {
             Some(gateway) => Problem::not_leader(Some(gateway)),
             None => {
                 let detail = "only gateways know the global agents, and no gateway responds; try again";

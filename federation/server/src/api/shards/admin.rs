@@ -34,49 +34,63 @@ pub(super) struct MembersRequest {
 impl ShardService {
     /// Returns the readings for `/raft/status`, global group first. A node is listed as a voter only once it votes in
     /// all groups.
-    pub(super) async fn status(&self) -> Result<Vec<ReplicaReading>, Problem> {
-        let mut groups = self.node.status().await?;
+    pub(super) async fn merged_readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
+        let mut groups = self.handle.status().await?;
         groups.retain(|group| !matches!(group.id, GroupId::Local(_)));
         let mut global = groups.first().ok_or_else(Problem::stopped)?.reading.clone();
-        let all = || groups.iter().map(|group| &group.reading.now.members);
-        let mut nodes: Vec<_> = all().flat_map(Membership::members).collect();
+
+        let memberships = || groups.iter().map(|group| &group.reading.now.members);
+        let mut nodes: Vec<_> = memberships().flat_map(Membership::members).collect();
         nodes.sort_unstable();
         nodes.dedup();
-        let (voters, learners) = nodes.into_iter().partition(|node| all().all(|members| members.is_voter(*node)));
+        let votes_in_all_groups = |node: &NodeId| memberships().all(|members| members.is_voter(*node));
+        let (voters, learners) = nodes.into_iter().partition(votes_in_all_groups);
         global.now.members = Membership { voters, learners, ..Membership::default() };
-        Ok([global].into_iter().chain(groups.into_iter().skip(1).map(|group| group.reading)).collect())
+
+        let mut readings = vec![global];
+        readings.extend(groups.into_iter().skip(1).map(|group| group.reading));
+        Ok(readings)
+    }
+
+    async fn global_reading(&self) -> Result<ReplicaReading, Problem> {
+        self.merged_readings().await?.into_iter().next().ok_or_else(Problem::stopped)
     }
 
     /// Upgrades the disk format. The `index` in the response refers to the global group's log.
-    pub(super) async fn format(&self, body: LimitedBody) -> Result<Response, Problem> {
+    pub(super) async fn raise_format(&self, body: LimitedBody) -> Result<Response, Problem> {
         let FormatRequest { level } = body.json(r#"{"level":17}"#).await?;
-        let global = self.status().await?.into_iter().next().ok_or_else(Problem::stopped)?;
+        let global = self.global_reading().await?;
         check_format(level, global.disk.usage().format, &global.now.members, &self.config, &self.peers)?;
+
         self.commit(Command::Upgrade(level)).await?;
-        self.node.catch_up(self.deadline()).await?;
-        let index = self.status().await?.first().ok_or_else(Problem::stopped)?.now.status.applied.0;
+        self.handle.catch_up(self.deadline()).await?;
+        let index = self.global_reading().await?.now.status.applied.0;
         Ok(body::json(&FormatResponse { index, level }))
     }
 
     /// Changes the membership and responds once all groups have applied the change. On timeout, the response lists the
     /// groups that are still pending.
-    pub(super) async fn change(&self, body: LimitedBody) -> Result<Response, Problem> {
-        let requested: MembersRequest = body.json(r#"{"add":["n4"],"remove":["n1"]}"#).await?;
-        if !requested.observe.is_empty() || !requested.demote.is_empty() {
+    pub(super) async fn change_members(&self, body: LimitedBody) -> Result<Response, Problem> {
+        let request: MembersRequest = body.json(r#"{"add":["n4"],"remove":["n1"]}"#).await?;
+        if !request.observe.is_empty() || !request.demote.is_empty() {
             return Err(Problem::conflict(
                 "unsupported",
                 "every node of a sharded cluster is a voter; add or remove the node instead",
             ));
         }
-        let ids = |named: Vec<NodeName>| named.into_iter().map(|named| named.0).collect::<Vec<NodeId>>();
-        let change =
-            MemberChange { add: ids(requested.add), promote: ids(requested.promote), remove: ids(requested.remove) };
+
+        let node_ids = |names: Vec<NodeName>| names.into_iter().map(|NodeName(node)| node).collect::<Vec<NodeId>>();
+        let change = MemberChange {
+            add: node_ids(request.add),
+            promote: node_ids(request.promote),
+            remove: node_ids(request.remove),
+        };
         let deadline = self.deadline();
         loop {
-            let progress = self.node.change(change.clone()).await?.map_err(change_problem)?;
-            let is_late = Instant::now() >= deadline;
+            let progress = self.handle.change_members(change.clone()).await?.map_err(change_problem)?;
+            let is_past_deadline = Instant::now() >= deadline;
             match progress {
-                ChangeProgress::Committed { index, members, pending } if pending.is_empty() || is_late => {
+                ChangeProgress::Committed { index, members, pending } if pending.is_empty() || is_past_deadline => {
                     return Ok(body::json(&MembersResponse {
                         members: MemberLists::of(&members),
                         index: Some(index.0),
@@ -85,7 +99,7 @@ impl ShardService {
                     }));
                 }
                 ChangeProgress::NotLeader(leader) => return Err(Problem::not_leader(leader)),
-                ChangeProgress::Proposed if is_late => return Err(RequestError::Unknown.into()),
+                ChangeProgress::Proposed if is_past_deadline => return Err(RequestError::Unknown.into()),
                 ChangeProgress::Proposed | ChangeProgress::Committed { .. } => sleep(POLL_INTERVAL).await,
             }
         }
@@ -95,28 +109,30 @@ impl ShardService {
     pub(super) async fn backup(&self) -> Result<Response, Problem> {
         let busy = |_| Problem::busy("another backup is in progress; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
+
         let shards = self.config.cluster.shards.unwrap_or_default();
-        let last_attempt = self.deadline();
-        let saved = loop {
-            match self.node.back_up(shards, self.deadline()).await {
-                Err(RequestError::Moving) if Instant::now() < last_attempt => {}
+        let retry_deadline = self.deadline();
+        let backup = loop {
+            match self.handle.back_up(shards, self.deadline()).await {
+                Err(RequestError::Moving) if Instant::now() < retry_deadline => {}
                 Err(RequestError::Moving) => {
                     return Err(Problem::unavailable("moving", "ranges keep moving; try again"));
                 }
-                saved => break saved?,
+                result => break result?,
             }
         };
-        let encode = move || body::guarded(saved.encode(), permit);
+
+        let encode = move || body::guarded(backup.encode(), permit);
         let bytes = tokio::task::spawn_blocking(encode).await.map_err(|_| Problem::stopped())?;
         Ok(body::full(body::BYTES, bytes))
     }
 }
 
-fn change_problem(rejected: MemberChangeError) -> Problem {
-    match rejected {
-        MemberChangeError::Invalid(_) => Problem::conflict("refused", rejected.to_string()),
+fn change_problem(error: MemberChangeError) -> Problem {
+    match error {
+        MemberChangeError::Invalid(_) => Problem::conflict("refused", error.to_string()),
         MemberChangeError::NotConnected(_) | MemberChangeError::Leaving(..) | MemberChangeError::NoMajority(_) => {
-            Problem::unavailable("not-yet", rejected.to_string())
+            Problem::unavailable("not-yet", error.to_string())
         }
     }
 }

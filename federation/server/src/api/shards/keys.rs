@@ -32,7 +32,8 @@ impl Backend for ShardService {
         head: &Parts,
         update: Update,
     ) -> Result<UpdateOutcome, Problem> {
-        match self.node.update(scope, update, self.request_of(capability, head).await?, self.deadline()).await? {
+        let request = self.session_and_number(capability, head).await?;
+        match self.handle.update(scope, update, request, self.deadline()).await? {
             (group, ShardResponse::Written(written)) => {
                 Ok(UpdateOutcome { served_at: ServedAt::Group(group.to_string()), written, previous: None })
             }
@@ -44,8 +45,8 @@ impl Backend for ShardService {
     }
 
     async fn get(&self, scope: Scope, key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
-        is_linearizable(consistency)?;
-        let (group, item) = self.node.get(scope, key, self.deadline()).await?;
+        require_linearizable(consistency)?;
+        let (group, item) = self.handle.get(scope, key, self.deadline()).await?;
         Ok(GetOutcome { served_at: ServedAt::Group(group.to_string()), item })
     }
 
@@ -57,28 +58,28 @@ impl Backend for ShardService {
     ) -> Result<(Page, Cursor), Problem> {
         let deadline = self.deadline();
         if let Some(consistency) = consistency {
-            is_linearizable(consistency)?;
-            self.node.barrier(scope, deadline).await?;
+            require_linearizable(consistency)?;
+            self.handle.barrier(scope, deadline).await?;
         }
-        Ok(self.node.list(scope, list, deadline).await?)
+        Ok(self.handle.list(scope, list, deadline).await?)
     }
 
     async fn begin(&self, scope: Scope, after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
-        let Some(after) = after else { return Ok(self.node.cursor(scope, self.deadline()).await?) };
-        let hold = self.node.check_cursor(scope, &after).await.ok_or_else(Problem::stopped)??;
+        let Some(after) = after else { return Ok(self.handle.current_cursor(scope, self.deadline()).await?) };
+        let hold = self.handle.check_cursor(scope, &after).await.ok_or_else(Problem::stopped)??;
         Ok((after, hold))
     }
 
     async fn changes(&self, scope: Scope, prefix: &str, after: &Cursor, hold: &mut HistoryHold) -> Option<ChangeBatch> {
-        self.node.changes(scope, prefix, after, hold).await?.ok()
+        self.handle.changes(scope, prefix, after, hold).await?.ok()
     }
 
     async fn is_following(&self, scope: Scope) -> bool {
-        self.node.is_following(scope).await
+        self.handle.is_following(scope).await
     }
 }
 
-fn is_linearizable(consistency: ReadConsistency) -> Result<(), Problem> {
+fn require_linearizable(consistency: ReadConsistency) -> Result<(), Problem> {
     match consistency {
         ReadConsistency::Index => Ok(()),
         ReadConsistency::Lease | ReadConsistency::Stale => {
@@ -98,50 +99,57 @@ impl ShardService {
         } else {
             return Err(RequestError::Unknown.into());
         };
-        let Session { nonce, .. } = Session::of(Owner::named(&capability.subject), opened, random as u32);
+        let Session { nonce, .. } = Session::for_owner(Owner::named(&capability.subject), opened, random as u32);
         let name = kv::session_name(quorumscope_node::runtime::handle::Session { client: ClientId(nonce), opened });
         Ok(body::json(&SessionResponse { session: name, time_ms: None }))
     }
 
-    /// Returns an applied index of the global log as a session's age. Any such index is safe, because a group rejects
-    /// a session that is older than one that it has evicted. The entry only makes later sessions younger.
+    /// Returns the global group's applied index to use as a new session's `opened`. Any applied index is safe, because
+    /// a group rejects a session that is older than one that it has evicted. The `Open` command that runs in the
+    /// background only advances the index for later sessions.
     fn open_without_waiting(&self) -> LogIndex {
-        let node = self.node.clone();
+        let handle = self.handle.clone();
         let deadline = self.deadline();
         let open = ShardRequest::Command(Command::Open);
-        if let Ok(permit) = Arc::clone(&node.background_opens).try_acquire_owned() {
+        if let Ok(permit) = Arc::clone(&handle.background_opens).try_acquire_owned() {
             tokio::spawn(async move {
-                drop(node.request(|_| GroupId::Global, open, deadline).await);
+                drop(handle.request(|_| GroupId::Global, open, deadline).await);
                 drop(permit);
             });
         }
-        self.node.map.borrow().0
+        self.handle.global_applied_index()
     }
 
     pub(super) async fn close_session(&self, capability: &Capability, name: &str) -> Result<Response, Problem> {
-        self.node.close(self.session(capability, kv::parse_session(name)?).await?, self.deadline()).await?;
+        let session = self.validate_session(capability, kv::parse_session(name)?).await?;
+        self.handle.close_session(session, self.deadline()).await?;
         Ok(body::json(&SessionResponse { session: name.into(), time_ms: None }))
     }
 
-    async fn request_of(
+    async fn session_and_number(
         &self,
         capability: &Capability,
         head: &Parts,
     ) -> Result<Option<(Session, RequestNumber)>, Problem> {
         // A group caches only the last response, so each request implicitly acknowledges all earlier ones.
         let Some(request) = kv::request_of(head)? else { return Ok(None) };
-        Ok(Some((self.session(capability, SessionName(request.session)).await?, request.number)))
+        let session = self.validate_session(capability, SessionName(request.session)).await?;
+        Ok(Some((session, request.number)))
     }
 
     /// Validates a session ID. Groups evict their oldest sessions first, so forged IDs with a future log index could
     /// otherwise evict all real sessions.
-    async fn session(&self, capability: &Capability, SessionName(name): SessionName) -> Result<Session, Problem> {
+    async fn validate_session(
+        &self,
+        capability: &Capability,
+        SessionName(name): SessionName,
+    ) -> Result<Session, Problem> {
         let session = Session { opened: name.opened, nonce: name.client.0 };
-        let is_known = || session.opened <= self.node.map.borrow().0;
-        if !is_known() {
-            self.node.catch_up(self.deadline()).await?;
+        let is_opening_applied = || session.opened <= self.handle.global_applied_index();
+        if !is_opening_applied() {
+            self.handle.catch_up(self.deadline()).await?;
         }
-        let is_own = session.belongs_to(Owner::named(&capability.subject));
-        if is_known() && is_own { Ok(session) } else { Err(ProposeError::NoSession.into()) }
+        let is_owned_by_caller = session.belongs_to(Owner::named(&capability.subject));
+        if is_opening_applied() && is_owned_by_caller { Ok(session) } else { Err(ProposeError::NoSession.into()) }
     }
 }

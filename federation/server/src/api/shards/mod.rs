@@ -89,7 +89,7 @@ struct GroupInfo {
 /// Service state of a sharded node.
 pub(super) struct ShardService {
     state: ApiState,
-    node: Handle,
+    handle: Handle,
 }
 
 impl Deref for ShardService {
@@ -105,11 +105,11 @@ pub(crate) async fn serve(
     (listener, spans): (TcpListener, mpsc::Receiver<TraceSpan>),
     config: NodeConfig,
     peers: Peers,
-    node: Handle,
+    handle: Handle,
 ) -> io::Error {
     let store_files = FILES_PER_SHARD * u64::from(config.cluster.shards.unwrap_or(0));
     let state = ApiState::new(config.into(), peers, Limits::reserving_files(store_files));
-    service::serve(ShardService { state, node }, listener, Some(spans)).await
+    service::serve(ShardService { state, handle }, listener, Some(spans)).await
 }
 
 impl Service for ShardService {
@@ -124,11 +124,11 @@ impl Service for ShardService {
     }
 
     async fn readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
-        Ok(self.node.status().await?.into_iter().map(|group| group.reading).collect())
+        Ok(self.handle.status().await?.into_iter().map(|group| group.reading).collect())
     }
 
     async fn status_readings(&self) -> Result<Vec<ReplicaReading>, Problem> {
-        self.status().await
+        self.merged_readings().await
     }
 
     async fn measure(&self) -> Result<Vec<Metric>, Problem> {
@@ -143,7 +143,9 @@ impl ShardService {
 
     /// Commits a command in the global group.
     async fn commit(&self, command: Command) -> Result<ShardResponse, Problem> {
-        match self.node.request(|_| GroupId::Global, ShardRequest::Command(command), self.deadline()).await?.1 {
+        let (_, response) =
+            self.handle.request(|_| GroupId::Global, ShardRequest::Command(command), self.deadline()).await?;
+        match response {
             ShardResponse::Rejected(rejection) => Err(map_problem(rejection)),
             response => Ok(response),
         }
@@ -151,26 +153,36 @@ impl ShardService {
 
     async fn split(&self, SplitRequest { slot }: SplitRequest) -> Result<(), Problem> {
         self.commit(Command::Split(Slot(slot))).await?;
-        Ok(self.node.catch_up(self.deadline()).await.map_err(|_| RequestError::Unknown)?)
+        Ok(self.handle.catch_up(self.deadline()).await.map_err(|_| RequestError::Unknown)?)
     }
 
     /// Moves a range and waits for the move to finish. Succeeds if the range is already on the target group, so the
     /// request is safe to retry.
     async fn move_range(&self, MoveRequest { slot, to }: MoveRequest) -> Result<(), Problem> {
         let slot = Slot(slot);
+        // The map rejects group 0, so an invalid name gets the same error as an unknown group.
         let to = to.strip_prefix('g').and_then(|number| number.parse().ok()).unwrap_or(0);
-        let order = ShardRequest::Command(Command::Move(slot, to));
-        let id = match self.node.request(|_| GroupId::Global, order, self.deadline()).await?.1 {
+        let request = ShardRequest::Command(Command::Move(slot, to));
+        let (_, response) = self.handle.request(|_| GroupId::Global, request, self.deadline()).await?;
+        let move_id = match response {
             ShardResponse::Ordered(id) => id,
             ShardResponse::Rejected(MapRejection::AlreadyThere) => {
-                return Ok(self.node.catch_up(self.deadline()).await?);
+                return Ok(self.handle.catch_up(self.deadline()).await?);
             }
             ShardResponse::Rejected(rejection) => return Err(map_problem(rejection)),
             _ => return Err(RequestError::Unknown.into()),
         };
-        let mut map = self.node.map.clone();
-        let ended = map.wait_for(|(applied, map)| applied.0 >= id.0 && map.moves().iter().all(|other| other.id != id));
-        let Ok(Ok(state)) = timeout_at(self.deadline(), ended).await else { return Err(RequestError::Unknown.into()) };
+
+        // The move has finished once this node has applied the entry that started it, and the map no longer lists it.
+        let mut map_receiver = self.handle.map.clone();
+        let move_finished = map_receiver.wait_for(|(applied, map)| {
+            let is_listed = map.moves().iter().any(|range_move| range_move.id == move_id);
+            applied.0 >= move_id.0 && !is_listed
+        });
+        let Ok(Ok(state)) = timeout_at(self.deadline(), move_finished).await else {
+            return Err(RequestError::Unknown.into());
+        };
+
         let (_, final_map) = &*state;
         if final_map.group_of(slot) != GroupId::Shard(to) {
             let detail = "the target rejected the range: it is out of space, or a group did not respond for 5 s";
@@ -181,41 +193,42 @@ impl ShardService {
 
     #[rustfmt::skip]
     async fn metrics(&self) -> Result<Vec<Metric>, Problem> {
-        let groups = self.node.status().await?;
-        let (_, map) = self.node.map.borrow().clone();
+        let groups = self.handle.status().await?;
+        let (_, map) = self.handle.map.borrow().clone();
         let mut readings = Vec::new();
-        let mut all = Metric::all(None, [
+        let mut metrics = Metric::all(None, [
             ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
             ("consensus.shard.moves", "", "Range moves in progress.", gauge(map.moves().len() as u64)),
         ]);
         for GroupStatus { usage, reading, .. } in groups {
-            all.extend(Metric::all(reading.group.as_deref(), [
+            metrics.extend(Metric::all(reading.group.as_deref(), [
                 ("consensus.shard.keys", "", "Keys in the group.", gauge(usage.keys)),
                 ("consensus.shard.size", "By", "Size of the group's keys and values, as counted against \
                     its limit.", gauge(usage.bytes)),
             ]));
             readings.push(reading);
         }
-        all.extend(self.metrics.meter.replicas(&self.peers, &readings));
-        Ok(all)
+        metrics.extend(self.metrics.meter.replicas(&self.peers, &readings));
+        Ok(metrics)
     }
 
     /// Returns the shard map according to the local replicas, which may be stale.
-    async fn map(&self) -> Result<Response, Problem> {
-        let groups = self.node.status().await?.into_iter().map(|group| GroupInfo {
+    async fn show_map(&self) -> Result<Response, Problem> {
+        let groups = self.handle.status().await?.into_iter().map(|group| GroupInfo {
             name: group.id.to_string(),
             leader: group.reading.now.status.leader.map(NodeName),
             keys: group.usage.keys,
             bytes: group.usage.bytes,
             syncs: group.reading.disk.usage().syncs,
         });
-        let (applied, map) = self.node.map.borrow().clone();
-        let range = |(range, group): (Range, GroupId)| {
-            let target = map.moves().iter().find(|order| order.range == range && order.verdict.is_none());
-            let target = target.map(|RangeMove { to, .. }| GroupId::Shard(*to).to_string());
-            RangeInfo { first: range.start.0, last: range.end.0 - 1, group: group.to_string(), moving_to: target }
+        let (applied, map) = self.handle.map.borrow().clone();
+        let describe_range = |(range, group): (Range, GroupId)| {
+            let undecided_move =
+                map.moves().iter().find(|range_move| range_move.range == range && range_move.verdict.is_none());
+            let moving_to = undecided_move.map(|RangeMove { to, .. }| GroupId::Shard(*to).to_string());
+            RangeInfo { first: range.start.0, last: range.end.0 - 1, group: group.to_string(), moving_to }
         };
-        let ranges = map.ranges().map(range).collect();
+        let ranges = map.ranges().map(describe_range).collect();
         Ok(body::json(&ShardMap { index: applied.0, moves: map.moves().len(), ranges, groups: groups.collect() }))
     }
 }
@@ -229,8 +242,8 @@ fn map_problem(rejection: MapRejection) -> Problem {
 }
 
 impl From<RequestError> for Problem {
-    fn from(failed: RequestError) -> Self {
-        match failed {
+    fn from(error: RequestError) -> Self {
+        match error {
             RequestError::NoLeader => {
                 Self::unavailable("no-leader", "this node cannot reach the group's leader; try again")
             }

@@ -31,7 +31,7 @@ pub(super) fn endpoints() -> Vec<Endpoint<ShardService>> {
         Endpoint::delete("/sessions/{id}", close_session, common_spec::close_session),
         Endpoint::post("/shards/split", split, spec::split).body(),
         Endpoint::post("/shards/move", move_range, spec::move_range).body(),
-        Endpoint::get("/shards", map, spec::map),
+        Endpoint::get("/shards", show_map, spec::show_map),
         Endpoint::post("/raft/members", change_members, spec::change_members).body(),
         Endpoint::post("/raft/format", raise_format, common_spec::raise_format).body(),
         Endpoint::get("/raft/backup", backup, spec::backup),
@@ -54,25 +54,25 @@ async fn close_session(
 async fn split(State(api): Api, admin: Admin, body: LimitedBody) -> Result<Response, Problem> {
     let request = body.json(r#"{"slot":4096}"#).await?;
     admin.audit("Split", api.split(request).await)?;
-    api.map().await
+    api.show_map().await
 }
 
 async fn move_range(State(api): Api, admin: Admin, body: LimitedBody) -> Result<Response, Problem> {
     let request = body.json(r#"{"slot":4096,"to":"g2"}"#).await?;
     admin.audit("Move", api.move_range(request).await)?;
-    api.map().await
+    api.show_map().await
 }
 
-async fn map(State(api): Api) -> Result<Response, Problem> {
-    api.map().await
+async fn show_map(State(api): Api) -> Result<Response, Problem> {
+    api.show_map().await
 }
 
 async fn change_members(State(api): Api, admin: Admin, body: LimitedBody) -> Result<Response, Problem> {
-    admin.audit("Members", api.change(body).await)
+    admin.audit("Members", api.change_members(body).await)
 }
 
 async fn raise_format(State(api): Api, admin: Admin, body: LimitedBody) -> Result<Response, Problem> {
-    admin.audit("Format", api.format(body).await)
+    admin.audit("Format", api.raise_format(body).await)
 }
 
 async fn backup(State(api): Api, admin: Admin) -> Result<Response, Problem> {

@@ -7,7 +7,7 @@ use quorumscope_server::api::kv::SessionResponse;
 use quorumscope_server::api::openapi::{self, Spec};
 use quorumscope_server::api::spec;
 
-const MAP: &str = "The shard map according to this node's replicas, which may be stale.";
+const MAP_DESCRIPTION: &str = "The shard map according to this node's replicas, which may be stale.";
 
 pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let description = "Keys under /kv are sharded, keys under /global are in one group, and keys under /local stay \
@@ -25,19 +25,19 @@ pub(super) fn open_session() -> Spec {
 pub(super) fn split() -> Spec {
     Spec::new("split", "Split a range at a slot")
         .request::<SplitRequest>()
-        .returns::<ShardMap>(MAP)
+        .returns::<ShardMap>(MAP_DESCRIPTION)
         .errors(&[403, 409, 429, 503, 504])
 }
 
 pub(super) fn move_range() -> Spec {
     Spec::new("move", "Move a range to another group and wait for completion")
         .request::<MoveRequest>()
-        .returns::<ShardMap>(MAP)
+        .returns::<ShardMap>(MAP_DESCRIPTION)
         .errors(&[403, 409, 429, 503, 504])
 }
 
-pub(super) fn map() -> Spec {
-    Spec::new("shards", "Get the shard map and the groups").public().returns::<ShardMap>(MAP).errors(&[503])
+pub(super) fn show_map() -> Spec {
+    Spec::new("shards", "Get the shard map and the groups").public().returns::<ShardMap>(MAP_DESCRIPTION).errors(&[503])
 }
 
 pub(super) fn change_members() -> Spec {

@@ -11,36 +11,51 @@ use super::common::retries::{CLIENT_TIMEOUT, behind_hung_nodes};
 use super::common::until;
 
 /// Sends itself a message for each one that it receives.
-const PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))
+const ECHO_PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))
     (memory (export "memory") 1) (data (i32.const 0) "echo")
     (func (export "handle") (call $send (i32.const 0) (i32.const 4) (i32.const 0) (i32.const 1))))"#;
+
+/// This many commits show that the agent is processing its own messages.
+const MIN_NEW_COMMITS: u64 = 20;
+
+/// Delivery counts as paused if nothing commits for this long, which exceeds the timeout for resending a message.
+const QUIET_PERIOD: Duration = Duration::from_millis(700);
 
 /// The agent sends itself a message for each one it receives, so commits continue until delivery is paused.
 #[tokio::test]
 async fn agent_messages_pause_while_disk_is_full() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
-    let insist = async |line, body: &str| {
+    let request_until_success = async |line, body: &str| {
         until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
     };
-    let program = insist("POST /federation/programs", PROGRAM).await.json["program"].clone();
-    insist("POST /federation/agents", &json!({ "name": "echo", "program": program }).to_string()).await;
-    insist("POST /federation/agents/echo/call", "{}").await;
-    let commit = async || {
+
+    // Start the agent and send it a first request.
+    let program = request_until_success("POST /federation/programs", ECHO_PROGRAM).await.json["program"].clone();
+    request_until_success("POST /federation/agents", &json!({ "name": "echo", "program": program }).to_string()).await;
+    request_until_success("POST /federation/agents/echo/call", "{}").await;
+
+    let data_commit_index = async || {
         let metrics = nodes.request(0, "GET /metrics", "").await.text;
-        let is_of_data = |line: &&str| line.starts_with("consensus_commit_index") && line.contains("data");
-        metrics.lines().find(is_of_data).unwrap().rsplit(' ').next().unwrap().parse::<u64>().unwrap()
+        let is_data_commit_index = |line: &&str| line.starts_with("consensus_commit_index") && line.contains("data");
+        let line = metrics.lines().find(is_data_commit_index).unwrap();
+        let value = line.rsplit(' ').next().unwrap();
+        value.parse::<u64>().unwrap()
     };
-    let first = commit().await;
-    until(async || (commit().await > first + 20).then_some(())).await;
-    insist("PUT /faults", r#"{"disk_full":true}"#).await;
-    let rests = async || {
-        let before = commit().await;
-        tokio::time::sleep(Duration::from_millis(700)).await;
-        Some(commit().await).filter(|after| *after == before)
+    let initial_index = data_commit_index().await;
+    until(async || (data_commit_index().await > initial_index + MIN_NEW_COMMITS).then_some(())).await;
+
+    // Commits stop while the disk is full.
+    request_until_success("PUT /faults", r#"{"disk_full":true}"#).await;
+    let stable_index = async || {
+        let before = data_commit_index().await;
+        tokio::time::sleep(QUIET_PERIOD).await;
+        Some(data_commit_index().await).filter(|after| *after == before)
     };
-    let last = until(rests).await;
-    insist("PUT /faults", "{}").await;
-    until(async || (commit().await > last + 20).then_some(())).await;
+    let paused_index = until(stable_index).await;
+
+    // Commits resume once there is space again.
+    request_until_success("PUT /faults", "{}").await;
+    until(async || (data_commit_index().await > paused_index + MIN_NEW_COMMITS).then_some(())).await;
 }
 
 /// Writing calls, program uploads and new agents are rejected; reading calls and agent deletion still work.
@@ -51,10 +66,11 @@ async fn full_federation_allows_only_reads_and_deletes() {
     let call = "POST /federation/agents/visits/call";
     nodes.gets(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;
     nodes.gets(call, r#"{"number":1}"#, (200, "")).await;
+
     nodes.set_full(0, true).await;
     nodes.gets(call, r#"{"number":1}"#, (503, "disk-full")).await;
     nodes.gets(spawn, r#"{"name":"more","program":"counter"}"#, (503, "disk-full")).await;
-    nodes.gets("POST /federation/programs", PROGRAM, (503, "disk-full")).await;
+    nodes.gets("POST /federation/programs", ECHO_PROGRAM, (503, "disk-full")).await;
     nodes.gets(call, r#"{"read":true}"#, (200, "")).await;
     nodes.gets("DELETE /federation/agents/visits", "", (200, "")).await;
 }

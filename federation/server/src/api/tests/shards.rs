@@ -16,17 +16,19 @@ use super::common::{bearer, send, until};
 async fn watcher_survives_burst_larger_than_history() {
     const WRITES: usize = HISTORY_BYTES / MAX_VALUE_BYTES;
     let nodes = Nodes::start(ClusterPlan { shards: Some(8), ..sharded(1) }, |_| {}).await;
-    let open = async |target| Reader::open(nodes.url(0), target, &nodes.admin, None).await.unwrap();
-    let mut quiet = open("/watch?prefix=quiet").await;
-    let mut busy = open("/watch?prefix=busy").await;
+    let open_watch = async |target| Reader::open(nodes.url(0), target, &nodes.admin, None).await.unwrap();
+    let mut quiet_watch = open_watch("/watch?prefix=quiet").await;
+    let mut busy_watch = open_watch("/watch?prefix=busy").await;
+
     let value = "v".repeat(MAX_VALUE_BYTES);
     let writes = futures_util::future::join_all((0..WRITES).map(|_| nodes.request(0, "PUT /kv/busy", &value))).await;
     assert!(writes.iter().all(|response| response.status == 200));
     assert_eq!(nodes.request(0, "PUT /kv/quiet", "1").await.status, 200);
+
     for _ in 0..WRITES {
-        assert_eq!(busy.event().await.1["key"], "busy");
+        assert_eq!(busy_watch.event().await.1["key"], "busy");
     }
-    assert_eq!(quiet.event().await.1["key"], "quiet");
+    assert_eq!(quiet_watch.event().await.1["key"], "quiet");
 }
 
 #[tokio::test]
@@ -43,9 +45,12 @@ async fn list_needs_one_barrier_for_all_prefixes() {
 async fn shards_keep_old_format_until_upgraded() {
     let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(16)).await;
     let upgrade = r#"{"level":17}"#;
-    let format = async |nodes: &Nodes| nodes.request(0, "GET /raft/status", "").await.json["format"].clone();
+    let current_format = async |nodes: &Nodes| nodes.request(0, "GET /raft/status", "").await.json["format"].clone();
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
-    (nodes.running[0], nodes.configs[0].node.max_format) = (None, None);
+
+    // Restart the node without the limit on its format.
+    nodes.running[0] = None;
+    nodes.configs[0].node.max_format = None;
     nodes.resume(0).await;
     nodes.ready(0).await;
 
@@ -53,10 +58,10 @@ async fn shards_keep_old_format_until_upgraded() {
     client.set("a", "1", None).await.unwrap();
     client.close().await;
     assert_eq!(keys(&nodes.request(0, "GET /kv", "").await), ["a"]);
-    assert_eq!(format(&nodes).await, 16);
+    assert_eq!(current_format(&nodes).await, 16);
 
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.status, 200);
-    until(async || (format(&nodes).await == 17).then_some(())).await;
+    until(async || (current_format(&nodes).await == 17).then_some(())).await;
     let mut watch = client.watch("", None).await.unwrap();
     client.set_if("b", "2", None, Condition::Absent).await.unwrap();
     assert_eq!(watch.next().await.unwrap().key, "b");

@@ -11,17 +11,17 @@ use super::common::stored_formats::{ADVICE, check, describe_state};
 
 #[tokio::test]
 async fn shards_read_their_files() {
-    check("shards", sharded(1), describe).await;
+    check("shards", sharded(1), describe_backup).await;
 }
 
 #[tokio::test]
 async fn federation_reads_its_files() {
-    check("federation", federated(1), describe).await;
+    check("federation", federated(1), describe_backup).await;
 }
 
-/// The groups have Raft's stores, and the backup shows their states.
-fn describe(_: &NodeConfig, saved: &[u8]) -> Vec<String> {
-    match GroupsBackup::decode(saved).expect(ADVICE).expect(ADVICE) {
+/// Describes the state of each group in a backup. The data directories hold ordinary Raft stores.
+fn describe_backup(_: &NodeConfig, backup_bytes: &[u8]) -> Vec<String> {
+    match GroupsBackup::decode(backup_bytes).expect(ADVICE).expect(ADVICE) {
         GroupsBackup::Shards { keys, groups } => vec![
             format!("backup of {keys} keys"),
             describe_state(Group::new(GroupId::Global, Settings::new(1)), &groups[0]),

@@ -260,10 +260,10 @@ pub fn measure(method: Method, allowed_pause: TimeDelta, length: TimeDelta) -> P
         in_flight: BinaryHeap::new(),
     };
     let uses_gossip = matches!(method, Method::PhiGossip | Method::HastyGossip(_));
-    let tick = timing.tick();
+    let tick = timing.tick_interval();
     let mut trial_rng = Rng::new(5, 3);
     let has_verdict = |detector: &Detector, now| match method {
-        Method::HastyGossip(level) => detector.levels(now).any(|(_, phi)| phi >= level),
+        Method::HastyGossip(level) => detector.suspicion_levels(now).any(|(_, phi)| phi >= level),
         _ => detector.verdicts().next().is_some(),
     };
     let mut counters = [0; NODES];

@@ -50,7 +50,7 @@ impl Load {
     /// Places all agents using only the scheduler. Returns the number placed.
     #[must_use]
     pub fn schedule(&self) -> usize {
-        let mut board = self.group.state().board(Rules::default());
+        let mut board = self.group.state().build_scheduler(Rules::default());
         let mut placed = 0;
         for spec in &self.specs {
             let demand = Demand { need: spec.need, zone: spec.zone, data: &spec.data, ..Demand::default() };
