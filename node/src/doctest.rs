@@ -1,4 +1,4 @@
-//! The setup that the examples of methods share.
+//! Setup code shared by the documentation examples of methods.
 
 /// Expands to the hidden first lines of an example. They import the crate, and define the `Counter` of its front page.
 macro_rules! counter {

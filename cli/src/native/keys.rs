@@ -215,15 +215,15 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Output::new(json!({ "configs": configs }), text)
         }
         Command::AddNode { dir, host, zone, region } => {
-            let file = keys::add(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(failure)?;
+            let file = keys::add_node(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(failure)?;
             Output::new(json!({ "config": file.to_string_lossy() }), next_steps(dir, &file)?)
         }
         Command::Credential(Permissions { dir, subject, allow, prefix, expires }) => {
-            let credential = keys::credential(dir, subject, allow, prefix, *expires).map_err(failure)?.to_text();
+            let credential = keys::issue_credential(dir, subject, allow, prefix, *expires).map_err(failure)?.to_text();
             Output::new(json!({ "credential": credential }), credential)
         }
         Command::Token(Permissions { dir, subject, allow, prefix, expires }) => {
-            let token = keys::token(dir, subject, allow, prefix, *expires).map_err(failure)?;
+            let token = keys::issue_token(dir, subject, allow, prefix, *expires).map_err(failure)?;
             Output::new(json!({ "token": token }), token)
         }
     };
@@ -247,7 +247,7 @@ fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
     let node_dir = file.parent().unwrap_or(file).display();
     let client = keys::client_file(dir, &cluster.regions, node.id);
     let line = |command: &String| format!("  quorumscope {command} --client {}\n", client.display());
-    let admission: String = advice::admission(cluster.kind(), node.id).iter().map(line).collect();
+    let admission: String = advice::admission_commands(cluster.kind(), node.id).iter().map(line).collect();
     if cluster.kind() == ClusterKind::Federation {
         return Ok(format!(
             "Wrote {node_dir}. Invite the node, copy both to its machine, let it join, and start it:\n  \

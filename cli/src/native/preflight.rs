@@ -26,7 +26,7 @@ pub fn check_options(shape: &ClusterOptions, dir: &Path, files: &[PathBuf]) -> R
     let config = NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
     let cluster = &config.cluster;
     let regions = &config.cluster.regions;
-    let mut founders = Vec::from_iter(cluster.members.iter().chain(&cluster.others));
+    let mut founders = Vec::from_iter(cluster.members.iter().chain(&cluster.remote_members));
     founders.retain(|member| member.role != Role::Joining && !regions.is_gateway(member.id));
     founders.sort_by_key(|member| member.id);
     // All regions have the same layout and ids are assigned round-robin, so check only the first region.

@@ -78,7 +78,7 @@ pub async fn change(
             epoch: current_status["epoch"].as_u64().unwrap_or_default(),
             number: unix_now_us(),
         };
-        let response = client.post("/raft/members", &change.signed(cluster, &key)).await;
+        let response = client.post("/raft/members", &change.signed_request_body(cluster, &key)).await;
 
         let is_conflict = matches!(response, Err(ClientError::Rejected { status: 409, .. }));
         if !is_conflict || attempt >= MAX_ATTEMPTS {

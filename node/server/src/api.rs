@@ -87,7 +87,7 @@ pub struct Context {
 
 impl Context {
     pub(crate) fn reading(&self, now: Observation) -> ReplicaReading {
-        ReplicaReading { group: None, now, disk: self.disk.clone() }
+        ReplicaReading { group: None, observation: now, disk: self.disk.clone() }
     }
 
     fn service(self, limits: Limits) -> KvService {

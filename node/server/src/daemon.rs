@@ -129,7 +129,7 @@ impl Daemon {
 /// Rejects the configuration of a node that is not a key-value node.
 fn check_kind(config: &NodeConfig) -> Result<(), NodeError> {
     match config.cluster.kind() {
-        ClusterKind::Keys(_) => Ok(()),
+        ClusterKind::KeyValue(_) => Ok(()),
         kind => Err(NodeError::Input(format!("this node belongs to {kind}; use a `GroupDaemon`"))),
     }
 }

@@ -141,7 +141,7 @@ impl DaemonHost {
             tokio::select! {
                 event = self.link.socket.events.recv() => match event {
                     Some(LinkEvent::Up) => {
-                        self.link.up = true;
+                        self.link.is_up = true;
                         // The relay lists the connected daemons next.
                         self.running_nodes.clear();
                     }

@@ -136,7 +136,7 @@ impl Host {
         daemon: &NodeConfig,
         cluster: ClusterInfo,
     ) -> Result<(Self, Presenter), HostError> {
-        let config = quorumscope_node::runtime::settings::timed(&daemon.replica());
+        let config = quorumscope_node::runtime::settings::raft_timing(&daemon.replica());
         let stored = StoredCluster { id: cluster.id, secret: random_secret()?, stores: Vec::new() };
         let mut host_loop = HostLoop::of(HostSettings { config, ..settings }, cluster, stored)?;
         let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));
@@ -258,7 +258,7 @@ impl HostLoop {
             }
             self.flush_tabs();
             self.publish();
-            let wake = self.next_deadline().map(|deadline| self.clock.until(deadline));
+            let wake = self.next_deadline().map(|deadline| self.clock.time_until(deadline));
             tokio::select! {
                 event = self.link.socket.events.recv() => match event {
                     Some(event) => self.on_link(event).await,
@@ -333,7 +333,7 @@ impl HostLoop {
     async fn on_link(&mut self, event: LinkEvent) {
         match event {
             LinkEvent::Up => {
-                self.link.up = true;
+                self.link.is_up = true;
                 self.link.send(&Frame::Cluster(self.cluster.clone()));
                 self.link.send(&Frame::Links { cut: self.shown_cuts() });
             }

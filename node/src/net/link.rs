@@ -10,7 +10,7 @@ use quorumscope_core::wire::{Frame, Hello, RecordBatch};
 use super::socket::Socket;
 
 /// Maximum number of records buffered while disconnected.
-const MAX_UNPUBLISHED: usize = 4_096;
+const MAX_UNPUBLISHED_RECORDS: usize = 4_096;
 
 /// The address of a relay and the credentials for joining a room.
 #[derive(Clone, Debug)]
@@ -37,63 +37,64 @@ pub enum LinkEvent {
 pub struct RelayLink {
     pub socket: Socket<LinkEvent>,
     /// Whether the owner has handled `LinkEvent::Up` for the current connection.
-    pub up: bool,
+    pub is_up: bool,
     /// Whether frames were lost since the relay was last in sync.
-    pub lost: bool,
+    pub has_lost_frames: bool,
 }
 
 impl RelayLink {
     /// Connects in the background and reconnects after failures.
     pub fn spawn(address: RelayAddress, seed: u64) -> Self {
         let hello = Frame::Hello(address.hello).encode();
-        Self { socket: Socket::spawn(address.url, Some(hello), seed, read, || LinkEvent::Down), up: false, lost: false }
+        let socket = Socket::spawn(address.url, Some(hello), seed, decode_event, || LinkEvent::Down);
+        Self { socket, is_up: false, has_lost_frames: false }
     }
 
     /// Handles a disconnect. The most recent frames may have been lost.
     pub fn on_down(&mut self) {
-        if self.up {
-            self.lost = true;
+        if self.is_up {
+            self.has_lost_frames = true;
         }
-        self.up = false;
+        self.is_up = false;
     }
 
     /// Returns `true` once if frames were lost and the link can send again. The owner must then record a gap and its
     /// state, because later records hold only changes.
     pub fn take_loss(&mut self) -> bool {
-        if !self.up || self.socket.is_congested() {
+        if !self.is_up || self.socket.is_congested() {
             return false;
         }
-        std::mem::take(&mut self.lost)
+        std::mem::take(&mut self.has_lost_frames)
     }
 
     /// Queues a frame. Returns `false` if it was dropped.
     pub fn send(&mut self, frame: &Frame) -> bool {
-        self.up && self.push(frame.encode())
+        self.is_up && self.enqueue(frame.encode())
     }
 
     /// Sends the records, or keeps them while disconnected. Returns `false` if too many accumulated and were dropped.
-    pub fn publish(&mut self, records: &mut Vec<Record>, at: Time) -> bool {
-        if self.up {
-            for frame in RecordBatch::frames(records.drain(..), at) {
-                self.push(frame);
+    pub fn publish(&mut self, records: &mut Vec<Record>, now: Time) -> bool {
+        if self.is_up {
+            for frame in RecordBatch::frames(records.drain(..), now) {
+                self.enqueue(frame);
             }
-        } else if records.len() > MAX_UNPUBLISHED {
+        } else if records.len() > MAX_UNPUBLISHED_RECORDS {
             records.clear();
-            self.lost = true;
+            self.has_lost_frames = true;
             return false;
         }
         true
     }
 
-    fn push(&mut self, frame: Bytes) -> bool {
+    fn enqueue(&mut self, frame: Bytes) -> bool {
         let is_queued = self.socket.send(frame);
-        self.lost |= !is_queued;
+        self.has_lost_frames |= !is_queued;
         is_queued
     }
 }
 
 /// Decodes a frame. Returns `None`, which closes the connection, if the relay rejected us or runs another version.
-fn read(bytes: Bytes) -> Option<LinkEvent> {
+fn decode_event(bytes: Bytes) -> Option<LinkEvent> {
     match Frame::decode(&bytes).ok()? {
         Frame::Problem(_) => None,
         Frame::Welcome(_) => Some(LinkEvent::Up),
@@ -117,10 +118,12 @@ mod tests {
         let mut link = RelayLink::spawn(RelayAddress { url, hello }, 1);
         let (stream, _) = listener.accept().await.unwrap();
         let mut relay = tokio_tungstenite::accept_async(stream).await.unwrap();
+
+        // Receiving a frame shows that the link is connected.
         let frame = Frame::Resync { round: 1 };
         relay.send(frame.encode().into()).await.unwrap();
         link.socket.events.recv().await.unwrap();
-        link.up = true;
+        link.is_up = true;
         assert!(!link.take_loss());
 
         // The socket's task shares this thread, so it cannot drain the queue during the loop.
@@ -129,6 +132,8 @@ mod tests {
             queued += 1;
         }
         assert!(!link.take_loss(), "the state would be dropped too");
+
+        // The relay drains the queue.
         for _ in 0..queued {
             relay.next().await.unwrap().unwrap();
         }

@@ -39,8 +39,12 @@ const MIN_BACKOFF: TimeDelta = TimeDelta::from_millis(20);
 const MAX_BACKOFF: TimeDelta = TimeDelta::from_secs(2);
 
 /// A connection that lasts this long counts as accepted and resets the backoff.
-const ADMITTED_AFTER: Duration = Duration::from_millis(500);
+const STABLE_AFTER: Duration = Duration::from_millis(500);
 
+/// The random stream for backoff jitter, distinct from other users of the same seed.
+const JITTER_STREAM: u64 = 0x11;
+
+/// A plain or encrypted byte stream.
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
@@ -54,7 +58,7 @@ pub struct Socket<E> {
     pub events: mpsc::Receiver<E>,
     /// The error from the last connection attempt, or `None` if it succeeded.
     pub failure: watch::Receiver<Option<String>>,
-    out: mpsc::Sender<Bytes>,
+    outgoing_sender: mpsc::Sender<Bytes>,
     task: JoinHandle<()>,
 }
 
@@ -65,33 +69,34 @@ impl<E> Drop for Socket<E> {
 }
 
 impl<E: Send + 'static> Socket<E> {
-    /// Connects in the background and reconnects after failures. `greeting` is sent first on each connection. `read`
-    /// converts a message into an event, or returns `None` to disconnect. `closed` creates the event for a disconnect.
+    /// Connects in the background and reconnects after failures. `greeting` is sent first on each connection.
+    /// `decode_event` converts a message into an event, or returns `None` to disconnect. `disconnect_event` creates the
+    /// event for a disconnect.
     pub fn spawn(
         url: String,
         greeting: Option<Bytes>,
         seed: u64,
-        read: fn(Bytes) -> Option<E>,
-        closed: fn() -> E,
+        decode_event: fn(Bytes) -> Option<E>,
+        disconnect_event: fn() -> E,
     ) -> Self {
-        let (out, mut outgoing) = mpsc::channel(QUEUE_FRAMES);
+        let (outgoing_sender, mut outgoing) = mpsc::channel(QUEUE_FRAMES);
         let (incoming, events) = mpsc::channel(QUEUE_FRAMES);
         let (failure_sender, failure) = watch::channel(None);
         let task = tokio::spawn(async move {
-            let mut rng = Rng::new(seed, 0x11);
+            let mut rng = Rng::new(seed, JITTER_STREAM);
             let mut backoff = MIN_BACKOFF;
             while !incoming.is_closed() {
-                let connected = timeout(CONNECT_TIMEOUT, connect(&url, greeting.clone())).await;
-                match connected.unwrap_or_else(|_| Err("no response within 5 seconds".into())) {
+                let attempt = timeout(CONNECT_TIMEOUT, connect(&url, greeting.clone())).await;
+                match attempt.unwrap_or_else(|_| Err("no response within 5 seconds".into())) {
                     Ok(mut connection) => {
                         failure_sender.send_replace(None);
                         // Discard frames that were queued for a previous connection.
                         while outgoing.try_recv().is_ok() {}
                         let connected_at = Instant::now();
-                        run_session(&mut connection, &mut outgoing, &incoming, read).await;
+                        run_session(&mut connection, &mut outgoing, &incoming, decode_event).await;
                         // The loop ends if the owner is gone.
-                        let _ = incoming.send(closed()).await;
-                        if connected_at.elapsed() >= ADMITTED_AFTER {
+                        let _ = incoming.send(disconnect_event()).await;
+                        if connected_at.elapsed() >= STABLE_AFTER {
                             backoff = MIN_BACKOFF;
                         }
                     }
@@ -103,17 +108,17 @@ impl<E: Send + 'static> Socket<E> {
                 backoff = TimeDelta(backoff.0.saturating_mul(2)).min(MAX_BACKOFF);
             }
         });
-        Self { events, failure, out, task }
+        Self { events, failure, outgoing_sender, task }
     }
 
     /// Queues a frame. Returns `false` if the queue is full because the relay is not reading.
     pub fn send(&self, frame: Bytes) -> bool {
-        self.out.try_send(frame).is_ok()
+        self.outgoing_sender.try_send(frame).is_ok()
     }
 
     /// Whether more than half of the outgoing queue is in use.
     pub fn is_congested(&self) -> bool {
-        self.out.capacity() < QUEUE_FRAMES / 2
+        self.outgoing_sender.capacity() < QUEUE_FRAMES / 2
     }
 }
 
@@ -122,17 +127,20 @@ async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<d
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     let is_encrypted = uri.scheme_str() == Some("wss");
     let default_port = if is_encrypted { 443 } else { 80 };
-    let plain = TcpStream::connect((host, uri.port_u16().unwrap_or(default_port))).await?;
+    let tcp_stream = TcpStream::connect((host, uri.port_u16().unwrap_or(default_port))).await?;
     // Disable Nagle's algorithm, which would delay small frames such as votes.
-    plain.set_nodelay(true)?;
+    tcp_stream.set_nodelay(true)?;
+
     let stream: Box<dyn Stream> = if is_encrypted {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let tls = crate::setup::tls::client().with_root_certificates(roots).with_no_client_auth();
-        Box::new(TlsConnector::from(Arc::new(tls)).connect(host.to_owned().try_into()?, plain).await?)
+        let tls = crate::setup::tls::client_builder().with_root_certificates(roots).with_no_client_auth();
+        let connector = TlsConnector::from(Arc::new(tls));
+        Box::new(connector.connect(host.to_owned().try_into()?, tcp_stream).await?)
     } else {
-        Box::new(plain)
+        Box::new(tcp_stream)
     };
+
     let config = WebSocketConfig::default()
         .max_message_size(Some(MAX_FRAME_BYTES))
         .max_frame_size(Some(MAX_FRAME_BYTES))
@@ -149,14 +157,14 @@ async fn run_session<E>(
     connection: &mut Connection,
     outgoing: &mut mpsc::Receiver<Bytes>,
     incoming: &mpsc::Sender<E>,
-    read: fn(Bytes) -> Option<E>,
+    decode_event: fn(Bytes) -> Option<E>,
 ) {
     let (mut sink, mut source) = connection.split();
     let reading = async {
         while let Ok(Some(Ok(message))) = timeout(READ_TIMEOUT, source.next()).await {
             match message {
                 Message::Binary(bytes) => {
-                    let Some(event) = read(bytes) else { return };
+                    let Some(event) = decode_event(bytes) else { return };
                     if incoming.send(event).await.is_err() {
                         return;
                     }
@@ -166,12 +174,13 @@ async fn run_session<E>(
             }
         }
     };
+
     let writing = async {
-        while let Some(first) = outgoing.recv().await {
+        while let Some(first_frame) = outgoing.recv().await {
             let sending = async {
-                sink.feed(Message::Binary(first)).await?;
-                while let Ok(next) = outgoing.try_recv() {
-                    sink.feed(Message::Binary(next)).await?;
+                sink.feed(Message::Binary(first_frame)).await?;
+                while let Ok(frame) = outgoing.try_recv() {
+                    sink.feed(Message::Binary(frame)).await?;
                 }
                 sink.flush().await
             };
@@ -180,5 +189,6 @@ async fn run_session<E>(
             }
         }
     };
+
     tokio::select! { () = reading => {}, () = writing => {} }
 }

@@ -59,7 +59,7 @@ impl<S: StateMachine> Handle<S> {
 impl Connection {
     async fn sample(&self, meter: &Meter) -> Result<Arc<Scrape>, Rejection> {
         let (peers, reading) = self.reading().await?;
-        Ok(Arc::new(Scrape::new(meter.read(&peers, reading))))
+        Ok(Arc::new(Scrape::new(meter.single_group_metrics(&peers, reading))))
     }
 
     /// Ends when the node stops or the registry is dropped.

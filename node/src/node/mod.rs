@@ -336,12 +336,12 @@ fn start(
         let options = Options {
             hooks,
             on_disk,
-            forwards: true,
+            forwards_to_leader: true,
             verification: Some(verification.clone()),
             ..thread.into_options().await?
         };
         let (peers, packets) = match listener {
-            Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
+            Some(listener) => Peers::start_on(listener, &config, opened.incarnation)?,
             None => Peers::start(&config, opened.incarnation).await?,
         };
         let disk = opened.disk.clone();

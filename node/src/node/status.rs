@@ -183,13 +183,13 @@ impl Connection {
     pub(super) async fn reading(&self) -> Result<(Peers, ReplicaReading), Rejection> {
         let now = self.observe().await?;
         let Some(peers) = self.peers.upgrade() else { return Err(Rejection::Stopped(self.replica.failure().await)) };
-        Ok((peers, ReplicaReading { group: None, now, disk: self.disk.clone() }))
+        Ok((peers, ReplicaReading { group: None, observation: now, disk: self.disk.clone() }))
     }
 
     async fn status(&self) -> Result<Status, Rejection> {
         let (links, reading) = self.reading().await?;
-        let not_ready = Checks::of(&self.config, &links, std::slice::from_ref(&reading)).not_ready;
-        let now = reading.now;
+        let not_ready = Checks::run(&self.config, &links, std::slice::from_ref(&reading)).not_ready;
+        let now = reading.observation;
         let others = now.members.members().filter(|member| *member != self.config.node.id);
         let sees_peers = self.config.cluster.protocol.is_byzantine() || now.status.role == Role::Leader;
         let peers = others.map(|id| PeerStatus {

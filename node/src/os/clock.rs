@@ -12,8 +12,10 @@ use quorumscope_core::types::{MonoTime, Now, Time, WallTime};
 /// A process's clocks and its estimate of the cluster's global time.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    started: MonoTime,
-    started_at: Time,
+    /// The monotonic time at which this clock was created.
+    start_mono: MonoTime,
+    /// The global time at that moment.
+    start_global: Time,
     epoch_unix_us: u64,
     agreed: AgreedTime,
 }
@@ -22,8 +24,8 @@ impl Clock {
     /// Creates a clock whose global time starts at `epoch_unix_us`, in microseconds since the Unix epoch.
     #[must_use]
     pub fn since_epoch(epoch_unix_us: u64) -> Self {
-        let started_at = Time(unix_now_us().saturating_sub(epoch_unix_us));
-        Self { started: mono(), started_at, epoch_unix_us, agreed: AgreedTime::default() }
+        let start_global = Time(unix_now_us().saturating_sub(epoch_unix_us));
+        Self { start_mono: monotonic_now(), start_global, epoch_unix_us, agreed: AgreedTime::default() }
     }
 
     /// Reads the monotonic and wall clocks. With direct peer connections, the wall time is the one a majority confirms.
@@ -37,18 +39,19 @@ impl Clock {
         *self = Self { agreed: self.agreed, ..Self::since_epoch(epoch_unix_us) };
     }
 
-    pub(crate) fn agreed(&self) -> AgreedTime {
+    pub(crate) fn agreed_time(&self) -> AgreedTime {
         self.agreed
     }
 
-    pub fn follow(&mut self, agreed: AgreedTime) {
+    /// Adopts the wall time that a majority has confirmed.
+    pub fn set_agreed_time(&mut self, agreed: AgreedTime) {
         self.agreed = agreed;
     }
 
     /// Converts a monotonic reading to estimated global time, which never goes backwards.
     #[must_use]
     pub fn global(&self, mono: MonoTime) -> Time {
-        self.started_at + (mono - self.started)
+        self.start_global + (mono - self.start_mono)
     }
 
     /// Converts a monotonic reading to microseconds since the Unix epoch.
@@ -58,8 +61,8 @@ impl Clock {
 
     /// The time remaining until `deadline`, or zero if it has passed.
     #[must_use]
-    pub fn until(&self, deadline: MonoTime) -> Duration {
-        Duration::from_micros((deadline - mono()).0)
+    pub fn time_until(&self, deadline: MonoTime) -> Duration {
+        Duration::from_micros((deadline - monotonic_now()).0)
     }
 }
 
@@ -75,18 +78,18 @@ impl executor::Clock for Clock {
 
 /// Reads the local clocks, without adjusting them to the cluster's time.
 pub fn local_now() -> Now {
-    Now { mono: mono(), wall: WallTime(unix_now_us()) }
+    Now { mono: monotonic_now(), wall: WallTime(unix_now_us()) }
 }
 
 /// The wall-clock time in microseconds since the Unix epoch, or 0 if the clock is set before 1970.
 #[must_use]
 pub fn unix_now_us() -> u64 {
-    let unix = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(unix.as_micros()).unwrap_or(u64::MAX)
+    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)
 }
 
 /// The CPU time of the calling thread. Zero on systems without such a clock.
-pub fn thread_time() -> Duration {
+pub fn thread_cpu_time() -> Duration {
     #[cfg(unix)]
     return rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap_or_default();
     #[cfg(not(unix))]
@@ -94,7 +97,7 @@ pub fn thread_time() -> Duration {
 }
 
 #[cfg(unix)]
-fn mono() -> MonoTime {
+fn monotonic_now() -> MonoTime {
     use rustix::time::{ClockId, clock_gettime};
     #[cfg(any(target_os = "linux", target_os = "android"))]
     const COUNTS_SUSPEND: ClockId = ClockId::Boottime;
@@ -108,12 +111,12 @@ fn mono() -> MonoTime {
 }
 
 #[cfg(not(unix))]
-fn mono() -> MonoTime {
+fn monotonic_now() -> MonoTime {
     use std::sync::OnceLock;
     use std::time::Instant;
     static START: OnceLock<Instant> = OnceLock::new();
-    let passed = START.get_or_init(Instant::now).elapsed();
-    MonoTime(u64::try_from(passed.as_micros()).unwrap_or(u64::MAX))
+    let elapsed = START.get_or_init(Instant::now).elapsed();
+    MonoTime(u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]
@@ -124,10 +127,10 @@ mod tests {
     fn global_time_follows_monotonic_clock_from_epoch() {
         let clock = Clock::since_epoch(unix_now_us() - 5_000_000);
         let now = clock.now().mono;
-        let first = clock.global(now);
-        assert!((Time(5_000_000)..Time(6_000_000)).contains(&first), "{first:?}");
-        assert_eq!(clock.global(MonoTime(now.0 + 7)), Time(first.0 + 7));
-        assert!(clock.global(MonoTime(0)) <= first);
+        let global_now = clock.global(now);
+        assert!((Time(5_000_000)..Time(6_000_000)).contains(&global_now), "{global_now:?}");
+        assert_eq!(clock.global(MonoTime(now.0 + 7)), Time(global_now.0 + 7));
+        assert!(clock.global(MonoTime(0)) <= global_now);
     }
 
     #[test]
@@ -138,6 +141,6 @@ mod tests {
 
     #[test]
     fn past_deadline_is_due_immediately() {
-        assert_eq!(Clock::since_epoch(0).until(MonoTime(0)), Duration::ZERO);
+        assert_eq!(Clock::since_epoch(0).time_until(MonoTime(0)), Duration::ZERO);
     }
 }

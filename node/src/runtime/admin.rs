@@ -19,10 +19,10 @@ use crate::setup::config::ProtocolKind;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The interval at which a snapshot is requested again. A protocol ignores the request while it is busy.
-const SNAPSHOT_RETRY: Duration = Duration::from_secs(1);
+const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long to wait for a change that a Paxos leader has queued. The leader may reject it later, without a response.
-const QUEUED_TIMEOUT: Duration = Duration::from_secs(2);
+const QUEUED_CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why an administrative operation did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,7 +66,7 @@ impl Administrator<'_> {
     /// Requests one change under Raft or Paxos. Returns its index, or `None` if a Paxos leader has queued it.
     pub async fn begin_change(&self, change: &MembershipChange) -> Result<Option<LogIndex>, AdminError> {
         let response = match self.leader {
-            Some(_) => self.send(OperatorRequest::Change(Box::new(change.clone()))).await?.response,
+            Some(_) => self.send_request(OperatorRequest::Change(Box::new(change.clone()))).await?.response,
             None => self.replica.change_members(change.clone()).await,
         };
         if let Some(OperatorResponse::ChangeRejected(rejection)) = response {
@@ -86,8 +86,9 @@ impl Administrator<'_> {
         let index = match index {
             Some(index) => index,
             None => {
-                let applied = timeout(QUEUED_TIMEOUT, self.poll_members(|report| is_applied(&report.members, change)));
-                applied.await.map_err(|_| AdminError::Unconfirmed)??.applied
+                let polling = self.poll_members(|report| is_applied(&report.members, change));
+                let report = timeout(QUEUED_CHANGE_TIMEOUT, polling).await.map_err(|_| AdminError::Unconfirmed)??;
+                report.applied
             }
         };
         let report = self.poll_members(|report| report.applied >= index && report.is_in_effect).await?;
@@ -98,10 +99,10 @@ impl Administrator<'_> {
         Ok((index, report.members))
     }
 
-    /// Whether the replica reports that `goal` is in effect, at index `since` or later.
-    pub async fn has_reached(&self, goal: &MembershipGoal, since: LogIndex) -> bool {
-        let Ok(report) = self.send(OperatorRequest::Members).await else { return false };
-        report.applied >= since && report.is_in_effect && goal.remaining(&report.members).is_none()
+    /// Whether the replica reports that `goal` is in effect, at index `min_index` or later.
+    pub async fn has_reached(&self, goal: &MembershipGoal, min_index: LogIndex) -> bool {
+        let Ok(report) = self.send_request(OperatorRequest::Members).await else { return false };
+        report.applied >= min_index && report.is_in_effect && goal.remaining(&report.members).is_none()
     }
 
     /// Checks that the protocol can transfer leadership.
@@ -115,13 +116,13 @@ impl Administrator<'_> {
     /// Transfers leadership, and waits until this node knows `to` as the leader.
     pub async fn transfer(&self, to: NodeId) -> Result<Observation, AdminError> {
         self.check_transfer()?;
-        let report = self.send(OperatorRequest::Transfer(to)).await?;
+        let report = self.send_request(OperatorRequest::Transfer(to)).await?;
         if let Some(OperatorResponse::TransferRejected(rejection)) = report.response {
             match rejection {
                 TransferRejection::LeadsAlready => {}
-                TransferRejection::UnderWay(other) if other == to => {}
-                TransferRejection::UnderWay(other) => {
-                    let reason = format!("a leadership transfer to {other} is in progress; try again later");
+                TransferRejection::UnderWay(target) if target == to => {}
+                TransferRejection::UnderWay(target) => {
+                    let reason = format!("a leadership transfer to {target} is in progress; try again later");
                     return Err(AdminError::Rejected(reason));
                 }
                 TransferRejection::NotLeader => return Err(AdminError::NotLeader(self.observe().await?.status.leader)),
@@ -150,8 +151,8 @@ impl Administrator<'_> {
                 return Ok(before);
             }
             self.replica.take_snapshot().await;
-            let newer = self.wait_until(|observation| observation.snapshot_index > before.snapshot_index);
-            if let Ok(Err(error)) = timeout(SNAPSHOT_RETRY, newer).await {
+            let newer_snapshot = self.wait_until(|observation| observation.snapshot_index > before.snapshot_index);
+            if let Ok(Err(error)) = timeout(SNAPSHOT_RETRY_INTERVAL, newer_snapshot).await {
                 return Err(error);
             }
         }
@@ -170,7 +171,7 @@ impl Administrator<'_> {
     /// Polls the replica that received the request, because a follower may never learn of its own removal.
     async fn poll_members(&self, is_done: impl Fn(&OperatorReport) -> bool) -> Result<OperatorReport, AdminError> {
         loop {
-            let report = self.send(OperatorRequest::Members).await?;
+            let report = self.send_request(OperatorRequest::Members).await?;
             if is_done(&report) {
                 return Ok(report);
             }
@@ -179,11 +180,14 @@ impl Administrator<'_> {
     }
 
     async fn observe(&self) -> Result<Observation, AdminError> {
-        self.replica.observe().await.filter(|observation| observation.fatal.is_none()).ok_or(AdminError::Stopped)
+        match self.replica.observe().await {
+            Some(observation) if observation.fatal.is_none() => Ok(observation),
+            _ => Err(AdminError::Stopped),
+        }
     }
 
-    async fn send(&self, request: OperatorRequest) -> Result<OperatorReport, AdminError> {
-        let report = self.replica.operate(self.leader, request).await;
+    async fn send_request(&self, request: OperatorRequest) -> Result<OperatorReport, AdminError> {
+        let report = self.replica.send_operator_request(self.leader, request).await;
         if self.replica.stop_reason().is_some() {
             return Err(AdminError::Stopped);
         }

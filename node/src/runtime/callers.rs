@@ -10,12 +10,12 @@ pub(super) type Caller = oneshot::Sender<Result<Response, ProposeError>>;
 #[derive(Debug, Default)]
 pub(super) struct Callers {
     slots: Vec<Option<Caller>>,
-    free: Vec<usize>,
+    free_slots: Vec<usize>,
 }
 
 impl Callers {
     pub(super) fn insert(&mut self, caller: Caller) -> RequestId {
-        let slot = self.free.pop().unwrap_or(self.slots.len());
+        let slot = self.free_slots.pop().unwrap_or(self.slots.len());
         match self.slots.get_mut(slot) {
             Some(vacant) => *vacant = Some(caller),
             None => self.slots.push(Some(caller)),
@@ -26,7 +26,7 @@ impl Callers {
     pub(super) fn respond(&mut self, request: RequestId, result: Result<Response, ProposeError>) {
         let slot = request.0 as usize;
         if let Some(caller) = self.slots.get_mut(slot).and_then(Option::take) {
-            self.free.push(slot);
+            self.free_slots.push(slot);
             // The caller may have dropped its receiver.
             drop(caller.send(result));
         }

@@ -18,21 +18,21 @@ use crate::storage::writer::stage_checkpoint;
 
 /// The result of a background thread.
 #[derive(Debug)]
-enum Finished {
-    Checkpoint(TakenSnapshot),
-    Staged { since: MonoTime, snapshot: Arc<Snapshot>, fits: bool },
+enum CheckpointOutcome {
+    Built(TakenSnapshot),
+    Staged { started_at: MonoTime, snapshot: Arc<Snapshot>, fits_on_disk: bool },
 }
 
 /// A replica's checkpoint work. The channel is bounded in practice: a protocol takes one checkpoint, starts one
 /// transfer and stages one snapshot at a time. An error is fatal to the node.
 #[derive(Debug)]
 pub(super) struct CheckpointState {
-    sender: mpsc::UnboundedSender<Result<Finished, StopReason>>,
-    receiver: mpsc::UnboundedReceiver<Result<Finished, StopReason>>,
+    sender: mpsc::UnboundedSender<Result<CheckpointOutcome, StopReason>>,
+    receiver: mpsc::UnboundedReceiver<Result<CheckpointOutcome, StopReason>>,
     /// The size of the latest checkpoint in bytes, or 0 if there has been none since the start.
-    pub(super) bytes: u64,
+    pub(super) latest_bytes: u64,
     /// The index of the latest checkpoint, or 0 if there has been none since the start.
-    pub(super) index: LogIndex,
+    pub(super) latest_index: LogIndex,
     /// Whether the last staged snapshot did not fit on the disk. The protocol then stages again without a pause.
     pub(super) is_too_large: bool,
 }
@@ -40,7 +40,7 @@ pub(super) struct CheckpointState {
 impl Default for CheckpointState {
     fn default() -> Self {
         let (sender, receiver) = mpsc::unbounded_channel();
-        Self { sender, receiver, bytes: 0, index: LogIndex::ZERO, is_too_large: false }
+        Self { sender, receiver, latest_bytes: 0, latest_index: LogIndex::ZERO, is_too_large: false }
     }
 }
 
@@ -50,20 +50,21 @@ impl<P: NativeProtocol> Replica<P> {
         for (state, is_final) in std::mem::take(&mut self.executor.outbox().checkpoints) {
             let blank = self.executor.machine().blank();
             let disk = if is_final { Some(self.disk.clone()) } else { None };
-            self.spawn_checkpoint_work(Box::new(move || build(state, blank, disk.as_ref()).map(Finished::Checkpoint)));
+            let work = move || build_checkpoint(state, blank, disk.as_ref()).map(CheckpointOutcome::Built);
+            self.spawn_checkpoint_work(Box::new(work));
         }
         for snapshot in std::mem::take(&mut self.executor.outbox().staging) {
-            self.work.snapshotting = true;
+            self.state.is_snapshotting = true;
             let disk = self.disk.clone();
             self.spawn_checkpoint_work(Box::new(move || {
-                let fits = stage_checkpoint(snapshot.meta.index, snapshot.meta.digest, &snapshot.data, &disk)?;
-                Ok(Finished::Staged { since: now, snapshot, fits })
+                let fits_on_disk = stage_checkpoint(snapshot.meta.index, snapshot.meta.digest, &snapshot.data, &disk)?;
+                Ok(CheckpointOutcome::Staged { started_at: now, snapshot, fits_on_disk })
             }));
         }
     }
 
-    fn spawn_checkpoint_work(&self, work: Box<dyn FnOnce() -> Result<Finished, StopReason> + Send>) {
-        let sender = self.work.checkpoints.sender.clone();
+    fn spawn_checkpoint_work(&self, work: Box<dyn FnOnce() -> Result<CheckpointOutcome, StopReason> + Send>) {
+        let sender = self.state.checkpoints.sender.clone();
         let wakeup = Arc::clone(&self.wakeup);
         tokio::task::spawn_blocking(move || {
             // The node may have stopped by now.
@@ -74,23 +75,27 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Reports the finished work to the executor.
     pub(super) fn poll_checkpoints(&mut self, now: MonoTime) {
-        while let Ok(finished) = self.work.checkpoints.receiver.try_recv() {
+        while let Ok(outcome) = self.state.checkpoints.receiver.try_recv() {
             self.has_input = true;
-            match finished {
-                Ok(Finished::Checkpoint(checkpoint)) => {
-                    self.work.checkpoints.bytes = checkpoint.data.len() as u64;
-                    self.work.checkpoints.index = checkpoint.index;
-                    self.disk.set_checkpoint_bytes(self.work.checkpoints.bytes);
+            match outcome {
+                Ok(CheckpointOutcome::Built(checkpoint)) => {
+                    self.state.checkpoints.latest_bytes = checkpoint.data.len() as u64;
+                    self.state.checkpoints.latest_index = checkpoint.index;
+                    self.disk.set_checkpoint_bytes(self.state.checkpoints.latest_bytes);
                     self.executor.on_snapshot_made(checkpoint);
                 }
-                Ok(Finished::Staged { since, snapshot, fits }) => {
-                    self.work.snapshotting = false;
-                    self.work.checkpoints.is_too_large = !fits;
-                    self.work.snapshot_finished = Some(now);
-                    if fits {
-                        self.monitor.on_snapshot(true, (since, now), snapshot.meta.index, snapshot.data.len() as u64);
+                Ok(CheckpointOutcome::Staged { started_at, snapshot, fits_on_disk }) => {
+                    self.state.is_snapshotting = false;
+                    self.state.checkpoints.is_too_large = !fits_on_disk;
+                    self.state.snapshot_finished_at = Some(now);
+                    if fits_on_disk {
+                        self.monitor.on_snapshot_created(
+                            (started_at, now),
+                            snapshot.meta.index,
+                            snapshot.data.len() as u64,
+                        );
                     }
-                    self.executor.on_snapshot_staged(snapshot.meta.index, fits);
+                    self.executor.on_snapshot_staged(snapshot.meta.index, fits_on_disk);
                 }
                 Err(reason) => self.halt(reason),
             }
@@ -100,7 +105,11 @@ impl<P: NativeProtocol> Replica<P> {
 
 /// Hashes the state, which would otherwise block the event loop. Also stages it if `disk` is given. If it does not fit,
 /// the write that stores it waits for space.
-fn build(state: FrozenState<Machine>, blank: Machine, disk: Option<&Disk>) -> Result<TakenSnapshot, StopReason> {
+fn build_checkpoint(
+    state: FrozenState<Machine>,
+    blank: Machine,
+    disk: Option<&Disk>,
+) -> Result<TakenSnapshot, StopReason> {
     let checkpoint = state.make(blank)?;
     let _ = checkpoint.data.tree()?.root();
     if let Some(disk) = disk {

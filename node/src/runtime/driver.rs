@@ -1,4 +1,4 @@
-//! Hosts a replica's [`Driver`]: shows it the replica's state, and carries out its outputs.
+//! Connects a replica to its [`Driver`], which reads the replica's state and returns outputs for it to execute.
 
 use std::sync::Arc;
 
@@ -29,24 +29,24 @@ struct NodeHost<'a, P: NativeProtocol> {
     writer: &'a Writer<P::Hard>,
     disk: &'a Disk,
     peers: Option<&'a Peers>,
-    work: &'a ReplicaState,
+    state: &'a ReplicaState,
     machine_thread: &'a Option<AttachedThread>,
 }
 
 impl<P: NativeProtocol> NodeHost<'_, P> {
     fn context(&self, now: MonoTime, is_draining: bool) -> Context<'_> {
-        let stored = self.executor.snapshot();
-        let checkpoints = &self.work.checkpoints;
+        let stored_snapshot = self.executor.snapshot();
+        let checkpoints = &self.state.checkpoints;
         let snapshots = SnapshotState {
-            index: stored.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
+            index: stored_snapshot.map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
             // A checkpoint may be much newer than the stored snapshot.
-            bytes: match checkpoints.bytes {
-                0 => stored.map_or(0, |snapshot| snapshot.data.len() as u64),
+            bytes: match checkpoints.latest_bytes {
+                0 => stored_snapshot.map_or(0, |snapshot| snapshot.data.len() as u64),
                 bytes => bytes,
             },
-            is_busy: self.work.snapshotting || self.work.unconfirmed.is_some(),
-            finished: self.work.snapshot_finished,
-            oversized: checkpoints.is_too_large.then_some(checkpoints.index),
+            is_busy: self.state.is_snapshotting || self.state.unconfirmed_snapshot.is_some(),
+            finished: self.state.snapshot_finished_at,
+            oversized: if checkpoints.is_too_large { Some(checkpoints.latest_index) } else { None },
         };
         Context {
             now,
@@ -64,7 +64,7 @@ impl<P: NativeProtocol> NodeHost<'_, P> {
 
 impl<P: NativeProtocol> Host for NodeHost<'_, P> {
     fn connected(&self) -> Vec<NodeId> {
-        connected(self.peers)
+        connected_peers(self.peers)
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
@@ -75,11 +75,11 @@ impl<P: NativeProtocol> Host for NodeHost<'_, P> {
         if let Some(index) = self.executor.protocol().disputed_checkpoint() {
             return Some(index);
         }
-        self.work.verification.as_ref()?.borrow().agreement.disputed()
+        self.state.verification.as_ref()?.borrow().agreement.disputed()
     }
 
     fn is_abandoned(&self, request: RequestId) -> bool {
-        self.work.callers.is_abandoned(request)
+        self.state.callers.is_abandoned(request)
     }
 
     fn reserve_space(&self, bytes: usize) -> bool {
@@ -113,23 +113,23 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Queries the driver about the replica's current state.
     pub(super) fn query_driver<T>(&self, query: impl FnOnce(&Driver, &Context<'_>) -> T) -> T {
-        let Self { driver, executor, monitor, writer, disk, peers, work, machine_thread, .. } = self;
-        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), work, machine_thread };
+        let Self { driver, executor, monitor, writer, disk, peers, state, machine_thread, .. } = self;
+        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), state, machine_thread };
         query(driver, &host.context(self.clock.now().mono, self.is_draining()))
     }
 
     /// Passes input to the driver. Its outputs are carried out later in this turn.
-    pub(super) fn drive<T>(&mut self, now: MonoTime, input: impl FnOnce(&mut Driver, &Context<'_>) -> T) -> T {
+    pub(super) fn with_driver<T>(&mut self, now: MonoTime, input: impl FnOnce(&mut Driver, &Context<'_>) -> T) -> T {
         let is_draining = self.is_draining();
-        let Self { driver, executor, monitor, writer, disk, peers, work, machine_thread, .. } = self;
-        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), work, machine_thread };
+        let Self { driver, executor, monitor, writer, disk, peers, state, machine_thread, .. } = self;
+        let host = NodeHost { executor, monitor, writer, disk, peers: peers.as_ref(), state, machine_thread };
         input(driver, &host.context(now, is_draining))
     }
 
     /// Submits this turn's reads and proposals to the executor.
-    pub(super) fn submit(&mut self, now: MonoTime, outbound: &mut Outbound) {
-        if !self.work.paused {
-            self.drive(now, Driver::submit);
+    pub(super) fn submit_requests(&mut self, now: MonoTime, outbound: &mut Outbound) {
+        if !self.state.is_paused {
+            self.with_driver(now, Driver::submit);
             self.handle_driver_outputs(now, outbound);
         }
     }
@@ -147,7 +147,7 @@ impl<P: NativeProtocol> Replica<P> {
             if self.group.is_some() && !self.driver.has_caller(request_key) {
                 events.push(Event::Response(response.client, response.number, response.outcome.clone()));
             }
-            self.drive(now, |driver, cx| driver.on_response(cx, request_key, response.outcome));
+            self.with_driver(now, |driver, cx| driver.on_response(cx, request_key, response.outcome));
         }
         self.executor.outbox().responses = responses;
     }
@@ -155,11 +155,11 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn handle_driver_outputs(&mut self, now: MonoTime, outbound: &mut Outbound) {
         while let Some(output) = self.driver.next_output() {
             match output {
-                Output::Respond(request, result) => self.work.callers.respond(request, result),
+                Output::Respond(request, result) => self.state.callers.respond(request, result),
                 Output::Send(to, packet) => self.send_driver_packet(to, packet, outbound),
                 Output::Propose(proposals) => self.executor.on_proposals(proposals),
                 Output::Read(reads) => self.executor.on_reads(reads),
-                Output::Sign { proposals, broadcast } => self.sign(proposals, broadcast),
+                Output::Sign { proposals, broadcast } => self.sign_and_submit(proposals, broadcast),
                 Output::TakeSnapshot => {
                     // This output can also follow the end of a turn.
                     self.has_input = true;
@@ -171,8 +171,10 @@ impl<P: NativeProtocol> Replica<P> {
                     self.executor.configure(|protocol| protocol.set_preferred_leaders(zones))
                 }
                 Output::Submitted => self.monitor.counters.submitted += 1,
-                Output::Completed(completion) => self.monitor.on_finished(now, completion, self.executor.hook.applying),
-                Output::PeerLostEntries(loss) => log_loss(loss, self.group.map(|group| group.0)),
+                Output::Completed(completion) => {
+                    self.monitor.on_request_completed(now, completion, self.executor.hook.applying)
+                }
+                Output::PeerLostEntries(loss) => report_log_loss(loss, self.group.map(|group| group.0)),
             }
         }
     }
@@ -191,7 +193,7 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
-    fn sign(&mut self, proposals: Vec<Proposal>, broadcast: bool) {
+    fn sign_and_submit(&mut self, proposals: Vec<Proposal>, broadcast: bool) {
         let Some((cluster, signer)) = &self.signer else { return };
         let bundle = Arc::new(Bundle::signed(*cluster, proposals.into_iter().collect(), &**signer));
         if broadcast {
@@ -201,14 +203,14 @@ impl<P: NativeProtocol> Replica<P> {
     }
 }
 
-fn log_loss(loss: LogLoss, group: Option<u32>) {
+fn report_log_loss(loss: LogLoss, group: Option<u32>) {
     let acknowledged = loss.acknowledged.0;
     let held = loss.held.0;
     tracing::error!(peer = %loss.node, group, acknowledged, held, "a peer has lost entries that it acknowledged");
 }
 
 /// Returns the currently connected peers.
-pub(super) fn connected(peers: Option<&Peers>) -> Vec<NodeId> {
+pub(super) fn connected_peers(peers: Option<&Peers>) -> Vec<NodeId> {
     let Some(peers) = peers else { return Vec::new() };
     peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).collect()
 }

@@ -1,7 +1,8 @@
 //! The node's event loop.
 //!
-//! Each turn passes all ready events to the replicas, then starts their writes, publishes records, sends messages and
-//! responds to clients. A busy node therefore batches many requests into one write and one message per peer.
+//! Each turn, or iteration of the loop, passes all ready events to the replicas, then starts their writes, publishes
+//! records, sends messages and responds to clients. A busy node therefore batches many requests into one write and one
+//! message per peer.
 //!
 //! An [`Extension`] adds logic that spans the groups of a node. It runs at the end of each turn.
 
@@ -25,7 +26,7 @@ use crate::net::peers::Inbox;
 use crate::storage::writer::WriteProgress;
 
 /// Maximum number of requests, and of packets, per turn, so that timers and the disk are not starved.
-const EVENTS_PER_TURN: usize = 1_024;
+const MAX_EVENTS_PER_TURN: usize = 1_024;
 
 /// Logic that runs in the event loop beside the replicas. The loop drops it after a fatal error.
 pub trait Extension<P: NativeProtocol>: Any + Send {
@@ -87,7 +88,7 @@ impl<P: NativeProtocol> EventLoop<P> {
         let timer = tokio::time::sleep(Duration::ZERO);
         let mut timer = std::pin::pin!(timer);
         let mut timer_deadline = MonoTime(0);
-        let work = self.replicas.work.clone();
+        let work_available = self.replicas.wakeup.clone();
         loop {
             self.finish_turn();
             if self.replicas.may_stop() {
@@ -97,32 +98,32 @@ impl<P: NativeProtocol> EventLoop<P> {
             let deadline = self.next_deadline();
             if deadline < timer_deadline {
                 timer_deadline = deadline;
-                timer.as_mut().reset(Instant::now() + self.replicas.clock.until(deadline));
+                timer.as_mut().reset(Instant::now() + self.replicas.clock.time_until(deadline));
             }
 
             let is_running = !self.replicas.is_paused();
             let has_input = self.replicas.has_input();
             let (relay, tabs) = self.replicas.side_channels();
             let wakeup = tokio::select! {
-                Some((from, packet)) = recv(packets.as_mut()), if is_running => Wakeup::Packet(from, packet),
-                () = work.notified(), if is_running => Wakeup::Work,
+                Some((from, packet)) = recv_optional(packets.as_mut()), if is_running => Wakeup::Packet(from, packet),
+                () = work_available.notified(), if is_running => Wakeup::Work,
                 request = requests.recv() => match request {
                     Some(request) => Wakeup::Request(request),
                     None => return,
                 },
-                Some(event) = recv(relay) => Wakeup::Relay(event),
-                Some(frame) = recv(tabs) => Wakeup::TabFrame(frame),
+                Some(event) = recv_optional(relay) => Wakeup::Relay(event),
+                Some(frame) = recv_optional(tabs) => Wakeup::TabFrame(frame),
                 () = &mut timer, if is_running => Wakeup::Timer,
                 () = tokio::task::yield_now(), if has_input => Wakeup::Work,
             };
 
-            // Tokio runs a woken task next. An application's tasks would therefore get one turn each, and no batch.
+            // Tokio runs a woken task next, so without yielding each request of an application would get its own turn.
             let expects_requests = matches!(wakeup, Wakeup::Request(_)) && self.replicas.has_machine_thread();
             match wakeup {
                 Wakeup::Packet(from, packet) => _ = self.replicas.on_payload(from, &packet, self.extension.as_deref()),
                 Wakeup::Request(request) => self.on_request(request),
-                Wakeup::Relay(event) => self.replicas.with_watched(|replica| replica.on_link(event)),
-                Wakeup::TabFrame(frame) => self.replicas.with_watched(|replica| replica.on_tab_frame(frame)),
+                Wakeup::Relay(event) => self.replicas.with_side_channel_owner(|replica| replica.on_relay_event(event)),
+                Wakeup::TabFrame(frame) => self.replicas.with_side_channel_owner(|replica| replica.on_tab_frame(frame)),
                 Wakeup::Timer => timer_deadline = MonoTime(u64::MAX),
                 Wakeup::Work => {}
             }
@@ -138,7 +139,7 @@ impl<P: NativeProtocol> EventLoop<P> {
                 // Timers run after packets, so that a starved node sees queued heartbeats before it times out.
                 self.replicas.poll();
             }
-            for _ in 0..EVENTS_PER_TURN {
+            for _ in 0..MAX_EVENTS_PER_TURN {
                 let Ok(request) = requests.try_recv() else { break };
                 self.on_request(request);
             }
@@ -157,7 +158,7 @@ impl<P: NativeProtocol> EventLoop<P> {
 
     fn handle_ready_packets(&mut self, packets: &mut Inbox) {
         let mut packet_count = 0;
-        while packet_count < EVENTS_PER_TURN
+        while packet_count < MAX_EVENTS_PER_TURN
             && let Ok((from, payload)) = packets.try_recv()
         {
             packet_count += self.replicas.on_payload(from, &payload, self.extension.as_deref()).max(1);
@@ -182,6 +183,8 @@ impl<P: NativeProtocol> EventLoop<P> {
         if let Some(extension) = &mut self.extension {
             extension.on_turn(&mut self.replicas, &mut events);
         }
+
+        // Reuse the allocation, and keep the events that the extension has just caused.
         events.clear();
         events.append(&mut self.replicas.events);
         self.replicas.events = events;
@@ -193,13 +196,17 @@ impl<P: NativeProtocol> Drop for EventLoop<P> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let reason = "its event loop panicked, for example in a hook; the panic message is on standard error";
-            self.replicas.fatal.send_modify(|fatal| _ = fatal.get_or_insert_with(|| reason.into()));
+            self.replicas.fatal.send_modify(|fatal| {
+                if fatal.is_none() {
+                    *fatal = Some(reason.into());
+                }
+            });
         }
     }
 }
 
 /// Receives from an optional channel.
-async fn recv<T>(channel: Option<&mut mpsc::Receiver<T>>) -> Option<T> {
+async fn recv_optional<T>(channel: Option<&mut mpsc::Receiver<T>>) -> Option<T> {
     channel?.recv().await
 }
 

@@ -38,20 +38,25 @@ pub struct OnDiskOptions {
 #[derive(Debug)]
 pub(super) struct Exports {
     transfers: Arc<Transfers>,
-    stage: Stage,
+    stage: ExportStage,
     /// When a transfer last used the offered export.
     last_used: MonoTime,
 }
 
 #[derive(Debug)]
-enum Stage {
-    Idle { until: MonoTime },
+enum ExportStage {
+    Idle { not_before: MonoTime },
     Pinning,
     Writing(oneshot::Receiver<Result<Snapshot, ExportError>>),
     Confirming { export: Arc<Snapshot>, deadline: MonoTime },
 }
 
 impl Exports {
+    /// Whether a transfer holds a reference to the offered export.
+    fn is_in_transfer(&self) -> bool {
+        lock(&self.transfers.offer).export.as_ref().is_some_and(|export| Arc::strong_count(export) > 1)
+    }
+
     /// Withdraws the offered export. Closing a large file blocks, so another thread does that.
     fn withdraw(&self) {
         if let Some(export) = lock(&self.transfers.offer).export.take() {
@@ -66,47 +71,50 @@ impl<P: NativeProtocol> Replica<P> {
         self.executor.configure(|protocol| protocol.spool_to(transfers.clone()));
         self.executor.set_backlog_limit(options.backlog_bytes);
         self.driver.limit_retained_log(options.retained_log_bytes);
-        let stage = Stage::Idle { until: MonoTime(0) };
-        self.work.exports = Some(Exports { transfers, stage, last_used: MonoTime(0) });
+        let stage = ExportStage::Idle { not_before: MonoTime(0) };
+        self.state.exports = Some(Exports { transfers, stage, last_used: MonoTime(0) });
     }
 
-    /// Advances the export by one stage. Called in every sweep.
+    /// Advances the export by one stage. Called during periodic maintenance.
     pub(super) fn poll_exports(&mut self, now: MonoTime) {
-        let Some(exports) = &mut self.work.exports else { return };
+        let Some(exports) = &mut self.state.exports else { return };
         if let Some(error) = exports.transfers.failure.get() {
             return self.executor.halt(StopReason::Storage(error.to_string()));
         }
         self.driver.set_peer_catching_up(self.executor.protocol().is_peer_catching_up());
+
         let is_requested = std::mem::take(&mut lock(&exports.transfers.offer).is_requested);
-        if lock(&exports.transfers.offer).export.as_ref().is_some_and(|export| Arc::strong_count(export) > 1) {
+        if exports.is_in_transfer() {
             exports.last_used = now;
         }
         if is_requested || now - exports.last_used > UNUSED_TIMEOUT {
             exports.withdraw();
         }
+
         match &mut exports.stage {
-            Stage::Idle { until } if is_requested && now >= *until => {
+            ExportStage::Idle { not_before } if is_requested && now >= *not_before => {
                 lock(&exports.transfers.offer).has_failed = false;
-                exports.stage = Stage::Pinning;
+                exports.stage = ExportStage::Pinning;
                 self.with_machine(|machine, _| machine.get::<DiskMachine>()?.pin(), Self::on_pinned);
             }
-            Stage::Idle { .. } | Stage::Pinning => {}
-            Stage::Writing(written) => match written.try_recv() {
+            ExportStage::Idle { .. } | ExportStage::Pinning => {}
+            ExportStage::Writing(result_receiver) => match result_receiver.try_recv() {
                 Ok(Ok(export)) => {
                     tracing::info!(index = export.meta.index.0, bytes = export.data.len(), "exported the state");
-                    exports.stage = Stage::Confirming { export: export.into(), deadline: now + CONFIRMATION_TIMEOUT };
+                    exports.stage =
+                        ExportStage::Confirming { export: export.into(), deadline: now + CONFIRMATION_TIMEOUT };
                 }
                 Ok(Err(ExportError::File(error))) => {
                     tracing::error!(%error, "cannot export the state for a peer; the disk needs space for a copy");
                     lock(&exports.transfers.offer).has_failed = true;
-                    exports.stage = Stage::Idle { until: now + RETRY_DELAY };
+                    exports.stage = ExportStage::Idle { not_before: now + RETRY_DELAY };
                 }
                 Ok(Err(ExportError::Application(reason))) => self.halt(StopReason::StateMachine(reason)),
                 Err(_) => {}
             },
-            Stage::Confirming { export, deadline } => {
+            ExportStage::Confirming { export, deadline } => {
                 // A diverged state that spread to a peer could outvote the correct one.
-                let may_send = match &self.work.verification {
+                let may_send = match &self.state.verification {
                     Some(verification) => {
                         let agreement = &verification.borrow().agreement;
                         let is_overdue = now >= *deadline && agreement.disputed().is_none();
@@ -117,7 +125,7 @@ impl<P: NativeProtocol> Replica<P> {
                 if may_send {
                     lock(&exports.transfers.offer).export = Some(Arc::clone(export));
                     exports.last_used = now;
-                    exports.stage = Stage::Idle { until: now };
+                    exports.stage = ExportStage::Idle { not_before: now };
                 }
             }
         }
@@ -125,19 +133,20 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Starts to write the state. If it cannot be sent, the protocol's next request pins a later one.
     fn on_pinned(&mut self, state: Option<PinnedState>) {
-        let Some(exports) = &mut self.work.exports else { return };
-        exports.stage = Stage::Idle { until: MonoTime(0) };
+        let Some(exports) = &mut self.state.exports else { return };
+        exports.stage = ExportStage::Idle { not_before: MonoTime(0) };
         let Some(state) = state else { return };
         let index = state.applied.index;
         let Some(meta) = self.executor.committed_meta(index) else { return };
         if !self.executor.protocol().may_export(index) {
             return;
         }
-        if let Some(verification) = &self.work.verification {
-            verification.send_if_modified(|verification| verification.request(index));
+        if let Some(verification) = &self.state.verification {
+            verification.send_if_modified(|verification| verification.request_confirmation(index));
         }
-        let (sender, written) = oneshot::channel();
-        exports.stage = Stage::Writing(written);
+
+        let (sender, result_receiver) = oneshot::channel();
+        exports.stage = ExportStage::Writing(result_receiver);
         let transfers = Arc::clone(&exports.transfers);
         tokio::task::spawn_blocking(move || drop(sender.send(transfers.write_export(meta, state))));
     }

@@ -84,7 +84,7 @@ pub async fn open(config: &ReplicaConfig, groups: Vec<GroupSpec>) -> Result<Open
         if voters.is_empty() || groups[position].is_local {
             return Err(StoreError::Unusable(format!("{}, and no known peer has this group", damage.detail)).into());
         }
-        let source = repair::Source { group: Some(groups[position].id), trusted: Some(voters) };
+        let source = repair::ImageSource { group: Some(groups[position].id), trusted_peers: Some(voters) };
         repair::from_peer(config, None, &damage, source, |image| SharedLog::repair(&disks, position, image)).await?;
     };
 
@@ -118,7 +118,7 @@ impl OpenedGroups {
         let cluster = config.cluster.id;
         let clock = Clock::since_epoch(0);
         let mut groups = Groups::new(node, clock, Some(transport));
-        groups.shared_log = Some(SharedWriter::start(self.log, Arc::clone(&groups.work))?);
+        groups.shared_log = Some(SharedWriter::start(self.log, Arc::clone(&groups.wakeup))?);
         for (GroupSpec { id, raft, options, .. }, (store, image)) in self.groups {
             let settings = NodeSettings { node, cluster, config: raft, relay: None, seed: random_seed()?, clock };
             groups.add(ReplicaSettings::raft(settings, Some(id)), (store, &image), options)?;
@@ -137,12 +137,12 @@ impl Groups {
     /// Returns the local replica of a group.
     #[must_use]
     pub fn get(&self, id: GroupId) -> Option<&Replica<Raft>> {
-        self.all.get(self.position(id)?)
+        self.replicas.get(self.position(id)?)
     }
 
     /// Iterates over all local replicas.
     pub fn iter(&self) -> impl Iterator<Item = &Replica<Raft>> {
-        self.all.iter()
+        self.replicas.iter()
     }
 
     /// The peer transport.
@@ -153,30 +153,30 @@ impl Groups {
 
     /// Accepts packets for the replicas only from `nodes` from now on. Their clocks also determine log time.
     pub fn admit_only(&mut self, nodes: Vec<NodeId>) {
-        self.admitted = Some(nodes);
+        self.admitted_nodes = Some(nodes);
     }
 
     /// Whether this node and a quorum of a group have the disk space for a command that adds `bytes`.
     #[must_use]
-    pub fn admits(&self, id: GroupId, bytes: usize) -> bool {
+    pub fn has_space_for(&self, id: GroupId, bytes: usize) -> bool {
         let Some(replica) = self.get(id) else { return true };
-        replica.query_driver(|driver, cx| driver.has_space(cx, &self.pressure, bytes))
+        replica.query_driver(|driver, cx| driver.has_space(cx, &self.disk_pressure, bytes))
     }
 
     /// How long the oldest unfinished write of any group has waited.
     #[must_use]
     pub fn disk_wait(&self) -> Duration {
         let now = self.clock.now().mono;
-        self.all.iter().map(|replica| replica.writer.oldest_wait(now)).max().unwrap_or_default()
+        self.replicas.iter().map(|replica| replica.writer.oldest_wait(now)).max().unwrap_or_default()
     }
 
     /// Returns a replica's state for metrics and health checks, labelled `name`.
     #[must_use]
-    pub fn read(&self, id: GroupId, name: String) -> Option<ReplicaReading> {
+    pub fn reading(&self, id: GroupId, name: String) -> Option<ReplicaReading> {
         let replica = self.get(id)?;
-        let observed = replica.observe(self.clock.now().mono, &self.pressure);
-        let now = Observation { members: replica.protocol().membership().clone(), ..observed };
-        Some(ReplicaReading { group: Some(name), now, disk: replica.disk.clone() })
+        let observation = replica.observe(self.clock.now().mono, &self.disk_pressure);
+        let observation = Observation { members: replica.protocol().membership().clone(), ..observation };
+        Some(ReplicaReading { group: Some(name), observation, disk: replica.disk.clone() })
     }
 
     /// Submits proposals, reads, a membership change or a leadership transfer to the local replica of a group.
@@ -184,21 +184,21 @@ impl Groups {
     /// notice, so repeat it until it takes effect.
     pub fn submit(&mut self, id: GroupId, input: Input<raft::Message>) {
         let Some(position) = self.position(id) else { return };
-        let replica = &mut self.all[position];
+        let replica = &mut self.replicas[position];
         let now = replica.clock.now().mono;
         replica.has_input = true;
         match input {
             Input::Propose(proposals) => {
                 for proposal in proposals {
                     let rejection = Event::Response(proposal.client, proposal.number, Outcome::Overloaded);
-                    if replica.drive(now, |driver, cx| driver.propose_for_extension(cx, proposal)).is_err() {
+                    if replica.with_driver(now, |driver, cx| driver.propose_for_extension(cx, proposal)).is_err() {
                         self.events.push(rejection);
                     }
                 }
             }
             Input::Read(reads) => {
                 for read in reads {
-                    replica.drive(now, |driver, cx| driver.read_for_extension(cx, read));
+                    replica.with_driver(now, |driver, cx| driver.read_for_extension(cx, read));
                 }
             }
             Input::Reconfigure(change) => {

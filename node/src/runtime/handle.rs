@@ -66,14 +66,14 @@ pub(super) enum Control {
     Backup(oneshot::Sender<PendingBackup>),
     /// A request for this peer's replica, or else for the local one.
     Operate(Option<NodeId>, OperatorRequest, oneshot::Sender<OperatorReport>),
-    Change(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
+    ChangeMembers(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
     Observe(oneshot::Sender<Observation>),
     LocalRead(Box<dyn FnOnce(&ReplicaView<'_>) + Send>),
     SetPaused(bool),
     Halt(StopReason),
     Byzantine(super::byzantine::Request),
-    Timeout,
-    Snapshot,
+    FireTimer,
+    TakeSnapshot,
 }
 
 impl Handle {
@@ -87,7 +87,7 @@ impl Handle {
         command: Command,
         session: Option<SessionRequest>,
     ) -> Result<CommandResponse, ProposeError> {
-        self.request(Request::Execute(command, session)).await.and_then(command_response)
+        self.request(Request::Execute(command, session)).await.and_then(into_command_response)
     }
 
     /// Executes a command through the log, at most once among all calls with this `write` on any node.
@@ -95,7 +95,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn execute_one_off(&self, command: Command, write: OneOff) -> Result<CommandResponse, ProposeError> {
-        self.request(Request::ExecuteOneOff(command, write)).await.and_then(command_response)
+        self.request(Request::ExecuteOneOff(command, write)).await.and_then(into_command_response)
     }
 
     /// Evaluates a query. Byzantine protocols send all reads through the log, except stale reads.
@@ -103,7 +103,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node cannot currently serve a read at this consistency level.
     pub async fn read(&self, query: Command, consistency: ReadConsistency) -> Result<CommandResponse, ProposeError> {
-        self.request(Request::Read(query, consistency)).await.and_then(command_response)
+        self.request(Request::Read(query, consistency)).await.and_then(into_command_response)
     }
 
     /// Opens a session, which can be used on any node of the cluster.
@@ -111,7 +111,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn open_session(&self) -> Result<Session, ProposeError> {
-        self.request(Request::OpenSession(None)).await.and_then(opened_session)
+        self.request(Request::OpenSession(None)).await.and_then(into_session)
     }
 
     /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::of`] for each request.
@@ -119,7 +119,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn open_session_for(&self, owner: Owner) -> Result<Session, ProposeError> {
-        self.request(Request::OpenSession(Some(owner))).await.and_then(opened_session)
+        self.request(Request::OpenSession(Some(owner))).await.and_then(into_session)
     }
 
     /// Closes a session and frees its cached results.
@@ -136,7 +136,8 @@ impl Handle {
     /// As for [`Self::execute`].
     pub async fn propose(&self, proposal: Proposal, timeout: Duration) -> Result<ProposeResponse, ProposeError> {
         let pending = self.request(Request::Propose(proposal));
-        tokio::time::timeout(timeout, pending).await.map_err(|_| ProposeError::TimedOut)?.and_then(propose_response)
+        let result = tokio::time::timeout(timeout, pending).await.map_err(|_| ProposeError::TimedOut)?;
+        result.and_then(into_propose_response)
     }
 
     /// Proposes a command once, for a state machine that has no session layer.
@@ -144,16 +145,19 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn submit(&self, command: Command) -> Result<ProposeResponse, ProposeError> {
-        self.request(Request::Submit(command)).await.and_then(propose_response)
+        self.request(Request::Submit(command)).await.and_then(into_propose_response)
     }
 
     /// Like [`Self::submit`] for each command. They reach the protocol in one turn, so they share a signature.
     pub async fn submit_all(&self, commands: Vec<Command>) -> Vec<Result<ProposeResponse, ProposeError>> {
         let (callers, responses): (Vec<_>, Vec<_>) = commands.iter().map(|_| oneshot::channel()).unzip();
-        self.send(Control::Requests(commands.into_iter().map(Request::Submit).zip(callers).collect())).await;
+        let requests = commands.into_iter().map(Request::Submit).zip(callers).collect();
+        self.send(Control::Requests(requests)).await;
+
         let mut results = Vec::with_capacity(responses.len());
         for response in responses {
-            results.push(response.await.unwrap_or(Err(ProposeError::Stopped)).and_then(propose_response));
+            let result = response.await.unwrap_or(Err(ProposeError::Stopped));
+            results.push(result.and_then(into_propose_response));
         }
         results
     }
@@ -163,7 +167,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::read`].
     pub async fn query(&self, query: Command) -> Result<ProposeResponse, ProposeError> {
-        self.request(Request::Query(query)).await.and_then(propose_response)
+        self.request(Request::Query(query)).await.and_then(into_propose_response)
     }
 
     /// Runs `read` on the event loop. Returns `None` if the node has stopped.
@@ -171,7 +175,9 @@ impl Handle {
         &self,
         read: impl FnOnce(&ReplicaView<'_>) -> T + Send + 'static,
     ) -> Option<T> {
-        self.call(|response| Control::LocalRead(Box::new(move |view| drop(response.send(read(view)))))).await
+        let (response, result) = oneshot::channel();
+        self.send(Control::LocalRead(Box::new(move |view| drop(response.send(read(view)))))).await;
+        result.await.ok()
     }
 
     /// Runs `call` on the event loop of a node whose extension has type `X`. Returns `None` if the node has stopped or
@@ -214,13 +220,13 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn upgrade_format(&self, level: u8) -> Result<ProposeResponse, ProposeError> {
-        self.request(Request::RaiseFormat(level)).await.and_then(propose_response)
+        self.request(Request::RaiseFormat(level)).await.and_then(into_propose_response)
     }
 
     /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol does not support
     /// transfers.
     pub async fn transfer(&self, to: NodeId) -> Option<OperatorResponse> {
-        self.operate(None, OperatorRequest::Transfer(to)).await?.response
+        self.send_operator_request(None, OperatorRequest::Transfer(to)).await?.response
     }
 
     /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None`
@@ -229,12 +235,12 @@ impl Handle {
         if let Some(voter) = self.unavailable_voter(&change).await {
             return Some(OperatorResponse::ChangeRejected(ChangeRejection::NotCaughtUp(voter)));
         }
-        self.call(|response| Control::Change(change, response)).await?
+        self.call(|response| Control::ChangeMembers(change, response)).await?
     }
 
     /// Triggers a snapshot. Returns `false` if the node has stopped.
     pub async fn take_snapshot(&self) -> bool {
-        self.send(Control::Snapshot).await
+        self.send(Control::TakeSnapshot).await
     }
 
     /// Pauses or resumes the node. Returns `false` if the node has stopped.
@@ -249,7 +255,7 @@ impl Handle {
 
     /// Fires the node's timer immediately. Returns `false` if the node has stopped.
     pub async fn fire_timer(&self) -> bool {
-        self.send(Control::Timeout).await
+        self.send(Control::FireTimer).await
     }
 
     /// Returns the node's status and counters, or `None` if the node has stopped.
@@ -261,7 +267,7 @@ impl Handle {
     /// from then on.
     pub async fn failure(&self) -> String {
         drop(self.fatal.clone().wait_for(Option::is_some).await);
-        self.fatal.borrow().clone().unwrap_or_else(|| SHUT_DOWN.into())
+        self.fatal.borrow().clone().unwrap_or_else(|| SHUTDOWN_REASON.into())
     }
 
     /// Why the node no longer accepts requests, or `None` if it is running.
@@ -270,7 +276,7 @@ impl Handle {
         if let Some(reason) = self.fatal.borrow().clone() {
             return Some(reason);
         }
-        if self.requests.is_closed() { Some(SHUT_DOWN.into()) } else { None }
+        if self.requests.is_closed() { Some(SHUTDOWN_REASON.into()) } else { None }
     }
 
     async fn send(&self, control: Control) -> bool {
@@ -305,19 +311,19 @@ impl Handle {
 
 // The driver answers each kind of request with one kind of response. Any other would leave the outcome unknown.
 
-fn command_response(response: Response) -> Result<CommandResponse, ProposeError> {
+fn into_command_response(response: Response) -> Result<CommandResponse, ProposeError> {
     if let Response::Command(response) = response { Ok(response) } else { Err(ProposeError::Stopped) }
 }
 
-fn propose_response(response: Response) -> Result<ProposeResponse, ProposeError> {
+fn into_propose_response(response: Response) -> Result<ProposeResponse, ProposeError> {
     if let Response::Proposal(response) = response { Ok(response) } else { Err(ProposeError::Stopped) }
 }
 
-fn opened_session(response: Response) -> Result<Session, ProposeError> {
+fn into_session(response: Response) -> Result<Session, ProposeError> {
     if let Response::Opened(session) = response { Ok(session) } else { Err(ProposeError::Stopped) }
 }
 
-const SHUT_DOWN: &str = "it was shut down";
+const SHUTDOWN_REASON: &str = "it was shut down";
 
 impl fmt::Debug for Handle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

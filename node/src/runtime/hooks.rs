@@ -2,7 +2,7 @@
 //!
 //! [`Hooks`] run on the node's task after each step that changes its state, so they must return quickly. Changes within
 //! one step are coalesced. A panic in a hook stops the node. To see every event, read the node's records.
-//! An application's node puts a queue in between (`node::hook_queue`).
+//! An application's node calls its hooks through a queue instead (`node::hook_queue`).
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
@@ -12,7 +12,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 /// Under a Byzantine protocol, a term is the view within the current [epoch](crate::Status::epoch).
 pub trait Hooks: Send + 'static {
     /// Called at startup if the initial voters in the store differ from the settings. The store takes precedence.
-    fn on_settings_differ(&mut self, _why: &str) {}
+    fn on_settings_differ(&mut self, _reason: &str) {}
 
     /// Called when the node's role or term changes.
     fn on_state(&mut self, _role: Role, _term: Term) {}

@@ -62,7 +62,7 @@ pub struct HostedStore {
     /// The running node's disk.
     disk: Disk,
     /// The latency injected into each write.
-    delay: Duration,
+    write_delay: Duration,
 }
 
 impl HostedStore {
@@ -75,15 +75,15 @@ impl HostedStore {
         voters: &[NodeId],
         dir: Option<DiskSettings>,
     ) -> Self {
-        let formatted = match protocol {
-            ProtocolKind::Raft => formatted::<raft::HardState>,
-            ProtocolKind::Paxos => formatted::<paxos::HardState>,
-            ProtocolKind::Pbft => formatted::<pbft::HardState>,
-            ProtocolKind::HotStuff => formatted::<hotstuff::HardState>,
-            ProtocolKind::Hybrid => formatted::<hybrid::HardState>,
+        let new_memory_store = match protocol {
+            ProtocolKind::Raft => formatted_store::<raft::HardState>,
+            ProtocolKind::Paxos => formatted_store::<paxos::HardState>,
+            ProtocolKind::Pbft => formatted_store::<pbft::HardState>,
+            ProtocolKind::HotStuff => formatted_store::<hotstuff::HardState>,
+            ProtocolKind::Hybrid => formatted_store::<hybrid::HardState>,
         };
-        let memory = formatted(cluster, node, Membership::of(voters.to_vec()));
-        Self { memory, dir, voters: voters.to_vec(), disk: Disk::default(), delay: Duration::ZERO }
+        let memory = new_memory_store(cluster, node, Membership::of(voters.to_vec()));
+        Self { memory, dir, voters: voters.to_vec(), disk: Disk::default(), write_delay: Duration::ZERO }
     }
 
     /// Formats the data directory, if there is one. Fails if it already contains a store.
@@ -108,9 +108,10 @@ impl HostedStore {
 
     /// Injects a delay into each write; the setting survives node restarts. A delay of an hour or more hangs the disk.
     pub fn set_delay(&mut self, delay: Duration) {
-        self.delay = delay;
+        self.write_delay = delay;
         let hangs = delay >= HANG_THRESHOLD;
-        self.disk.set_faults(DiskFaults { delay: if hangs { Duration::ZERO } else { delay }, hangs, full: false });
+        let delay = if hangs { Duration::ZERO } else { delay };
+        self.disk.set_faults(DiskFaults { delay, hangs, full: false });
     }
 
     /// Clears injected disk faults, so that a blocked write completes and the node can shut down.
@@ -127,7 +128,7 @@ impl HostedStore {
         keys: Keys,
         options: Options,
     ) -> Result<RunningNode, NodeError> {
-        let signers = Arc::new(OneSigner(Arc::clone(&keys.own)));
+        let signers = Arc::new(SingleSigner(Arc::clone(&keys.signer)));
         let voters = self.voters.clone();
         match settings.config.clone() {
             ProtocolConfig::Raft(config) => {
@@ -173,6 +174,7 @@ impl HostedStore {
             log_limit: None,
             byzantine: keys.map(|keys| (None, keys)),
         };
+
         let mut store = self.open::<P::Hard>()?;
         let image = store.open()?;
         let mut replicas = Replicas::<P>::new(node, clock, None);
@@ -191,7 +193,7 @@ impl HostedStore {
         }
         let opened = OpenStore { memory: memory.clone(), disk };
         self.disk = opened.disk();
-        self.set_delay(self.delay);
+        self.set_delay(self.write_delay);
         Ok(Box::new(opened))
     }
 }
@@ -209,7 +211,7 @@ trait AnyMemoryStore: Any + Send + Sync {
     fn last_write(&self) -> Option<WriteId>;
 }
 
-fn formatted<H: StorableState + Into<AnyHard>>(
+fn formatted_store<H: StorableState + Into<AnyHard>>(
     cluster: u64,
     node: NodeId,
     members: Membership,
@@ -276,9 +278,9 @@ impl<H: StorableState> Store<H> for OpenStore<H> {
 
 /// The key of one replica, which can sign for no other.
 #[derive(Debug)]
-struct OneSigner(Arc<dyn Signer>);
+struct SingleSigner(Arc<dyn Signer>);
 
-impl Signers for OneSigner {
+impl Signers for SingleSigner {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
         if self.0.identity() == Identity::Node(node) { Some(Arc::clone(&self.0)) } else { None }
     }

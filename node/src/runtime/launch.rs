@@ -62,7 +62,7 @@ pub struct Options {
     /// Callbacks for the replica's events.
     pub hooks: Box<dyn Hooks>,
     /// Whether a Raft or Paxos follower forwards commands to the leader. Otherwise it rejects them.
-    pub forwards: bool,
+    pub forwards_to_leader: bool,
     /// The destination of tracing spans.
     pub tracing: Option<Tracing>,
     /// Only set if the node accepts browser tabs as peers.
@@ -79,7 +79,7 @@ impl Options {
             on_disk: None,
             verification: None,
             hooks: Box::new(NoHooks),
-            forwards: false,
+            forwards_to_leader: false,
             tracing: None,
             tabs: None,
         }
@@ -125,45 +125,45 @@ pub(crate) fn open_on<'a>(
         match config.cluster.protocol {
             ProtocolKind::Raft => {
                 let raft = settings::raft(config)?;
-                let store = match load_store(config).await {
+                let store = match open_store_in_background(config).await {
                     Err(StoreError::Damaged(damage)) if !damage.has_peers => {
                         Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)))
                     }
                     Err(StoreError::Damaged(damage)) => {
                         let install = |image| DiskStore::repair(&settings::disk(config), image);
-                        repair::from_peer(config, listener, &damage, repair::Source::default(), install).await?;
-                        load_store(config).await
+                        repair::from_peer(config, listener, &damage, repair::ImageSource::default(), install).await?;
+                        open_store_in_background(config).await
                     }
                     store => store,
                 };
                 let (store, image) = store?;
-                Ok(opened_node::<Raft>(config, raft, None, store, image))
+                Ok(new_opened_node::<Raft>(config, raft, None, store, image))
             }
             ProtocolKind::Paxos => {
                 let paxos = settings::paxos(config)?;
-                let (store, image) = load_store(config).await?;
-                Ok(opened_node::<paxos::Paxos<AllOn>>(config, paxos, None, store, image))
+                let (store, image) = open_store_in_background(config).await?;
+                Ok(new_opened_node::<paxos::Paxos<AllOn>>(config, paxos, None, store, image))
             }
             ProtocolKind::Pbft => {
                 let (pbft, keys) = settings::pbft(config)?;
-                let (store, image) = load_store(config).await?;
-                Ok(opened_node::<Epochs<pbft::Pbft<AllOn>>>(config, pbft, Some(keys), store, image))
+                let (store, image) = open_store_in_background(config).await?;
+                Ok(new_opened_node::<Epochs<pbft::Pbft<AllOn>>>(config, pbft, Some(keys), store, image))
             }
             ProtocolKind::HotStuff => {
                 let (hotstuff, keys) = settings::hotstuff(config)?;
-                let (store, image) = load_store(config).await?;
-                Ok(opened_node::<Epochs<hotstuff::HotStuff<AllOn>>>(config, hotstuff, Some(keys), store, image))
+                let (store, image) = open_store_in_background(config).await?;
+                Ok(new_opened_node::<Epochs<hotstuff::HotStuff<AllOn>>>(config, hotstuff, Some(keys), store, image))
             }
             ProtocolKind::Hybrid => {
                 let (hybrid, keys) = settings::hybrid(config)?;
-                let (store, image) = load_store(config).await?;
-                Ok(opened_node::<Epochs<hybrid::Hybrid<AllOn>>>(config, hybrid, Some(keys), store, image))
+                let (store, image) = open_store_in_background(config).await?;
+                Ok(new_opened_node::<Epochs<hybrid::Hybrid<AllOn>>>(config, hybrid, Some(keys), store, image))
             }
         }
     })
 }
 
-fn opened_node<P: NativeProtocol>(
+fn new_opened_node<P: NativeProtocol>(
     config: &ReplicaConfig,
     protocol: P::Config,
     keys: Option<Keys>,
@@ -185,6 +185,10 @@ where
         let clock = Clock::since_epoch(0);
         let relay = settings::relay(&config)?;
         let seed = random_seed()?;
+        let byzantine = keys.map(|keys| {
+            let state = ByzantineState::new(&config, Arc::clone(&keys.members));
+            (Some(state), keys)
+        });
         let settings = ReplicaSettings {
             node: NodeSettings { node, cluster, config: protocol, relay, seed, clock },
             group: None,
@@ -192,8 +196,9 @@ where
             voters: config.cluster.with_role(Role::Voter),
             election_timeout: settings::max_election_timeout(&config),
             log_limit: settings::log_limit(&config),
-            byzantine: keys.map(|keys| (Some(ByzantineState::new(&config, Arc::clone(&keys.members))), keys)),
+            byzantine,
         };
+
         let mut replicas = Replicas::<P>::new(node, clock, Some((peers, packets)));
         // Boxing lets daemons and hosted nodes share one copy of the writer's code.
         let store: Box<dyn Store<P::Hard>> = Box::new(store);
@@ -224,7 +229,9 @@ pub fn open_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskStore
 }
 
 /// Like [`open_store`], on a blocking thread, because it reads the whole log and snapshot.
-async fn load_store<H: StorableState>(config: &ReplicaConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+async fn open_store_in_background<H: StorableState>(
+    config: &ReplicaConfig,
+) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
     let config = config.clone();
     let opening = tokio::task::spawn_blocking(move || open_store(&config));
     opening.await.map_err(|error| StoreError::Io(format!("opening the data directory: {error}")))?

@@ -20,16 +20,18 @@ use tokio::task::JoinError;
 
 /// Any [`LogApplier`], behind one dynamic call per entry.
 pub struct Machine {
-    state: Box<dyn Erased>,
-    blank: Arc<dyn Fn() -> Box<dyn Erased> + Send + Sync>,
+    state: Box<dyn DynApplier>,
+    /// Creates the state before the first entry.
+    new_blank: Arc<dyn Fn() -> Box<dyn DynApplier> + Send + Sync>,
 }
 
-trait Erased: LogApplier + Any + Send {
-    fn freeze_boxed(&self) -> Option<Box<dyn Erased>>;
+/// A [`LogApplier`] that can be frozen and downcast as a trait object.
+trait DynApplier: LogApplier + Any + Send {
+    fn freeze_boxed(&self) -> Option<Box<dyn DynApplier>>;
 }
 
-impl<M: LogApplier + Any + Send> Erased for M {
-    fn freeze_boxed(&self) -> Option<Box<dyn Erased>> {
+impl<M: LogApplier + Any + Send> DynApplier for M {
+    fn freeze_boxed(&self) -> Option<Box<dyn DynApplier>> {
         Some(Box::new(self.freeze()?))
     }
 }
@@ -38,11 +40,11 @@ impl Machine {
     /// Wraps `state`. `blank` creates the state before the first entry, for a machine that
     /// [allows replay](LogApplier::allows_replay).
     pub fn new<M: LogApplier + Any + Send>(state: M, blank: impl Fn() -> M + Send + Sync + 'static) -> Self {
-        Self { state: Box::new(state), blank: Arc::new(move || Box::new(blank())) }
+        Self { state: Box::new(state), new_blank: Arc::new(move || Box::new(blank())) }
     }
 
     /// Wraps a state machine whose clones share no state.
-    pub fn cloning<M: LogApplier + Any + Clone + Send + Sync>(blank: M) -> Self {
+    pub fn from_cloneable<M: LogApplier + Any + Clone + Send + Sync>(blank: M) -> Self {
         Self::new(blank.clone(), move || blank.clone())
     }
 
@@ -59,11 +61,12 @@ impl Machine {
 
     /// Wraps another state, which stands for the same state machine.
     pub(crate) fn with_state(&self, state: impl LogApplier + Any + Send) -> Self {
-        Self { state: Box::new(state), blank: Arc::clone(&self.blank) }
+        Self { state: Box::new(state), new_blank: Arc::clone(&self.new_blank) }
     }
 
+    /// Creates a machine of the same type, in the state before the first entry.
     pub(super) fn blank(&self) -> Self {
-        Self { state: (self.blank)(), blank: Arc::clone(&self.blank) }
+        Self { state: (self.new_blank)(), new_blank: Arc::clone(&self.new_blank) }
     }
 }
 
@@ -89,7 +92,7 @@ impl LogApplier for Machine {
     }
 
     fn freeze(&self) -> Option<Self> {
-        Some(Self { state: self.state.freeze_boxed()?, blank: Arc::clone(&self.blank) })
+        Some(Self { state: self.state.freeze_boxed()?, new_blank: Arc::clone(&self.new_blank) })
     }
 
     fn checkpoint(&mut self) -> Option<StateTree> {
@@ -154,7 +157,8 @@ pub struct StateCopy {
 /// A captured state that has not been written yet. Its replica starts no other backup meanwhile.
 pub(crate) struct PendingBackup {
     pub(super) copy: StateCopy,
-    pub(super) busy: Arc<()>,
+    /// A clone of the replica's guard, whose reference count shows that a backup is in progress.
+    pub(super) backup_guard: Arc<()>,
 }
 
 impl PendingBackup {
@@ -165,7 +169,7 @@ impl PendingBackup {
     ) -> Result<T, JoinError> {
         let task = tokio::task::spawn_blocking(move || {
             let written = write(self.copy);
-            drop(self.busy);
+            drop(self.backup_guard);
             written
         });
         task.await

@@ -86,30 +86,30 @@ impl Default for Meter {
 
 impl Meter {
     /// All metrics of a node with one group.
-    pub fn read(&self, peers: &Peers, reading: ReplicaReading) -> Vec<Metric> {
-        let mut metrics = Metric::all(None, byzantine(&reading.now));
-        metrics.extend(self.replicas(peers, &[reading]));
+    pub fn single_group_metrics(&self, peers: &Peers, reading: ReplicaReading) -> Vec<Metric> {
+        let mut metrics = Metric::from_rows(None, byzantine_rows(&reading.observation));
+        metrics.extend(self.common_metrics(peers, &[reading]));
         metrics
     }
 
     /// Returns the metrics common to all kinds of node.
-    pub fn replicas(&self, peers: &Peers, readings: &[ReplicaReading]) -> Vec<Metric> {
-        let clock_rows = clocks(&peers.clock_report());
+    pub fn common_metrics(&self, peers: &Peers, readings: &[ReplicaReading]) -> Vec<Metric> {
+        let clock_report = peers.clock_report();
         let connections = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
         let connections = Value::Gauges("peer", connections.collect());
 
         let mut metrics = Vec::new();
         for reading in readings {
-            let recent = self.recent(Instant::now(), reading.group.clone(), &reading.now.counters);
-            metrics.extend(Metric::all(reading.group.as_deref(), replica(reading, &recent)));
+            let recent = self.recent_stats(Instant::now(), reading.group.clone(), &reading.observation.counters);
+            metrics.extend(Metric::from_rows(reading.group.as_deref(), replica_rows(reading, &recent)));
         }
         let connection_row = ("consensus.peer.connected", "", "1 if the peer is connected.", connections);
-        metrics.extend(Metric::all(None, [connection_row]));
-        metrics.extend(Metric::all(None, clock_rows));
+        metrics.extend(Metric::from_rows(None, [connection_row]));
+        metrics.extend(Metric::from_rows(None, clock_rows(&clock_report)));
         metrics
     }
 
-    fn recent(&self, now: Instant, group: Option<String>, counters: &Counters) -> RecentStats {
+    fn recent_stats(&self, now: Instant, group: Option<String>, counters: &Counters) -> RecentStats {
         let mut groups = lock(&self.samples);
         let samples = groups.entry(group).or_insert_with(|| {
             let initial = Sample { time: self.started, counters: Counters::default() };
@@ -148,7 +148,7 @@ fn p99_bound_us(counts: &[u64], total: u64) -> u64 {
 }
 
 #[rustfmt::skip]
-fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentStats) -> Vec<Row> {
+fn replica_rows(ReplicaReading { observation, disk, .. }: &ReplicaReading, recent: &RecentStats) -> Vec<Row> {
     let fullness = if disk.is_stalled() {
         2
     } else if disk.has_free_space() {
@@ -156,8 +156,8 @@ fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentSta
     } else {
         1
     };
-    let status = &now.status;
-    let totals = &now.counters;
+    let status = &observation.status;
+    let totals = &observation.counters;
     let disk = disk.usage();
     let roles = ROLES.map(|role| (role.name().to_owned(), f64::from(role == status.role)));
     let lags = status.progress.iter().map(|peer| (peer.node.to_string(), status.commit.0.saturating_sub(peer.matched.0) as f64));
@@ -168,13 +168,13 @@ fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentSta
         ("consensus.commit_index", "", "The highest index known to be committed.", gauge(status.commit.0)),
         ("consensus.applied_index", "", "The highest applied index.", gauge(status.applied.0)),
         ("consensus.durable_index", "", "The highest index on this node's disk.", gauge(status.durable.0)),
-        ("consensus.voters", "", "Voting members.", gauge(now.members.voters.len() as u64)),
+        ("consensus.voters", "", "Voting members.", gauge(observation.members.voters.len() as u64)),
         ("consensus.elections", "", "Candidacies or view changes of the node.", counter(totals.elections)),
         ("consensus.view_changes", "", "Times the node learned of a new leader or primary.", counter(totals.leader_changes)),
         ("consensus.proposals.submitted", "", "Commands submitted to this node.", counter(totals.submitted)),
         ("consensus.proposals.committed", "", "Submitted commands that committed.", counter(totals.committed)),
         ("consensus.proposals.rejected", "", "Submitted commands that the node rejected.", counter(totals.rejected)),
-        ("consensus.proposals.pending", "", "Requests waiting for a response.", gauge(now.pending)),
+        ("consensus.proposals.pending", "", "Requests waiting for a response.", gauge(observation.pending)),
         ("consensus.reads", "", "Reads served without a log entry.", counter(totals.reads)),
         ("consensus.commit.latency", "s", "Time from submission to commit.", latency(totals)),
         ("consensus.commit.latency_mean", "s", "The mean of recent commit latencies.", Value::Gauge(recent.mean_s)),
@@ -183,11 +183,11 @@ fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentSta
         ("consensus.replication.lag_entries", "", "Committed entries that a follower lacks. Only a leader reports it.", Value::Gauges("peer", lags.collect())),
         ("consensus.rpc.failures", "", "Messages that the node could not send or decode.", counter(totals.messages_lost)),
         ("consensus.snapshots", "", "Snapshots created or received.", counter(totals.snapshots)),
-        ("consensus.snapshot.index", "", "The index of the newest snapshot.", gauge(now.snapshot_index.0)),
-        ("consensus.snapshot.size", "By", "The size of the newest snapshot's state.", gauge(now.snapshot_bytes)),
+        ("consensus.snapshot.index", "", "The index of the newest snapshot.", gauge(observation.snapshot_index.0)),
+        ("consensus.snapshot.size", "By", "The size of the newest snapshot's state.", gauge(observation.snapshot_bytes)),
         ("consensus.disk.syncs", "", "Syncs of the log.", counter(disk.syncs)),
         ("consensus.disk.sync", "s", "Time spent in those syncs.", Value::Counter(seconds(disk.sync_micros))),
-        ("consensus.disk.wait", "s", "The age of the oldest unfinished write.", Value::Gauge(now.disk_wait.as_secs_f64())),
+        ("consensus.disk.wait", "s", "The age of the oldest unfinished write.", Value::Gauge(observation.disk_wait.as_secs_f64())),
         ("consensus.disk.free", "By", "Free space in the data directory's file system.", gauge(disk.free_bytes)),
         ("consensus.disk.room", "By", "Disk space that the node can still use before it rejects new data.", gauge(disk.available_bytes)),
         ("consensus.disk.full", "", "1 if the node rejects writes that add data, and 2 if a write is blocked on a full disk.", gauge(fullness)),
@@ -198,26 +198,27 @@ fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentSta
 }
 
 #[rustfmt::skip]
-fn clocks(ClockReport { survey, jumps, .. }: &ClockReport) -> Vec<Row> {
+fn clock_rows(ClockReport { survey, jumps, .. }: &ClockReport) -> Vec<Row> {
     let skews = survey.iter().flat_map(|survey| &survey.skews_us).map(|(node, skew_us)| (node.to_string(), *skew_us as f64 / 1e6));
+    let lead_us = survey.as_ref().map_or(0, |survey| survey.lead.0);
     vec![
         ("consensus.clock.skew", "s", "How far a node's wall clock is ahead of the majority's.", Value::Gauges("peer", skews.collect())),
         ("consensus.clock.jumps", "", "Jumps of this node's wall clock by more than a second.", counter(*jumps)),
-        ("consensus.clock.lead", "s", "How far log time is ahead of the majority's wall clocks.", Value::Gauge(seconds(survey.as_ref().map_or(0, |survey| survey.lead.0)))),
+        ("consensus.clock.lead", "s", "How far log time is ahead of the majority's wall clocks.", Value::Gauge(seconds(lead_us))),
     ]
 }
 
 #[rustfmt::skip]
-fn byzantine(now: &Observation) -> Vec<Row> {
-    let totals = &now.counters;
-    let convicted = now.status.detail.as_deref().map_or(0, |detail| detail.convictions().len() as u64);
+fn byzantine_rows(observation: &Observation) -> Vec<Row> {
+    let totals = &observation.counters;
+    let convicted = observation.status.detail.as_deref().map_or(0, |detail| detail.convictions().len() as u64);
     vec![
-        ("consensus.epoch", "", "Rises whenever the views of a Byzantine protocol restart from 0.", gauge(now.status.term.instance())),
+        ("consensus.epoch", "", "Rises whenever the views of a Byzantine protocol restart from 0.", gauge(observation.status.term.instance())),
         ("consensus.byzantine.failures", "", "Messages dropped for a bad signature.", counter(totals.forged)),
         ("consensus.byzantine.convictions", "", "Replicas proven to be Byzantine.", gauge(convicted)),
-        ("consensus.signature", "s", "Processor time spent on signing and verifying under a Byzantine protocol.", Value::Counter(signatures::time_spent().as_secs_f64())),
+        ("consensus.signature", "s", "Processor time spent on signing and verifying under a Byzantine protocol.", Value::Counter(signatures::signature_cpu_time().as_secs_f64())),
         ("consensus.protocol.switches", "", "Switches of the hybrid between its modes.", counter(totals.switches)),
-        ("consensus.threat_level", "", "0 none, 1 low, 2 medium, 3 high, 4 critical.", gauge(now.threat() as u64)),
+        ("consensus.threat_level", "", "0 none, 1 low, 2 medium, 3 high, 4 critical.", gauge(observation.threat() as u64)),
     ]
 }
 
@@ -243,7 +244,7 @@ impl Scrape {
 
 impl Collector for Scrape {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        for family in self.0.chunk_by(|a, b| (a.name, a.unit) == (b.name, b.unit)) {
+        for family in self.0.chunk_by(|left, right| (left.name, left.unit) == (right.name, right.unit)) {
             let first = &family[0];
             let name = first.name.replace('.', "_");
             let unit = match first.unit {
@@ -262,7 +263,7 @@ impl Collector for Scrape {
 
 impl Metric {
     /// Converts rows to metrics labelled with `group`, or to node-wide metrics if `group` is `None`.
-    pub fn all(group: Option<&str>, rows: impl IntoIterator<Item = Row>) -> Vec<Self> {
+    pub fn from_rows(group: Option<&str>, rows: impl IntoIterator<Item = Row>) -> Vec<Self> {
         let metric = |(name, unit, help, value)| Self { name, unit, help, value, group: group.map(str::to_owned) };
         rows.into_iter().map(metric).collect()
     }
@@ -297,8 +298,8 @@ impl Metric {
 
     /// Encodes a whole number as an integer, so that a script can compare an index or a count with `1`, not `1.0`.
     fn encode_sample(&self, mut series: MetricEncoder, value: f64) -> fmt::Result {
-        let is_whole = value >= 0.0 && value.fract() == 0.0;
-        match (self.kind() == MetricType::Counter, is_whole) {
+        let is_integer = value >= 0.0 && value.fract() == 0.0;
+        match (self.kind() == MetricType::Counter, is_integer) {
             (true, true) => series.encode_counter::<NoLabelSet, _, u64>(&(value as u64), None),
             (true, false) => series.encode_counter::<NoLabelSet, _, u64>(&value, None),
             (false, true) => series.encode_gauge(&(value as u64)),
@@ -333,8 +334,8 @@ mod tests {
             let lags = Value::Gauges("peer", vec![("n2".into(), -0.5)]);
             [("a.sync", "s", "Time.", counter(3)), ("a.lag", "", "Lag.", lags)]
         };
-        let mut metrics = Metric::all(None, rows());
-        metrics.extend(Metric::all(Some(r#"g"1"#), rows()));
+        let mut metrics = Metric::from_rows(None, rows());
+        metrics.extend(Metric::from_rows(Some(r#"g"1"#), rows()));
         let expected = r#"# HELP a_lag Lag.
 # TYPE a_lag gauge
 a_lag{peer="n2"} -0.5
@@ -352,25 +353,28 @@ a_sync_seconds_total{group="g\"1"} 3
         let mut counts = [0; LATENCY_BOUNDS_US.len() + 1];
         counts[0] = 2;
         counts[LATENCY_BOUNDS_US.len()] = 1;
-        let text = prometheus(Metric::all(Some("g1"), [("a", "s", "Latency.", Value::Latency(counts, 7.5))]));
+        let text = prometheus(Metric::from_rows(Some("g1"), [("a", "s", "Latency.", Value::Latency(counts, 7.5))]));
         assert!(text.contains(r#"a_seconds_bucket{group="g1",le="0.0001"} 2"#), "{text}");
-        let end = r#"a_seconds_bucket{group="g1",le="5"} 2
+        let expected_end = r#"a_seconds_bucket{group="g1",le="5"} 2
 a_seconds_bucket{group="g1",le="+Inf"} 3
 a_seconds_sum{group="g1"} 7.5
 a_seconds_count{group="g1"} 3
 "#;
-        assert!(text.ends_with(end), "{text}");
+        assert!(text.ends_with(expected_end), "{text}");
     }
 
     #[test]
     fn recent_gauges_exclude_samples_before_window() {
         let meter = Meter::default();
-        let recent = |windows: u32, counters: &Counters| meter.recent(meter.started + windows * WINDOW, None, counters);
+        let recent =
+            |windows: u32, counters: &Counters| meter.recent_stats(meter.started + windows * WINDOW, None, counters);
         let mut counters = Counters { latency_us: 1_000_000, ..Counters::default() };
         counters.latency[0] = 98;
         counters.latency[3] = 1;
         counters.latency[12] = 1;
         assert_eq!(recent(1, &counters), RecentStats { mean_s: 0.01, p99_s: 0.001, per_second: 10.0 });
+
+        // The second window has one slow commit, and the third has none.
         counters.latency[14] = 1;
         counters.latency_us = 9_000_000;
         assert_eq!(recent(2, &counters), RecentStats { mean_s: 8.0, p99_s: 5.0, per_second: 0.1 });

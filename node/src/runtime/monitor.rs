@@ -16,9 +16,16 @@ use crate::runtime::GroupId;
 use crate::runtime::hooks::Hooks;
 use crate::runtime::observed::{Counters, TraceSpan, began_election};
 
+/// The random stream for trace IDs, distinct from other users of the same seed.
+const TRACE_ID_STREAM: u64 = 0x5a;
+
+/// The start and the end of an operation.
+type Interval = (MonoTime, MonoTime);
+
 /// The channel to the span exporter and the sampling interval `n`: one in `n` commands is traced.
 pub type Tracing = (mpsc::Sender<TraceSpan>, u64);
 
+/// Observes one replica.
 pub struct Monitor {
     pub counters: Counters,
     /// The most recent status.
@@ -50,7 +57,7 @@ impl Monitor {
             hooks,
             clock,
             tracing,
-            rng: Rng::new(seed, 0x5a),
+            rng: Rng::new(seed, TRACE_ID_STREAM),
             is_byzantine: false,
             group,
             campaign: None,
@@ -66,6 +73,7 @@ impl Monitor {
         // HotStuff rotates its leader with every block, which is not worth logging.
         let rotates_leader = matches!(self.detail(), Some(Detail::HotStuff(_)));
         let should_log = !rotates_leader && self.group.is_none();
+
         if (previous.role, previous.term) != (role, term) {
             self.hooks.on_state(role, term.within_instance());
             if should_log {
@@ -75,9 +83,10 @@ impl Monitor {
                 tracing::info!(term = term.0, was = previous.role.name(), "became {}", role.name());
             }
             if !rotates_leader {
-                self.on_role(now, role, term);
+                self.track_campaign(now, role, term);
             }
         }
+
         if previous.leader != leader {
             self.hooks.on_leader(leader, term.within_instance());
             if should_log
@@ -100,6 +109,7 @@ impl Monitor {
                 tracing::info!(%leader, term = term.0, "following a new leader");
             }
         }
+
         if previous.commit < commit {
             self.hooks.on_commit(previous.commit, commit);
         }
@@ -113,27 +123,23 @@ impl Monitor {
         self.status.detail.as_deref()
     }
 
-    fn on_role(&mut self, now: MonoTime, role: Role, term: Term) {
+    fn track_campaign(&mut self, now: MonoTime, role: Role, term: Term) {
         if matches!(role, Role::PreCandidate | Role::Candidate) {
             self.campaign.get_or_insert_with(|| (now, tracing::info_span!("consensus.raft.election")));
-        } else if let Some((since, _span)) = self.campaign.take() {
-            self.emit_root_span(
-                "consensus.raft.election",
-                (since, now),
-                role == Role::Leader,
-                &[("consensus.term", term.0)],
-            );
+        } else if let Some((started_at, _span)) = self.campaign.take() {
+            let has_won = role == Role::Leader;
+            self.emit_root_span("consensus.raft.election", (started_at, now), has_won, &[("consensus.term", term.0)]);
         }
     }
 
-    fn observe_threat(&mut self, now: MonoTime, before: Option<&Detail>) {
-        let Some(Detail::Hybrid(before)) = before else { return };
-        let Some(Detail::Hybrid(after)) = self.detail() else { return };
-        let phase = after.phase;
-        let threat = after.threat;
-        let has_threat_changed = before.threat != threat;
+    fn observe_threat(&mut self, now: MonoTime, previous: Option<&Detail>) {
+        let Some(Detail::Hybrid(previous)) = previous else { return };
+        let Some(Detail::Hybrid(current)) = self.detail() else { return };
+        let phase = current.phase;
+        let threat = current.threat;
+        let has_threat_changed = previous.threat != threat;
 
-        if before.phase != phase && matches!(phase, Phase::Rounds | Phase::Bft) {
+        if previous.phase != phase && matches!(phase, Phase::Rounds | Phase::Bft) {
             self.counters.switches += 1;
             tracing::warn!(?phase, "switched protocol");
         }
@@ -144,15 +150,15 @@ impl Monitor {
         }
     }
 
-    /// Records a completed request. `applying` is when the state machine started and finished applying its batch.
-    pub fn on_finished(&mut self, now: MonoTime, completion: Completion, applying: (MonoTime, MonoTime)) {
+    /// Records a completed request. `apply_interval` is when the state machine started and finished applying its batch.
+    pub fn on_request_completed(&mut self, now: MonoTime, completion: Completion, apply_interval: Interval) {
         match completion {
-            Completion::Committed { since, index } => {
-                self.counters.on_committed((now - since).0);
+            Completion::Committed { since: started_at, index } => {
+                self.counters.on_committed((now - started_at).0);
                 if let Some((_, sampling_interval)) = &self.tracing
                     && (self.counters.committed - 1).is_multiple_of(*sampling_interval)
                 {
-                    self.trace_command(since, now, index, applying);
+                    self.trace_command(started_at, now, index, apply_interval);
                 }
             }
             Completion::Read => self.counters.reads += 1,
@@ -162,42 +168,50 @@ impl Monitor {
     }
 
     /// Emits the spans of a command that committed at `index`.
-    fn trace_command(&mut self, start: MonoTime, end: MonoTime, index: LogIndex, applying: (MonoTime, MonoTime)) {
+    fn trace_command(&mut self, start: MonoTime, end: MonoTime, index: LogIndex, apply_interval: Interval) {
         let attributes = [("consensus.term", self.status.term.0), ("consensus.index", index.0)];
         let trace = self.emit_root_span("consensus.propose", (start, end), true, &attributes);
 
         // A forwarded command can complete before the local replica has applied it.
-        let (apply_start, _) = applying;
+        let (apply_start, _) = apply_interval;
         let is_applied_here = index <= self.status.applied && apply_start >= start;
         let ordering_end = if is_applied_here { apply_start } else { end };
-        let ordering = if self.is_byzantine { "consensus.bft.consensus" } else { "consensus.raft.replicate" };
-        self.emit_span(ordering, trace, false, (start, ordering_end), true, &attributes);
+        let ordering_span_name = if self.is_byzantine { "consensus.bft.consensus" } else { "consensus.raft.replicate" };
+        self.emit_span(ordering_span_name, trace, false, (start, ordering_end), true, &attributes);
         if is_applied_here {
-            self.emit_span("consensus.replication.apply", trace, false, applying, true, &attributes);
+            self.emit_span("consensus.replication.apply", trace, false, apply_interval, true, &attributes);
         }
     }
 
-    /// Records a snapshot that the node created or restored. `time` holds the start and the end of that work.
-    pub fn on_snapshot(&mut self, is_created: bool, time: (MonoTime, MonoTime), index: LogIndex, bytes: u64) {
+    pub fn on_snapshot_created(&mut self, interval: Interval, index: LogIndex, bytes: u64) {
+        self.record_snapshot(true, interval, index, bytes);
+    }
+
+    pub fn on_snapshot_restored(&mut self, interval: Interval, index: LogIndex, bytes: u64) {
+        self.record_snapshot(false, interval, index, bytes);
+    }
+
+    /// Records a snapshot that the node created or restored during `interval`.
+    fn record_snapshot(&mut self, is_created: bool, interval: Interval, index: LogIndex, bytes: u64) {
         self.counters.snapshots += 1;
         let name = if is_created { "consensus.raft.snapshot" } else { "consensus.replication.snapshot" };
         if self.group.is_none() {
             let action = if is_created { "created" } else { "restored" };
-            let (start, end) = time;
+            let (start, end) = interval;
             tracing::info!(index = index.0, bytes, took_ms = (end - start).0 / 1_000, "{action} a snapshot");
         }
-        self.emit_root_span(name, time, true, &[("consensus.index", index.0), ("consensus.snapshot.bytes", bytes)]);
+        self.emit_root_span(name, interval, true, &[("consensus.index", index.0), ("consensus.snapshot.bytes", bytes)]);
     }
 
     fn emit_root_span(
         &mut self,
         name: &'static str,
-        time: (MonoTime, MonoTime),
+        interval: Interval,
         ok: bool,
         attributes: &[(&'static str, u64)],
     ) -> u64 {
         let trace = self.rng.bits().max(1);
-        self.emit_span(name, trace, true, time, ok, attributes);
+        self.emit_span(name, trace, true, interval, ok, attributes);
         trace
     }
 
@@ -206,7 +220,7 @@ impl Monitor {
         name: &'static str,
         trace: u64,
         is_root: bool,
-        (start, end): (MonoTime, MonoTime),
+        (start, end): Interval,
         ok: bool,
         attributes: &[(&'static str, u64)],
     ) {

@@ -81,7 +81,7 @@ impl Observation {
 pub struct ReplicaReading {
     /// The name of the replica's group, if the node runs several.
     pub group: Option<String>,
-    pub now: Observation,
+    pub observation: Observation,
     pub disk: Disk,
 }
 

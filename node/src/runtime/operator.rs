@@ -1,6 +1,6 @@
 //! Carries an operator's request to a replica: the local one or, under Raft and Paxos, a peer's.
 //!
-//! The replica responds at once and keeps nothing. `admin` waits for the outcome.
+//! The replica responds immediately and keeps no state for the request. The `admin` module waits for the outcome.
 
 use std::time::Duration;
 
@@ -64,7 +64,11 @@ struct PendingRequest {
 
 impl Handle {
     /// Sends a request to the replica of `peer`, or else to the local one. Returns `None` if no report arrives.
-    pub(super) async fn operate(&self, peer: Option<NodeId>, request: OperatorRequest) -> Option<OperatorReport> {
+    pub(super) async fn send_operator_request(
+        &self,
+        peer: Option<NodeId>,
+        request: OperatorRequest,
+    ) -> Option<OperatorReport> {
         let report = self.call(|caller| Control::Operate(peer, request, caller));
         if peer.is_none() {
             return report.await;
@@ -74,7 +78,7 @@ impl Handle {
 }
 
 impl<P: NativeProtocol> Replica<P> {
-    pub(super) fn serve_operator(&mut self, now: MonoTime, request: OperatorRequest) -> OperatorReport {
+    pub(super) fn serve_operator_request(&mut self, now: MonoTime, request: OperatorRequest) -> OperatorReport {
         let response = match request {
             OperatorRequest::Change(change) => match self.check_availability(now, &change) {
                 Ok(()) => self.executor.on_change_request(*change),
@@ -91,13 +95,13 @@ impl<P: NativeProtocol> Replica<P> {
         OperatorReport { response, is_denied: false, applied: self.executor.applied(), members, is_in_effect }
     }
 
-    pub(super) fn forward_to(
+    pub(super) fn forward_operator_request(
         &mut self,
         peer: NodeId,
         request: OperatorRequest,
         caller: oneshot::Sender<OperatorReport>,
     ) {
-        let forwarded = &mut self.work.forwarded;
+        let forwarded = &mut self.state.forwarded;
         // IDs follow the clock, so that a report for an earlier incarnation matches no request.
         let id = (forwarded.last_id + 1).max(crate::os::clock::unix_now_us());
         forwarded.last_id = id;
@@ -118,14 +122,14 @@ impl<P: NativeProtocol> Replica<P> {
                 // A new voter may apply its promotion before this node does.
                 let is_voter = self.members().is_voter(from) || self.protocol().latest_voters().contains(&from);
                 let report = if is_voter || matches!(request, OperatorRequest::Members) {
-                    self.serve_operator(now, request)
+                    self.serve_operator_request(now, request)
                 } else {
-                    OperatorReport { is_denied: true, ..self.serve_operator(now, OperatorRequest::Members) }
+                    OperatorReport { is_denied: true, ..self.serve_operator_request(now, OperatorRequest::Members) }
                 };
                 self.send_operator_packet(from, OperatorPacket::Report(id, Box::new(report)));
             }
             OperatorPacket::Report(id, report) => {
-                let pending = &mut self.work.forwarded.pending;
+                let pending = &mut self.state.forwarded.pending;
                 if let Some(position) = pending.iter().position(|request| request.peer == from && request.id == id) {
                     let request = pending.swap_remove(position);
                     drop(request.caller.send(*report));

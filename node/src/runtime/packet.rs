@@ -18,16 +18,17 @@ use super::Replica;
 use super::byzantine::Notice;
 use super::operator::OperatorPacket;
 use super::protocols::NativeProtocol;
+use super::replica::CachedImage;
 use crate::net::peers::Peers;
 
 /// Chunk size for transferring a disk image.
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// A payload of several packets is sent before it would exceed this size.
-const BATCH_BYTES: usize = 256 << 10;
+const MAX_BATCH_BYTES: usize = 256 << 10;
 
 /// The maximum number of packets in a payload. A receiver drops the rest, which bounds the work per payload.
-pub(super) const BATCH_PACKETS: usize = 256;
+pub(super) const MAX_BATCH_PACKETS: usize = 256;
 
 /// The maximum size of an encoded [`GroupId`], which is a variable-length `u32`.
 const MAX_GROUP_ID_BYTES: usize = 5;
@@ -49,9 +50,9 @@ pub enum Packet<M> {
     /// Client requests signed by the sender.
     Requests(Arc<Bundle>),
     /// Requests the receiver's disk image from this byte offset. Sent by a node with a corrupt log.
-    Fetch(u64),
-    /// A chunk of the sender's encoded disk image. The creation time `made` identifies the image.
-    Part { made: MonoTime, offset: u64, total: u64, data: Bytes },
+    FetchImage(u64),
+    /// A chunk of the sender's encoded disk image. The creation time `created_at` identifies the image.
+    ImageChunk { created_at: MonoTime, offset: u64, total_bytes: u64, data: Bytes },
     /// Keys and signatures of Byzantine replicas.
     Replica(Notice),
     /// Whether the sender has enough disk space. Sent periodically while space is low, and once on recovery.
@@ -107,7 +108,7 @@ pub(super) struct Outbound {
 #[derive(Debug, Default)]
 struct Batch {
     payload: Vec<u8>,
-    packets: usize,
+    packet_count: usize,
 }
 
 impl Outbound {
@@ -130,15 +131,15 @@ impl Outbound {
             None => return peers.send(to, packet.encode_for(group)),
         };
 
-        let exceeds_size = batch.packets > 0 && batch.payload.len() + size > BATCH_BYTES;
-        if batch.packets == BATCH_PACKETS || exceeds_size {
+        let exceeds_size = batch.packet_count > 0 && batch.payload.len() + size > MAX_BATCH_BYTES;
+        if batch.packet_count == MAX_BATCH_PACKETS || exceeds_size {
             let full_batch = std::mem::take(&mut batch);
             peers.send(to, full_batch.payload.into());
         }
 
         batch.payload.reserve(size);
         batch.payload = packet.append_to(batch.payload, group);
-        batch.packets += 1;
+        batch.packet_count += 1;
         self.batches.push((to, batch));
         true
     }
@@ -156,11 +157,13 @@ impl<P: NativeProtocol> Replica<P> {
         now: MonoTime,
         from: NodeId,
         packet: Packet<P::Message>,
-        pressure: &DiskPressure,
+        disk_pressure: &DiskPressure,
     ) {
         match packet {
-            Packet::Driver(packet) => self.drive(now, |driver, cx| driver.on_packet(cx, pressure, from, packet)),
-            _ if !self.drive(now, |driver, cx| driver.accepts_input(cx)) => {}
+            Packet::Driver(packet) => {
+                self.with_driver(now, |driver, cx| driver.on_packet(cx, disk_pressure, from, packet))
+            }
+            _ if !self.with_driver(now, |driver, cx| driver.accepts_input(cx)) => {}
             Packet::Message(sequence, message) => {
                 let hint = P::progress_hint(&message);
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
@@ -170,14 +173,14 @@ impl<P: NativeProtocol> Replica<P> {
             }
             Packet::Replica(notice) => self.on_notice(from, notice),
             Packet::Requests(bundle) => {
-                if self.drive(now, |driver, cx| driver.on_peer_requests(cx, from)) {
+                if self.with_driver(now, |driver, cx| driver.on_peer_requests(cx, from)) {
                     self.executor.on_bundle(from, bundle);
                 }
             }
             Packet::Operator(packet) => self.on_operator_packet(now, from, packet),
-            Packet::Fetch(offset) => self.send_chunk(from, offset),
+            Packet::FetchImage(offset) => self.send_image_chunk(from, offset),
             // Only a node under repair receives chunks, and `Replicas` handles the packets that concern the whole node.
-            Packet::Part { .. } | Packet::DiskSpace(_) | Packet::Extension(_) => {}
+            Packet::ImageChunk { .. } | Packet::DiskSpace(_) | Packet::Extension(_) => {}
         }
     }
 
@@ -196,7 +199,8 @@ impl<P: NativeProtocol> Replica<P> {
             if !is_sent {
                 self.monitor.counters.messages_lost += 1;
                 let is_cut = self.peers.as_ref().is_some_and(|peers| peers.is_cut(to));
-                self.executor.on_undelivered(id, if is_cut { DropReason::Cut } else { DropReason::ReceiverDown });
+                let reason = if is_cut { DropReason::Cut } else { DropReason::ReceiverDown };
+                self.executor.on_undelivered(id, reason);
             }
         }
         self.executor.outbox().messages = messages;
@@ -212,13 +216,14 @@ impl<P: NativeProtocol> Replica<P> {
 
     /// Sends a chunk of the disk image. Only Raft repairs logs this way, as it can trust its peers. The image is
     /// encoded on another thread, because blocking the loop that long could trigger an election.
-    fn send_chunk(&mut self, to: NodeId, offset: u64) {
+    fn send_image_chunk(&mut self, to: NodeId, offset: u64) {
         if self.signer.is_some() {
             return;
         }
         let Some(peers) = self.peers.clone() else { return };
         let group = self.group;
-        let (made, encoded) = self.work.image.get_or_insert_with(|| (self.clock.now().mono, Arc::default())).clone();
+        let new_image = || CachedImage { created_at: self.clock.now().mono, encoded: Arc::default() };
+        let CachedImage { created_at, encoded } = self.state.cached_image.get_or_insert_with(new_image).clone();
         let image = if encoded.get().is_none() { Some(self.executor.image()) } else { None };
 
         tokio::task::spawn_blocking(move || {
@@ -226,7 +231,8 @@ impl<P: NativeProtocol> Replica<P> {
             let image = encoded.get_or_init(encode);
             let start = usize::try_from(offset).map_or(image.len(), |offset| offset.min(image.len()));
             let data = image.slice(start..image.len().min(start + CHUNK_BYTES));
-            peers.send(to, Packet::<()>::Part { made, offset, total: image.len() as u64, data }.encode_for(group));
+            let chunk = Packet::<()>::ImageChunk { created_at, offset, total_bytes: image.len() as u64, data };
+            peers.send(to, chunk.encode_for(group));
         });
     }
 }

@@ -12,17 +12,17 @@ use crate::net::link::LinkEvent;
 use crate::runtime::protocols::NativeProtocol;
 
 /// Maximum number of frames buffered while paused. Models the socket buffers of a paused process.
-const MAX_STALLED: usize = 1_024;
+const MAX_PAUSED_FRAMES: usize = 1_024;
 
 impl<P: NativeProtocol> Replica<P> {
-    pub(super) fn on_link(&mut self, event: LinkEvent) {
+    pub(super) fn on_relay_event(&mut self, event: LinkEvent) {
         let Some(relay) = &mut self.relay else { return };
         match event {
             // A node with direct connections starts recording only once it knows the relay's epoch.
             LinkEvent::Up if self.peers.is_some() => {}
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
-                relay.up = true;
-                relay.lost = false;
+                relay.is_up = true;
+                relay.has_lost_frames = false;
                 self.executor.recorder().records.clear();
                 // The replica's clock must change too: `sync_clock` copies it to the executor in every turn.
                 self.clock.set_epoch(cluster.epoch_unix_us);
@@ -31,45 +31,45 @@ impl<P: NativeProtocol> Replica<P> {
                 self.executor.record_state(true, false);
             }
             LinkEvent::Up => {
-                relay.up = true;
+                relay.is_up = true;
                 self.executor.set_recording(true);
-                if std::mem::take(&mut relay.lost) {
-                    self.executor.record_state(true, self.work.paused);
+                if std::mem::take(&mut relay.has_lost_frames) {
+                    self.executor.record_state(true, self.state.is_paused);
                 }
             }
             LinkEvent::Down => relay.on_down(),
             LinkEvent::Frame(Frame::Resync { round }) => {
-                self.publish();
-                self.executor.record_state(false, self.work.paused);
+                self.publish_records();
+                self.executor.record_state(false, self.state.is_paused);
                 let at = self.executor.global_time();
                 let records = std::mem::take(&mut self.executor.recorder().records);
                 self.send_frame(&Frame::Records(Records { round: Some(round), at, records }));
             }
             // A node with direct connections ignores messages and requests from the relay.
             LinkEvent::Frame(_) if self.peers.is_some() => {}
-            LinkEvent::Frame(frame) if self.work.paused => {
-                self.work.stalled.push_back(frame);
-                if self.work.stalled.len() > MAX_STALLED
-                    && let Some(Frame::Peer(lost)) = self.work.stalled.pop_front()
+            LinkEvent::Frame(frame) if self.state.is_paused => {
+                self.state.paused_frames.push_back(frame);
+                if self.state.paused_frames.len() > MAX_PAUSED_FRAMES
+                    && let Some(Frame::Peer(dropped)) = self.state.paused_frames.pop_front()
                 {
-                    self.executor.on_undelivered(lost.id, DropReason::ReceiverDown);
+                    self.executor.on_undelivered(dropped.id, DropReason::ReceiverDown);
                 }
             }
-            LinkEvent::Frame(frame) => self.on_frame(frame),
+            LinkEvent::Frame(frame) => self.on_relay_frame(frame),
         }
     }
 
-    pub(super) fn set_paused(&mut self, paused: bool) {
-        if self.work.paused != paused {
-            self.work.paused = paused;
-            self.executor.record(if paused { Body::Paused } else { Body::Resumed });
+    pub(super) fn set_paused(&mut self, is_paused: bool) {
+        if self.state.is_paused != is_paused {
+            self.state.is_paused = is_paused;
+            self.executor.record(if is_paused { Body::Paused } else { Body::Resumed });
         }
-        while !paused && let Some(frame) = self.work.stalled.pop_front() {
-            self.on_frame(frame);
+        while !is_paused && let Some(frame) = self.state.paused_frames.pop_front() {
+            self.on_relay_frame(frame);
         }
     }
 
-    fn on_frame(&mut self, frame: Frame) {
+    fn on_relay_frame(&mut self, frame: Frame) {
         if self.executor.stop_reason().is_some() {
             return;
         }
@@ -106,25 +106,25 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn respond_by_relay(&mut self, response: ClientResponse) {
         let id = response.id;
         self.executor.on_response_sent(id);
-        self.publish();
+        self.publish_records();
         if !self.send_frame(&Frame::Answer(response)) {
             self.executor.on_undelivered(id, DropReason::ReceiverDown);
         }
     }
 
     /// Publishes pending records. If too many accumulate while disconnected, recording stops until the node reconnects.
-    pub(super) fn publish(&mut self) {
+    pub(super) fn publish_records(&mut self) {
         let Some(relay) = &mut self.relay else { return };
         if relay.take_loss() {
-            self.executor.record_state(true, self.work.paused);
+            self.executor.record_state(true, self.state.is_paused);
         }
         if let Some(tabs) = &mut self.tabs
             && tabs.filter(&mut self.executor.recorder().records)
         {
             self.executor.reset_status();
         }
-        let at = self.executor.global_time();
-        if !relay.publish(&mut self.executor.recorder().records, at) {
+        let now = self.executor.global_time();
+        if !relay.publish(&mut self.executor.recorder().records, now) {
             self.executor.set_recording(false);
         }
     }

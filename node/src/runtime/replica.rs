@@ -99,14 +99,14 @@ pub struct Replica<P: NativeProtocol> {
     pub(super) peers: Option<Peers>,
     pub(super) tabs: Option<Box<dyn TabRoom>>,
     pub(super) writer: Writer<P::Hard>,
-    pub(super) written: watch::Receiver<WriteProgress>,
+    pub(super) write_progress: watch::Receiver<WriteProgress>,
     /// The writes in flight to the store and to the shared log.
     pub(super) lane: Lane,
     pub(super) disk: Disk,
     pub(super) applied: watch::Sender<LogIndex>,
     /// The maximum election timeout.
     pub(super) election_timeout: Duration,
-    pub(super) work: ReplicaState,
+    pub(super) state: ReplicaState,
     /// Bounded in practice, because a protocol requests one snapshot at a time.
     snapshot_sender: mpsc::UnboundedSender<SnapshotResult>,
     snapshot_receiver: mpsc::UnboundedReceiver<SnapshotResult>,
@@ -117,24 +117,24 @@ pub struct Replica<P: NativeProtocol> {
 /// A replica's work in progress.
 #[derive(Debug, Default)]
 pub(super) struct ReplicaState {
-    pub(super) paused: bool,
+    pub(super) is_paused: bool,
     /// Frames received from the relay while paused.
-    pub(super) stalled: VecDeque<Frame>,
+    pub(super) paused_frames: VecDeque<Frame>,
     /// Set during shutdown: the deadline for transferring leadership.
     pub(super) stop_deadline: Option<Instant>,
     /// The error that made the store stop accepting writes.
-    pub(super) failed: Option<StoreError>,
+    pub(super) store_error: Option<StoreError>,
     /// Cloned by the running backup task, so the reference count shows whether one is in progress.
-    pub(super) backup: Arc<()>,
+    pub(super) backup_guard: Arc<()>,
     /// This node's encoded disk image, cached while a peer with a corrupt log fetches it.
-    pub(super) image: Option<(MonoTime, Arc<OnceLock<Bytes>>)>,
+    pub(super) cached_image: Option<CachedImage>,
     /// Whether a background thread is building a snapshot.
-    pub(super) snapshotting: bool,
+    pub(super) is_snapshotting: bool,
     /// A finished snapshot that waits for the confirmation of its state.
-    pub(super) unconfirmed: Option<TakenSnapshot>,
+    pub(super) unconfirmed_snapshot: Option<TakenSnapshot>,
     pub(super) verification: Option<watch::Sender<Verification>>,
     /// When the last attempt to build or stage a snapshot ended.
-    pub(super) snapshot_finished: Option<MonoTime>,
+    pub(super) snapshot_finished_at: Option<MonoTime>,
     pub(super) checkpoints: CheckpointState,
     /// Only set if the state is on disk.
     pub(super) exports: Option<Exports>,
@@ -146,12 +146,21 @@ pub(super) struct ReplicaState {
     reported_durable: Option<WriteId>,
 }
 
+/// An encoded disk image.
+#[derive(Clone, Debug)]
+pub(super) struct CachedImage {
+    /// Identifies the image to the peer that fetches it.
+    pub(super) created_at: MonoTime,
+    /// Empty until a background thread has encoded the image.
+    pub(super) encoded: Arc<OnceLock<Bytes>>,
+}
+
 impl<P: NativeProtocol> Replica<P> {
     /// Starts a replica from `image`, the result of opening `store`.
     pub(super) fn start(
         settings: ReplicaSettings<P::Config>,
         (store, image): (impl Store<P::Hard>, &DiskImage<P::Hard>),
-        Options { machine, thread, verification, on_disk, mut hooks, forwards, tracing, tabs }: Options,
+        Options { machine, thread, verification, on_disk, mut hooks, forwards_to_leader, tracing, tabs }: Options,
         peers: Option<Peers>,
         wakeup: Arc<Notify>,
     ) -> Result<Self, StartError> {
@@ -160,7 +169,7 @@ impl<P: NativeProtocol> Replica<P> {
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
 
         let (byzantine, signer, verifier) = match byzantine {
-            Some((state, keys)) => (state, Some((cluster, keys.own)), Some(keys.members as Arc<dyn Verifier>)),
+            Some((state, keys)) => (state, Some((cluster, keys.signer)), Some(keys.members as Arc<dyn Verifier>)),
             None => (None, None, None),
         };
         let is_recording = relay.is_some() && peers.is_none();
@@ -171,19 +180,21 @@ impl<P: NativeProtocol> Replica<P> {
             hooks.on_settings_differ(&reason);
             executor.record(Body::ConditionChanged { kind: ConditionKind::Notice, text: reason });
         }
+
         let mut machine_thread = None;
         if let Some(thread) = thread {
             let applier = executor.defer_tasks();
             machine_thread = Some(thread.attach(applier, executor.applied(), Arc::clone(&wakeup)));
         }
+
         let disk = store.disk();
         executor.configure(|protocol: &mut P| protocol.spool_to(Arc::new(disk.clone())));
-        let (writer, written) =
+        let (writer, write_progress) =
             Writer::start(store, Arc::clone(&wakeup)).map_err(|error| StartError::Thread(error.kind()))?;
         let driver_settings = driver::Settings {
             node,
             family: P::FAMILY,
-            retries: forwards,
+            retries: forwards_to_leader,
             leader_timeout: TimeDelta(election_timeout.as_micros().try_into().unwrap_or(u64::MAX)),
             log_limit_bytes: log_limit,
             leader_zones,
@@ -206,11 +217,11 @@ impl<P: NativeProtocol> Replica<P> {
             peers,
             tabs,
             writer,
-            written,
+            write_progress,
             lane: Lane::default(),
             disk,
             election_timeout,
-            work: ReplicaState { verification, ..ReplicaState::default() },
+            state: ReplicaState { verification, ..ReplicaState::default() },
             snapshot_sender,
             snapshot_receiver,
             wakeup,
@@ -254,7 +265,7 @@ impl<P: NativeProtocol> Replica<P> {
     /// Captures the applied state. Returns `None` before the first entry, while a snapshot is being installed, and if
     /// the state machine has its own thread.
     #[must_use]
-    pub fn copy(&self) -> Option<StateCopy> {
+    pub fn copy_state(&self) -> Option<StateCopy> {
         if self.machine_thread.is_some() {
             return None;
         }
@@ -266,7 +277,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.monitor.status.role == Role::Leader
     }
 
-    pub(super) fn is_watched(&self) -> bool {
+    pub(super) fn has_side_channels(&self) -> bool {
         self.relay.is_some() || self.tabs.is_some()
     }
 
@@ -278,8 +289,8 @@ impl<P: NativeProtocol> Replica<P> {
     /// Whether a requested shutdown can complete: the replica is paused or has failed, or it is leaving and its writes
     /// are finished or blocked by a full disk.
     pub(super) fn may_stop(&self) -> bool {
-        let is_stuck = self.work.paused || self.executor.stop_reason().is_some();
-        if is_stuck && self.work.stop_deadline.is_some() {
+        let is_stuck = self.state.is_paused || self.executor.stop_reason().is_some();
+        if is_stuck && self.state.stop_deadline.is_some() {
             return true;
         }
         self.is_draining() && (self.writer.is_idle() || self.disk.is_stalled())
@@ -288,19 +299,19 @@ impl<P: NativeProtocol> Replica<P> {
     /// Whether shutdown is only waiting for the disk. The replica then accepts no new work, or a busy node would never
     /// stop.
     pub(super) fn is_draining(&self) -> bool {
-        self.work.stop_deadline.is_some_and(|deadline| !self.is_leader() || Instant::now() >= deadline)
+        self.state.stop_deadline.is_some_and(|deadline| !self.is_leader() || Instant::now() >= deadline)
     }
 
     /// Begins shutdown. A leader first transfers leadership if it has a successor.
     pub(super) fn begin_shutdown(&mut self) {
         let mut grace_period = Duration::ZERO;
-        if !self.work.paused
+        if !self.state.is_paused
             && let Some(successor) = self.executor.successor()
             && self.transfer_leadership(successor).is_some()
         {
             grace_period = self.election_timeout;
         }
-        self.work.stop_deadline = Some(Instant::now() + grace_period);
+        self.state.stop_deadline = Some(Instant::now() + grace_period);
         self.has_input = true;
     }
 
@@ -311,20 +322,21 @@ impl<P: NativeProtocol> Replica<P> {
         self.executor.on_transfer_request(to)
     }
 
-    /// Handles finished writes, a finished snapshot and the protocol's timer. `shared` is the shared log's progress.
-    pub(super) fn poll(&mut self, now: MonoTime, shared: Option<&WriteProgress>) {
+    /// Handles finished writes, a finished snapshot and the protocol's timer. `shared_log` is the shared log's
+    /// progress.
+    pub(super) fn poll(&mut self, now: MonoTime, shared_log: Option<&WriteProgress>) {
         if self.executor.stop_reason().is_some() {
             return;
         }
-        self.poll_writes(shared);
+        self.poll_writes(shared_log);
         self.poll_machine(now);
-        if self.work.snapshotting
+        if self.state.is_snapshotting
             && let Ok(result) = self.snapshot_receiver.try_recv()
         {
             self.has_input = true;
             self.on_snapshot_built(result);
         }
-        self.adopt_snapshot();
+        self.adopt_confirmed_snapshot();
         if P::FAMILY.is_byzantine() {
             self.poll_checkpoints(now);
         }
@@ -334,20 +346,21 @@ impl<P: NativeProtocol> Replica<P> {
         }
     }
 
-    fn poll_writes(&mut self, shared: Option<&WriteProgress>) {
-        let changed = self.written.has_changed();
-        let mut failure = shared.and_then(|shared| shared.failed.clone());
-        if !matches!(changed, Ok(false)) {
-            let progress = self.written.borrow_and_update().clone();
-            self.work.durable_in_store = progress.through;
+    fn poll_writes(&mut self, shared_log: Option<&WriteProgress>) {
+        let has_changed = self.write_progress.has_changed();
+        let mut failure = shared_log.and_then(|progress| progress.failed.clone());
+        if !matches!(has_changed, Ok(false)) {
+            let progress = self.write_progress.borrow_and_update().clone();
+            self.state.durable_in_store = progress.through;
             failure = progress.failed.or(failure);
         }
 
-        let durable = self.lane.on_written(self.work.durable_in_store, shared.and_then(|shared| shared.through));
-        if durable > self.work.reported_durable
+        let durable_in_shared_log = shared_log.and_then(|progress| progress.through);
+        let durable = self.lane.on_written(self.state.durable_in_store, durable_in_shared_log);
+        if durable > self.state.reported_durable
             && let Some(write_id) = durable
         {
-            self.work.reported_durable = durable;
+            self.state.reported_durable = durable;
             self.has_input = true;
             self.writer.on_written(write_id);
             self.executor.on_written(write_id);
@@ -355,42 +368,38 @@ impl<P: NativeProtocol> Replica<P> {
 
         if let Some(error) = failure {
             self.halt(StopReason::Storage(error.to_string()));
-            self.work.failed = Some(error);
-        } else if changed.is_err() {
+            self.state.store_error = Some(error);
+        } else if has_changed.is_err() {
             self.halt(StopReason::WriterExited);
         }
     }
 
     fn on_snapshot_built(&mut self, result: SnapshotResult) {
-        self.work.snapshotting = false;
-        self.work.snapshot_finished = Some(self.clock.now().mono);
+        self.state.is_snapshotting = false;
+        self.state.snapshot_finished_at = Some(self.clock.now().mono);
         match result {
             Ok(None) => self.executor.retry_snapshot(),
-            Ok(Some((since, snapshot))) => {
-                self.monitor.on_snapshot(
-                    true,
-                    (since, self.clock.now().mono),
-                    snapshot.index,
-                    snapshot.data.len() as u64,
-                );
-                self.work.unconfirmed = Some(snapshot);
+            Ok(Some((started_at, snapshot))) => {
+                let interval = (started_at, self.clock.now().mono);
+                self.monitor.on_snapshot_created(interval, snapshot.index, snapshot.data.len() as u64);
+                self.state.unconfirmed_snapshot = Some(snapshot);
             }
             Err(reason) => self.halt(reason),
         }
     }
 
     /// Starts the executor's writes. With a shared log, this must run in every turn, even for an idle replica.
-    pub(super) fn start_writes(&mut self, now: MonoTime, shared: Option<&mut SharedWriter>) {
-        let unstarted = self.executor.outbox().writes.len();
-        if self.executor.may_defer_writes(unstarted) && self.work.stop_deadline.is_none() {
+    pub(super) fn start_writes(&mut self, now: MonoTime, shared_log: Option<&mut SharedWriter>) {
+        let unstarted_count = self.executor.outbox().writes.len();
+        if self.executor.may_defer_writes(unstarted_count) && self.state.stop_deadline.is_none() {
             return;
         }
         let writes = &mut self.executor.outbox().writes;
         self.writer.track(now, writes);
-        if let Some(shared) = shared
+        if let Some(shared_log) = shared_log
             && let Some(writes) = P::raft_writes(writes)
         {
-            *writes = shared.route(&mut self.lane, writes, &self.disk);
+            *writes = shared_log.route(&mut self.lane, writes, &self.disk);
         }
         self.writer.queue(writes);
     }
@@ -403,23 +412,26 @@ impl<P: NativeProtocol> Replica<P> {
         if P::FAMILY.is_byzantine() {
             self.start_checkpoints(now);
         }
-        self.publish();
+
+        self.publish_records();
         self.send_to_tabs(now);
         self.send_messages(outbound);
-        self.sign_for_peers();
+        self.sign_backups_for_peers();
         self.sign_receipts();
+
         self.monitor.observe(now, self.executor.status_summary());
         self.deliver_responses(now, events);
-        self.publish();
+        self.publish_records();
         self.report_progress(events);
-        self.drive(now, Driver::end_turn);
+
+        self.with_driver(now, Driver::end_turn);
         self.handle_driver_outputs(now, outbound);
-        self.has_input |= self.driver.has_unsubmitted() && !self.work.paused;
+        self.has_input |= self.driver.has_unsubmitted() && !self.state.is_paused;
     }
 
     fn start_snapshots(&mut self, now: MonoTime) {
         for state in std::mem::take(&mut self.executor.outbox().snapshots) {
-            self.work.snapshotting = true;
+            self.state.is_snapshotting = true;
             let sender = self.snapshot_sender.clone();
             let wakeup = Arc::clone(&self.wakeup);
             let disk = self.disk.clone();
@@ -438,10 +450,10 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     fn report_progress(&mut self, events: &mut Vec<Event>) {
-        if let Some(time) = self.executor.recorder().restoring.take()
+        if let Some(interval) = self.executor.recorder().restoring.take()
             && let Some(snapshot) = self.executor.snapshot()
         {
-            self.monitor.on_snapshot(false, time, snapshot.meta.index, snapshot.data.len() as u64);
+            self.monitor.on_snapshot_restored(interval, snapshot.meta.index, snapshot.data.len() as u64);
         }
         let applied = self.executor.applied();
         let has_advanced = self.applied.send_if_modified(|published| std::mem::replace(published, applied) != applied);
@@ -449,7 +461,7 @@ impl<P: NativeProtocol> Replica<P> {
             events.push(Event::Applied(group));
         }
         if self.executor.stop_reason().is_some() {
-            let error = match &self.work.failed {
+            let error = match &self.state.store_error {
                 Some(error) => ProposeError::Storage(error.to_string()),
                 None => ProposeError::Stopped,
             };
@@ -464,11 +476,11 @@ fn voters_mismatch<H>(image: &DiskImage<H>, configured: &[NodeId]) -> Option<Str
     if stored.voters == configured {
         return None;
     }
-    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    let format_nodes = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     Some(format!(
         "the settings list the voters {}, but the store was created with {}: using the stored voters; to change the \
          membership, send a request to the leader",
-        list(configured),
-        list(&stored.voters)
+        format_nodes(configured),
+        format_nodes(&stored.voters)
     ))
 }

@@ -17,21 +17,21 @@ use super::protocols::NativeProtocol;
 
 impl<P: NativeProtocol> Replica<P> {
     /// Handles a request. Send errors are ignored, because the caller may have dropped its receiver.
-    pub(super) fn on_control(&mut self, control: Control, pressure: &DiskPressure) {
+    pub(super) fn on_control(&mut self, control: Control, disk_pressure: &DiskPressure) {
         let now = self.clock.now().mono;
         match control {
             Control::Request(request, caller) => {
-                let id = self.work.callers.insert(caller);
-                self.drive(now, |driver, cx| driver.on_request(cx, pressure, id, request));
+                let id = self.state.callers.insert(caller);
+                self.with_driver(now, |driver, cx| driver.on_request(cx, disk_pressure, id, request));
             }
             Control::Requests(requests) => {
                 for (request, caller) in requests {
-                    self.on_control(Control::Request(request, caller), pressure);
+                    self.on_control(Control::Request(request, caller), disk_pressure);
                 }
             }
             Control::CheckChange(change, response) => _ = response.send(self.check_availability(now, &change)),
-            Control::Backup(response) => self.back_up(response),
-            Control::Observe(response) => drop(response.send(self.observe(now, pressure))),
+            Control::Backup(response) => self.start_backup(response),
+            Control::Observe(response) => drop(response.send(self.observe(now, disk_pressure))),
             Control::LocalRead(read) => read(&ReplicaView {
                 machine: self.executor.machine(),
                 log: self.executor.log(),
@@ -40,13 +40,14 @@ impl<P: NativeProtocol> Replica<P> {
             }),
             Control::SetPaused(paused) => self.set_paused(paused),
             Control::Halt(reason) => self.halt(reason),
-            Control::Byzantine(request) => self.on_replica_request(request),
-            Control::Timeout | Control::Snapshot | Control::Operate(..) | Control::Change(..) if self.work.paused => {}
-            Control::Timeout => self.executor.on_timeout_request(),
-            Control::Snapshot => self.executor.on_snapshot_request(),
-            Control::Operate(Some(peer), request, caller) => self.forward_to(peer, request, caller),
-            Control::Operate(None, request, caller) => drop(caller.send(self.serve_operator(now, request))),
-            Control::Change(change, response) => drop(response.send(self.executor.on_change_request(change))),
+            Control::Byzantine(request) => self.on_byzantine_request(request),
+            Control::FireTimer | Control::TakeSnapshot | Control::Operate(..) | Control::ChangeMembers(..)
+                if self.state.is_paused => {}
+            Control::FireTimer => self.executor.on_timeout_request(),
+            Control::TakeSnapshot => self.executor.on_snapshot_request(),
+            Control::Operate(Some(peer), request, caller) => self.forward_operator_request(peer, request, caller),
+            Control::Operate(None, request, caller) => drop(caller.send(self.serve_operator_request(now, request))),
+            Control::ChangeMembers(change, response) => drop(response.send(self.executor.on_change_request(change))),
         }
     }
 
@@ -55,38 +56,38 @@ impl<P: NativeProtocol> Replica<P> {
         if self.peers.is_none() {
             return Ok(());
         }
-        let Some(next) = self.protocol().voters_after(change) else { return Ok(()) };
-        self.drive(now, |driver, cx| driver.check_availability(cx, &next))
+        let Some(next_voters) = self.protocol().voters_after(change) else { return Ok(()) };
+        self.with_driver(now, |driver, cx| driver.check_availability(cx, &next_voters))
     }
 
     /// Periodic maintenance.
-    pub(super) fn sweep(&mut self, now: MonoTime, pressure: &DiskPressure) {
+    pub(super) fn sweep(&mut self, now: MonoTime, disk_pressure: &DiskPressure) {
         self.has_input = true;
         self.share_keys(now);
         self.expire_receipts();
         self.poll_exports(now);
-        if let Some((created_at, image)) = &self.work.image
-            && *created_at + image_lifetime(image.get()) < now
+        if let Some(image) = &self.state.cached_image
+            && image.created_at + image_lifetime(image.encoded.get()) < now
         {
-            self.work.image = None;
+            self.state.cached_image = None;
         }
-        self.drive(now, |driver, cx| driver.sweep(cx, pressure));
+        self.with_driver(now, |driver, cx| driver.sweep(cx, disk_pressure));
     }
 
     /// Starts a backup. Only one runs at a time, because each needs as much memory as the state.
-    fn back_up(&mut self, response: oneshot::Sender<PendingBackup>) {
-        if Arc::strong_count(&self.work.backup) > 1 {
+    fn start_backup(&mut self, response: oneshot::Sender<PendingBackup>) {
+        if Arc::strong_count(&self.state.backup_guard) > 1 {
             return;
         }
-        let busy = Arc::clone(&self.work.backup);
-        self.request_copy(move |replica, copy| {
+        let backup_guard = Arc::clone(&self.state.backup_guard);
+        self.request_state_copy(move |replica, copy| {
             let Some(copy) = copy else { return };
             replica.executor.record(Body::BackupBegan { index: copy.meta.index });
-            drop(response.send(PendingBackup { copy, busy }));
+            drop(response.send(PendingBackup { copy, backup_guard }));
         });
     }
 
-    pub(super) fn observe(&self, now: MonoTime, pressure: &DiskPressure) -> Observation {
+    pub(super) fn observe(&self, now: MonoTime, disk_pressure: &DiskPressure) -> Observation {
         let health = self.query_driver(Driver::health);
         let snapshot = self.executor.snapshot();
         let peers = self.peers.iter().flat_map(|peers| peers.list());
@@ -99,7 +100,7 @@ impl<P: NativeProtocol> Replica<P> {
             snapshot_bytes: snapshot.map_or(0, |snapshot| snapshot.data.len() as u64),
             pending: self.driver.pending() as u64,
             disk_wait: self.writer.oldest_wait(now),
-            full_peers: pressure.full_peers(),
+            full_peers: disk_pressure.full_peers(),
             rejected_peers: peers.filter_map(|peer| Some((peer.node, peer.rejection?))).collect(),
             fatal: self.executor.stop_reason().map(ToString::to_string),
             counters: Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() },

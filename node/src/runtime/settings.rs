@@ -16,7 +16,7 @@ use quorumscope_core::wire::{self, Hello};
 
 use super::NodeError;
 use crate::net::link::RelayAddress;
-use crate::runtime::signatures::{Keys, OwnKey};
+use crate::runtime::signatures::{Keys, ReplicaSigner};
 use crate::setup::config::{ProtocolKind, ReplicaConfig, Role};
 use crate::storage::disk::{DiskSettings, Identity};
 
@@ -62,11 +62,11 @@ fn saturating_u32(number: u64) -> u32 {
 }
 
 /// The profile's Raft settings, with the timeouts overridden by the configuration.
-pub fn timed(config: &ReplicaConfig) -> raft::Config<AllOn> {
+pub fn raft_timing(config: &ReplicaConfig) -> raft::Config<AllOn> {
     let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
-    if let Some(shortest) = config.consensus.election_timeout.map(time_delta) {
-        raft.election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
-        raft.heartbeat = TimeDelta(shortest.0 / 3);
+    if let Some(min_timeout) = config.consensus.election_timeout.map(time_delta) {
+        raft.election_timeout = (min_timeout, TimeDelta(min_timeout.0.saturating_mul(2)));
+        raft.heartbeat = TimeDelta(min_timeout.0 / 3);
     }
     if let Some(heartbeat) = config.consensus.heartbeat {
         raft.heartbeat = time_delta(heartbeat);
@@ -75,17 +75,17 @@ pub fn timed(config: &ReplicaConfig) -> raft::Config<AllOn> {
 }
 
 pub fn max_election_timeout(config: &ReplicaConfig) -> Duration {
-    let (_, longest) = timed(config).election_timeout;
-    Duration::from_micros(longest.0)
+    let (_, max_timeout) = raft_timing(config).election_timeout;
+    Duration::from_micros(max_timeout.0)
 }
 
 /// The log size in bytes at which the event loop requests a snapshot. Only for Paxos, which counts only entries.
 pub fn log_limit(config: &ReplicaConfig) -> Option<u64> {
-    let bytes = u64::from(snapshots(config).threshold_bytes);
+    let bytes = u64::from(snapshot_config(config).threshold_bytes);
     if config.cluster.protocol == ProtocolKind::Paxos && bytes > 0 { Some(bytes) } else { None }
 }
 
-fn snapshots(config: &ReplicaConfig) -> SnapshotConfig {
+fn snapshot_config(config: &ReplicaConfig) -> SnapshotConfig {
     let threshold = saturating_u32(config.consensus.snapshot_threshold.unwrap_or(SNAPSHOT_AFTER_ENTRIES));
     let bytes = config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER_BYTES);
     // The protocols add the size of the stored snapshot, which is empty for a state on disk.
@@ -104,6 +104,7 @@ fn snapshots(config: &ReplicaConfig) -> SnapshotConfig {
     }
 }
 
+/// The validated Raft configuration.
 pub fn raft(config: &ReplicaConfig) -> Result<raft::Config<AllOn>, NodeError> {
     // A zone's number is the position of its first member.
     let members = &config.cluster.members;
@@ -118,19 +119,20 @@ pub fn raft(config: &ReplicaConfig) -> Result<raft::Config<AllOn>, NodeError> {
     zones.sort_unstable();
 
     let raft = raft::Config {
-        snapshots: snapshots(config),
+        snapshots: snapshot_config(config),
         zones,
         max_entries_per_append: 1_024,
         max_entry_bytes: MAX_ENTRY_BYTES,
-        ..timed(config)
+        ..raft_timing(config)
     };
     raft.validate().map_err(NodeError::input)?;
     Ok(raft)
 }
 
+/// The validated Multi-Paxos configuration.
 pub fn paxos(config: &ReplicaConfig) -> Result<paxos::Config<AllOn>, NodeError> {
-    let raft::Config { voters, election_timeout, heartbeat, .. } = timed(config);
-    let snapshots = snapshots(config);
+    let raft::Config { voters, election_timeout, heartbeat, .. } = raft_timing(config);
+    let snapshots = snapshot_config(config);
     let settings = paxos::Settings {
         election_timeout,
         heartbeat,
@@ -149,31 +151,31 @@ pub fn paxos(config: &ReplicaConfig) -> Result<paxos::Config<AllOn>, NodeError> 
     Ok(paxos::Config { voters, settings, rules: AllOn })
 }
 
-fn keys(config: &ReplicaConfig) -> Result<(Arc<OwnKey>, Keys), NodeError> {
+fn signing_keys(config: &ReplicaConfig) -> Result<(Arc<ReplicaSigner>, Keys), NodeError> {
     // The keyring learns the missing keys of joining nodes from their certificates.
-    let others = config.cluster.members.iter().filter(|member| member.id != config.node.id);
-    let mut members: Vec<_> = others.filter_map(|member| Some((member.id, member.key?))).collect();
+    let peers = config.cluster.members.iter().filter(|member| member.id != config.node.id);
+    let mut members: Vec<_> = peers.filter_map(|member| Some((member.id, member.key?))).collect();
     members.push((config.node.id, config.key().public()));
     let keys = Keys::new(config.node.id, config.key().bytes(), &members).map_err(NodeError::input)?;
-    Ok((Arc::new(OwnKey(Arc::clone(&keys.own))), keys))
+    Ok((Arc::new(ReplicaSigner(Arc::clone(&keys.signer))), keys))
 }
 
-fn limits() -> Limits {
+fn request_limits() -> Limits {
     Limits { request_bytes: MAX_ENTRY_BYTES, ..Limits::default() }
 }
 
 /// A replica suspects the primary once a request has waited 1.5 times the maximum election timeout.
 fn pbft_settings(config: &ReplicaConfig) -> pbft::Settings {
-    let raft::Config { voters, election_timeout: (_, longest), heartbeat, .. } = timed(config);
+    let raft::Config { voters, election_timeout: (_, max_timeout), heartbeat, .. } = raft_timing(config);
     pbft::Settings {
         max_batch_requests: BATCH_REQUESTS,
         pipeline: 2,
         checkpoint_interval: CHECKPOINT_INTERVAL,
         window: 4 * CHECKPOINT_INTERVAL,
-        request_timeout: (TimeDelta(longest.0.saturating_mul(3) / 2), TimeDelta(longest.0.saturating_mul(32))),
+        request_timeout: (TimeDelta(max_timeout.0.saturating_mul(3) / 2), TimeDelta(max_timeout.0.saturating_mul(32))),
         complain_on_timeout: true,
         retransmit: TimeDelta(heartbeat.0.saturating_mul(2)),
-        limits: limits(),
+        limits: request_limits(),
         chunk_bytes: CHUNK_BYTES,
         max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
         snapshot_log_bytes: SNAPSHOT_LOG_BYTES,
@@ -181,24 +183,27 @@ fn pbft_settings(config: &ReplicaConfig) -> pbft::Settings {
     }
 }
 
+/// The validated PBFT configuration, and the node's keys.
 pub fn pbft(config: &ReplicaConfig) -> Result<(pbft::Config<AllOn>, Keys), NodeError> {
-    let (own_key, keys) = keys(config)?;
-    Ok((pbft::Config::new(pbft_settings(config), AllOn, own_key).map_err(NodeError::input)?, keys))
+    let (replica_signer, keys) = signing_keys(config)?;
+    Ok((pbft::Config::new(pbft_settings(config), AllOn, replica_signer).map_err(NodeError::input)?, keys))
 }
 
+/// The validated configuration of the hybrid protocol, and the node's keys.
 pub fn hybrid(config: &ReplicaConfig) -> Result<(hybrid::Config<AllOn>, Keys), NodeError> {
-    let (own_key, keys) = keys(config)?;
+    let (replica_signer, keys) = signing_keys(config)?;
     let settings = hybrid::Settings { bft: pbft_settings(config), threat: Default::default() };
-    Ok((hybrid::Config::new(settings, AllOn, own_key).map_err(NodeError::input)?, keys))
+    Ok((hybrid::Config::new(settings, AllOn, replica_signer).map_err(NodeError::input)?, keys))
 }
 
+/// The validated `HotStuff` configuration, and the node's keys.
 pub fn hotstuff(config: &ReplicaConfig) -> Result<(hotstuff::Config<AllOn>, Keys), NodeError> {
-    let (own_key, keys) = keys(config)?;
-    let raft::Config { voters, election_timeout: (shortest, longest), .. } = timed(config);
+    let (replica_signer, keys) = signing_keys(config)?;
+    let raft::Config { voters, election_timeout: (min_timeout, max_timeout), .. } = raft_timing(config);
     let settings = hotstuff::Settings {
-        view_timeout: longest,
-        max_view_timeout: TimeDelta(longest.0.saturating_mul(16)),
-        fetch_retry: shortest,
+        view_timeout: max_timeout,
+        max_view_timeout: TimeDelta(max_timeout.0.saturating_mul(16)),
+        fetch_retry: min_timeout,
         max_batch_requests: BATCH_REQUESTS,
         checkpoint_interval: CHECKPOINT_INTERVAL,
         max_blocks: 16 * CHECKPOINT_INTERVAL,
@@ -207,10 +212,11 @@ pub fn hotstuff(config: &ReplicaConfig) -> Result<(hotstuff::Config<AllOn>, Keys
         chunk_bytes: CHUNK_BYTES,
         max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
         snapshot_log_bytes: SNAPSHOT_LOG_BYTES,
-        pool: limits(),
+        pool: request_limits(),
         ..hotstuff::Settings::default()
     };
-    let hotstuff = hotstuff::Config { settings, ..hotstuff::Config::new(config.cluster.id, voters, own_key, AllOn) };
+    let hotstuff =
+        hotstuff::Config { settings, ..hotstuff::Config::new(config.cluster.id, voters, replica_signer, AllOn) };
     hotstuff.validate().map_err(NodeError::input)?;
     Ok((hotstuff, keys))
 }
@@ -221,6 +227,7 @@ pub fn initial_members(config: &ReplicaConfig) -> Membership {
     Membership { observers, ..Membership::of(config.cluster.with_role(Role::Voter)) }
 }
 
+/// The settings of the node's store.
 pub fn disk(config: &ReplicaConfig) -> DiskSettings {
     let cluster = config.cluster.id;
     let node = config.node.id;
@@ -234,11 +241,12 @@ pub fn disk(config: &ReplicaConfig) -> DiskSettings {
     }
 }
 
+/// The address of the relay, if one is configured. Reads the token file.
 pub fn relay(config: &ReplicaConfig) -> Result<Option<RelayAddress>, NodeError> {
     let Some(url) = &config.relay.url else { return Ok(None) };
     let Some(file) = &config.relay.token_file else { return Ok(None) };
-    let unreadable = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
-    let token = std::fs::read_to_string(file).map_err(unreadable)?.trim().into();
+    let read_error = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
+    let token = std::fs::read_to_string(file).map_err(read_error)?.trim().into();
     let hello =
         Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
     Ok(Some(RelayAddress { url: url.clone(), hello }))

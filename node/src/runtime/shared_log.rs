@@ -1,4 +1,6 @@
 //! The event loop's side of the shared log: its router and writer thread.
+//!
+//! A turn is one iteration of the event loop. All groups' appends of one turn become one write.
 
 use std::sync::Arc;
 
@@ -17,35 +19,35 @@ use crate::storage::writer::{WriteProgress, Writer};
 pub(super) struct SharedWriter {
     router: Router,
     /// The writer's progress at the start of this turn.
-    written: WriteProgress,
+    turn_progress: WriteProgress,
     /// Whether disk space was low at the start of this turn. Groups then use their own stores, where snapshots free
     /// space.
-    is_tight: bool,
+    is_space_low: bool,
     writer: Writer<HardState>,
-    reports: watch::Receiver<WriteProgress>,
+    progress: watch::Receiver<WriteProgress>,
     disk: Disk,
 }
 
 impl SharedWriter {
-    pub(super) fn start(log: SharedLog, work: Arc<Notify>) -> Result<Self, StartError> {
+    pub(super) fn start(log: SharedLog, wakeup: Arc<Notify>) -> Result<Self, StartError> {
         let router = Router::new(log.last, log.round_bytes());
         let disk = log.store.disk();
-        let (writer, reports) = Writer::start(log.store, work).map_err(|error| StartError::Thread(error.kind()))?;
-        Ok(Self { router, written: WriteProgress::default(), is_tight: false, writer, reports, disk })
+        let (writer, progress) = Writer::start(log.store, wakeup).map_err(|error| StartError::Thread(error.kind()))?;
+        Ok(Self { router, turn_progress: WriteProgress::default(), is_space_low: false, writer, progress, disk })
     }
 
-    pub(super) fn reports(&self) -> watch::Receiver<WriteProgress> {
-        self.reports.clone()
+    pub(super) fn watch_progress(&self) -> watch::Receiver<WriteProgress> {
+        self.progress.clone()
     }
 
     /// Returns the writer's progress, which stays fixed for this turn.
     pub(super) fn begin_turn(&mut self) -> &WriteProgress {
-        self.written = self.reports.borrow().clone();
-        if let Some(write_id) = self.written.through {
+        self.turn_progress = self.progress.borrow().clone();
+        if let Some(write_id) = self.turn_progress.through {
             self.writer.on_written(write_id);
         }
-        self.is_tight = self.disk.is_tight() || self.disk.is_stalled();
-        &self.written
+        self.is_space_low = self.disk.is_tight() || self.disk.is_stalled();
+        &self.turn_progress
     }
 
     /// Takes the new writes of the group whose store is on `disk`, and returns those for that store.
@@ -55,13 +57,13 @@ impl SharedWriter {
         writes: &mut Vec<Write<HardState>>,
         disk: &Disk,
     ) -> Vec<Write<HardState>> {
-        let mark = if self.is_tight { None } else { disk.mark() };
+        let mark = if self.is_space_low { None } else { disk.mark() };
         self.router.route(lane, writes, mark)
     }
 
-    /// Starts one write for all groups. `needed` is the first entry that any of them needs.
-    pub(super) fn end_turn(&mut self, now: MonoTime, needed: Option<LogIndex>) {
-        if let Some(write) = self.router.end_turn(needed, self.written.through, self.is_tight) {
+    /// Starts one write for all groups. `first_needed` is the first entry that any of them needs.
+    pub(super) fn end_turn(&mut self, now: MonoTime, first_needed: Option<LogIndex>) {
+        if let Some(write) = self.router.end_turn(first_needed, self.turn_progress.through, self.is_space_low) {
             self.writer.write(now, &mut vec![write]);
         }
     }

@@ -15,21 +15,21 @@ use quorumscope_core::driver::{gateway_of, is_internal};
 use quorumscope_core::replica::Signers;
 use quorumscope_core::types::NodeId;
 
-use crate::os::clock::thread_time;
+use crate::os::clock::thread_cpu_time;
 use crate::os::lock;
 
 /// CPU time that this process has spent signing and verifying, in nanoseconds.
-static SPENT_NS: AtomicU64 = AtomicU64::new(0);
+static CPU_TIME_NS: AtomicU64 = AtomicU64::new(0);
 
 /// The CPU time spent on signatures since the process started.
-pub fn time_spent() -> Duration {
-    Duration::from_nanos(SPENT_NS.load(Ordering::Relaxed))
+pub fn signature_cpu_time() -> Duration {
+    Duration::from_nanos(CPU_TIME_NS.load(Ordering::Relaxed))
 }
 
-fn timed<T>(work: impl FnOnce() -> T) -> T {
-    let start = thread_time();
+fn with_cpu_timing<T>(work: impl FnOnce() -> T) -> T {
+    let start = thread_cpu_time();
     let result = work();
-    SPENT_NS.fetch_add(thread_time().saturating_sub(start).as_nanos() as u64, Ordering::Relaxed);
+    CPU_TIME_NS.fetch_add(thread_cpu_time().saturating_sub(start).as_nanos() as u64, Ordering::Relaxed);
     result
 }
 
@@ -43,7 +43,7 @@ impl Signer for TimedSigner {
     }
 
     fn sign(&self, statement: &Statement) -> Signature {
-        timed(|| self.0.sign(statement))
+        with_cpu_timing(|| self.0.sign(statement))
     }
 }
 
@@ -51,9 +51,9 @@ impl Signer for TimedSigner {
 ///
 /// Otherwise every replica would sign a reply to every request, which costs more than ordering the request.
 #[derive(Clone, Debug)]
-pub struct OwnKey(pub Arc<dyn Signer>);
+pub struct ReplicaSigner(pub Arc<dyn Signer>);
 
-impl Signer for OwnKey {
+impl Signer for ReplicaSigner {
     fn identity(&self) -> Identity {
         self.0.identity()
     }
@@ -67,7 +67,7 @@ impl Signer for OwnKey {
     }
 }
 
-impl Signers for OwnKey {
+impl Signers for ReplicaSigner {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
         if self.identity() != Identity::Node(node) {
             return None;
@@ -79,7 +79,7 @@ impl Signers for OwnKey {
 /// One node's signer and the verifier for all members.
 #[derive(Debug)]
 pub struct Keys {
-    pub own: Arc<dyn Signer>,
+    pub signer: Arc<dyn Signer>,
     pub members: Arc<MemberKeys>,
 }
 
@@ -89,18 +89,25 @@ impl Keys {
         for (member, key) in keys {
             members.register(Identity::Node(*member), *key)?;
         }
-        Ok(Self { own: Arc::new(TimedSigner(Ed25519Signer::new(Identity::Node(node), secret))), members })
+        Ok(Self { signer: Arc::new(TimedSigner(Ed25519Signer::new(Identity::Node(node), secret))), members })
     }
 }
 
 /// The public keys of the operator and of all known nodes, including non-voters.
 #[derive(Debug, Default)]
-pub struct MemberKeys(Mutex<(Ed25519Ring, Vec<NodeId>)>);
+pub struct MemberKeys(Mutex<KnownKeys>);
+
+#[derive(Debug, Default)]
+struct KnownKeys {
+    ring: Ed25519Ring,
+    /// The nodes that have a key in `ring`.
+    nodes: Vec<NodeId>,
+}
 
 impl MemberKeys {
     /// Registers a key. The first key registered for an identity cannot be replaced.
     pub fn register(&self, identity: Identity, key: PublicKey) -> Result<(), KeyError> {
-        let (ring, nodes) = &mut *lock(&self.0);
+        let KnownKeys { ring, nodes } = &mut *lock(&self.0);
         ring.register(identity, key)?;
         if let Identity::Node(node) = identity
             && !nodes.contains(&node)
@@ -114,49 +121,50 @@ impl MemberKeys {
 impl Verifier for MemberKeys {
     /// Client requests are usually signed by the node that opened the session, but a retry may be signed by any node.
     /// That does not apply to a node's internal session.
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
-        let (ring, nodes) = &*lock(&self.0);
+    fn verify(&self, checks: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        let KnownKeys { ring, nodes } = &*lock(&self.0);
 
         // Usually one batch verification suffices.
-        let mut expected_claims = Vec::with_capacity(claims.len());
-        for claim in claims {
-            expected_claims.push(match gateway_of_claim(claim) {
-                Some(gateway) => attributed_to(gateway, claim),
-                None => claim.clone(),
+        let mut expected_checks = Vec::with_capacity(checks.len());
+        for check in checks {
+            expected_checks.push(match session_gateway(check) {
+                Some(gateway) => attributed_to(gateway, check),
+                None => check.clone(),
             });
         }
-        if timed(|| ring.verify(&expected_claims)).is_ok() {
+        if with_cpu_timing(|| ring.verify(&expected_checks)).is_ok() {
             return Ok(());
         }
 
-        let verifies = |claim: &SignatureCheck| timed(|| ring.verify(std::slice::from_ref(claim))).is_ok();
-        for claim in claims {
-            let is_valid = match gateway_of_claim(claim) {
-                Some(gateway) if matches!(claim.by, Identity::Client(client) if is_internal(client)) => {
-                    verifies(&attributed_to(gateway, claim))
+        let is_valid_alone =
+            |check: &SignatureCheck| with_cpu_timing(|| ring.verify(std::slice::from_ref(check))).is_ok();
+        for check in checks {
+            let is_valid = match session_gateway(check) {
+                Some(gateway) if matches!(check.by, Identity::Client(client) if is_internal(client)) => {
+                    is_valid_alone(&attributed_to(gateway, check))
                 }
-                Some(_) => nodes.iter().any(|node| verifies(&attributed_to(*node, claim))),
-                None => verifies(claim),
+                Some(_) => nodes.iter().any(|node| is_valid_alone(&attributed_to(*node, check))),
+                None => is_valid_alone(check),
             };
             if !is_valid {
-                return Err(InvalidSignature { by: claim.by });
+                return Err(InvalidSignature { by: check.by });
             }
         }
         Ok(())
     }
 }
 
-/// The node that opened the session, if `claim` is that of a session's client.
-fn gateway_of_claim(claim: &SignatureCheck) -> Option<NodeId> {
-    match claim.by {
+/// The node that opened the session, if `check` is that of a session's client.
+fn session_gateway(check: &SignatureCheck) -> Option<NodeId> {
+    match check.by {
         Identity::Client(client) => gateway_of(client),
         Identity::Node(_) => None,
     }
 }
 
-/// A copy of `claim` that names `node` as the signer.
-fn attributed_to(node: NodeId, claim: &SignatureCheck) -> SignatureCheck {
-    SignatureCheck { by: Identity::Node(node), ..claim.clone() }
+/// A copy of `check` that names `node` as the signer.
+fn attributed_to(node: NodeId, check: &SignatureCheck) -> SignatureCheck {
+    SignatureCheck { by: Identity::Node(node), ..check.clone() }
 }
 
 #[cfg(test)]
@@ -168,13 +176,15 @@ mod tests {
 
     use super::*;
 
+    const CLUSTER: u64 = 9;
+
     #[test]
-    fn own_key_signs_requests_but_not_replies() {
+    fn replica_signer_signs_requests_but_not_replies() {
         let signer = Arc::new(Ed25519Signer::new(Identity::Node(NodeId(1)), [1; 32]));
-        let own_key = OwnKey(signer.clone()).signer(NodeId(1)).unwrap();
-        assert!(!own_key.signs_replies());
+        let replica_signer = ReplicaSigner(signer.clone()).signer(NodeId(1)).unwrap();
+        assert!(!replica_signer.signs_replies());
         let request = || [Proposal::open_session(ClientId(1), RequestNumber(1))].into_iter().collect();
-        assert_eq!(Bundle::signed(9, request(), &*own_key), Bundle::signed(9, request(), &*signer));
+        assert_eq!(Bundle::signed(CLUSTER, request(), &*replica_signer), Bundle::signed(CLUSTER, request(), &*signer));
     }
 
     #[test]
@@ -182,22 +192,22 @@ mod tests {
         let signer = |number: u8| Ed25519Signer::new(Identity::Node(NodeId(number.into())), [number; 32]);
         let members = [1, 2].map(|number| (NodeId(number.into()), signer(number).public_key()));
         let keys = Keys::new(NodeId(1), [1; 32], &members).unwrap();
-        let session = client_of(NodeId(1), 7);
-        let internal = ClientId(session.0 | 1 << 60);
-        assert!(is_internal(internal));
+        let session_client = client_of(NodeId(1), 7);
+        let internal_client = ClientId(session_client.0 | 1 << 60);
+        assert!(is_internal(internal_client));
         let n1 = ClientId(ClientId::NODES | 1);
-        for (client, by, is_valid) in [
-            (session, 1, true),
-            (session, 2, true),
-            (session, 3, false),
-            (internal, 1, true),
-            (internal, 2, false),
+        for (client, signing_node, is_valid) in [
+            (session_client, 1, true),
+            (session_client, 2, true),
+            (session_client, 3, false),
+            (internal_client, 1, true),
+            (internal_client, 2, false),
             (ClientId::OPERATOR, 1, false),
             (n1, 2, false),
         ] {
             let proposals = [Proposal::open_session(client, RequestNumber(1))].into_iter().collect();
-            let bundle = Bundle::signed(9, proposals, &signer(by));
-            assert_eq!(keys.members.verify(&[bundle.claim(9)]).is_ok(), is_valid, "{client} by n{by}");
+            let bundle = Bundle::signed(CLUSTER, proposals, &signer(signing_node));
+            assert_eq!(keys.members.verify(&[bundle.claim(CLUSTER)]).is_ok(), is_valid, "{client} by n{signing_node}");
         }
     }
 }

@@ -41,25 +41,25 @@ pub trait TabRoom: Send {
 impl<P: NativeProtocol> Replica<P> {
     /// Drops the frame if the node is not processing packets from its peers either.
     pub(super) fn on_tab_frame(&mut self, frame: Option<Bytes>) {
-        let accepts_input = !self.work.paused && self.query_driver(Driver::accepts_input);
+        let accepts_input = !self.state.is_paused && self.query_driver(Driver::accepts_input);
         let is_disconnect = frame.is_none();
         if !accepts_input && !is_disconnect {
             return;
         }
         let now = self.clock.now().mono;
-        if let Some((tabs, executor)) = self.with_tabs() {
+        if let Some((tabs, executor)) = self.tabs_and_executor() {
             tabs.on_frame(now, frame.as_deref(), executor);
         }
     }
 
     pub(super) fn send_to_tabs(&mut self, now: MonoTime) {
-        if let Some((tabs, executor)) = self.with_tabs() {
+        if let Some((tabs, executor)) = self.tabs_and_executor() {
             tabs.flush(now, executor);
         }
     }
 
     /// Returns `None` for protocols other than Raft and PBFT, whose configuration does not allow tabs.
-    fn with_tabs(&mut self) -> Option<(&mut Box<dyn TabRoom>, TabPeer<'_>)> {
+    fn tabs_and_executor(&mut self) -> Option<(&mut Box<dyn TabRoom>, TabPeer<'_>)> {
         let tabs = self.tabs.as_mut()?;
         let executor: &mut dyn Any = &mut self.executor;
         let peer = if P::FAMILY.is_byzantine() {

@@ -17,30 +17,30 @@ pub struct Verification {
     /// The state machine's agreement, as of its last change.
     pub agreement: Agreement,
     /// Whether this binary's version is active, so that its commands need no conversion.
-    pub admits_all: bool,
+    pub is_version_active: bool,
     /// Whether a quorum has confirmed the state with which the node started.
     pub has_started: bool,
     /// The index of the last snapshot or command that needed a confirmation, or 0.
-    pub snapshot: LogIndex,
+    pub requested_index: LogIndex,
     /// The shapes of this node's commands that a Byzantine quorum has been seen to decode.
     pub confirmed_shapes: BTreeSet<u64>,
 }
 
 impl Verification {
     /// Asks for the confirmation of the state at `index`. Returns whether the request is new.
-    pub fn request(&mut self, index: LogIndex) -> bool {
-        let is_new = index > self.snapshot;
-        self.snapshot = self.snapshot.max(index);
+    pub fn request_confirmation(&mut self, index: LogIndex) -> bool {
+        let is_new = index > self.requested_index;
+        self.requested_index = self.requested_index.max(index);
         is_new
     }
 }
 
 impl<P: NativeProtocol> Replica<P> {
     /// Passes the finished snapshot to the protocol, if its state is confirmed.
-    pub(super) fn adopt_snapshot(&mut self) {
-        let Some(index) = self.work.unconfirmed.as_ref().map(|snapshot| snapshot.index) else { return };
-        if let Some(verification) = &self.work.verification {
-            verification.send_if_modified(|verification| verification.request(index));
+    pub(super) fn adopt_confirmed_snapshot(&mut self) {
+        let Some(index) = self.state.unconfirmed_snapshot.as_ref().map(|snapshot| snapshot.index) else { return };
+        if let Some(verification) = &self.state.verification {
+            verification.send_if_modified(|verification| verification.request_confirmation(index));
             let agreement = &verification.borrow().agreement;
             // A check needs space in the log, which only this snapshot can free.
             let is_forced = self.disk.is_stalled() && agreement.disputed().is_none();
@@ -48,7 +48,7 @@ impl<P: NativeProtocol> Replica<P> {
                 return;
             }
         }
-        if let Some(snapshot) = self.work.unconfirmed.take() {
+        if let Some(snapshot) = self.state.unconfirmed_snapshot.take() {
             self.has_input = true;
             self.executor.on_snapshot_made(snapshot);
         }

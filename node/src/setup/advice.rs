@@ -11,7 +11,7 @@ use crate::setup::kind::ClusterKind;
 /// The recovery steps for one kind of cluster, as `quorumscope` subcommands. `OLD` and `NEW` stand for the node IDs.
 struct RecoverySteps {
     /// The commands to run before creating the new node.
-    before: &'static [&'static str],
+    prepare: &'static [&'static str],
     /// The commands that format the new node's data directory.
     format: &'static [&'static str],
     /// The commands that make the running node a voter.
@@ -22,61 +22,62 @@ struct RecoverySteps {
     last_resort: &'static str,
 }
 
-const RESTORE: &str = "restore a backup into a new cluster";
+const RESTORE_ADVICE: &str = "restore a backup into a new cluster";
 
 fn steps_for(kind: ClusterKind) -> RecoverySteps {
-    let learner = RecoverySteps {
-        before: &[],
+    let learner_steps = RecoverySteps {
+        prepare: &[],
         format: &["node --init"],
         admit: &["admin add NEW", "admin promote NEW"],
         replace: &["admin add NEW", "admin promote NEW", "admin remove OLD"],
-        last_resort: RESTORE,
+        last_resort: RESTORE_ADVICE,
     };
     match kind {
-        ClusterKind::Keys(ProtocolKind::Raft | ProtocolKind::Paxos) => {
-            RecoverySteps { last_resort: "retire the survivors with `node --retire`, or restore a backup", ..learner }
-        }
-        ClusterKind::Keys(ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid) => {
-            RecoverySteps { admit: &["admin add NEW"], replace: &["admin add NEW --replaces OLD"], ..learner }
+        ClusterKind::KeyValue(ProtocolKind::Raft | ProtocolKind::Paxos) => RecoverySteps {
+            last_resort: "retire the survivors with `node --retire`, or restore a backup",
+            ..learner_steps
+        },
+        ClusterKind::KeyValue(ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid) => {
+            RecoverySteps { admit: &["admin add NEW"], replace: &["admin add NEW --replaces OLD"], ..learner_steps }
         }
         ClusterKind::Shards => RecoverySteps {
-            before: &["admin remove OLD"],
+            prepare: &["admin remove OLD"],
             admit: &["admin add NEW"],
             replace: &["admin add NEW"],
-            ..learner
+            ..learner_steps
         },
         ClusterKind::Federation => RecoverySteps {
-            before: &["federation demote OLD", "federation leave OLD"],
+            prepare: &["federation demote OLD", "federation leave OLD"],
             format: &["federation invite", "federation join"],
             admit: &["federation promote NEW"],
             replace: &["federation promote NEW"],
-            last_resort: RESTORE,
+            last_resort: RESTORE_ADVICE,
         },
     }
 }
 
 /// Returns the `quorumscope` subcommands that make a new, running node a voter.
 #[must_use]
-pub fn admission(kind: ClusterKind, new: NodeId) -> Vec<String> {
-    steps_for(kind).admit.iter().map(|command| command.replace("NEW", &new.to_string())).collect()
+pub fn admission_commands(kind: ClusterKind, new_node: NodeId) -> Vec<String> {
+    steps_for(kind).admit.iter().map(|command| command.replace("NEW", &new_node.to_string())).collect()
 }
 
 /// Returns recovery advice for a node whose store is corrupt or lost, for appending to an error after a semicolon.
 #[must_use]
-pub fn remedy(cluster: &Cluster, old: NodeId) -> String {
-    let RecoverySteps { before, format, replace, last_resort, .. } = steps_for(cluster.kind());
-    if cluster.regions.is_gateway(old) {
-        return format!("a gateway cannot be replaced, so make a backup with the other gateways and {RESTORE}");
+pub fn remedy(cluster: &Cluster, lost_node: NodeId) -> String {
+    let RecoverySteps { prepare, format, replace, last_resort, .. } = steps_for(cluster.kind());
+    if cluster.regions.is_gateway(lost_node) {
+        return format!("a gateway cannot be replaced, so make a backup with the other gateways and {RESTORE_ADVICE}");
     }
-    let list = |commands: &[&[&str]]| {
+    let format_commands = |commands: &[&[&str]]| {
         let quoted = commands.concat().into_iter().map(|command| format!("`{command}`"));
-        quoted.collect::<Vec<_>>().join(", ").replace("OLD", &old.to_string())
+        quoted.collect::<Vec<_>>().join(", ").replace("OLD", &lost_node.to_string())
     };
     format!(
-        "replace {old} with a node under a new id: run {}, start that node, and run {}. If the other nodes do not \
+        "replace {lost_node} with a node under a new id: run {}, start that node, and run {}. If the other nodes do not \
          form a quorum, {last_resort}",
-        list(&[before, &["config add-node"], format]),
-        list(&[replace]),
+        format_commands(&[prepare, &["config add-node"], format]),
+        format_commands(&[replace]),
     )
 }
 
@@ -90,7 +91,7 @@ mod tests {
 
     const AGENTS: Option<Capacity> = Some(Capacity { cpu_milli: 1, memory_mib: 1 });
 
-    fn cluster(plan: &ClusterPlan) -> Cluster {
+    fn generate_cluster(plan: &ClusterPlan) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         NodeConfig::load_with(&keys::generate(dir.path(), plan).unwrap()[0], []).unwrap().cluster
     }
@@ -99,7 +100,7 @@ mod tests {
     fn advice_matches_cluster_kind() {
         for kind in ClusterKind::ALL {
             let (plan, expected): (_, &[&str]) = match kind {
-                ClusterKind::Keys(protocol) => (
+                ClusterKind::KeyValue(protocol) => (
                     ClusterPlan { protocol, ..ClusterPlan::default() },
                     match protocol {
                         ProtocolKind::Raft | ProtocolKind::Paxos => {
@@ -116,23 +117,29 @@ mod tests {
                     (ClusterPlan { agents: AGENTS, ..ClusterPlan::default() }, &["federation join", "demote n2"])
                 }
             };
-            let text = remedy(&cluster(&plan), NodeId(2)) + &admission(kind, NodeId(9)).join(" ");
+
+            let advice = remedy(&generate_cluster(&plan), NodeId(2)) + &admission_commands(kind, NodeId(9)).join(" ");
             let phrases = ["--init", "admin add", "admin promote", "admin remove n2", "--replaces n2", "--retire"];
             let phrases = phrases.into_iter().chain(["federation join", "demote n2", "repair"]);
-            assert_eq!(phrases.filter(|phrase| text.contains(phrase)).collect::<Vec<_>>(), expected, "{kind}: {text}");
-            assert!(
-                text.contains("config add-node") && text.contains("restore a backup") && text.ends_with("n9"),
-                "{text}"
+            assert_eq!(
+                phrases.filter(|phrase| advice.contains(phrase)).collect::<Vec<_>>(),
+                expected,
+                "{kind}: {advice}"
             );
+            assert!(advice.contains("config add-node"), "{advice}");
+            assert!(advice.contains("restore a backup"), "{advice}");
+            assert!(advice.ends_with("n9"), "{advice}");
         }
     }
 
     #[test]
     fn gateway_advice_is_restore_not_replace() {
         let regions = Regions(["a", "b", "c"].map(String::from).into());
-        let text =
-            remedy(&cluster(&ClusterPlan { nodes: 1, agents: AGENTS, regions, ..ClusterPlan::default() }), NodeId(1));
-        assert!(!text.contains("config add-node") && text.contains("restore a backup"), "{text}");
+        let advice = remedy(
+            &generate_cluster(&ClusterPlan { nodes: 1, agents: AGENTS, regions, ..ClusterPlan::default() }),
+            NodeId(1),
+        );
+        assert!(!advice.contains("config add-node") && advice.contains("restore a backup"), "{advice}");
     }
 
     #[test]
@@ -147,15 +154,15 @@ mod tests {
             last: Default::default(),
             has_peers: true,
         };
-        let tail = StoreError::LostTail { found: 1, synced: 2 };
+        let lost_tail = StoreError::LostTail { found: 1, synced: 2 };
         for error in
-            [StoreError::NotFormatted, tail, StoreError::Damaged(damage), StoreError::Unusable("a hole".into())]
+            [StoreError::NotFormatted, lost_tail, StoreError::Damaged(damage), StoreError::Unusable("a hole".into())]
         {
-            let text = error.to_string();
-            assert!(
-                error.is_loss() && !["replace", "peer", "--init"].iter().any(|phrase| text.contains(phrase)),
-                "{text}"
-            );
+            let message = error.to_string();
+            assert!(error.is_loss(), "{message}");
+            for phrase in ["replace", "peer", "--init"] {
+                assert!(!message.contains(phrase), "{message}");
+            }
         }
     }
 }

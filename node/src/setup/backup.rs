@@ -24,6 +24,9 @@ pub use signed::{TrustAnchor, VerifiedBackup};
 const MAGIC: &[u8; 8] = b"QSBACKUP";
 const CHECKSUM_BYTES: usize = 32;
 
+/// The number of checksum bytes in the name of an unsigned backup.
+const SHORT_NAME_BYTES: usize = 8;
+
 /// A restored cluster's log starts this far above the backup's index, so that no index that a client saw is reused.
 pub const RESTORE_INDEX_GAP: u64 = 1 << 32;
 
@@ -56,7 +59,7 @@ pub enum BackupError {
     /// The backup is from an incompatible kind of cluster.
     #[error(
         "the backup comes from {backup}, and {cluster} cannot be restored from it; generate one with {}",
-        backup.option()
+        backup.cli_option()
     )]
     OtherKind {
         /// The kind of cluster that made the backup.
@@ -109,14 +112,14 @@ pub fn seal(layout: Layout, body: &impl Serialize) -> Bytes {
 /// # Errors
 /// Fails if the bytes are not an intact backup with a known layout.
 pub fn unseal(bytes: &[u8]) -> Result<(Layout, &[u8]), BackupError> {
-    let rest = bytes.strip_prefix(MAGIC).ok_or(BackupError::NotABackup)?;
-    let (&version, rest) = rest.split_first().ok_or(BackupError::Corrupt)?;
+    let after_magic = bytes.strip_prefix(MAGIC).ok_or(BackupError::NotABackup)?;
+    let (&version, after_version) = after_magic.split_first().ok_or(BackupError::Corrupt)?;
     if version == application::LAYOUT {
         return Err(BackupError::Application);
     }
     let layout = [Layout::Plain, Layout::Signed, Layout::Groups].into_iter().find(|layout| *layout as u8 == version);
     let layout = layout.ok_or(BackupError::Version(version))?;
-    let (body, checksum) = rest.split_last_chunk::<CHECKSUM_BYTES>().ok_or(BackupError::Corrupt)?;
+    let (body, checksum) = after_version.split_last_chunk::<CHECKSUM_BYTES>().ok_or(BackupError::Corrupt)?;
     if Sha256::digest(&bytes[..bytes.len() - CHECKSUM_BYTES])[..] != checksum[..] {
         return Err(BackupError::Corrupt);
     }
@@ -134,15 +137,15 @@ pub fn encode(protocol: ProtocolKind, snapshot: &Snapshot) -> Bytes {
 /// # Errors
 /// As for [`unseal`].
 pub fn kind(bytes: &[u8]) -> Result<ClusterKind, BackupError> {
-    open(bytes).map(|(kind, _)| kind)
+    split_kind(bytes).map(|(kind, _)| kind)
 }
 
 /// Returns the cluster kind and the rest of the body.
-fn open(bytes: &[u8]) -> Result<(ClusterKind, &[u8]), BackupError> {
+fn split_kind(bytes: &[u8]) -> Result<(ClusterKind, &[u8]), BackupError> {
     let (layout, body) = unseal(bytes)?;
-    let (name, rest): (&str, _) = postcard::take_from_bytes(body).map_err(|_| BackupError::Corrupt)?;
+    let (name, contents): (&str, _) = postcard::take_from_bytes(body).map_err(|_| BackupError::Corrupt)?;
     match ClusterKind::ALL.into_iter().find(|kind| kind.name() == name) {
-        Some(kind) if layout_of(kind) == layout => Ok((kind, rest)),
+        Some(kind) if layout_of(kind) == layout => Ok((kind, contents)),
         Some(kind) if kind.is_byzantine() => Err(BackupError::Forged),
         Some(_) | None => Err(BackupError::Corrupt),
     }
@@ -150,8 +153,8 @@ fn open(bytes: &[u8]) -> Result<(ClusterKind, &[u8]), BackupError> {
 
 fn layout_of(kind: ClusterKind) -> Layout {
     match kind {
-        ClusterKind::Keys(protocol) if protocol.is_byzantine() => Layout::Signed,
-        ClusterKind::Keys(_) => Layout::Plain,
+        ClusterKind::KeyValue(protocol) if protocol.is_byzantine() => Layout::Signed,
+        ClusterKind::KeyValue(_) => Layout::Plain,
         ClusterKind::Shards | ClusterKind::Federation => Layout::Groups,
     }
 }
@@ -174,11 +177,11 @@ pub fn check_kind(bytes: &[u8], cluster: ClusterKind) -> Result<(), BackupError>
 /// As for [`unseal`]. Also fails if a signed backup lacks `trust` or a quorum of valid signatures, or if `trust` is
 /// given for an unsigned backup.
 pub fn verify(bytes: &[u8], trust: Option<&TrustAnchor>) -> Result<Option<VerifiedBackup>, BackupError> {
-    let (kind, rest) = open(bytes)?;
+    let (kind, contents) = split_kind(bytes)?;
     match kind {
-        ClusterKind::Keys(protocol) if protocol.is_byzantine() => {
+        ClusterKind::KeyValue(protocol) if protocol.is_byzantine() => {
             let (snapshot, signatures): (Snapshot, Signatures) =
-                postcard::from_bytes(rest).map_err(|_| BackupError::Corrupt)?;
+                postcard::from_bytes(contents).map_err(|_| BackupError::Corrupt)?;
             let trust = trust.ok_or(BackupError::Unverified)?;
             signatures.verify(protocol, &snapshot, trust).map(Some)
         }
@@ -193,7 +196,7 @@ pub fn verify(bytes: &[u8], trust: Option<&TrustAnchor>) -> Result<Option<Verifi
 /// # Errors
 /// As for [`unseal`].
 pub fn name(bytes: &[u8]) -> Result<String, BackupError> {
-    let length = if kind(bytes)?.is_byzantine() { CHECKSUM_BYTES } else { 8 };
+    let length = if kind(bytes)?.is_byzantine() { CHECKSUM_BYTES } else { SHORT_NAME_BYTES };
     Ok(bytes.iter().rev().take(length).map(|byte| format!("{byte:02x}")).collect())
 }
 
@@ -202,10 +205,10 @@ pub fn name(bytes: &[u8]) -> Result<String, BackupError> {
 /// # Errors
 /// As for [`unseal`], or if the backup contains several groups.
 pub fn decode(bytes: &[u8]) -> Result<(ProtocolKind, Snapshot), BackupError> {
-    match open(bytes)? {
-        (ClusterKind::Keys(protocol), rest) => {
-            Ok((protocol, postcard::from_bytes(rest).map_err(|_| BackupError::Corrupt)?))
+    match split_kind(bytes)? {
+        (ClusterKind::KeyValue(protocol), contents) => {
+            Ok((protocol, postcard::from_bytes(contents).map_err(|_| BackupError::Corrupt)?))
         }
-        (backup, _) => Err(BackupError::OtherKind { backup, cluster: ClusterKind::Keys(ProtocolKind::Raft) }),
+        (backup, _) => Err(BackupError::OtherKind { backup, cluster: ClusterKind::KeyValue(ProtocolKind::Raft) }),
     }
 }

@@ -40,9 +40,12 @@ pub use regions::Regions;
 pub use replica::ReplicaConfig;
 pub use trust::{Trust, TrustedReplica};
 #[doc(hidden)]
-pub use values::url as base_url;
+pub use values::parse_base_url as base_url;
 pub(crate) use values::{is_loopback, listen_address};
 pub use values::{parse_duration, split_address};
+
+/// Caps the revision floor, so that a clock far in the future cannot exhaust the integers that JSON represents exactly.
+const MAX_REVISION_FLOOR: u64 = 1 << 52;
 
 /// The contents of a server's `node.toml`. Relative paths are resolved against the file's directory.
 #[derive(Clone, Debug)]
@@ -111,7 +114,7 @@ pub struct Cluster {
     pub members: Vec<Member>,
     /// The members outside this node's own region or level. Filled in by [`NodeConfig::load`] if there are regions.
     #[serde(skip)]
-    pub others: Vec<Member>,
+    pub remote_members: Vec<Member>,
 }
 
 /// The `[cluster.agents]` section: the resources that a node offers to agents.
@@ -147,10 +150,10 @@ pub enum ProtocolKind {
 #[serde(deny_unknown_fields)]
 pub struct Member {
     /// The node ID, written as `n1`, `n2` and so on.
-    #[serde(deserialize_with = "values::node")]
+    #[serde(deserialize_with = "values::node_id")]
     pub id: NodeId,
     /// The `host:port` that peers connect to.
-    #[serde(deserialize_with = "values::address")]
+    #[serde(deserialize_with = "values::host_and_port")]
     pub peer: String,
     /// The base URL of the member's REST API, without a trailing slash.
     #[serde(deserialize_with = "values::base_url")]
@@ -183,17 +186,17 @@ pub enum Role {
 #[serde(deny_unknown_fields)]
 pub struct Local {
     /// This node's ID, which must be one of the members.
-    #[serde(deserialize_with = "values::node")]
+    #[serde(deserialize_with = "values::node_id")]
     pub id: NodeId,
     /// The directory for the log and snapshots.
     pub data: PathBuf,
     /// The node's Ed25519 key, as PKCS #8 PEM.
     pub key_file: PathBuf,
     /// The address to listen on for peer connections.
-    #[serde(deserialize_with = "values::listen")]
+    #[serde(deserialize_with = "values::socket_address")]
     pub listen_peer: SocketAddr,
     /// The address to serve the REST API on.
-    #[serde(deserialize_with = "values::listen")]
+    #[serde(deserialize_with = "values::socket_address")]
     pub listen_api: SocketAddr,
     /// Whether an administrator may inject faults.
     #[serde(default)]
@@ -203,7 +206,7 @@ pub struct Local {
     /// The size of a log segment in bytes.
     pub segment_bytes: Option<u64>,
     /// An artificial delay added to each message to a member in another zone.
-    #[serde(default, deserialize_with = "values::duration")]
+    #[serde(default, deserialize_with = "values::optional_duration")]
     pub emulated_latency: Option<Duration>,
 }
 
@@ -215,17 +218,17 @@ pub struct Consensus {
     #[serde(deserialize_with = "values::profile")]
     pub profile: Profile,
     /// The minimum election timeout.
-    #[serde(deserialize_with = "values::duration")]
+    #[serde(deserialize_with = "values::optional_duration")]
     pub election_timeout: Option<Duration>,
     /// The interval between a leader's heartbeats.
-    #[serde(deserialize_with = "values::duration")]
+    #[serde(deserialize_with = "values::optional_duration")]
     pub heartbeat: Option<Duration>,
     /// The number of applied entries between snapshots.
     pub snapshot_threshold: Option<u64>,
     /// The number of applied bytes between snapshots.
     pub snapshot_bytes: Option<u64>,
     /// How long a request may wait for its result.
-    #[serde(deserialize_with = "values::duration")]
+    #[serde(deserialize_with = "values::optional_duration")]
     pub request_timeout: Option<Duration>,
 }
 
@@ -342,25 +345,27 @@ impl NodeConfig {
         if source.has_section("credentials") {
             let problem = "this node runs an application's own state machine; use `Node::init`, `Node::start`, \
                            `Node::restore` and `Node::retire` in that application";
-            return Err(source.at("credentials", problem.to_owned()));
+            return Err(source.error_at_key("credentials", problem.to_owned()));
         }
         let locate = |error: ConfigError| {
-            let key = match error.place.as_str() {
+            let key = match error.location.as_str() {
                 "credentials.ca" => "federation.tls.ca",
                 "credentials.certificate" => "federation.tls.certificate",
                 "credentials.key" => "node.key_file",
                 key => key,
             };
-            source.at(key, error.problem)
+            source.error_at_key(key, error.problem)
         };
+
         let NodeFile { cluster, mut node, consensus, mut federation, telemetry, mut relay } = source.parse()?;
         let tls = &mut federation.tls;
         let paths = [&mut node.data, &mut node.key_file, &mut tls.ca, &mut tls.certificate];
-        source.resolve(paths.into_iter().chain(&mut relay.token_file));
+        source.resolve_paths(paths.into_iter().chain(&mut relay.token_file));
         let credentials = Credentials::read(&tls.ca, &tls.certificate, &node.key_file).map_err(locate)?;
+
         let mut config = Self { cluster, node, consensus, federation, telemetry, relay, credentials };
-        check::server(&config).map_err(locate)?;
-        config.cluster = config.cluster.seen_by(config.node.id);
+        check::check_server(&config).map_err(locate)?;
+        config.cluster = config.cluster.view_from(config.node.id);
         Ok(config)
     }
 
@@ -392,8 +397,7 @@ impl Cluster {
     /// A lower bound on a restored cluster's revisions, which keeps them above those of every earlier restore.
     #[must_use]
     pub fn revision_floor(&self) -> u64 {
-        // Cap the value, so that a clock far in the future cannot exhaust the integers that JSON represents exactly.
-        self.restored_us.unwrap_or(0).min(1 << 52)
+        self.restored_us.unwrap_or(0).min(MAX_REVISION_FLOOR)
     }
 
     /// Returns the member with this ID.
@@ -417,7 +421,7 @@ impl Cluster {
     }
 
     /// Reads the `[cluster]` section of a file, ignoring other sections.
-    pub(crate) fn section_of(path: &Path) -> Result<Self, ConfigError> {
+    pub(crate) fn load_section(path: &Path) -> Result<Self, ConfigError> {
         #[derive(Deserialize)]
         struct File {
             cluster: Cluster,
@@ -485,9 +489,9 @@ impl ClientConfig {
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let source = Source::read(path.as_ref(), [])?;
         let mut config: Self = source.parse()?;
-        source.resolve(config.token_file.iter_mut().chain(&mut config.ca).chain(&mut config.credential_file));
+        source.resolve_paths(config.token_file.iter_mut().chain(&mut config.ca).chain(&mut config.credential_file));
         if let Some(trust) = &config.trust {
-            trust.anchor().map_err(|problem| source.at("trust", problem))?;
+            trust.anchor().map_err(|problem| source.error_at_key("trust", problem))?;
         }
         Ok(config)
     }
@@ -498,6 +502,6 @@ impl ClientConfig {
     /// Fails if the file is unreadable.
     pub fn token(&self) -> Result<Option<String>, ConfigError> {
         let Some(path) = &self.token_file else { return Ok(None) };
-        Ok(Some(read::text(path)?.trim().to_owned()))
+        Ok(Some(read::read_text(path)?.trim().to_owned()))
     }
 }

@@ -78,7 +78,7 @@ impl Credential {
     /// Fails if the file is unreadable or holds no credential. The message never includes the file's contents.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
         let error = |problem: &dyn std::fmt::Display| ConfigError {
-            place: path.display().to_string(),
+            location: path.display().to_string(),
             problem: format!("{problem}; `quorumscope config credential` prints a credential"),
         };
         let text = std::fs::read_to_string(path).map_err(|reason| error(&reason))?;

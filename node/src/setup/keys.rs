@@ -1,9 +1,9 @@
 //! Generates a cluster's keys, certificates, tokens and configuration files.
 //!
 //! [`generate`] populates a directory. Each subdirectory `nK` contains everything that one machine needs. The rest
-//! stays with the operator: `ca.key` signs node certificates ([`add`]), `token.key` signs client tokens ([`token`]),
-//! and `cluster.toml` records every node ID issued so far, so that none is reused. `library` generates the smaller set of
-//! files that an application's cluster needs.
+//! stays with the operator: `ca.key` signs node certificates ([`add_node`]), `token.key` signs client tokens
+//! ([`issue_token`]), and `cluster.toml` records every node ID issued so far, so that none is reused. `library`
+//! generates the smaller set of files that an application's cluster needs.
 
 mod authority;
 mod files;
@@ -99,7 +99,7 @@ pub enum KeysError {
 }
 
 impl KeysError {
-    fn at(path: &Path) -> impl FnOnce(io::Error) -> Self {
+    fn for_file(path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |error| Self::File { path: path.to_owned(), error }
     }
 }
@@ -164,19 +164,23 @@ impl ClusterPlan {
     }
 
     fn check(&self) -> Result<(), KeysError> {
-        let is_plain = self.agents.is_none() && self.observers == 0;
-        crate::setup::config::check_shards(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
+        let has_no_observers_or_agents = self.agents.is_none() && self.observers == 0;
+        crate::setup::config::check_shards(self.shards, self.protocol, has_no_observers_or_agents)
+            .map_err(KeysError::Input)?;
         self.regions.check(self.agents.is_some()).map_err(KeysError::Input)?;
 
-        let total = self.placements().len();
-        let regions = self.regions.0.len();
+        let node_count = self.placements().len();
+        let region_count = self.regions.0.len();
         let is_valid_zone = |zone: &String| {
             (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
         };
-        let problem = if self.nodes == 0 || total >= usize::from(PEER_PORT_OFFSET) {
+        let problem = if self.nodes == 0 || node_count >= usize::from(PEER_PORT_OFFSET) {
             "a cluster needs at least 1 voter and can have at most 99 nodes; change --nodes or --observers".into()
-        } else if ![1, regions.max(1), total].contains(&self.hosts.len()) {
-            format!("got {} hosts for {total} nodes; specify one host for all nodes, or one per node", self.hosts.len())
+        } else if ![1, region_count.max(1), node_count].contains(&self.hosts.len()) {
+            format!(
+                "got {} hosts for {node_count} nodes; specify one host for all nodes, or one per node",
+                self.hosts.len()
+            )
         } else if !self.zones.iter().all(is_valid_zone) {
             format!("a zone name must be 1 to {MAX_ZONE_BYTES} ASCII characters without spaces, as in --zones a,b,c")
         } else if self.agents.is_some() && self.protocol != ProtocolKind::Raft {
@@ -185,7 +189,7 @@ impl ClusterPlan {
             format!("{} sends nothing to observers; omit --observers", self.protocol)
         } else if self.signed_writes_only && !self.protocol.is_byzantine() {
             "--signed-writes-only needs --protocol pbft, hotstuff or hybrid".into()
-        } else if self.latency.is_some() && self.zones.len().max(regions) < 2 {
+        } else if self.latency.is_some() && self.zones.len().max(region_count) < 2 {
             "latency applies between zones; add --zones a,b,c".into()
         } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
             "the latency is too long; the maximum is 1s".into()
@@ -233,28 +237,31 @@ pub fn generate_with(
         shards: plan.shards,
         regions: plan.regions.clone(),
         members: Vec::new(),
-        others: Vec::new(),
+        remote_members: Vec::new(),
     };
-    let tls = !plan.hosts.iter().all(|host| is_loopback(host));
+
+    let uses_tls = !plan.hosts.iter().all(|host| is_loopback(host));
     let mut keys = Vec::new();
-    for ((number, (zone, role)), host) in (1..).zip(plan.placements()).zip(plan.hosts.iter().cycle()) {
+    for (index, (zone, role)) in plan.placements().into_iter().enumerate() {
+        let node = NodeId(index as u32 + 1);
+        let host = &plan.hosts[index % plan.hosts.len()];
         let key = next_key()?;
-        let member = member(NodeId(number), host, plan.port, tls, key.public())?;
+        let member = new_voter(node, host, plan.port, uses_tls, key.public())?;
         cluster.members.push(Member { zone, role, ..member });
         keys.push(key);
     }
 
     let token_key = next_key()?;
     let ca = authority.certificate()?;
-    let admin = capability(id, "admin", &Operation::ALL, &[String::new()], ADMIN_LIFETIME);
+    let admin = new_capability(id, "admin", &Operation::ALL, &[String::new()], ADMIN_LIFETIME);
     let mut files = Files::default();
-    files.key(dir.join("ca.key"), ca_key);
-    files.public(dir.join("ca.crt"), ca.clone());
-    files.key(dir.join("token.key"), &token_key);
-    files.secret(dir.join("admin.token"), admin.sign(&token_key) + "\n");
+    files.add_key(dir.join("ca.key"), ca_key);
+    files.add_public(dir.join("ca.crt"), ca.clone());
+    files.add_key(dir.join("token.key"), &token_key);
+    files.add_secret(dir.join("admin.token"), admin.sign(&token_key) + "\n");
     if cluster.client_authority.is_some() {
         let credential = Credential::issue(next_key()?, admin, ca_key);
-        files.secret(dir.join("admin.credential"), credential.to_text() + "\n");
+        files.add_secret(dir.join("admin.credential"), credential.to_text() + "\n");
     }
 
     // The gateways and the first node of each region cover all federations.
@@ -263,15 +270,16 @@ pub fn generate_with(
         clients.insert(client_file(dir, &plan.regions, member.id), member.id);
     }
     for (path, node) in clients {
-        files.public(path, files::client(&cluster.seen_by(node)));
+        files.add_public(path, files::render_client(&cluster.view_from(node)));
     }
 
-    let shared = Shared { dir, cluster: &cluster, authority, ca, token_key: token_key.public(), latency: plan.latency };
+    let inputs =
+        NodeDirInputs { dir, cluster: &cluster, authority, ca, token_key: token_key.public(), latency: plan.latency };
     let mut paths = Vec::new();
     for (member, key) in cluster.members.iter().zip(&keys) {
-        paths.push(shared.add_node_dir(member, key, &mut files)?);
+        paths.push(inputs.add_node_dir(member, key, &mut files)?);
     }
-    files.public(dir.join("cluster.toml"), files::cluster(&cluster));
+    files.add_public(dir.join("cluster.toml"), files::render_cluster(&cluster));
     files.create()?;
     Ok(paths)
 }
@@ -283,12 +291,19 @@ pub fn generate_with(
 ///
 /// # Errors
 /// Fails if `dir` was not created by [`generate`], the host or region is invalid, or a file cannot be written.
-pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&str>) -> Result<PathBuf, KeysError> {
+pub fn add_node(
+    dir: &Path,
+    host: Option<&str>,
+    zone: Option<&str>,
+    region: Option<&str>,
+) -> Result<PathBuf, KeysError> {
     let cluster_file = dir.join("cluster.toml");
     let mut cluster = Cluster::load(&cluster_file)?;
-    ClusterPlan { zones: zone.iter().map(|zone| (*zone).to_owned()).collect(), ..ClusterPlan::default() }.check()?;
+    // Checking a plan with this zone validates the zone's name.
+    let zones = zone.iter().map(|zone| (*zone).to_owned()).collect();
+    ClusterPlan { zones, ..ClusterPlan::default() }.check()?;
 
-    let Some(last) = LastMember::of(&cluster) else {
+    let Some(last) = LastMember::find(&cluster) else {
         return Err(KeysError::Input(format!(
             "cannot determine the base port because {} was edited; restore it",
             cluster_file.display()
@@ -303,28 +318,28 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
     }
     let host = host.unwrap_or(last.host);
     let key = SecretKey::generate()?;
-    let member = member(id, host, last.base_port, last.uses_tls || !is_loopback(host), key.public())?;
+    let member = new_voter(id, host, last.base_port, last.uses_tls || !is_loopback(host), key.public())?;
     let member = Member { role: Role::Joining, zone: zone.map(str::to_owned), ..member };
     cluster.members.push(member.clone());
 
     let authority = Authority::new(cluster.id, SecretKey::read(&dir.join("ca.key"))?);
-    let ca = dir.join("ca.crt");
-    let ca = std::fs::read_to_string(&ca).map_err(KeysError::at(&ca))?;
+    let ca_file = dir.join("ca.crt");
+    let ca = std::fs::read_to_string(&ca_file).map_err(KeysError::for_file(&ca_file))?;
     let token_key = SecretKey::read(&dir.join("token.key"))?.public();
     let mut files = Files::default();
-    let shared = Shared { dir, cluster: &cluster, authority, ca, token_key, latency: None };
-    let path = shared.add_node_dir(&member, &key, &mut files)?;
+    let inputs = NodeDirInputs { dir, cluster: &cluster, authority, ca, token_key, latency: None };
+    let path = inputs.add_node_dir(&member, &key, &mut files)?;
     files.create()?;
-    files::replace(&cluster_file, &files::cluster(&cluster))?;
+    files::replace_file(&cluster_file, &files::render_cluster(&cluster))?;
 
     // The operator may have edited or removed this file, so only add the new node to its lists.
     let client = client_file(dir, &cluster.regions, id);
     if let Ok(text) = std::fs::read_to_string(&client) {
         let mut text = text.replacen("\"]\n", &format!("\", \"{}\"]\n", member.api), 1);
         if text.contains("\n[[trust.replica]]") {
-            text += &files::trusted_replica(&member);
+            text += &files::render_trusted_replica(&member);
         }
-        files::replace(&client, &text)?;
+        files::replace_file(&client, &text)?;
     }
     Ok(path)
 }
@@ -338,8 +353,8 @@ struct LastMember<'a> {
 }
 
 impl<'a> LastMember<'a> {
-    /// Returns `None` if the member's API URL is not one that [`generate`] or [`add`] would write.
-    fn of(cluster: &'a Cluster) -> Option<Self> {
+    /// Returns `None` if the member's API URL is not one that [`generate`] or [`add_node`] would write.
+    fn find(cluster: &'a Cluster) -> Option<Self> {
         let member = cluster.members.iter().max_by_key(|member| member.id)?;
         let (host, port) = split_address(member.api.rsplit('/').next()?)?;
         let base_port = port.checked_sub(u16::try_from(member.id.0).ok()?)?;
@@ -372,7 +387,7 @@ pub fn client_file(dir: &Path, regions: &Regions, node: NodeId) -> PathBuf {
 /// # Errors
 /// Fails if `dir` was not created by [`generate`], the subject is invalid, the lifetime is under a second, or the token
 /// would be too large.
-pub fn token(
+pub fn issue_token(
     dir: &Path,
     subject: &str,
     operations: &[Operation],
@@ -391,8 +406,8 @@ pub fn token(
 /// Issues the credential of a verifying client with the CA key in `dir`. An empty `prefixes` grants access to all keys.
 ///
 /// # Errors
-/// Fails as [`token`] does, if the cluster accepts no signed requests, or if `operations` includes `admin`.
-pub fn credential(
+/// Fails as [`issue_token`] does, if the cluster accepts no signed requests, or if `operations` includes `admin`.
+pub fn issue_credential(
     dir: &Path,
     subject: &str,
     operations: &[Operation],
@@ -431,7 +446,7 @@ fn checked_capability(
         "the permissions would expire immediately; use at least --expires 1s"
     } else {
         let prefixes = if prefixes.is_empty() { &all_keys[..] } else { prefixes };
-        return Ok(capability(cluster, subject, operations, prefixes, lifetime));
+        return Ok(new_capability(cluster, subject, operations, prefixes, lifetime));
     };
     Err(KeysError::Input(problem.into()))
 }
@@ -447,7 +462,7 @@ pub fn node_files(dir: &Path) -> Result<Vec<PathBuf>, KeysError> {
 }
 
 /// Inputs common to all node directories.
-struct Shared<'a> {
+struct NodeDirInputs<'a> {
     dir: &'a Path,
     cluster: &'a Cluster,
     authority: Authority,
@@ -456,39 +471,46 @@ struct Shared<'a> {
     latency: Option<Duration>,
 }
 
-impl Shared<'_> {
+impl NodeDirInputs<'_> {
     fn add_node_dir(&self, member: &Member, key: &SecretKey, files: &mut Files) -> Result<PathBuf, KeysError> {
         let dir = self.dir.join(member.id.to_string());
         let (host, _) = split_address(&member.peer).unwrap_or_default();
-        files.key(dir.join("node.key"), key);
-        files.public(dir.join("node.crt"), self.authority.certify(member.id, Some(host), key)?);
-        files.public(dir.join("ca.crt"), self.ca.clone());
-        files.public(dir.join("node.toml"), files::node(self.cluster, member, &self.token_key, self.latency));
+        files.add_key(dir.join("node.key"), key);
+        files.add_public(dir.join("node.crt"), self.authority.certify(member.id, Some(host), key)?);
+        files.add_public(dir.join("ca.crt"), self.ca.clone());
+        files
+            .add_public(dir.join("node.toml"), files::render_node(self.cluster, member, &self.token_key, self.latency));
         Ok(dir.join("node.toml"))
     }
 }
 
-fn member(id: NodeId, host: &str, base: u16, tls: bool, key: PublicKey) -> Result<Member, KeysError> {
+fn new_voter(id: NodeId, host: &str, base_port: u16, uses_tls: bool, key: PublicKey) -> Result<Member, KeysError> {
     let host = url_host(host)?;
-    let api_port = u32::from(base) + id.0;
+    let api_port = u32::from(base_port) + id.0;
     let peer_port = api_port + u32::from(PEER_PORT_OFFSET);
     if peer_port > u32::from(u16::MAX) {
         return Err(KeysError::Input(format!("{id} would need port {peer_port}; choose a lower --port")));
     }
-    let api = format!("{}://{host}:{api_port}", if tls { "https" } else { "http" });
+    let api = format!("{}://{host}:{api_port}", if uses_tls { "https" } else { "http" });
     Ok(Member { id, peer: format!("{host}:{peer_port}"), api, key, zone: None, role: Role::Voter })
 }
 
 /// Validates a host, and puts an IPv6 address into brackets.
 fn url_host(host: &str) -> Result<String, KeysError> {
     if ServerName::try_from(host).is_err() || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified()) {
-        let fix = "specify the DNS name or IP address that other machines connect to, without a port";
-        return Err(KeysError::Input(format!("\"{host}\" is not a host; {fix}")));
+        let remedy = "specify the DNS name or IP address that other machines connect to, without a port";
+        return Err(KeysError::Input(format!("\"{host}\" is not a host; {remedy}")));
     }
     Ok(if host.contains(':') { format!("[{host}]") } else { host.to_owned() })
 }
 
-fn capability(cluster: u64, subject: &str, allow: &[Operation], prefixes: &[String], lifetime: Duration) -> Capability {
+fn new_capability(
+    cluster: u64,
+    subject: &str,
+    allow: &[Operation],
+    prefixes: &[String],
+    lifetime: Duration,
+) -> Capability {
     let expires_s = now_s().saturating_add(lifetime.as_secs());
     Capability { subject: subject.into(), operations: allow.into(), prefixes: prefixes.into(), expires_s, cluster }
 }

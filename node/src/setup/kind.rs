@@ -11,7 +11,7 @@ use crate::setup::keys::ClusterPlan;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClusterKind {
     /// A key-value store in a single group that runs this protocol.
-    Keys(ProtocolKind),
+    KeyValue(ProtocolKind),
     /// A key-value store sharded across several Raft groups.
     Shards,
     /// A federation that runs agents.
@@ -21,20 +21,20 @@ pub enum ClusterKind {
 impl ClusterKind {
     /// All kinds of cluster.
     pub const ALL: [Self; 7] = [
-        Self::Keys(ProtocolKind::Raft),
-        Self::Keys(ProtocolKind::Paxos),
-        Self::Keys(ProtocolKind::Pbft),
-        Self::Keys(ProtocolKind::HotStuff),
-        Self::Keys(ProtocolKind::Hybrid),
+        Self::KeyValue(ProtocolKind::Raft),
+        Self::KeyValue(ProtocolKind::Paxos),
+        Self::KeyValue(ProtocolKind::Pbft),
+        Self::KeyValue(ProtocolKind::HotStuff),
+        Self::KeyValue(ProtocolKind::Hybrid),
         Self::Shards,
         Self::Federation,
     ];
 
-    fn of(protocol: ProtocolKind, has_shards: bool, has_agents: bool) -> Self {
+    fn from_settings(protocol: ProtocolKind, has_shards: bool, has_agents: bool) -> Self {
         match (has_shards, has_agents) {
             (_, true) => Self::Federation,
             (true, false) => Self::Shards,
-            (false, false) => Self::Keys(protocol),
+            (false, false) => Self::KeyValue(protocol),
         }
     }
 
@@ -42,7 +42,7 @@ impl ClusterKind {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Self::Keys(protocol) => protocol.name(),
+            Self::KeyValue(protocol) => protocol.name(),
             Self::Shards => "shards",
             Self::Federation => "federation",
         }
@@ -50,9 +50,9 @@ impl ClusterKind {
 
     /// The `config generate` option that creates this kind of cluster.
     #[must_use]
-    pub fn option(self) -> String {
+    pub fn cli_option(self) -> String {
         match self {
-            Self::Keys(protocol) => format!("--protocol {protocol}"),
+            Self::KeyValue(protocol) => format!("--protocol {protocol}"),
             Self::Shards => "--shards N".into(),
             Self::Federation => "--federation".into(),
         }
@@ -61,7 +61,7 @@ impl ClusterKind {
     /// Whether the cluster tolerates Byzantine faults.
     #[must_use]
     pub fn is_byzantine(self) -> bool {
-        matches!(self, Self::Keys(protocol) if protocol.is_byzantine())
+        matches!(self, Self::KeyValue(protocol) if protocol.is_byzantine())
     }
 }
 
@@ -69,7 +69,7 @@ impl ClusterKind {
 impl fmt::Display for ClusterKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Keys(protocol) => write!(f, "a {protocol} cluster"),
+            Self::KeyValue(protocol) => write!(f, "a {protocol} cluster"),
             Self::Shards => f.write_str("a sharded cluster"),
             Self::Federation => f.write_str("a federation"),
         }
@@ -85,7 +85,7 @@ impl Cluster {
     /// The kind of this cluster.
     #[must_use]
     pub fn kind(&self) -> ClusterKind {
-        ClusterKind::of(self.protocol, self.shards.is_some(), self.agents.is_some())
+        ClusterKind::from_settings(self.protocol, self.shards.is_some(), self.agents.is_some())
     }
 }
 
@@ -93,6 +93,6 @@ impl ClusterPlan {
     /// The kind of the planned cluster.
     #[must_use]
     pub fn kind(&self) -> ClusterKind {
-        ClusterKind::of(self.protocol, self.shards.is_some(), self.agents.is_some())
+        ClusterKind::from_settings(self.protocol, self.shards.is_some(), self.agents.is_some())
     }
 }

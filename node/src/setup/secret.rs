@@ -16,6 +16,9 @@ use crate::setup::error::ConfigError;
 /// DER has one encoding for an Ed25519 key without attributes: these bytes, then the secret. OpenSSL writes the same.
 const PKCS8_PREFIX: [u8; 16] = [0x30, 46, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 34, 4, 32];
 
+/// The bytes per line of PEM, which make 64 characters of Base64 (RFC 7468).
+const PEM_LINE_BYTES: usize = 48;
+
 /// An Ed25519 secret key. Its `Debug` output shows only the public key.
 #[derive(Clone)]
 pub struct SecretKey(SigningKey);
@@ -51,8 +54,8 @@ impl SecretKey {
         let error = |problem| KeyFileError { path: path.to_owned(), problem };
         let text = std::fs::read(path).map_err(|reason| error(reason.to_string()))?;
         Self::decode(&text).ok_or_else(|| {
-            let fix = "use a key from `quorumscope config` or `openssl genpkey -algorithm ed25519`";
-            error(format!("this file contains no Ed25519 key; {fix}"))
+            let remedy = "use a key from `quorumscope config` or `openssl genpkey -algorithm ed25519`";
+            error(format!("this file contains no Ed25519 key; {remedy}"))
         })
     }
 
@@ -68,10 +71,10 @@ impl SecretKey {
         Signature(self.0.sign(message).to_bytes())
     }
 
-    /// Parses PEM that was given in code. An error names the setting `place`.
-    pub(crate) fn parse(pem: &[u8], place: &str) -> Result<Self, ConfigError> {
+    /// Parses PEM that was given in code. An error names the setting at `location`.
+    pub(crate) fn parse(pem: &[u8], location: &str) -> Result<Self, ConfigError> {
         Self::decode(pem)
-            .ok_or_else(|| ConfigError::new(place, "this is not an Ed25519 key in PEM; use the output of `key_pem`"))
+            .ok_or_else(|| ConfigError::new(location, "this is not an Ed25519 key in PEM; use the output of `key_pem`"))
     }
 
     fn decode(pem: &[u8]) -> Option<Self> {
@@ -81,7 +84,7 @@ impl SecretKey {
     }
 
     pub(crate) fn to_pem(&self) -> String {
-        pem("PRIVATE KEY", self.pkcs8().secret_pkcs8_der())
+        encode_pem("PRIVATE KEY", self.pkcs8().secret_pkcs8_der())
     }
 
     /// Returns the 32 secret bytes.
@@ -108,7 +111,7 @@ pub fn verify(key: &PublicKey, message: &[u8], signature: &Signature) -> bool {
     VerifyingKey::from_bytes(&key.0).is_ok_and(|key| key.verify_strict(message, &signature).is_ok())
 }
 
-pub(crate) fn pem(label: &str, der: &[u8]) -> String {
-    let lines: String = der.chunks(48).map(|chunk| STANDARD.encode(chunk) + "\n").collect();
+pub(crate) fn encode_pem(label: &str, der: &[u8]) -> String {
+    let lines: String = der.chunks(PEM_LINE_BYTES).map(|chunk| STANDARD.encode(chunk) + "\n").collect();
     format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }

@@ -47,7 +47,7 @@ pub fn acceptor(chain: &Path, key: &Path) -> Result<TlsAcceptor, TlsError> {
     // Discard the parser's error, which may quote the key.
     let key = PrivateKeyDer::from_pem_slice(&text)
         .map_err(|_| error("this file contains no PEM key; specify the certificate's key".into()))?;
-    http_acceptor(certificates(chain)?, key)
+    http_acceptor(read_certificates(chain)?, key)
         .map_err(|reason| error(format!("{reason}; specify the key for {}", chain.display())))
 }
 
@@ -55,7 +55,7 @@ fn http_acceptor(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 ) -> Result<TlsAcceptor, rustls::Error> {
-    let mut server = server().with_no_client_auth().with_single_cert(chain, key)?;
+    let mut server = server_builder().with_no_client_auth().with_single_cert(chain, key)?;
     server.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(server).into())
 }
@@ -65,7 +65,7 @@ fn http_acceptor(
 /// # Errors
 /// Fails if the file is unreadable or contains no certificate.
 pub fn connector(ca: &Path) -> Result<TlsConnector, TlsError> {
-    Ok(Arc::new(client().with_root_certificates(roots(ca)?).with_no_client_auth()).into())
+    Ok(Arc::new(client_builder().with_root_certificates(read_roots(ca)?).with_no_client_auth()).into())
 }
 
 /// Derives a new cluster's ID from its authority's key, so that credentials identify their cluster.
@@ -83,7 +83,7 @@ pub(crate) fn node_name(node: NodeId, cluster: u64) -> String {
 pub(crate) fn certified_key(certificate: &CertificateDer<'_>, node: NodeId, cluster: u64) -> Option<PublicKey> {
     let parsed = ParsedCertificate::try_from(certificate).ok()?;
     client::verify_server_name(&parsed, &node_name(node, cluster).try_into().ok()?).ok()?;
-    key_of(&parsed)
+    ed25519_key(&parsed)
 }
 
 /// Verifies forwarded certificates against the cluster's CA.
@@ -101,10 +101,11 @@ impl Issuer {
     /// # Errors
     /// Fails if the file is unreadable or contains no certificate.
     pub fn new(ca: &Path, cluster: u64) -> Result<Self, TlsError> {
-        Self::trusting(&certificates(ca)?, cluster).map_err(|problem| TlsError { path: ca.to_owned(), problem })
+        Self::from_certificates(&read_certificates(ca)?, cluster)
+            .map_err(|problem| TlsError { path: ca.to_owned(), problem })
     }
 
-    fn trusting(ca: &[CertificateDer<'static>], cluster: u64) -> Result<Self, String> {
+    fn from_certificates(ca: &[CertificateDer<'static>], cluster: u64) -> Result<Self, String> {
         let roots = root_store(ca)?;
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
         let verifier = verifier.map_err(|error| error.to_string())?;
@@ -118,7 +119,7 @@ impl Issuer {
 
     /// Returns the key in a DER certificate if the CA issued it to `node`.
     #[must_use]
-    pub fn certifies(&self, certificate: &[u8], node: NodeId) -> Option<PublicKey> {
+    pub fn verified_key(&self, certificate: &[u8], node: NodeId) -> Option<PublicKey> {
         let certificate = CertificateDer::from(certificate);
         self.verifier.verify_client_cert(&certificate, &[], UnixTime::now()).ok()?;
         certified_key(&certificate, node, self.cluster)
@@ -127,10 +128,10 @@ impl Issuer {
 
 /// Returns a certificate's key if it is an Ed25519 key. Verifies nothing.
 pub(crate) fn public_key(certificate: &CertificateDer<'_>) -> Option<PublicKey> {
-    key_of(&ParsedCertificate::try_from(certificate).ok()?)
+    ed25519_key(&ParsedCertificate::try_from(certificate).ok()?)
 }
 
-fn key_of(certificate: &ParsedCertificate<'_>) -> Option<PublicKey> {
+fn ed25519_key(certificate: &ParsedCertificate<'_>) -> Option<PublicKey> {
     certificate.subject_public_key_info().strip_prefix(&KEY_INFO_PREFIX)?.try_into().ok().map(PublicKey)
 }
 
@@ -143,25 +144,25 @@ pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-fn server() -> ConfigBuilder<ServerConfig, WantsVerifier> {
+fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
     ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).expect("ring has TLS 1.3")
 }
 
-pub(crate) fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+pub(crate) fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).expect("ring has TLS 1.3")
 }
 
-pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let error = |problem| TlsError { path: path.to_owned(), problem };
     let text = std::fs::read(path).map_err(|reason| error(reason.to_string()))?;
     decode_certificates(&text)
         .ok_or_else(|| error("this file contains no PEM certificate; specify a generated .crt file".into()))
 }
 
-/// Parses PEM that was given in code into at least one certificate. An error names the setting `place`.
-pub(crate) fn parse_certificates(pem: &[u8], place: &str) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
+/// Parses PEM that was given in code into at least one certificate. An error names the setting at `location`.
+pub(crate) fn parse_certificates(pem: &[u8], location: &str) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let problem = "this is not a certificate in PEM; pass the text that begins with -----BEGIN CERTIFICATE-----";
-    decode_certificates(pem).ok_or_else(|| ConfigError::new(place, problem))
+    decode_certificates(pem).ok_or_else(|| ConfigError::new(location, problem))
 }
 
 fn decode_certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
@@ -170,8 +171,8 @@ fn decode_certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     if certificates.is_empty() { None } else { Some(certificates) }
 }
 
-pub(crate) fn roots(path: &Path) -> Result<Arc<RootCertStore>, TlsError> {
-    root_store(&certificates(path)?).map_err(|problem| TlsError { path: path.to_owned(), problem })
+pub(crate) fn read_roots(path: &Path) -> Result<Arc<RootCertStore>, TlsError> {
+    root_store(&read_certificates(path)?).map_err(|problem| TlsError { path: path.to_owned(), problem })
 }
 
 fn root_store(certificates: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, String> {

@@ -93,7 +93,7 @@ impl Capability {
             "allow": self.operations,
             "prefixes": self.prefixes,
         });
-        seal(r#"{"alg":"EdDSA","typ":"JWT"}"#, &claims.to_string(), key)
+        encode_signed(r#"{"alg":"EdDSA","typ":"JWT"}"#, &claims.to_string(), key)
     }
 
     /// Verifies a token at time `now_s`, in seconds since the Unix epoch. Costs one signature verification.
@@ -101,13 +101,13 @@ impl Capability {
     /// # Errors
     /// Fails if the token is malformed, for another cluster, forged or expired, checked in that order.
     pub fn verify(token: &str, key: &PublicKey, cluster: u64, now_s: u64) -> Result<Self, TokenError> {
-        let (signed, claims, signature) = split(token).ok_or(TokenError::Malformed)?;
+        let (signing_input, claims, signature) = decode_unverified(token).ok_or(TokenError::Malformed)?;
         // Check the cluster first. Another cluster has another key, so its tokens would otherwise
         // be reported as forged.
         if claims.aud != format!("{cluster:016x}") {
             return Err(TokenError::OtherCluster);
         }
-        if !secret::verify(key, signed.as_bytes(), &signature) {
+        if !secret::verify(key, signing_input.as_bytes(), &signature) {
             return Err(TokenError::Forged);
         }
         if now_s >= claims.exp {
@@ -132,10 +132,10 @@ impl Capability {
         let is_readable = |granted: &&str| {
             granted.starts_with(prefix) && self.allows(Operation::Get, granted) && !granted.starts_with('\0')
         };
-        let mut parts: Vec<_> = self.prefixes.iter().map(String::as_str).filter(is_readable).collect();
-        parts.sort_unstable();
-        parts.dedup_by(|longer, shorter| longer.starts_with(*shorter));
-        parts
+        let mut readable: Vec<_> = self.prefixes.iter().map(String::as_str).filter(is_readable).collect();
+        readable.sort_unstable();
+        readable.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+        readable
     }
 }
 
@@ -159,30 +159,35 @@ impl std::str::FromStr for Operation {
 }
 
 pub(crate) fn allows(operations: &[Operation], prefixes: &[String], operation: Operation, key: &str) -> bool {
-    operations.contains(&operation)
-        && (operation == Operation::Admin || prefixes.iter().any(|prefix| key.starts_with(prefix.as_str())))
+    if !operations.contains(&operation) {
+        return false;
+    }
+    operation == Operation::Admin || prefixes.iter().any(|prefix| key.starts_with(prefix.as_str()))
 }
 
-fn seal(header: &str, claims: &str, key: &SecretKey) -> String {
-    let signed = format!("{}.{}", BASE64.encode(header), BASE64.encode(claims));
-    format!("{signed}.{}", BASE64.encode(key.sign(signed.as_bytes()).0))
+fn encode_signed(header: &str, claims: &str, key: &SecretKey) -> String {
+    let signing_input = format!("{}.{}", BASE64.encode(header), BASE64.encode(claims));
+    format!("{signing_input}.{}", BASE64.encode(key.sign(signing_input.as_bytes()).0))
 }
 
-fn split(token: &str) -> Option<(&str, Claims, Signature)> {
+fn decode_unverified(token: &str) -> Option<(&str, Claims, Signature)> {
     if token.len() > MAX_TOKEN_BYTES {
         return None;
     }
-    let (signed, signature) = token.rsplit_once('.')?;
-    let (header, claims) = signed.split_once('.')?;
+    let (signing_input, signature) = token.rsplit_once('.')?;
+    let (header, claims) = signing_input.split_once('.')?;
     let header: Header = serde_json::from_slice(&BASE64.decode(header).ok()?).ok()?;
     let claims = serde_json::from_slice(&BASE64.decode(claims).ok()?).ok()?;
     let signature = Signature(BASE64.decode(signature).ok()?.try_into().ok()?);
-    if header.alg == "EdDSA" { Some((signed, claims, signature)) } else { None }
+    if header.alg == "EdDSA" { Some((signing_input, claims, signature)) } else { None }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const CLUSTER: u64 = 9;
+    const EXPIRES_S: u64 = 100;
 
     fn key() -> SecretKey {
         SecretKey::from_bytes([7; 32])
@@ -191,28 +196,31 @@ mod tests {
     fn alice() -> Capability {
         let operations = vec![Operation::Get, Operation::Set];
         let prefixes = vec!["app/".into(), "web/".into()];
-        Capability { subject: "alice".into(), operations, prefixes, expires_s: 100, cluster: 9 }
+        Capability { subject: "alice".into(), operations, prefixes, expires_s: EXPIRES_S, cluster: CLUSTER }
     }
 
     fn verify(token: &str) -> Result<Capability, TokenError> {
-        Capability::verify(token, &key().public(), 9, 99)
+        Capability::verify(token, &key().public(), CLUSTER, EXPIRES_S - 1)
     }
 
     #[test]
     fn token_is_valid_in_own_cluster_until_expiry() {
         let token = alice().sign(&key());
         assert_eq!(verify(&token), Ok(alice()));
-        assert_eq!(Capability::verify(&token, &key().public(), 9, 100), Err(TokenError::Expired));
-        assert_eq!(Capability::verify(&token, &key().public(), 8, 99), Err(TokenError::OtherCluster));
+        assert_eq!(Capability::verify(&token, &key().public(), CLUSTER, EXPIRES_S), Err(TokenError::Expired));
+        assert_eq!(
+            Capability::verify(&token, &key().public(), CLUSTER - 1, EXPIRES_S - 1),
+            Err(TokenError::OtherCluster)
+        );
     }
 
     #[test]
     fn wrong_key_or_altered_claims_are_forged() {
         assert_eq!(verify(&alice().sign(&SecretKey::from_bytes([8; 32]))), Err(TokenError::Forged));
-        let wider = Capability { operations: Operation::ALL.into(), ..alice() }.sign(&key());
-        let honest = alice().sign(&key());
-        let (wider_claims, _) = wider.rsplit_once('.').unwrap();
-        let (_, honest_signature) = honest.rsplit_once('.').unwrap();
+        let wider_token = Capability { operations: Operation::ALL.into(), ..alice() }.sign(&key());
+        let honest_token = alice().sign(&key());
+        let (wider_claims, _) = wider_token.rsplit_once('.').unwrap();
+        let (_, honest_signature) = honest_token.rsplit_once('.').unwrap();
         let spliced = format!("{wider_claims}.{honest_signature}");
         assert_eq!(verify(&spliced), Err(TokenError::Forged));
     }
@@ -221,12 +229,17 @@ mod tests {
     #[test]
     fn verify_rejects_malformed_tokens() {
         let claims = r#"{"sub":"a","aud":"0000000000000009","exp":100,"allow":[],"prefixes":[]}"#;
-        assert!(verify(&seal(r#"{"alg":"EdDSA"}"#, claims, &key())).is_ok());
-        assert_eq!(verify(&seal(r#"{"alg":"none"}"#, claims, &key())), Err(TokenError::Malformed));
-        let later = claims.replace("\"exp\"", "\"nbf\":100,\"exp\"");
-        assert_eq!(verify(&seal(r#"{"alg":"EdDSA"}"#, &later, &key())), Err(TokenError::Malformed));
-        let long = Capability { subject: "a".repeat(MAX_TOKEN_BYTES), ..alice() };
-        assert_eq!(verify(&long.sign(&key())), Err(TokenError::Malformed));
+        assert!(verify(&encode_signed(r#"{"alg":"EdDSA"}"#, claims, &key())).is_ok());
+        assert_eq!(verify(&encode_signed(r#"{"alg":"none"}"#, claims, &key())), Err(TokenError::Malformed));
+
+        let with_unknown_claim = claims.replace("\"exp\"", "\"nbf\":100,\"exp\"");
+        assert_eq!(
+            verify(&encode_signed(r#"{"alg":"EdDSA"}"#, &with_unknown_claim, &key())),
+            Err(TokenError::Malformed)
+        );
+
+        let oversized = Capability { subject: "a".repeat(MAX_TOKEN_BYTES), ..alice() };
+        assert_eq!(verify(&oversized.sign(&key())), Err(TokenError::Malformed));
         let token = alice().sign(&key());
         for length in 0..token.len() {
             assert_eq!(verify(&token[..length]), Err(TokenError::Malformed));

@@ -34,7 +34,7 @@ pub(super) async fn complete(
     skipped: &[String],
 ) -> Result<(), Failure> {
     let (parts, lacking) = match backup {
-        Some(GroupsBackup::Federation { parts, lacking }) => (parts, lacking),
+        Some(GroupsBackup::Federation { parts, missing_regions: lacking }) => (parts, lacking),
         Some(GroupsBackup::Shards { .. }) | None => (&mut Vec::new(), &mut Vec::new()),
     };
     if let Some(name) = skipped.iter().find(|name| lacking.iter().all(|(region, _)| region != *name)) {

@@ -23,7 +23,7 @@ pub(crate) const COPY_ORDER: [GroupId; 3] = [DATA, CLUSTER, PROGRAMS];
 impl LocalNode<'_> {
     /// Returns `None` while the replica is installing a snapshot.
     pub(crate) fn copy(&self, group: GroupId) -> Option<StateCopy> {
-        self.groups.get(group)?.copy()
+        self.groups.get(group)?.copy_state()
     }
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<StateCopy>) -
     }
     Some(GroupsBackup::Federation {
         parts: vec![LevelBackup { level, agents, groups: [cluster, data, programs] }],
-        lacking,
+        missing_regions: lacking,
     })
 }
 

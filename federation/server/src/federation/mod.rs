@@ -88,7 +88,7 @@ pub(crate) async fn start(config: &NodeConfig, tracing: Option<Tracing>) -> Resu
         Replica::Programs(Programs::default()),
     ];
     let spec = |((id, name), machine)| {
-        let options = Options { tracing: tracing.clone(), ..Options::new(Machine::cloning(machine)) };
+        let options = Options { tracing: tracing.clone(), ..Options::new(Machine::from_cloneable(machine)) };
         GroupSpec { id, disk: disk(config, name, genesis.id()), raft: raft.clone(), is_local: false, options }
     };
     let specs = GROUPS.into_iter().zip(machines).map(spec).collect();

@@ -61,7 +61,7 @@ impl Platform for NativePlatform<'_> {
     }
 
     fn has_free_space(&self) -> bool {
-        self.groups.admits(DATA, 0)
+        self.groups.has_space_for(DATA, 0)
     }
 
     fn is_linked(&self, node: NodeId) -> bool {

@@ -34,7 +34,7 @@ pub(super) fn level(config: &NodeConfig) -> Level {
 pub(super) fn origin(regions: &Regions, local_node: NodeId, node: NodeId) -> Origin {
     match regions.gateway_of(node) {
         None => Origin::Home,
-        Some(_) if regions.same_federation(local_node, node) => Origin::Home,
+        Some(_) if regions.are_in_same_federation(local_node, node) => Origin::Home,
         Some(region) if region == node => Origin::Gateway(region),
         Some(region) => Origin::Region(region),
     }

@@ -73,7 +73,7 @@ impl DecisionCounts {
 impl LocalNode<'_> {
     /// Whether there is enough disk space to accept a request that adds `bytes` to `group`.
     pub(crate) fn admits(&self, group: quorumscope_node::runtime::GroupId, bytes: usize) -> bool {
-        self.groups.admits(group, bytes)
+        self.groups.has_space_for(group, bytes)
     }
 
     /// Programs are never deleted, so their total size may not exceed the space that remains for agents.
@@ -89,7 +89,7 @@ impl LocalNode<'_> {
         let mut readings = Vec::new();
         let mut decisions = None;
         if self.is_voter() {
-            readings = GROUPS.iter().filter_map(|(id, name)| self.groups.read(*id, (*name).into())).collect();
+            readings = GROUPS.iter().filter_map(|(id, name)| self.groups.reading(*id, (*name).into())).collect();
             if let Some(Replica::Cluster(_, decision_log)) = machine(self.groups, CLUSTER) {
                 decisions = Some(decision_log.counts);
             }

@@ -65,7 +65,7 @@ impl Fixture {
     async fn send(&self, from: NodeId, to: NodeId, packets: &[Bytes]) {
         let index = from.0 as usize - 1;
         let (peers, mut inbox) =
-            Peers::on(&self.listeners[index], &self.configs[index].replica(), Incarnation(1)).unwrap();
+            Peers::start_on(&self.listeners[index], &self.configs[index].replica(), Incarnation(1)).unwrap();
         let is_ack = |mut payload: &[u8]| {
             std::iter::from_fn(|| take_packet::<raft::Message>(&mut payload, true)).any(|(_, packet)| {
                 let packet::Packet::Extension(message) = packet else { return false };

@@ -25,8 +25,8 @@ impl LocalNode<'_> {
     /// Returns this node and, if it leads the cluster group, the followers that have stored the entry at `index`.
     pub(crate) fn stored_by(&self, index: LogIndex) -> Vec<NodeId> {
         let mut nodes = Vec::new();
-        if let Some(reading) = self.groups.read(CLUSTER, String::new()) {
-            for follower in reading.now.status.progress {
+        if let Some(reading) = self.groups.reading(CLUSTER, String::new()) {
+            for follower in reading.observation.status.progress {
                 if follower.matched >= index {
                     nodes.push(follower.node);
                 }

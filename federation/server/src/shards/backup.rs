@@ -36,7 +36,7 @@ impl Handle {
     /// Copies the local replica. The read is a barrier: it completes once all earlier writes are applied.
     async fn copy(&self, id: GroupId, deadline: Instant) -> Result<StateCopy, RequestError> {
         self.request(|_| id, ShardRequest::Query(Query::Map), deadline).await?;
-        self.with(move |_, groups| groups.get(wire_id(id))?.copy()).await?.ok_or(RequestError::Overloaded)
+        self.with(move |_, groups| groups.get(wire_id(id))?.copy_state()).await?.ok_or(RequestError::Overloaded)
     }
 }
 

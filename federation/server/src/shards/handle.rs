@@ -154,7 +154,7 @@ impl Handle {
         let ids = groups_of(self.node, self.shards);
         let status = |groups: &Groups, id: GroupId| {
             let usage = groups.get(wire_id(id))?.machine::<Group>()?.usage();
-            Some(GroupStatus { id, usage, reading: groups.read(wire_id(id), id.to_string())? })
+            Some(GroupStatus { id, usage, reading: groups.reading(wire_id(id), id.to_string())? })
         };
         self.with(move |_, groups| ids.filter_map(|id| status(groups, id)).collect()).await
     }

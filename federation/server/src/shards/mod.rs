@@ -49,8 +49,8 @@ pub(crate) async fn start(
     tracing: Option<Tracing>,
 ) -> Result<RunningGroups<Handle>, NodeError> {
     let spec = |id| {
-        let machine = Machine::cloning(Group::new(id, Settings::new(shards)));
-        let options = Options { forwards: true, tracing: tracing.clone(), ..Options::new(machine) };
+        let machine = Machine::from_cloneable(Group::new(id, Settings::new(shards)));
+        let options = Options { forwards_to_leader: true, tracing: tracing.clone(), ..Options::new(machine) };
         let is_local = matches!(id, GroupId::Local(_));
         Ok(GroupSpec {
             id: wire_id(id),

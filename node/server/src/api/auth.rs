@@ -162,5 +162,5 @@ fn bad_signature() -> Problem {
 /// Unix time in seconds, cross-checked with the peers' clocks so that one wrong clock cannot expire a valid token or
 /// revive an expired one.
 fn now_s(peers: &Peers) -> u64 {
-    peers.wall().0 / 1_000_000
+    peers.wall_time().0 / 1_000_000
 }

@@ -72,7 +72,7 @@ pub(super) async fn health<S: Service>(State(api): State<Arc<S>>) -> Response {
     for name in Checks::names() {
         named.insert(name, Check { status, detail: detail.into() });
     }
-    for (name, check) in checks.unwrap_or_default().named {
+    for (name, check) in checks.unwrap_or_default().by_name {
         named.insert(name, check.into());
     }
     let worst = named.values().map(|check| check.status).max().unwrap_or(status);

@@ -42,7 +42,7 @@ impl Metrics {
         let counts =
             STATUSES.iter().zip(&self.errors).map(|(status, count)| (status.to_string(), count.load(Relaxed) as f64));
         let errors = Value::Counters("status", counts.collect());
-        all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
+        all.extend(Metric::from_rows(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
         body::full(CONTENT_TYPE, metrics::prometheus(all).into())
     }
 }

@@ -117,7 +117,7 @@ impl Problem {
 
     /// Builds the HTTP response. If the leader's address is known, the response redirects to `target` on the leader.
     pub(super) fn render(mut self, peers: &Peers, target: &hyper::Uri) -> Response {
-        let api = self.leader.and_then(|leader| peers.api_of(leader));
+        let api = self.leader.and_then(|leader| peers.api_url_of(leader));
         let path = target.path_and_query().map_or("/", |path| path.as_str());
         let location = api.as_ref().and_then(|api| HeaderValue::try_from(format!("{api}{path}")).ok());
         if location.is_some() {

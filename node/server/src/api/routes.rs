@@ -47,6 +47,6 @@ impl Service for KvService {
 
     async fn measure(&self) -> Result<Vec<Metric>, Problem> {
         let reading = self.context.reading(self.observe().await?);
-        Ok(self.metrics.meter.read(&self.peers, reading))
+        Ok(self.metrics.meter.single_group_metrics(&self.peers, reading))
     }
 }

@@ -49,7 +49,7 @@ pub trait Service: Deref<Target = ApiState> + Sized + Send + Sync + 'static {
     }
 
     fn checks(&self) -> impl Future<Output = Result<Checks, Problem>> + Send {
-        async { Ok(Checks::of(&self.config.replica(), &self.peers, &self.readings().await?)) }
+        async { Ok(Checks::run(&self.config.replica(), &self.peers, &self.readings().await?)) }
     }
 
     fn measure(&self) -> impl Future<Output = Result<Vec<Metric>, Problem>> + Send;

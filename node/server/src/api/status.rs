@@ -171,7 +171,7 @@ fn status_response(config: &NodeConfig, links: &Peers, readings: &[ReplicaReadin
     })
 }
 
-fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &ReplicaReading) -> ReplicaStatus {
+fn replica(node: NodeInfo, links: &Peers, ReplicaReading { observation: now, disk, .. }: &ReplicaReading) -> ReplicaStatus {
     let status = &now.status;
     let peers = links.list().into_iter().map(|peer| PeerStatus {
         node: NodeName(peer.node),
@@ -187,7 +187,7 @@ fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &Rep
         role: status.role.name(),
         term: status.term.0,
         leader: status.leader.map(NodeName),
-        leader_api: status.leader.and_then(|leader| links.api_of(leader)),
+        leader_api: status.leader.and_then(|leader| links.api_url_of(leader)),
         commit: status.commit.0,
         applied: status.applied.0,
         durable: status.durable.0,

@@ -47,7 +47,7 @@ impl Daemon {
         check_backup(config, backup)?;
         let (_, saved) = backup::decode(backup).map_err(NodeError::input)?;
         let meta = offline::restored_meta(&config.replica(), &saved.meta);
-        let rewind = config.cluster.library().restore_rewind(saved.meta.log_time);
+        let rewind = config.cluster.to_library().restore_rewind(saved.meta.log_time);
         let (digest, data) =
             kv::restored(&saved, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
         let log_time = WallTime(saved.meta.log_time.0 - rewind.0);

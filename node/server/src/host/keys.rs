@@ -39,6 +39,6 @@ impl ClusterKeys {
     }
 
     pub(super) fn of_node(&self, node: NodeId) -> Keys {
-        Keys { own: self.signer(Identity::Node(node)), members: Arc::clone(&self.members) }
+        Keys { signer: self.signer(Identity::Node(node)), members: Arc::clone(&self.members) }
     }
 }

@@ -31,13 +31,13 @@ type Values = Sessions<KeyValue>;
 
 /// The options of a key-value replica. A follower rejects commands, so that the API redirects its client.
 pub(crate) fn options() -> Options {
-    Options::new(Machine::cloning(Values::default()))
+    Options::new(Machine::from_cloneable(Values::default()))
 }
 
 /// Like [`options`], with a store that executes signed requests if the cluster accepts them.
 pub(crate) fn options_for(node: NodeId, cluster: &Cluster) -> Options {
     let Some(authenticator) = Authenticator::of(cluster) else { return options() };
-    Options::new(Machine::cloning(AuthenticatedStore::new(node, authenticator, cluster.signed_writes_only)))
+    Options::new(Machine::from_cloneable(AuthenticatedStore::new(node, authenticator, cluster.signed_writes_only)))
 }
 
 fn values_of(machine: &Machine) -> Option<&Values> {

@@ -47,7 +47,7 @@ pub(super) enum HandshakeError {
 impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-            Some(tls_error) => Self::tls(tls_error),
+            Some(tls_error) => Self::from_tls(tls_error),
             None => Self::Lost,
         }
     }
@@ -60,23 +60,23 @@ impl From<tungstenite::Error> for HandshakeError {
 }
 
 impl HandshakeError {
-    fn tls(error: &rustls::Error) -> Self {
-        let fix = "check the peer address, and that both ends have certificates from this cluster's ca.crt";
-        Self::Rejected(None, format!("TLS failed ({error}); {fix}"))
+    fn from_tls(error: &rustls::Error) -> Self {
+        let remedy = "check the peer address, and that both ends have certificates from this cluster's ca.crt";
+        Self::Rejected(None, format!("TLS failed ({error}); {remedy}"))
     }
 }
 
-pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
+pub(super) async fn accept_loop(shared: Arc<Shared>, listener: TcpListener) {
     let mut handshakes = JoinSet::new();
     let mut links = JoinSet::new();
-    let mut oldest_first = VecDeque::<AbortHandle>::new();
+    let mut handshakes_by_age = VecDeque::<AbortHandle>::new();
     loop {
         tokio::select! {
             biased;
             Some(_) = links.join_next() => {}
-            Some(done) = handshakes.join_next() => {
-                if let Ok(Some((socket, hello))) = done {
-                    links.spawn(serve(Arc::clone(&shared), socket, hello, false));
+            Some(outcome) = handshakes.join_next() => {
+                if let Ok(Some((socket, hello))) = outcome {
+                    links.spawn(serve_link(Arc::clone(&shared), socket, hello, false));
                 }
             }
             accepted = listener.accept() => {
@@ -85,12 +85,12 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
                     sleep(MIN_BACKOFF).await;
                     continue;
                 };
-                oldest_first.retain(|task| !task.is_finished());
-                if oldest_first.len() >= MAX_HANDSHAKES && let Some(oldest) = oldest_first.pop_front() {
+                handshakes_by_age.retain(|task| !task.is_finished());
+                if handshakes_by_age.len() >= MAX_HANDSHAKES && let Some(oldest) = handshakes_by_age.pop_front() {
                     oldest.abort();
                 }
                 let shared = Arc::clone(&shared);
-                oldest_first.push_back(handshakes.spawn(async move {
+                handshakes_by_age.push_back(handshakes.spawn(async move {
                     handshake(&shared, open_inbound(&shared.acceptor, stream), None, &address.to_string()).await
                 }));
                 // An aborted task closes its socket only when it is next scheduled.
@@ -100,50 +100,58 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
     }
 }
 
-pub(super) async fn dial(shared: Arc<Shared>, node: NodeId, address: String) {
-    let redial = shared.table().redial(node);
-    let name = tls::node_name(node, shared.hello.cluster);
+pub(super) async fn dial_loop(shared: Arc<Shared>, node: NodeId, address: String) {
+    let redial = shared.table().redial_signal(node);
+    let server_name = tls::node_name(node, shared.hello.cluster);
     let mut backoff = MIN_BACKOFF;
     loop {
         let attempt = async {
             let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await.ok()?.ok()?;
-            handshake(&shared, open_outbound(&shared.connector, stream, &name), Some(node), &address).await
+            handshake(&shared, open_outbound(&shared.connector, stream, &server_name), Some(node), &address).await
         };
         // An attempt can hang on a host that was down. Meanwhile, traffic uses the link that the peer dials.
         if let Some((socket, hello)) = attempt.await {
             let opened_at = Instant::now();
-            serve(Arc::clone(&shared), socket, hello, true).await;
+            serve_link(Arc::clone(&shared), socket, hello, true).await;
             if opened_at.elapsed() > MAX_BACKOFF {
                 backoff = MIN_BACKOFF;
             }
         }
-        let thousandths = 500 + crate::os::entropy::random_seed().map_or(0, |seed| (seed % 500) as u32);
-        let _ = timeout(backoff * thousandths / 1000, redial.notified()).await;
+
+        let _ = timeout(with_jitter(backoff), redial.notified()).await;
         backoff = (backoff * 2).min(MAX_BACKOFF);
     }
+}
+
+/// Scales `backoff` to a random value between 50 % and 100 %.
+fn with_jitter(backoff: Duration) -> Duration {
+    let thousandths = 500 + crate::os::entropy::random_seed().map_or(0, |seed| (seed % 500) as u32);
+    backoff * thousandths / 1000
 }
 
 pub(super) async fn open_outbound(
     connector: &TlsConnector,
     stream: TcpStream,
-    name: &str,
+    server_name: &str,
 ) -> Result<(Socket, TlsSession), HandshakeError> {
-    let server = ServerName::try_from(name.to_owned()).map_err(|_| HandshakeError::Lost)?;
-    let stream = connector.connect(server, link::transport(stream)?).await?;
-    let session = session(stream.get_ref().1)?;
-    let (socket, _) = client_async_with_config(format!("wss://{name}/"), stream.into(), Some(link::settings())).await?;
+    let tls_name = ServerName::try_from(server_name.to_owned()).map_err(|_| HandshakeError::Lost)?;
+    let stream = connector.connect(tls_name, link::transport(stream)?).await?;
+    let session = tls_session(stream.get_ref().1)?;
+    let (socket, _) =
+        client_async_with_config(format!("wss://{server_name}/"), stream.into(), Some(link::websocket_config()))
+            .await?;
     Ok((socket, session))
 }
 
 async fn open_inbound(acceptor: &TlsAcceptor, stream: TcpStream) -> Result<(Socket, TlsSession), HandshakeError> {
     let stream = acceptor.accept(link::transport(stream)?).await?;
-    let session = session(stream.get_ref().1)?;
-    Ok((accept_async_with_config(stream.into(), Some(link::settings())).await?, session))
+    let session = tls_session(stream.get_ref().1)?;
+    Ok((accept_async_with_config(stream.into(), Some(link::websocket_config())).await?, session))
 }
 
-fn session<Side>(tls: &ConnectionCommon<Side>) -> Result<TlsSession, HandshakeError> {
+fn tls_session<Side>(tls: &ConnectionCommon<Side>) -> Result<TlsSession, HandshakeError> {
     let nonce =
-        tls.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(|error| HandshakeError::tls(&error))?;
+        tls.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(|error| HandshakeError::from_tls(&error))?;
     let certificate = tls.peer_certificates().and_then(<[_]>::first).ok_or(HandshakeError::Lost)?;
     Ok(TlsSession { nonce, certificate: certificate.clone().into_owned() })
 }
@@ -152,17 +160,19 @@ fn session<Side>(tls: &ConnectionCommon<Side>) -> Result<TlsSession, HandshakeEr
 async fn handshake(
     shared: &Shared,
     open: impl Future<Output = Result<(Socket, TlsSession), HandshakeError>>,
-    dialled: Option<NodeId>,
+    dialled_node: Option<NodeId>,
     address: &str,
 ) -> Option<(Socket, Hello)> {
     let attempt = async {
         let (mut socket, session) = open.await?;
-        let hello = exchange_hellos(shared, &mut socket, &session, dialled).await?;
+        let hello = exchange_hellos(shared, &mut socket, &session, dialled_node).await?;
         Ok((socket, hello))
     };
     match timeout(HANDSHAKE_TIMEOUT, attempt).await.ok()? {
         Ok(connection) => return Some(connection),
-        Err(HandshakeError::Rejected(node, reason)) => shared.table().on_rejected(dialled.or(node), address, reason),
+        Err(HandshakeError::Rejected(node, reason)) => {
+            shared.table().on_rejected(dialled_node.or(node), address, reason)
+        }
         Err(HandshakeError::Lost) => {}
     }
     None
@@ -172,21 +182,25 @@ async fn exchange_hellos(
     shared: &Shared,
     socket: &mut Socket,
     session: &TlsSession,
-    dialled: Option<NodeId>,
+    dialled_node: Option<NodeId>,
 ) -> Result<Hello, HandshakeError> {
-    let local_hello = &Hello { clock: Some(shared.time.reading()), ..shared.hello.clone() };
-    let sealed_hello = exchange(socket, local_hello.seal(shared.config.key(), &session.nonce)).await?;
-    let opened = Hello::open(&sealed_hello, session, local_hello.cluster);
-    let node = opened.as_ref().ok().map(|(hello, _)| hello.node);
-    let checked_hello = opened.and_then(|(hello, key)| check_hello(shared, &hello, key, dialled).map(|()| hello));
+    let local_hello = &Hello { clock: Some(shared.clock.reading()), ..shared.hello.clone() };
+    let signed_hello = exchange(socket, local_hello.sign(shared.config.key(), &session.nonce)).await?;
+    let verified_hello = Hello::verify(&signed_hello, session, local_hello.cluster);
+    let node = verified_hello.as_ref().ok().map(|(hello, _)| hello.node);
+    let checked_hello =
+        verified_hello.and_then(|(hello, key)| check_hello(shared, &hello, key, dialled_node).map(|()| hello));
+
     // Both sides read before closing. Closing with unread data resets the connection, which would lose the verdict.
     let verdict = serde_json::to_vec(&checked_hello.as_ref().err()).expect("numbers and text always serialize");
     let response = exchange(socket, verdict).await;
+
     let hello = checked_hello.map_err(|rejection| {
-        let other = node.or(dialled).map_or("the other end".into(), |node| node.to_string());
-        HandshakeError::Rejected(node, format!("{} rejects {other}: {rejection}", local_hello.node))
+        let peer_name = node.or(dialled_node).map_or("the other end".into(), |node| node.to_string());
+        HandshakeError::Rejected(node, format!("{} rejects {peer_name}: {rejection}", local_hello.node))
     })?;
-    match serde_json::from_slice::<Option<HelloRejection>>(&response?).unwrap_or(Some(HelloRejection::Unknown)) {
+    let peer_verdict = serde_json::from_slice::<Option<HelloRejection>>(&response?);
+    match peer_verdict.unwrap_or(Some(HelloRejection::Unknown)) {
         Some(rejection) => {
             Err(HandshakeError::Rejected(node, format!("{} rejects {}: {rejection}", hello.node, local_hello.node)))
         }
@@ -197,13 +211,19 @@ async fn exchange_hellos(
     }
 }
 
-fn check_hello(shared: &Shared, hello: &Hello, key: PublicKey, dialled: Option<NodeId>) -> Result<(), HelloRejection> {
-    if dialled.is_some_and(|node| node != hello.node) {
+fn check_hello(
+    shared: &Shared,
+    hello: &Hello,
+    key: PublicKey,
+    dialled_node: Option<NodeId>,
+) -> Result<(), HelloRejection> {
+    if dialled_node.is_some_and(|node| node != hello.node) {
         return Err(HelloRejection::OtherNode);
     }
-    let is_other_key = |listed: PublicKey| listed != key;
-    if shared.config.all_members().any(|member| member.id == hello.node && member.key.is_some_and(is_other_key)) {
-        return Err(HelloRejection::OtherKey);
+    for member in shared.config.all_members() {
+        if member.id == hello.node && member.key.is_some_and(|listed_key| listed_key != key) {
+            return Err(HelloRejection::OtherKey);
+        }
     }
     let version = shared.hello.negotiate(hello)?;
     shared.table().admit(hello, version)
@@ -228,14 +248,14 @@ fn is_remote(shared: &Shared, peer: &Hello) -> bool {
     }
 }
 
-async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool) {
+async fn serve_link(shared: Arc<Shared>, socket: Socket, hello: Hello, is_outbound: bool) {
     let delay = if is_remote(&shared, &hello) { shared.config.emulated_latency } else { None };
     let link = Arc::new(PeerLink::new(delay));
     if let Some(reading) = hello.clock {
-        shared.time.on_reading(hello.node, reading);
+        shared.clock.on_reading(hello.node, reading);
     }
-    if shared.table().attach(&hello, dialled, &link) {
-        let reason = link.run(socket, hello.node, &shared.inbox, &shared.time).await;
+    if shared.table().attach(&hello, is_outbound, &link) {
+        let reason = link.run(socket, hello.node, &shared.inbox, &shared.clock).await;
         shared.table().detach(hello.node, &link, &reason);
     }
 }

@@ -104,6 +104,7 @@ impl Hello {
         if let Some(restored_us) = config.cluster.restored_us {
             digest.update(b"restored").number(restored_us);
         }
+
         let member = config.cluster.member(config.node.id);
         Ok(Self {
             node: config.node.id,
@@ -119,14 +120,19 @@ impl Hello {
         })
     }
 
-    pub(super) fn seal(&self, key: &SecretKey, nonce: &[u8; 32]) -> Vec<u8> {
+    /// Encodes the hello, preceded by a signature that binds it to the TLS session with this `nonce`.
+    pub(super) fn sign(&self, key: &SecretKey, nonce: &[u8; 32]) -> Vec<u8> {
         let body = serde_json::to_vec(self).expect("numbers and text always serialize");
-        let signature = key.sign(&statement(&key.public(), nonce, &body));
+        let signature = key.sign(&signed_message(&key.public(), nonce, &body));
         [signature.0.as_slice(), &body].concat()
     }
 
     /// Decodes a hello and verifies that its sender is the node that it claims to be, in this cluster.
-    pub(super) fn open(bytes: &[u8], session: &TlsSession, cluster: u64) -> Result<(Self, PublicKey), HelloRejection> {
+    pub(super) fn verify(
+        bytes: &[u8],
+        session: &TlsSession,
+        cluster: u64,
+    ) -> Result<(Self, PublicKey), HelloRejection> {
         if bytes.len() > MAX_HELLO_BYTES {
             return Err(HelloRejection::Malformed);
         }
@@ -143,22 +149,22 @@ impl Hello {
             return Err(HelloRejection::OtherCluster);
         }
         let key = tls::certified_key(&session.certificate, hello.node, cluster).ok_or(HelloRejection::Certificate)?;
-        if !secret::verify(&key, &statement(&key, &session.nonce, body), &Signature(*signature)) {
+        if !secret::verify(&key, &signed_message(&key, &session.nonce, body), &Signature(*signature)) {
             return Err(HelloRejection::Signature);
         }
         Ok((hello, key))
     }
 
-    /// Checks that `other` is compatible and returns the negotiated wire version.
-    pub(super) fn negotiate(&self, other: &Self) -> Result<u8, HelloRejection> {
+    /// Checks that `peer` is compatible and returns the negotiated wire version.
+    pub(super) fn negotiate(&self, peer: &Self) -> Result<u8, HelloRejection> {
         let (local_oldest, local_newest) = self.versions;
-        let (other_oldest, other_newest) = other.versions;
-        let version = local_newest.min(other_newest);
-        if other.node == self.node {
+        let (peer_oldest, peer_newest) = peer.versions;
+        let version = local_newest.min(peer_newest);
+        if peer.node == self.node {
             Err(HelloRejection::OtherNode)
-        } else if version < local_oldest.max(other_oldest) {
-            Err(HelloRejection::Version { has: other.versions, needs: self.versions })
-        } else if other.configuration != self.configuration {
+        } else if version < local_oldest.max(peer_oldest) {
+            Err(HelloRejection::Version { has: peer.versions, needs: self.versions })
+        } else if peer.configuration != self.configuration {
             Err(HelloRejection::OtherConfiguration)
         } else {
             Ok(version)
@@ -166,6 +172,6 @@ impl Hello {
     }
 }
 
-fn statement(key: &PublicKey, nonce: &[u8; 32], body: &[u8]) -> Vec<u8> {
+fn signed_message(key: &PublicKey, nonce: &[u8; 32], body: &[u8]) -> Vec<u8> {
     [DOMAIN, &key.0, nonce, body].concat()
 }

@@ -36,12 +36,12 @@ use super::{INBOX_PAYLOADS, MAX_PAYLOAD_BYTES, lock};
 pub(super) const QUEUE_BYTES: usize = 4 * MAX_PAYLOAD_BYTES;
 
 /// Overhead charged per queued payload, which bounds the number of small payloads.
-const ENTRY_BYTES: usize = 64;
+const ENTRY_OVERHEAD_BYTES: usize = 64;
 
 const PING_INTERVAL: Duration = Duration::from_micros(clocks::PING_INTERVAL.0);
 
 /// A link is dead after this many ping intervals without data. A local process pause counts as one interval.
-const SILENT_INTERVALS: u32 = 5;
+const MAX_SILENT_INTERVALS: u32 = 5;
 
 /// TLS reads 4 KiB at a time. This buffer lets one system call serve many such reads.
 const SOCKET_BUFFER_BYTES: usize = 64 << 10;
@@ -52,7 +52,7 @@ type Transport = Join<BufReader<ActivityReader>, OwnedWriteHalf>;
 /// A reader that sets `has_activity` whenever bytes arrive. On a slow network, one large message can outlast the
 /// idle timeout.
 pub(super) struct ActivityReader {
-    half: OwnedReadHalf,
+    read_half: OwnedReadHalf,
     has_activity: Arc<AtomicBool>,
 }
 
@@ -62,25 +62,32 @@ pub(super) struct PeerLink {
     /// Emulated latency.
     pub delay: Option<Duration>,
     queue: Mutex<Queue>,
-    work: Notify,
-    closed: Notify,
-    ping_due: AtomicBool,
+    work_available: Notify,
+    close_requested: Notify,
+    is_ping_due: AtomicBool,
     /// Set while delivering to the owner's inbox. If the inbox is full, silence is not the peer's fault.
-    stalled: AtomicBool,
+    is_delivering: AtomicBool,
 }
 
 #[derive(Default)]
 struct Queue {
-    /// Each payload with its earliest send time, for emulated latency.
-    payloads: VecDeque<(Option<Instant>, Bytes)>,
+    payloads: VecDeque<QueuedPayload>,
+    /// The size of the payloads, including the overhead of each.
     bytes: usize,
+}
+
+struct QueuedPayload {
+    /// The earliest send time. Only set if latency is emulated.
+    due: Option<Instant>,
+    payload: Bytes,
 }
 
 /// Wraps a TCP stream as the transport for TLS.
 pub(super) fn transport(stream: TcpStream) -> io::Result<Transport> {
     stream.set_nodelay(true)?;
-    let (half, writer) = stream.into_split();
-    let reader = BufReader::with_capacity(SOCKET_BUFFER_BYTES, ActivityReader { half, has_activity: Arc::default() });
+    let (read_half, writer) = stream.into_split();
+    let reader =
+        BufReader::with_capacity(SOCKET_BUFFER_BYTES, ActivityReader { read_half, has_activity: Arc::default() });
     Ok(tokio::io::join(reader, writer))
 }
 
@@ -90,16 +97,16 @@ impl AsyncRead for ActivityReader {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let read = Pin::new(&mut self.half).poll_read(context, buffer);
-        if read.is_ready() {
+        let poll = Pin::new(&mut self.read_half).poll_read(context, buffer);
+        if poll.is_ready() {
             self.has_activity.store(true, Relaxed);
         }
-        read
+        poll
     }
 }
 
 /// Limits and buffers of the WebSocket.
-pub(super) fn settings() -> WebSocketConfig {
+pub(super) fn websocket_config() -> WebSocketConfig {
     WebSocketConfig::default()
         // The library zeroes this buffer before every read, also before one that finds nothing.
         .read_buffer_size(8 << 10)
@@ -114,27 +121,29 @@ impl PeerLink {
         Self { delay, ..Self::default() }
     }
 
+    /// Queues a payload. Returns `false` if it is too large or the queue is full.
     pub(super) fn push(&self, payload: Bytes) -> bool {
         let mut queue = lock(&self.queue);
-        let bytes = queue.bytes + payload.len() + ENTRY_BYTES;
+        let bytes = queue.bytes + payload.len() + ENTRY_OVERHEAD_BYTES;
         if payload.len() > MAX_PAYLOAD_BYTES || bytes > QUEUE_BYTES {
             return false;
         }
         queue.bytes = bytes;
-        queue.payloads.push_back((self.delay.map(|delay| Instant::now() + delay), payload));
+        let due = self.delay.map(|delay| Instant::now() + delay);
+        queue.payloads.push_back(QueuedPayload { due, payload });
         if queue.payloads.len() == 1 {
-            self.work.notify_one();
+            self.work_available.notify_one();
         }
         true
     }
 
     pub(super) fn ping(&self) {
-        self.ping_due.store(true, Relaxed);
-        self.work.notify_one();
+        self.is_ping_due.store(true, Relaxed);
+        self.work_available.notify_one();
     }
 
     pub(super) fn close(&self) {
-        self.closed.notify_one();
+        self.close_requested.notify_one();
     }
 
     /// Serves the connection until it ends, and returns the reason.
@@ -143,27 +152,27 @@ impl PeerLink {
         socket: Socket,
         from: NodeId,
         inbox: &mpsc::Sender<(NodeId, Bytes)>,
-        time: &SharedClock,
+        clock: &SharedClock,
     ) -> String {
         let (transport, _) = socket.get_ref().get_ref();
         let has_activity = Arc::clone(&transport.reader().get_ref().has_activity);
         let (sink, stream) = socket.split();
         tokio::select! {
             biased;
-            () = self.closed.notified() => "a newer connection replaced it".into(),
-            Err(error) = self.write(sink, time) => error.to_string(),
-            reason = self.read(stream, from, inbox, time) => reason,
+            () = self.close_requested.notified() => "a newer connection replaced it".into(),
+            Err(error) = self.write_loop(sink, clock) => error.to_string(),
+            reason = self.read_loop(stream, from, inbox, clock) => reason,
             () = self.keep_alive(&has_activity) => "it does not respond to pings".into(),
         }
     }
 
-    async fn write(&self, mut sink: SplitSink<Socket, Message>, time: &SharedClock) -> Result<Infallible, Error> {
+    async fn write_loop(&self, mut sink: SplitSink<Socket, Message>, clock: &SharedClock) -> Result<Infallible, Error> {
         loop {
             let next_due = loop {
-                if self.ping_due.swap(false, Relaxed) {
-                    sink.feed(Message::Ping(time.ping().into())).await?;
+                if self.is_ping_due.swap(false, Relaxed) {
+                    sink.feed(Message::Ping(clock.ping_payload().into())).await?;
                 }
-                match self.pop() {
+                match self.pop_due() {
                     Ok(payload) => sink.feed(Message::Binary(payload)).await?,
                     Err(next_due) => break next_due,
                 }
@@ -171,38 +180,38 @@ impl PeerLink {
             sink.flush().await?;
             match next_due {
                 Some(due) => sleep_until(due).await,
-                None => self.work.notified().await,
+                None => self.work_available.notified().await,
             }
         }
     }
 
     /// Pops the next payload that is due. Otherwise returns when the next one will be due, if any.
-    fn pop(&self) -> Result<Bytes, Option<Instant>> {
+    fn pop_due(&self) -> Result<Bytes, Option<Instant>> {
         let mut queue = lock(&self.queue);
-        match queue.payloads.pop_front_if(|(due, _)| due.is_none_or(|due| due <= Instant::now())) {
-            Some((_, payload)) => {
-                queue.bytes -= payload.len() + ENTRY_BYTES;
+        match queue.payloads.pop_front_if(|queued| queued.due.is_none_or(|due| due <= Instant::now())) {
+            Some(QueuedPayload { payload, .. }) => {
+                queue.bytes -= payload.len() + ENTRY_OVERHEAD_BYTES;
                 Ok(payload)
             }
-            None => Err(queue.payloads.front().and_then(|(due, _)| *due)),
+            None => Err(queue.payloads.front().and_then(|queued| queued.due)),
         }
     }
 
-    async fn read(
+    async fn read_loop(
         &self,
         mut stream: SplitStream<Socket>,
         from: NodeId,
         inbox: &mpsc::Sender<(NodeId, Bytes)>,
-        time: &SharedClock,
+        clock: &SharedClock,
     ) -> String {
         loop {
             match stream.next().await {
                 Some(Ok(Message::Binary(payload))) => {
-                    self.stalled.store(true, Relaxed);
+                    self.is_delivering.store(true, Relaxed);
                     deliver(inbox, from, payload).await;
-                    self.stalled.store(false, Relaxed);
+                    self.is_delivering.store(false, Relaxed);
                 }
-                Some(Ok(Message::Ping(payload))) => time.on_ping(from, &payload),
+                Some(Ok(Message::Ping(payload))) => clock.on_ping(from, &payload),
                 Some(Ok(Message::Pong(_))) => {}
                 Some(Ok(Message::Text(_) | Message::Frame(_))) => return "it sent a frame that is not binary".into(),
                 Some(Err(Error::Io(error))) if error.kind() == io::ErrorKind::UnexpectedEof => break,
@@ -213,11 +222,12 @@ impl PeerLink {
         "it closed the connection".into()
     }
 
+    /// Sends pings, and returns once the peer has been silent for too long.
     async fn keep_alive(&self, has_activity: &AtomicBool) {
         let mut silent_intervals = 0;
-        while silent_intervals < SILENT_INTERVALS {
+        while silent_intervals < MAX_SILENT_INTERVALS {
             sleep(PING_INTERVAL).await;
-            if has_activity.swap(false, Relaxed) || self.stalled.load(Relaxed) {
+            if has_activity.swap(false, Relaxed) || self.is_delivering.load(Relaxed) {
                 silent_intervals = 0;
             } else {
                 silent_intervals += 1;

@@ -112,7 +112,7 @@ struct Shared {
     connector: TlsConnector,
     inbox: mpsc::Sender<(NodeId, Bytes)>,
     table: Mutex<PeerTable>,
-    time: clocks::SharedClock,
+    clock: clocks::SharedClock,
 }
 
 impl Peers {
@@ -131,36 +131,42 @@ impl Peers {
                     retries += 1;
                     tokio::time::sleep(BIND_RETRY_DELAY).await;
                 }
-                bound => break bound.map_err(|error| PeerError::Listen(address, error))?,
+                result => break result.map_err(|error| PeerError::Listen(address, error))?,
             }
         };
-        Self::start_on(listener, config, Hello::new(config, incarnation)?)
+        Self::start_with_hello(listener, config, Hello::new(config, incarnation)?)
     }
 
     /// Starts on a listener that is already bound, instead of `listen_peer`.
     ///
     /// # Errors
     /// As for [`Self::start`].
-    pub fn on(
+    pub fn start_on(
         listener: &std::net::TcpListener,
         config: &ReplicaConfig,
         incarnation: Incarnation,
     ) -> Result<(Self, Inbox), PeerError> {
-        let listener = listener.set_nonblocking(true).and_then(|()| TcpListener::from_std(listener.try_clone()?));
-        let listener = listener.map_err(|error| PeerError::Listen(config.node.listen_peer, error))?;
-        Self::start_on(listener, config, Hello::new(config, incarnation)?)
+        let listen_error = |error: io::Error| PeerError::Listen(config.node.listen_peer, error);
+        listener.set_nonblocking(true).map_err(listen_error)?;
+        let listener = listener.try_clone().and_then(TcpListener::from_std).map_err(listen_error)?;
+        Self::start_with_hello(listener, config, Hello::new(config, incarnation)?)
     }
 
-    fn start_on(listener: TcpListener, config: &ReplicaConfig, hello: Hello) -> Result<(Self, Inbox), PeerError> {
+    fn start_with_hello(
+        listener: TcpListener,
+        config: &ReplicaConfig,
+        hello: Hello,
+    ) -> Result<(Self, Inbox), PeerError> {
         let (acceptor, connector) = config.credentials.peer_tls(config.cluster.id)?;
         let (inbox, receiver) = mpsc::channel(INBOX_PAYLOADS);
         let table = Mutex::new(PeerTable::new(config));
-        let time = clocks::SharedClock::new(config.node.id, config.cluster.protocol);
-        let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table, time });
+        let clock = clocks::SharedClock::new(config.node.id, config.cluster.protocol);
+        let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table, clock });
+
         let mut tasks = JoinSet::new();
-        tasks.spawn(connect::accept(Arc::clone(&shared), listener));
-        for member in config.dialled().filter(|member| member.id != config.node.id) {
-            tasks.spawn(connect::dial(Arc::clone(&shared), member.id, member.peer.clone()));
+        tasks.spawn(connect::accept_loop(Arc::clone(&shared), listener));
+        for member in config.dialled_members().filter(|member| member.id != config.node.id) {
+            tasks.spawn(connect::dial_loop(Arc::clone(&shared), member.id, member.peer.clone()));
         }
         Ok((Self { shared, tasks: Arc::new(tasks) }, receiver))
     }
@@ -185,12 +191,12 @@ impl Peers {
 
     /// Injects a one-way partition: drops everything sent to these peers. Replaces the previous set.
     pub fn set_cut(&self, to: &[NodeId]) {
-        self.shared.table().cut = to.to_vec();
+        self.shared.table().cut_peers = to.to_vec();
     }
 
     /// Whether an injected partition drops everything sent to this peer.
     pub(crate) fn is_cut(&self, node: NodeId) -> bool {
-        self.shared.table().cut.contains(&node)
+        self.shared.table().cut_peers.contains(&node)
     }
 
     /// Lists the other configured members and all authenticated nodes that have connected, in ascending ID order.
@@ -200,15 +206,15 @@ impl Peers {
     }
 
     /// Takes the DER certificates that peers have presented since the last call.
-    pub(crate) fn certificates(&self) -> Vec<(NodeId, Bytes)> {
+    pub(crate) fn take_certificates(&self) -> Vec<(NodeId, Bytes)> {
         std::mem::take(&mut self.shared.table().certificates).into_iter().collect()
     }
 
     /// The base URL of the REST API of `node`, which may be this node.
     #[must_use]
-    pub fn api_of(&self, node: NodeId) -> Option<String> {
+    pub fn api_url_of(&self, node: NodeId) -> Option<String> {
         let hello = &self.shared.hello;
-        if node == hello.node { hello.api.clone() } else { self.shared.table().api_of(node) }
+        if node == hello.node { hello.api.clone() } else { self.shared.table().api_url_of(node) }
     }
 }
 

@@ -130,7 +130,7 @@ impl Supervisor for NodeSupervisor {
                 tracing::info!(version = agreement.version(), "a version of the state machine is active");
             }
             verification.agreement.clone_from(agreement);
-            verification.admits_all = admits_all;
+            verification.is_version_active = admits_all;
         });
     }
 

@@ -86,7 +86,7 @@ impl Connection {
     /// Whether commands may bypass [`Self::admit`].
     pub(super) fn admits_all(&self) -> bool {
         let verification = self.verification.borrow();
-        verification.has_started && verification.admits_all && verification.agreement.disputed().is_none()
+        verification.has_started && verification.is_version_active && verification.agreement.disputed().is_none()
     }
 
     /// Waits until the node may propose, and converts an encoded command to the active version.
@@ -131,7 +131,7 @@ impl Connection {
         index: LogIndex,
         deadline: Instant,
     ) -> Result<(), UnknownOutcome> {
-        self.verification.send_if_modified(|verification| verification.request(index));
+        self.verification.send_if_modified(|verification| verification.request_confirmation(index));
         let is_confirmed = |verification: &Verification| verification.agreement.is_confirmed(Scope::Outputs, index);
         if self.wait_until(deadline, is_confirmed).await != Ok(true) {
             return Err(self.replica.stop_reason().map_or(UnknownOutcome::TimedOut, UnknownOutcome::Stopped));
@@ -153,7 +153,7 @@ impl Connection {
             return;
         }
         let applied = *self.replica.applied.borrow();
-        self.verification.send_if_modified(|verification| verification.request(applied));
+        self.verification.send_if_modified(|verification| verification.request_confirmation(applied));
         let is_confirmed = |verification: &Verification| verification.agreement.is_confirmed(Scope::State, applied);
         if self.wait_until(Instant::now() + CONTROL_TIMEOUT, is_confirmed).await != Ok(true) {
             return;
@@ -192,11 +192,11 @@ impl Connection {
             });
             let action = {
                 let verification = changes.borrow_and_update();
-                reporter.next_action(&verification.agreement, verification.snapshot, clock.now().mono)
+                reporter.next_action(&verification.agreement, verification.requested_index, clock.now().mono)
             };
             match action {
                 ReporterAction::Propose(control) => self.apply_internal(Command::new(control.encode())).await,
-                ReporterAction::Wait(Some(deadline)) => drop(timeout(clock.until(deadline), changes.changed()).await),
+                ReporterAction::Wait(Some(deadline)) => drop(timeout(clock.time_until(deadline), changes.changed()).await),
                 ReporterAction::Wait(None) => drop(changes.changed().await),
             }
         }

@@ -53,7 +53,7 @@ pub(super) struct SigningState {
     /// Requests from peers, in arrival order.
     incoming: VecDeque<IncomingRequest>,
     /// Cloned by the thread that is rebuilding a state for a peer, so the reference count shows whether one is running.
-    busy: Arc<()>,
+    job_guard: Arc<()>,
     outgoing: Option<OutgoingRequest>,
 }
 
@@ -63,7 +63,7 @@ struct IncomingRequest {
     from: NodeId,
     target: BackupTarget,
     /// Set once this replica has applied the requested index.
-    job: Option<Job>,
+    job: Option<SigningJob>,
 }
 
 /// This replica's request for the voters' signatures.
@@ -80,7 +80,7 @@ type SignatureSender = mpsc::Sender<(NodeId, Option<Signature>)>;
 
 /// The inputs that a background thread needs to rebuild and sign a state.
 #[derive(Debug)]
-struct Job {
+struct SigningJob {
     protocol: ProtocolKind,
     cluster: u64,
     epoch: u64,
@@ -90,10 +90,10 @@ struct Job {
 
 /// One attempt to collect signatures over a state.
 #[derive(Debug)]
-pub struct Round {
+pub struct SigningRound {
     node: NodeId,
     epoch: Epoch,
-    job: Job,
+    job: SigningJob,
     members: Arc<MemberKeys>,
     /// The number of voters that were sent the request and have not responded.
     pending_count: usize,
@@ -118,7 +118,7 @@ impl SigningState {
     }
 }
 
-impl Job {
+impl SigningJob {
     fn run(self) -> Option<(Snapshot, Statement, Signature)> {
         let snapshot = self.state.build_snapshot()?;
         let statement = backup::statement(self.protocol, self.cluster, self.epoch, &snapshot);
@@ -129,7 +129,7 @@ impl Job {
 
 impl<P: NativeProtocol> Replica<P> {
     /// Returns `None` unless this replica is a voter in `epoch` and can rebuild the state at `index`.
-    fn job(&self, BackupTarget { epoch, index }: BackupTarget) -> Option<Job> {
+    fn signing_job(&self, BackupTarget { epoch, index }: BackupTarget) -> Option<SigningJob> {
         if self.machine_thread.is_some() {
             return None;
         }
@@ -142,17 +142,17 @@ impl<P: NativeProtocol> Replica<P> {
         let (meta, state) = self.executor.freeze_at(index)?;
         let meta = SnapshotMeta { membership: Membership::of(members.voters.clone()), ..meta };
         let state = StateCopy { meta, state, blank: self.executor.machine().blank() };
-        Some(Job { protocol: self.byzantine.as_ref()?.protocol, cluster, epoch, state, signer })
+        Some(SigningJob { protocol: self.byzantine.as_ref()?.protocol, cluster, epoch, state, signer })
     }
 
     /// Asks the voters to sign the applied state.
-    pub(super) fn begin_round(&mut self) -> Option<Round> {
+    pub(super) fn begin_signing_round(&mut self) -> Option<SigningRound> {
         let epoch = self.epoch()?;
         let target = BackupTarget { epoch: epoch.number(), index: self.executor.applied() };
-        let job = self.job(target)?;
+        let job = self.signing_job(target)?;
 
         let peers = self.peers.as_ref()?;
-        let request = Notice::Sign(target).packet();
+        let request = Notice::Sign(target).into_packet();
         let mut pending_voters = Vec::new();
         for &voter in &epoch.members.voters {
             if voter != self.node && peers.send(voter, request.clone()) {
@@ -160,67 +160,67 @@ impl<P: NativeProtocol> Replica<P> {
             }
         }
 
-        let replica = self.byzantine.as_mut()?;
+        let byzantine = self.byzantine.as_mut()?;
         let pending_count = pending_voters.len();
         let (sender, responses) = mpsc::channel(pending_count.max(1));
-        replica.signing.outgoing = Some(OutgoingRequest { target, pending_voters, responses: sender });
-        let members = Arc::clone(replica.keyring.members());
-        Some(Round { node: self.node, epoch, job, members, pending_count, responses })
+        byzantine.signing.outgoing = Some(OutgoingRequest { target, pending_voters, responses: sender });
+        let members = Arc::clone(byzantine.keyring.members());
+        Some(SigningRound { node: self.node, epoch, job, members, pending_count, responses })
     }
 
     /// Serves signature requests from peers. Each state is frozen as early as possible, before a
     /// checkpoint replaces it.
-    pub(in crate::runtime) fn sign_for_peers(&mut self) {
-        let Some(replica) = &mut self.byzantine else { return };
-        if replica.signing.incoming.is_empty() {
+    pub(in crate::runtime) fn sign_backups_for_peers(&mut self) {
+        let Some(byzantine) = &mut self.byzantine else { return };
+        if byzantine.signing.incoming.is_empty() {
             return;
         }
-        let requests = std::mem::take(&mut replica.signing.incoming);
-        let is_idle = Arc::strong_count(&replica.signing.busy) == 1;
-        let mut permit = if is_idle { Some(Arc::clone(&replica.signing.busy)) } else { None };
+        let requests = std::mem::take(&mut byzantine.signing.incoming);
+        let is_idle = Arc::strong_count(&byzantine.signing.job_guard) == 1;
+        let mut permit = if is_idle { Some(Arc::clone(&byzantine.signing.job_guard)) } else { None };
         let Some(peers) = &self.peers else { return };
         let epoch = self.executor.protocol().epochs().map_or(0, |(proofs, _)| proofs.len() as u64);
 
-        let mut waiting = VecDeque::new();
+        let mut deferred = VecDeque::new();
         for IncomingRequest { from, target, job } in requests {
             let is_ahead = (target.epoch, target.index) > (epoch, self.executor.applied());
             if job.is_none() && is_ahead {
-                waiting.push_back(IncomingRequest { from, target, job: None });
+                deferred.push_back(IncomingRequest { from, target, job: None });
                 continue;
             }
-            let Some(job) = job.or_else(|| self.job(target)) else {
-                peers.send(from, Notice::Signed(target, None).packet());
+            let Some(job) = job.or_else(|| self.signing_job(target)) else {
+                peers.send(from, Notice::Signed(target, None).into_packet());
                 continue;
             };
-            let Some(busy) = permit.take() else {
-                waiting.push_back(IncomingRequest { from, target, job: Some(job) });
+            let Some(job_guard) = permit.take() else {
+                deferred.push_back(IncomingRequest { from, target, job: Some(job) });
                 continue;
             };
             let peers = peers.clone();
             tokio::task::spawn_blocking(move || {
                 let signature = job.run().map(|(.., signature)| signature);
-                peers.send(from, Notice::Signed(target, signature).packet());
-                drop(busy);
+                peers.send(from, Notice::Signed(target, signature).into_packet());
+                drop(job_guard);
             });
         }
-        if let Some(replica) = &mut self.byzantine {
-            replica.signing.incoming = waiting;
+        if let Some(byzantine) = &mut self.byzantine {
+            byzantine.signing.incoming = deferred;
         }
     }
 }
 
-impl Round {
+impl SigningRound {
     /// Returns the backup file, or `None` if no quorum signs in time.
     async fn finish(self) -> Option<Bytes> {
         let Self { node, epoch, job, members, mut pending_count, mut responses } = self;
         let protocol = job.protocol;
         let cluster = job.cluster;
-        let start = Instant::now();
+        let started_at = Instant::now();
         let quorum = ByzantineQuorum::of(&epoch.members.voters, false);
-        let (snapshot, statement, own_signature) = tokio::task::spawn_blocking(move || job.run()).await.ok()??;
-        let deadline = Instant::now() + ROUND_BASE_TIMEOUT + ROUND_TIMEOUT_FACTOR * start.elapsed();
+        let (snapshot, statement, local_signature) = tokio::task::spawn_blocking(move || job.run()).await.ok()??;
+        let deadline = Instant::now() + ROUND_BASE_TIMEOUT + ROUND_TIMEOUT_FACTOR * started_at.elapsed();
 
-        let mut signatures = vec![(node, own_signature)];
+        let mut signatures = vec![(node, local_signature)];
         while !quorum.is_quorum(signatures.iter().map(|(voter, _)| *voter)) {
             if signatures.len() + pending_count < quorum.needed() as usize {
                 return None;
@@ -234,6 +234,7 @@ impl Round {
                 Err(_) => tracing::warn!(peer = %voter, "a replica signed a different state for a backup"),
             }
         }
+
         let certificate = Certificate::of(signatures.into_iter(), quorum.needed());
         let signatures = Signatures { cluster, proofs: epoch.proofs, certificate };
         tokio::task::spawn_blocking(move || signatures.seal(protocol, &snapshot)).await.ok()

@@ -61,11 +61,11 @@ impl Signer for PrecomputedSigner {
 impl VoterChange {
     /// Builds the signed request body for `POST /raft/members`. `authority` is the key in `ca.key`.
     #[must_use]
-    pub fn signed(&self, cluster: u64, authority: &SecretKey) -> serde_json::Value {
+    pub fn signed_request_body(&self, cluster: u64, authority: &SecretKey) -> serde_json::Value {
         let signature = self.sign(cluster, authority);
-        let names = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>();
+        let node_names = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>();
         let operator = serde_json::json!({ "epoch": self.epoch, "number": self.number, "signature": signature });
-        serde_json::json!({ "add": names(&self.add), "remove": names(&self.remove), "operator": operator })
+        serde_json::json!({ "add": node_names(&self.add), "remove": node_names(&self.remove), "operator": operator })
     }
 
     pub(crate) fn sign(&self, cluster: u64, authority: &SecretKey) -> Signature {
@@ -94,23 +94,24 @@ impl Handle {
         peers: &Peers,
     ) -> Result<Membership, AdminError> {
         let epoch = change.epoch;
-        let mut current = self.epoch().await.ok_or(AdminError::Stopped)?;
-        if !current.members.is_voter(config.node.id) {
+        let mut current_epoch = self.epoch().await.ok_or(AdminError::Stopped)?;
+        if !current_epoch.members.is_voter(config.node.id) {
             return Err(AdminError::NotAVoter);
         }
-        if current.number() < epoch {
+        if current_epoch.number() < epoch {
             return Err(AdminError::NotYet("this replica has not reached that epoch; try again".into()));
         }
 
-        let initial = Membership::of(config.cluster.with_role(Role::Voter));
-        let mut history = membership_history(&initial, &current);
+        let initial_members = Membership::of(config.cluster.with_role(Role::Voter));
+        let mut history = membership_history(&initial_members, &current_epoch);
         history.truncate(epoch as usize + 1);
-        let next = epoch::change::validate(&change.request(), epoch, history.last().unwrap_or(&initial));
-        let next = next.map_err(|invalid| match invalid {
+        let next_members =
+            epoch::change::validate(&change.request(), epoch, history.last().unwrap_or(&initial_members));
+        let next_members = next_members.map_err(|invalid| match invalid {
             epoch::change::InvalidChange::IsNoVoter(node) => AdminError::Rejected(format!("{node} is not a member")),
             invalid => AdminError::Rejected(invalid.to_string()),
         })?;
-        if current.number() == epoch {
+        if current_epoch.number() == epoch {
             check_new_voters(change, &history, &peers.list())?;
             if let Some(node) = self.unavailable_voter(&change.request().change).await {
                 return Err(AdminError::NotYet(format!(
@@ -120,24 +121,24 @@ impl Handle {
         }
 
         let bundle = change.bundle(config.cluster.id, signature);
-        for poll in (0..POLLS_PER_SUBMISSION).cycle() {
-            if current.number() > epoch {
+        for poll_count in (0..POLLS_PER_SUBMISSION).cycle() {
+            if current_epoch.number() > epoch {
                 break;
             }
-            if poll == 0 && !self.submit_change(bundle.clone()).await.ok_or(AdminError::Stopped)? {
+            if poll_count == 0 && !self.submit_change(bundle.clone()).await.ok_or(AdminError::Stopped)? {
                 return Err(AdminError::InvalidSignature);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
-            current = self.epoch().await.ok_or(AdminError::Stopped)?;
+            current_epoch = self.epoch().await.ok_or(AdminError::Stopped)?;
         }
 
         // This check also passes for a retry of a change that has already completed.
-        if membership_history(&initial, &current).get(epoch as usize + 1) != Some(&next) {
+        if membership_history(&initial_members, &current_epoch).get(epoch as usize + 1) != Some(&next_members) {
             return Err(AdminError::Rejected(format!(
                 "another membership change has ended epoch {epoch}; check the voters and try again"
             )));
         }
-        Ok(next)
+        Ok(next_members)
     }
 
     /// Submits the operator's bundle to all voters. Returns whether its signature is valid, or
@@ -151,9 +152,9 @@ impl<P: NativeProtocol> Replica<P> {
     /// Verifies the bundle first: the executor trusts local bundles, and peers would blame this
     /// node for an invalid one.
     pub(super) fn submit_change(&mut self, bundle: Arc<Bundle>) -> bool {
-        let Some(replica) = &self.byzantine else { return false };
+        let Some(byzantine) = &self.byzantine else { return false };
         let Some((cluster, _)) = &self.signer else { return false };
-        let is_valid = replica.keyring.members().verify(&[bundle.claim(*cluster)]).is_ok();
+        let is_valid = byzantine.keyring.members().verify(&[bundle.claim(*cluster)]).is_ok();
         if is_valid {
             self.send_to_voters(&bundle);
             self.executor.on_bundle(self.node, bundle);
@@ -162,17 +163,18 @@ impl<P: NativeProtocol> Replica<P> {
     }
 }
 
-/// The membership of each epoch up to `current`, oldest first.
-fn membership_history(initial: &Membership, current: &Epoch) -> Vec<Membership> {
-    let mut history = vec![initial.clone()];
-    history.extend(current.proofs.iter().map(|proof| proof.members.clone()));
+/// The membership of each epoch up to `current_epoch`, oldest first.
+fn membership_history(initial_members: &Membership, current_epoch: &Epoch) -> Vec<Membership> {
+    let mut history = vec![initial_members.clone()];
+    history.extend(current_epoch.proofs.iter().map(|proof| proof.members.clone()));
     history
 }
 
 /// Rejects a new voter that reuses a removed ID or is not connected. `history` holds each epoch's membership.
 fn check_new_voters(change: &VoterChange, history: &[Membership], peers: &[PeerInfo]) -> Result<(), AdminError> {
     let is_connected = |node: &NodeId| peers.iter().any(|peer| peer.node == *node && peer.connected);
-    if let Some(node) = change.add.iter().find(|node| history.iter().any(|members| members.is_voter(**node))) {
+    let was_ever_voter = |node: &NodeId| history.iter().any(|members| members.is_voter(*node));
+    if let Some(node) = change.add.iter().find(|node| was_ever_voter(node)) {
         return Err(AdminError::Rejected(format!("{node} was permanently removed; create a node with a new id")));
     }
     if let Some(node) = change.add.iter().find(|node| !is_connected(node)) {
@@ -185,7 +187,7 @@ fn check_new_voters(change: &VoterChange, history: &[Membership], peers: &[PeerI
 #[test]
 fn new_voter_must_be_connected() {
     let peers = [PeerInfo { node: NodeId(5), connected: true, ..PeerInfo::default() }];
-    let add = |node| VoterChange { add: vec![NodeId(node)], remove: Vec::new(), epoch: 0, number: 1 };
-    assert_eq!(check_new_voters(&add(5), &[], &peers), Ok(()));
-    assert!(matches!(check_new_voters(&add(6), &[], &peers), Err(AdminError::NotYet(_))));
+    let adding = |node| VoterChange { add: vec![NodeId(node)], remove: Vec::new(), epoch: 0, number: 1 };
+    assert_eq!(check_new_voters(&adding(5), &[], &peers), Ok(()));
+    assert!(matches!(check_new_voters(&adding(6), &[], &peers), Err(AdminError::NotYet(_))));
 }

@@ -26,7 +26,7 @@ use crate::setup::tls::Issuer;
 type Certificates = Vec<(NodeId, Bytes)>;
 
 /// The file in the data directory that holds the postcard-encoded certificates.
-const FILE: &str = "certificates";
+const FILE_NAME: &str = "certificates";
 
 /// Interval for resending the certificates, since packets can be lost.
 const RESEND_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
@@ -37,11 +37,11 @@ pub(super) struct Keyring {
     /// `None` if the authority's certificate is invalid, in which case the peer transport fails to start.
     issuer: Option<Issuer>,
     /// The initial members, whose keys are in every configuration file.
-    founders: Vec<NodeId>,
+    initial_members: Vec<NodeId>,
     certificates: BTreeMap<NodeId, Bytes>,
     file: PathBuf,
     /// The number of certificates in the file. The writing thread holds a clone while it runs.
-    saved: Arc<AtomicUsize>,
+    saved_count: Arc<AtomicUsize>,
     /// The peers that were connected when the certificates were last sent.
     sent_to: Vec<NodeId>,
     next_resend: MonoTime,
@@ -58,20 +58,20 @@ impl Keyring {
         if !is_registered {
             tracing::warn!("the authority has no Ed25519 key of its own, so this replica rejects membership changes");
         }
-        let founders = config.cluster.members.iter().filter(|member| member.role != Role::Joining);
+        let initial_members = config.cluster.members.iter().filter(|member| member.role != Role::Joining);
         let mut keyring = Self {
             members,
             issuer,
-            founders: founders.map(|member| member.id).collect(),
+            initial_members: initial_members.map(|member| member.id).collect(),
             certificates: BTreeMap::new(),
-            file: config.node.data.join(FILE),
-            saved: Arc::default(),
+            file: config.node.data.join(FILE_NAME),
+            saved_count: Arc::default(),
             sent_to: Vec::new(),
             next_resend: MonoTime(0),
         };
         let stored = std::fs::read(&keyring.file).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
         keyring.learn(stored.unwrap_or_default());
-        keyring.saved.store(keyring.certificates.len(), Ordering::Relaxed);
+        keyring.saved_count.store(keyring.certificates.len(), Ordering::Relaxed);
         keyring
     }
 
@@ -87,11 +87,11 @@ impl Keyring {
     /// one failed verification.
     pub(super) fn learn(&mut self, certificates: Vec<(NodeId, Bytes)>) {
         for (node, certificate) in certificates {
-            if self.founders.contains(&node) || self.certificates.contains_key(&node) {
+            if self.initial_members.contains(&node) || self.certificates.contains_key(&node) {
                 continue;
             }
             let Some(issuer) = &self.issuer else { return };
-            let Some(key) = issuer.certifies(&certificate, node) else { return };
+            let Some(key) = issuer.verified_key(&certificate, node) else { return };
             if self.members.register(Identity::Node(node), key).is_err() {
                 return;
             }
@@ -102,7 +102,7 @@ impl Keyring {
     }
 
     /// Returns the certificates and the peers that they are due to be sent to. Also starts saving new certificates.
-    pub(super) fn due(
+    pub(super) fn poll_broadcast(
         &mut self,
         now: MonoTime,
         connected: impl FnOnce() -> Vec<NodeId>,
@@ -123,14 +123,14 @@ impl Keyring {
 
     /// Saves the certificates in the background. A failed write is retried at the next resend.
     fn save(&self, certificates: &[(NodeId, Bytes)]) {
-        if Arc::strong_count(&self.saved) > 1 || self.saved.load(Ordering::Relaxed) == certificates.len() {
+        if Arc::strong_count(&self.saved_count) > 1 || self.saved_count.load(Ordering::Relaxed) == certificates.len() {
             return;
         }
         let file = self.file.clone();
-        let saved = Arc::clone(&self.saved);
+        let saved_count = Arc::clone(&self.saved_count);
         let certificates = certificates.to_vec();
         tokio::task::spawn_blocking(move || match write_atomic(&file, &certificates) {
-            Ok(()) => saved.store(certificates.len(), Ordering::Relaxed),
+            Ok(()) => saved_count.store(certificates.len(), Ordering::Relaxed),
             Err(error) => tracing::warn!(%error, file = %file.display(), "cannot store the keys of new replicas"),
         });
     }
@@ -138,9 +138,9 @@ impl Keyring {
 
 fn write_atomic(file: &Path, certificates: &[(NodeId, Bytes)]) -> io::Result<()> {
     let temporary = file.with_extension("tmp");
-    let mut out = std::fs::File::create(&temporary)?;
-    out.write_all(&postcard::to_allocvec(certificates).map_err(io::Error::other)?)?;
-    out.sync_all()?;
+    let mut temporary_file = std::fs::File::create(&temporary)?;
+    temporary_file.write_all(&postcard::to_allocvec(certificates).map_err(io::Error::other)?)?;
+    temporary_file.sync_all()?;
     std::fs::rename(&temporary, file)?;
     if let Some(dir) = file.parent() {
         std::fs::File::open(dir)?.sync_all()?;
@@ -159,11 +159,11 @@ mod tests {
     use crate::setup::keys::{self, ClusterPlan};
 
     /// The configurations of n1 and of n2, which joins later.
-    fn pair(dir: &Path) -> [ReplicaConfig; 2] {
-        let first =
+    fn generate_configs(dir: &Path) -> [ReplicaConfig; 2] {
+        let initial_files =
             keys::generate(dir, &ClusterPlan { nodes: 1, protocol: ProtocolKind::Pbft, ..ClusterPlan::default() })
                 .unwrap();
-        [&first[0], &keys::add(dir, None, None, None).unwrap()]
+        [&initial_files[0], &keys::add_node(dir, None, None, None).unwrap()]
             .map(|file| NodeConfig::load_with(file, []).unwrap().replica())
     }
 
@@ -171,7 +171,7 @@ mod tests {
         config.credentials.chain[0].to_vec().into()
     }
 
-    fn verifies(keyring: &Keyring, node: NodeId, signer: &ReplicaConfig) -> bool {
+    fn accepts_signature(keyring: &Keyring, node: NodeId, signer: &ReplicaConfig) -> bool {
         let by = Identity::Node(node);
         let statement = Statement::new(&session(1), 1);
         let signature = Ed25519Signer::new(by, signer.key().bytes()).sign(&statement);
@@ -181,30 +181,49 @@ mod tests {
     #[tokio::test]
     async fn keyring_accepts_and_persists_only_certified_keys() {
         let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let [old, new] = pair(dirs[0].path());
-        let [_, foreign] = pair(dirs[1].path());
-        std::fs::create_dir(&old.node.data).unwrap();
-        let load = || Keyring::load(&old, settings::pbft(&old).unwrap().1.members);
+        let [n1_config, n2_config] = generate_configs(dirs[0].path());
+        let [_, foreign_config] = generate_configs(dirs[1].path());
+        std::fs::create_dir(&n1_config.node.data).unwrap();
+        let load = || {
+            let (_, keys) = settings::pbft(&n1_config).unwrap();
+            Keyring::load(&n1_config, keys.members)
+        };
         let mut keyring = load();
         let n2 = NodeId(2);
         let n3 = NodeId(3);
 
-        let mut forged = certificate(&new).to_vec();
-        let real_key = new.key().public().0;
+        // A foreign authority, a substituted key, another node's name and an empty certificate are all rejected.
+        let mut forged = certificate(&n2_config).to_vec();
+        let real_key = n2_config.key().public().0;
         let key_offset = forged.windows(32).position(|window| window == real_key).unwrap();
-        forged[key_offset..key_offset + 32].copy_from_slice(&foreign.key().public().0);
-        for invalid in [(n2, certificate(&foreign)), (n2, forged.into()), (n3, certificate(&new)), (n2, Bytes::new())] {
+        forged[key_offset..key_offset + 32].copy_from_slice(&foreign_config.key().public().0);
+        for invalid in
+            [(n2, certificate(&foreign_config)), (n2, forged.into()), (n3, certificate(&n2_config)), (n2, Bytes::new())]
+        {
             keyring.learn(vec![invalid]);
         }
-        assert!(keyring.certificates.is_empty() && !verifies(&keyring, n2, &foreign) && !verifies(&keyring, n3, &new));
+        assert!(keyring.certificates.is_empty());
+        assert!(!accepts_signature(&keyring, n2, &foreign_config));
+        assert!(!accepts_signature(&keyring, n3, &n2_config));
 
-        keyring.learn(vec![(n2, certificate(&new))]);
-        assert!(verifies(&keyring, n2, &new) && !verifies(&load(), n2, &new));
-        let mut sent_to = |connected: &[NodeId]| keyring.due(MonoTime(1), || connected.to_vec()).unwrap().0;
-        assert_eq!([sent_to(&[n2]), sent_to(&[n2, n3]), sent_to(&[n2, n3])], [vec![n2], vec![n3], vec![]]);
-        while Arc::strong_count(&keyring.saved) > 1 {
+        // A valid certificate takes effect immediately, but is not stored yet.
+        keyring.learn(vec![(n2, certificate(&n2_config))]);
+        assert!(accepts_signature(&keyring, n2, &n2_config));
+        assert!(!accepts_signature(&load(), n2, &n2_config));
+
+        // Each connected peer gets the certificates once.
+        let mut recipients_among = |connected: &[NodeId]| {
+            let (recipients, _) = keyring.poll_broadcast(MonoTime(1), || connected.to_vec()).unwrap();
+            recipients
+        };
+        assert_eq!(recipients_among(&[n2]), [n2]);
+        assert_eq!(recipients_among(&[n2, n3]), [n3]);
+        assert!(recipients_among(&[n2, n3]).is_empty());
+
+        // The first broadcast has started to store them.
+        while Arc::strong_count(&keyring.saved_count) > 1 {
             tokio::task::yield_now().await;
         }
-        assert!(verifies(&load(), n2, &new));
+        assert!(accepts_signature(&load(), n2, &n2_config));
     }
 }

@@ -53,7 +53,7 @@ pub enum Request {
     Epoch(oneshot::Sender<Epoch>),
     /// Submits the operator's bundle. The response is whether its signature is valid.
     Change(Arc<Bundle>, oneshot::Sender<bool>),
-    Backup(oneshot::Sender<backup::Round>),
+    Backup(oneshot::Sender<backup::SigningRound>),
     /// Collects a receipt for the executions at these indexes.
     Receipt(Vec<LogIndex>, oneshot::Sender<receipts::Receipt>),
 }
@@ -115,18 +115,18 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     /// If the node cannot serve the request, it drops the response channel.
-    pub(super) fn on_replica_request(&mut self, request: Request) {
+    pub(super) fn on_byzantine_request(&mut self, request: Request) {
         match request {
             Request::Epoch(response) => {
                 if let Some(epoch) = self.epoch() {
                     drop(response.send(epoch));
                 }
             }
-            Request::Change(..) | Request::Backup(_) | Request::Receipt(..) if self.work.paused => {}
+            Request::Change(..) | Request::Backup(_) | Request::Receipt(..) if self.state.is_paused => {}
             Request::Receipt(indexes, response) => self.begin_receipt(indexes, response),
             Request::Change(bundle, response) => _ = response.send(self.submit_change(bundle)),
             Request::Backup(response) => {
-                if let Some(round) = self.begin_round() {
+                if let Some(round) = self.begin_signing_round() {
                     drop(response.send(round));
                 }
             }
@@ -135,14 +135,14 @@ impl<P: NativeProtocol> Replica<P> {
 
     pub(super) fn on_notice(&mut self, from: NodeId, notice: Notice) {
         let is_voter = !self.is_non_voter(from);
-        let Some(replica) = &mut self.byzantine else { return };
+        let Some(byzantine) = &mut self.byzantine else { return };
         match notice {
-            Notice::Certificates(certificates) => replica.keyring.learn(certificates),
-            Notice::Sign(target) if is_voter => replica.signing.on_sign_request(from, target),
-            Notice::SignReceipt(indexes) if is_voter => replica.receipts.on_sign_request(from, indexes),
+            Notice::Certificates(certificates) => byzantine.keyring.learn(certificates),
+            Notice::Sign(target) if is_voter => byzantine.signing.on_sign_request(from, target),
+            Notice::SignReceipt(indexes) if is_voter => byzantine.receipts.on_sign_request(from, indexes),
             Notice::ReceiptSigned(digest, signature) if is_voter => self.on_receipt_signature(from, digest, signature),
             Notice::Sign(_) | Notice::SignReceipt(_) | Notice::ReceiptSigned(..) => {}
-            Notice::Signed(target, signature) => replica.signing.on_signed(from, target, signature),
+            Notice::Signed(target, signature) => byzantine.signing.on_signed(from, target, signature),
         }
     }
 
@@ -150,13 +150,13 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn share_keys(&mut self, now: MonoTime) {
         let Some(ByzantineState { keyring, .. }) = &mut self.byzantine else { return };
         let Some(peers) = &self.peers else { return };
-        for certificate in peers.certificates() {
+        for certificate in peers.take_certificates() {
             keyring.learn(vec![certificate]);
         }
 
         let connected = || peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).collect();
-        if let Some((recipients, certificates)) = keyring.due(now, connected) {
-            let packet = Notice::Certificates(certificates).packet();
+        if let Some((recipients, certificates)) = keyring.poll_broadcast(now, connected) {
+            let packet = Notice::Certificates(certificates).into_packet();
             for peer in recipients {
                 peers.send(peer, packet.clone());
             }
@@ -165,7 +165,7 @@ impl<P: NativeProtocol> Replica<P> {
 }
 
 impl Notice {
-    fn packet(self) -> bytes::Bytes {
+    fn into_packet(self) -> bytes::Bytes {
         Packet::<()>::Replica(self).encode()
     }
 }

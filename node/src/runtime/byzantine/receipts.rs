@@ -27,7 +27,7 @@ use crate::runtime::replica::Replica;
 pub const MAX_RECEIPT_REQUESTS: usize = 64;
 
 /// The maximum number of one peer's signature requests that wait for their entries. The oldest is dropped first.
-const MAX_DEFERRED: usize = 1_024;
+const MAX_DEFERRED_REQUESTS: usize = 1_024;
 
 /// A receipt, with everything that a client needs to learn its signers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ pub(super) struct ReceiptState {
     /// Each peer's requests for entries that this replica has not applied yet.
     deferred: BTreeMap<NodeId, VecDeque<Vec<LogIndex>>>,
     /// This replica's incomplete receipts, by digest. Each lasts only while its caller waits.
-    collecting: HashMap<Hash256, (ReceiptCollector, oneshot::Sender<Receipt>)>,
+    incomplete: HashMap<Hash256, (ReceiptCollector, oneshot::Sender<Receipt>)>,
 }
 
 impl ReceiptState {
@@ -55,7 +55,7 @@ impl ReceiptState {
             return;
         }
         let queue = self.deferred.entry(from).or_default();
-        if queue.len() == MAX_DEFERRED {
+        if queue.len() == MAX_DEFERRED_REQUESTS {
             queue.pop_front();
         }
         queue.push_back(indexes);
@@ -75,29 +75,29 @@ impl<P: NativeProtocol> Replica<P> {
         let Some((digest, signature)) = self.sign_executions(&indexes) else { return };
         let Some(peers) = &self.peers else { return };
         let Some((cluster, _)) = &self.signer else { return };
-        let packet = Notice::SignReceipt(indexes).packet();
+        let packet = Notice::SignReceipt(indexes).into_packet();
         for voter in self.members().voters.iter().filter(|voter| **voter != self.node) {
             peers.send(*voter, packet.clone());
         }
         let collector = ReceiptCollector::new(receipt::statement(*cluster, &digest), self.node, signature);
-        self.deliver_or_keep(digest, collector, response);
+        self.deliver_if_complete(digest, collector, response);
     }
 
     pub(super) fn on_receipt_signature(&mut self, from: NodeId, digest: Hash256, signature: Signature) {
-        let Some(state) = &mut self.byzantine else { return };
-        let Some((mut collector, response)) = state.receipts.collecting.remove(&digest) else { return };
-        if collector.add(from, signature, &**state.keyring.members()).is_err() {
+        let Some(byzantine) = &mut self.byzantine else { return };
+        let Some((mut collector, response)) = byzantine.receipts.incomplete.remove(&digest) else { return };
+        if collector.add(from, signature, &**byzantine.keyring.members()).is_err() {
             tracing::warn!(peer = %from, "a replica sent an invalid signature for a receipt");
         }
-        self.deliver_or_keep(digest, collector, response);
+        self.deliver_if_complete(digest, collector, response);
     }
 
     /// Signs for the peers whose entries have been applied by now.
     pub(in crate::runtime) fn sign_receipts(&mut self) {
-        let Some(state) = &mut self.byzantine else { return };
+        let Some(byzantine) = &mut self.byzantine else { return };
         let applied = self.executor.applied();
         let mut ready = Vec::new();
-        for (peer, queue) in &mut state.receipts.deferred {
+        for (peer, queue) in &mut byzantine.receipts.deferred {
             while let Some(indexes) = queue.pop_front_if(|indexes| indexes.iter().all(|index| *index <= applied)) {
                 ready.push((*peer, indexes));
             }
@@ -106,15 +106,15 @@ impl<P: NativeProtocol> Replica<P> {
             if let Some((digest, signature)) = self.sign_executions(&indexes)
                 && let Some(peers) = &self.peers
             {
-                peers.send(peer, Notice::ReceiptSigned(digest, signature).packet());
+                peers.send(peer, Notice::ReceiptSigned(digest, signature).into_packet());
             }
         }
     }
 
     /// Drops the incomplete receipts whose callers have given up.
     pub(in crate::runtime) fn expire_receipts(&mut self) {
-        if let Some(state) = &mut self.byzantine {
-            state.receipts.collecting.retain(|_, (_, response)| !response.is_closed());
+        if let Some(byzantine) = &mut self.byzantine {
+            byzantine.receipts.incomplete.retain(|_, (_, response)| !response.is_closed());
         }
     }
 
@@ -126,15 +126,20 @@ impl<P: NativeProtocol> Replica<P> {
         Some((digest, signer.sign(&receipt::statement(*cluster, &digest))))
     }
 
-    fn deliver_or_keep(&mut self, digest: Hash256, collector: ReceiptCollector, response: oneshot::Sender<Receipt>) {
+    fn deliver_if_complete(
+        &mut self,
+        digest: Hash256,
+        collector: ReceiptCollector,
+        response: oneshot::Sender<Receipt>,
+    ) {
         let Some((proofs, members)) = self.executor.protocol().epochs() else { return };
-        let Some(state) = &mut self.byzantine else { return };
+        let Some(byzantine) = &mut self.byzantine else { return };
         match collector.receipt(&ByzantineQuorum::of(&members.voters, false)) {
             Some(signatures) => {
-                let certificates = state.keyring.certificates();
+                let certificates = byzantine.keyring.certificates();
                 drop(response.send(Receipt { signatures, proofs: proofs.to_vec(), certificates }));
             }
-            None => drop(state.receipts.collecting.insert(digest, (collector, response))),
+            None => drop(byzantine.receipts.incomplete.insert(digest, (collector, response))),
         }
     }
 }

@@ -18,7 +18,7 @@ use super::*;
 use crate::runtime::Machine;
 use crate::runtime::handle::{Command, Handle};
 use crate::runtime::observed::TraceSpan;
-use crate::runtime::packet::BATCH_PACKETS;
+use crate::runtime::packet::MAX_BATCH_PACKETS;
 use crate::setup::config::NodeConfig;
 use crate::setup::keys::{self, ClusterPlan};
 use crate::storage::disk::{DiskFaults, DiskStore};
@@ -27,14 +27,14 @@ const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
 
 /// A state machine that concatenates all commands.
 #[derive(Clone, Debug, Default)]
-struct Tape {
+struct ByteLog {
     bytes: Vec<u8>,
     last_result: Option<Bytes>,
     /// The number of results that were still referenced when the next command was applied.
     retained_results: usize,
 }
 
-impl LogApplier for Tape {
+impl LogApplier for ByteLog {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         if entry.kind != EntryKind::Command {
             return None;
@@ -112,13 +112,17 @@ impl Fixture {
             let config = &self.configs[node];
             let spec = |id: GroupId| {
                 let tracing = Some((self.span_sender.clone(), 1));
-                let options = Options { forwards: true, tracing, ..Options::new(Machine::cloning(Tape::default())) };
+                let options = Options {
+                    forwards_to_leader: true,
+                    tracing,
+                    ..Options::new(Machine::from_cloneable(ByteLog::default()))
+                };
                 let disk = disk_settings(config, &id.0.to_string());
                 let raft = settings::raft(config).unwrap();
                 GroupSpec { id, disk, raft, is_local: false, options }
             };
             let opened = open(config, GROUPS.map(spec).into()).await.unwrap();
-            let transport = Peers::on(&self.listeners[node], config, opened.incarnation).unwrap();
+            let transport = Peers::start_on(&self.listeners[node], config, opened.incarnation).unwrap();
             let groups = opened.recover(config, transport).unwrap();
             let handles = GROUPS.map(|id| (id, groups.handle(id).unwrap())).into();
             self.nodes.insert(node, TestNode { running: groups.run(Box::new(NoExtension)), handles });
@@ -131,16 +135,16 @@ impl Fixture {
         }
     }
 
-    async fn read<T: Send + 'static>(&self, node: usize, id: GroupId, read: fn(&Replica<Raft>) -> T) -> T {
-        let read =
-            self.nodes[&node].running.with_extension(move |_: &mut NoExtension, groups| read(groups.get(id).unwrap()));
-        read.await.expect("the node is running")
+    async fn read_replica<T: Send + 'static>(&self, node: usize, id: GroupId, read: fn(&Replica<Raft>) -> T) -> T {
+        let running = &self.nodes[&node].running;
+        let result = running.with_extension(move |_: &mut NoExtension, groups| read(groups.get(id).unwrap()));
+        result.await.expect("the node is running")
     }
 
-    async fn leader(&self, id: GroupId) -> usize {
+    async fn wait_for_leader(&self, id: GroupId) -> usize {
         wait_until(async || {
             for node in self.nodes.keys() {
-                if self.read(*node, id, |replica| replica.protocol().role()).await == Role::Leader {
+                if self.read_replica(*node, id, |replica| replica.protocol().role()).await == Role::Leader {
                     return Some(*node);
                 }
             }
@@ -154,22 +158,22 @@ impl Fixture {
         wait_until(async || self.nodes[&0].handles[&id].submit(Command::new(vec![byte].into())).await.ok()).await;
     }
 
-    async fn tape(&self, node: usize, id: GroupId) -> Tape {
-        self.read(node, id, |replica| replica.machine::<Tape>().unwrap().clone()).await
+    async fn byte_log(&self, node: usize, id: GroupId) -> ByteLog {
+        self.read_replica(node, id, |replica| replica.machine::<ByteLog>().unwrap().clone()).await
     }
 
-    async fn wait_for_tape(&self, node: usize, id: GroupId, bytes: &[u8]) {
+    async fn wait_for_bytes(&self, node: usize, id: GroupId, bytes: &[u8]) {
         wait_until(async || {
-            let mut tape = self.tape(node, id).await.bytes;
-            tape.dedup();
-            if tape == bytes { Some(()) } else { None }
+            let mut byte_log = self.byte_log(node, id).await.bytes;
+            byte_log.dedup();
+            if byte_log == bytes { Some(()) } else { None }
         })
         .await;
     }
 
     async fn wait_for_compaction(&self, node: usize, id: GroupId) {
         wait_until(async || {
-            let base = self.read(node, id, |replica| replica.protocol().log().base().index).await;
+            let base = self.read_replica(node, id, |replica| replica.protocol().log().base().index).await;
             if base > LogIndex(1) { Some(()) } else { None }
         })
         .await;
@@ -177,6 +181,7 @@ impl Fixture {
 }
 
 async fn wait_until<T>(probe: impl AsyncFn() -> Option<T>) -> T {
+    // Poll for at least a minute.
     for _ in 0..12_000 {
         if let Some(value) = probe().await {
             return value;
@@ -190,25 +195,26 @@ async fn wait_until<T>(probe: impl AsyncFn() -> Option<T>) -> T {
 async fn group_states_survive_snapshots_and_restarts() {
     let mut fixture = Fixture::new();
     fixture.start(0..2).await;
-    let tapes: [Vec<u8>; 2] = [(0..30).collect(), (100..120).collect()];
-    for (id, tape) in GROUPS.into_iter().zip(&tapes) {
-        for byte in tape {
+    let byte_logs: [Vec<u8>; 2] = [(0..30).collect(), (100..120).collect()];
+    for (id, byte_log) in GROUPS.into_iter().zip(&byte_logs) {
+        for byte in byte_log {
             fixture.write(id, *byte).await;
         }
         for node in 0..2 {
             fixture.wait_for_compaction(node, id).await;
         }
     }
+
     // The logs are compacted, so the third node needs a snapshot of each group.
     fixture.start([2]).await;
-    for restarted in [0..3, 0..0] {
-        for (id, tape) in GROUPS.into_iter().zip(&tapes) {
+    for nodes_to_restart in [0..3, 0..0] {
+        for (id, byte_log) in GROUPS.into_iter().zip(&byte_logs) {
             for node in 0..3 {
-                fixture.wait_for_tape(node, id, tape).await;
+                fixture.wait_for_bytes(node, id, byte_log).await;
             }
         }
         fixture.kill_all().await;
-        fixture.start(restarted).await;
+        fixture.start(nodes_to_restart).await;
     }
 }
 
@@ -223,30 +229,38 @@ async fn restart_retains_no_results_of_replayed_entries() {
     for byte in 1..=3 {
         fixture.write(id, byte).await;
     }
+
     fixture.kill_all().await;
     fixture.start(0..2).await;
     for node in 0..2 {
-        fixture.wait_for_tape(node, id, &[1, 2, 3]).await;
-        assert_eq!(fixture.tape(node, id).await.retained_results, 0);
+        fixture.wait_for_bytes(node, id, &[1, 2, 3]).await;
+        assert_eq!(fixture.byte_log(node, id).await.retained_results, 0);
     }
 }
 
 #[tokio::test]
 async fn follower_acknowledges_only_durable_entries() {
     let mut fixture = Fixture::new();
-    let [slow, other] = GROUPS;
+    let [slow_group, healthy_group] = GROUPS;
     fixture.start(0..2).await;
-    fixture.write(slow, 1).await;
-    let leader = fixture.leader(slow).await;
-    let disk = fixture.read(1 - leader, slow, |replica| replica.disk().clone()).await;
+    fixture.write(slow_group, 1).await;
+    let leader = fixture.wait_for_leader(slow_group).await;
+    let follower = 1 - leader;
+
+    // Hang the follower's disk, and wait until a write is stuck on it.
+    let disk = fixture.read_replica(follower, slow_group, |replica| replica.disk().clone()).await;
     disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
-    let handle = fixture.nodes[&leader].handles[&slow].clone();
+    let handle = fixture.nodes[&leader].handles[&slow_group].clone();
     tokio::spawn(async move { handle.submit(Command::new(vec![2].into())).await });
-    let follower = &fixture.nodes[&(1 - leader)].handles[&slow];
-    wait_until(async || follower.observe().await.filter(|now| now.disk_wait > Duration::from_millis(50))).await;
+    let follower_handle = &fixture.nodes[&follower].handles[&slow_group];
+    wait_until(async || {
+        follower_handle.observe().await.filter(|observation| observation.disk_wait > Duration::from_millis(50))
+    })
+    .await;
+
     // The other group shares the links and still makes progress.
-    fixture.write(other, 9).await;
-    assert!(!fixture.tape(leader, slow).await.bytes.contains(&2));
+    fixture.write(healthy_group, 9).await;
+    assert!(!fixture.byte_log(leader, slow_group).await.bytes.contains(&2));
     disk.set_faults(DiskFaults::default());
 }
 
@@ -262,21 +276,22 @@ async fn shutdown_transfers_leadership_of_every_group() {
     for id in GROUPS {
         fixture.write(id, 1).await;
         for node in 0..3 {
-            fixture.wait_for_tape(node, id, &[1]).await;
+            fixture.wait_for_bytes(node, id, &[1]).await;
         }
     }
+
     fixture.nodes.remove(&0).unwrap().running.stop().await;
     for id in GROUPS {
-        assert_ne!(fixture.leader(id).await, 0);
+        assert_ne!(fixture.wait_for_leader(id).await, 0);
     }
 }
 
 #[tokio::test]
 async fn packets_beyond_batch_limit_are_dropped() {
     let mut groups = Groups::new(NodeId(1), Clock::since_epoch(0), None);
-    let payload = Packet::<()>::Extension(Bytes::new()).encode().repeat(2 * BATCH_PACKETS);
+    let payload = Packet::<()>::Extension(Bytes::new()).encode().repeat(2 * MAX_BATCH_PACKETS);
     groups.on_payload(NodeId(2), &payload, None);
-    assert_eq!(groups.events.len(), BATCH_PACKETS);
+    assert_eq!(groups.events.len(), MAX_BATCH_PACKETS);
 }
 
 #[tokio::test]
@@ -293,25 +308,27 @@ async fn spans_name_their_group() {
 #[tokio::test]
 async fn corrupt_group_is_repaired_from_peer() {
     let mut fixture = Fixture::new();
-    let [corrupt, intact] = GROUPS;
+    let [corrupt_group, intact_group] = GROUPS;
     fixture.start(0..3).await;
-    let tape: Vec<u8> = (0..20).collect();
-    for byte in &tape {
-        fixture.write(corrupt, *byte).await;
+    let byte_log: Vec<u8> = (0..20).collect();
+    for byte in &byte_log {
+        fixture.write(corrupt_group, *byte).await;
     }
-    fixture.write(intact, 9).await;
-    fixture.wait_for_compaction(2, corrupt).await;
+    fixture.write(intact_group, 9).await;
+    fixture.wait_for_compaction(2, corrupt_group).await;
     fixture.nodes.remove(&2).unwrap().running.stop().await;
 
+    // Overwrite the snapshot files of the stopped node's first group.
     let disks = GROUPS.map(|id| disk_settings(&fixture.configs[2], &id.0.to_string()));
     for file in std::fs::read_dir(&disks[0].dir).unwrap().map(|file| file.unwrap().path()) {
         if file.file_name().unwrap().to_string_lossy().starts_with("snapshot") {
             std::fs::write(file, "overwritten").unwrap();
         }
     }
-    let damaged = SharedLog::open(&disks).map(drop).unwrap_err();
-    assert!(matches!(damaged, OpenError { group: Some(0), error: StoreError::Damaged(_) }), "{damaged:?}");
+    let open_error = SharedLog::open(&disks).map(drop).unwrap_err();
+    assert!(matches!(open_error, OpenError { group: Some(0), error: StoreError::Damaged(_) }), "{open_error:?}");
+
     fixture.start([2]).await;
-    fixture.wait_for_tape(2, corrupt, &tape).await;
-    fixture.wait_for_tape(2, intact, &[9]).await;
+    fixture.wait_for_bytes(2, corrupt_group, &byte_log).await;
+    fixture.wait_for_bytes(2, intact_group, &[9]).await;
 }

@@ -17,28 +17,28 @@ pub struct LossFinding {
     /// True if this node is the leader and cannot count the member toward a quorum. Always false under Byzantine
     /// protocols: a replica fetches missing entries itself, and a Byzantine node must not be able to make other nodes
     /// report critical health.
-    pub(super) stalls: bool,
+    pub(super) blocks_quorum: bool,
 }
 
 pub fn findings(
     CheckContext { config, peers }: &CheckContext<'_>,
-    ReplicaReading { now, .. }: &ReplicaReading,
+    ReplicaReading { observation, .. }: &ReplicaReading,
 ) -> Vec<LossFinding> {
-    let is_crash_tolerant_leader = now.status.role == Role::Leader && !config.cluster.protocol.is_byzantine();
+    let is_crash_tolerant_leader = observation.status.role == Role::Leader && !config.cluster.protocol.is_byzantine();
     let finding = |node: NodeId, problem: &str, lacks_entries: bool| LossFinding {
         node,
         detail: format!("{node} {problem}; {}", config.remedy(node)),
-        stalls: is_crash_tolerant_leader && lacks_entries,
+        blocks_quorum: is_crash_tolerant_leader && lacks_entries,
     };
 
     let mut findings = Vec::new();
     for peer in peers.list() {
-        if peer.is_old_copy && !peer.connected && now.members.contains(peer.node) {
+        if peer.is_old_copy && !peer.connected && observation.members.contains(peer.node) {
             findings.push(finding(peer.node, "has started from an old or copied data directory", true));
         }
     }
-    for &LogLoss { node, acknowledged, held, is_missing } in &now.losses {
-        if now.members.contains(node) {
+    for &LogLoss { node, acknowledged, held, is_missing } in &observation.losses {
+        if observation.members.contains(node) {
             let problem =
                 format!("has lost entries: it acknowledged index {acknowledged}, and later held at most {held}");
             findings.push(finding(node, &problem, is_missing));
@@ -47,12 +47,12 @@ pub fn findings(
     findings
 }
 
-pub(super) fn check(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
-    let findings = findings(node, reading);
+pub(super) fn check(context: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
+    let findings = findings(context, reading);
     if findings.is_empty() {
-        return Health::Healthy.because("no member has lost entries");
+        return Health::Healthy.with_detail("no member has lost entries");
     }
-    let health = if findings.iter().any(|finding| finding.stalls) { Health::Critical } else { Health::Warning };
+    let health = if findings.iter().any(|finding| finding.blocks_quorum) { Health::Critical } else { Health::Warning };
     let details: Vec<_> = findings.iter().map(|finding| finding.detail.as_str()).collect();
-    health.because(details.join(". "))
+    health.with_detail(details.join(". "))
 }

@@ -22,7 +22,7 @@ use crate::runtime::observed::{Observation, ReplicaReading};
 use crate::setup::config::ReplicaConfig;
 
 /// Lag in log entries above which a node is reported as behind. A healthy node lags by a few batches at most.
-const MAX_LAG: u64 = 10_000;
+const MAX_LAG_ENTRIES: u64 = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Health {
@@ -31,6 +31,7 @@ pub enum Health {
     Critical,
 }
 
+/// The result of one health check.
 pub struct Check {
     pub status: Health,
     pub detail: String,
@@ -53,30 +54,30 @@ struct CheckSpec {
 /// Low disk space leaves a node ready, because it still serves reads and deletes.
 #[rustfmt::skip]
 const CHECKS: &[CheckSpec] = &[
-    CheckSpec { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now) },
-    CheckSpec { name: "connectivity", check: |node, reading| reaches_quorum(node, reading).blocking_if_critical(Stall::Disconnected) },
-    CheckSpec { name: "replication", check: |_, reading| replication(&reading.now) },
+    CheckSpec { name: "consensus", check: |context, reading| check_consensus(context.config.node.id, &reading.observation) },
+    CheckSpec { name: "connectivity", check: |context, reading| check_usable_quorum(context, reading).blocking_if_critical(Stall::Disconnected) },
+    CheckSpec { name: "replication", check: |_, reading| check_replication(&reading.observation) },
     CheckSpec { name: "replication", check: losses::check },
-    CheckSpec { name: "replication", check: lagging_voters },
+    CheckSpec { name: "replication", check: check_lagging_voters },
     CheckSpec { name: "capacity", check: |_, reading| capacity::check(reading) },
-    CheckSpec { name: "capacity", check: |_, reading| disk_wait(reading.now.disk_wait).blocking_if_critical(Stall::Disk) },
-    CheckSpec { name: "clock", check: |node, _| clock::check(&node.peers.clock_report()).blocking_if_critical(Stall::Clock) },
+    CheckSpec { name: "capacity", check: |_, reading| check_disk_wait(reading.observation.disk_wait).blocking_if_critical(Stall::Disk) },
+    CheckSpec { name: "clock", check: |context, _| clock::check(&context.peers.clock_report()).blocking_if_critical(Stall::Clock) },
 ];
 
 /// The worst result under each name, and the first reason why the node is not ready.
 #[derive(Default)]
 pub struct Checks {
-    pub named: BTreeMap<&'static str, Check>,
+    pub by_name: BTreeMap<&'static str, Check>,
     pub not_ready: Option<(Stall, String)>,
 }
 
 impl Health {
-    pub fn because(self, detail: impl Into<String>) -> Check {
+    pub fn with_detail(self, detail: impl Into<String>) -> Check {
         Check { status: self, detail: detail.into(), stall: None }
     }
 
-    fn stalled(self, stall: Stall) -> Check {
-        self.because(stall.to_string()).blocking(stall)
+    fn with_stall(self, stall: Stall) -> Check {
+        self.with_detail(stall.to_string()).blocking(stall)
     }
 }
 
@@ -93,12 +94,12 @@ impl Check {
 
 impl Checks {
     /// Runs all checks on each replica's reading.
-    pub fn of(config: &ReplicaConfig, peers: &Peers, readings: &[ReplicaReading]) -> Self {
-        let node = CheckContext { config, peers };
+    pub fn run(config: &ReplicaConfig, peers: &Peers, readings: &[ReplicaReading]) -> Self {
+        let context = CheckContext { config, peers };
         let mut checks = Self::default();
         for spec in CHECKS {
             for reading in readings {
-                let mut check = (spec.check)(&node, reading);
+                let mut check = (spec.check)(&context, reading);
                 if let Some(group) = &reading.group {
                     check.detail = format!("{group}: {}", check.detail);
                 }
@@ -113,8 +114,8 @@ impl Checks {
         if let Some(stall) = check.stall {
             self.not_ready.get_or_insert_with(|| (stall, check.detail.clone()));
         }
-        if self.named.get(name).is_none_or(|previous| check.status > previous.status) {
-            self.named.insert(name, check);
+        if self.by_name.get(name).is_none_or(|previous| check.status > previous.status) {
+            self.by_name.insert(name, check);
         }
     }
 
@@ -124,59 +125,61 @@ impl Checks {
     }
 }
 
-fn consensus(node: NodeId, now: &Observation) -> Check {
-    if now.fatal.is_some() {
-        return Health::Critical.stalled(Stall::Stopped);
+fn check_consensus(node: NodeId, observation: &Observation) -> Check {
+    if observation.fatal.is_some() {
+        return Health::Critical.with_stall(Stall::Stopped);
     }
-    if !now.members.contains(node) {
-        return Health::Critical.stalled(Stall::NotAMember);
+    if !observation.members.contains(node) {
+        return Health::Critical.with_stall(Stall::NotAMember);
     }
-    if now.status.leader.is_none() && !now.peers_have_leader {
-        return Health::Critical.stalled(Stall::NoLeader);
+    if observation.status.leader.is_none() && !observation.peers_have_leader {
+        return Health::Critical.with_stall(Stall::NoLeader);
     }
-    if let Some(stall @ (Stall::NoQuorum | Stall::Ordering | Stall::Diverged { .. })) = now.stall {
-        return Health::Critical.stalled(stall);
+    if let Some(stall @ (Stall::NoQuorum | Stall::Ordering | Stall::Diverged { .. })) = observation.stall {
+        return Health::Critical.with_stall(stall);
     }
 
-    match now.status.leader {
-        None => Health::Warning.because(
+    match observation.status.leader {
+        None => Health::Warning.with_detail(
             "only this node has left the view; it still executes commands, and will vote again after the \
                 next view change",
         ),
-        Some(_) if now.threat() >= Level::Medium => {
-            Health::Warning.because("the threat level is medium or higher; see /bft/status")
+        Some(_) if observation.threat() >= Level::Medium => {
+            Health::Warning.with_detail("the threat level is medium or higher; see /bft/status")
         }
-        Some(leader) => Health::Healthy.because(format!("{leader} leads")),
+        Some(leader) => Health::Healthy.with_detail(format!("{leader} leads")),
     }
 }
 
 /// Checks for a quorum of usable voters. A connected follower that rejects all entries does not count.
-fn reaches_quorum(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
-    let members = &reading.now.members;
-    let findings = losses::findings(node, reading);
-    let check = connectivity(node.config, node.peers, members);
+fn check_usable_quorum(context: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
+    let members = &reading.observation.members;
+    let findings = losses::findings(context, reading);
+    let check = connectivity(context.config, context.peers, members);
     if check.status == Health::Critical {
         return check;
     }
-    let Some(first_stall) = findings.iter().find(|finding| finding.stalls) else { return check };
+    let Some(blocking_finding) = findings.iter().find(|finding| finding.blocks_quorum) else { return check };
 
-    let peers = node.peers.list();
+    let peers = context.peers.list();
     let is_usable = |voter: NodeId| {
-        let is_reachable = voter == node.config.node.id || is_connected(&peers, voter);
-        let rejects_entries = findings.iter().any(|finding| finding.stalls && finding.node == voter);
+        let is_reachable = voter == context.config.node.id || is_connected(&peers, voter);
+        let rejects_entries = findings.iter().any(|finding| finding.blocks_quorum && finding.node == voter);
         is_reachable && !rejects_entries
     };
     let usable_count = members.voters.iter().filter(|voter| is_usable(**voter)).count() as u32;
     if usable_count >= quorum::majority(members.voters.len() as u32) {
         return check;
     }
-    Health::Critical.because(format!("the node cannot reach a quorum that accepts entries: {}", first_stall.detail))
+    Health::Critical
+        .with_detail(format!("the node cannot reach a quorum that accepts entries: {}", blocking_finding.detail))
 }
 
 fn is_connected(peers: &[PeerInfo], node: NodeId) -> bool {
     peers.iter().any(|peer| peer.node == node && peer.connected)
 }
 
+/// Checks that the node is connected to a quorum of `members`.
 pub fn connectivity(config: &ReplicaConfig, peers: &Peers, members: &Membership) -> Check {
     let peers = peers.list();
     let is_reachable = |node: NodeId| node == config.node.id || is_connected(&peers, node);
@@ -187,17 +190,17 @@ pub fn connectivity(config: &ReplicaConfig, peers: &Peers, members: &Membership)
     };
 
     let missing: Vec<_> = members.members().filter(|node| !is_reachable(*node)).collect();
-    let missing = names(&missing);
+    let missing = format_nodes(&missing);
     if !has_quorum(&members.voters) || !has_quorum(&members.outgoing) {
-        Health::Critical.because(format!("the node cannot reach a quorum; not connected: {missing}"))
+        Health::Critical.with_detail(format!("the node cannot reach a quorum; not connected: {missing}"))
     } else if missing.is_empty() {
-        Health::Healthy.because("all members are connected")
+        Health::Healthy.with_detail("all members are connected")
     } else {
-        Health::Warning.because(format!("not connected: {missing}"))
+        Health::Warning.with_detail(format!("not connected: {missing}"))
     }
 }
 
-fn disk_wait(wait: Duration) -> Check {
+fn check_disk_wait(wait: Duration) -> Check {
     let health = if wait >= STALL_TIMEOUT {
         Health::Critical
     } else if wait >= SLOW_DISK {
@@ -205,59 +208,60 @@ fn disk_wait(wait: Duration) -> Check {
     } else {
         Health::Healthy
     };
-    health.because(format!("a write has been pending for {} ms", wait.as_millis()))
+    health.with_detail(format!("a write has been pending for {} ms", wait.as_millis()))
 }
 
 /// Checks replication lag. Only a leader can report follower lag. The result is critical if the local log is far ahead
 /// of the commit index.
-fn replication(now: &Observation) -> Check {
-    let status = &now.status;
-    let uncommitted = now.last_index.0.saturating_sub(status.commit.0);
-    let lags =
+fn check_replication(observation: &Observation) -> Check {
+    let status = &observation.status;
+    let uncommitted = observation.last_index.0.saturating_sub(status.commit.0);
+    let follower_lags =
         status.progress.iter().map(|follower| (status.commit.0.saturating_sub(follower.matched.0), follower.node));
-    if now.catching_up_to == Some(status.applied) {
+
+    if observation.catching_up_to == Some(status.applied) {
         Health::Warning
-            .because("the node is catching up and is waiting for the cluster's commit index")
+            .with_detail("the node is catching up and is waiting for the cluster's commit index")
             .blocking(Stall::CatchingUp)
-    } else if uncommitted > MAX_LAG && now.catching_up_to.is_none() {
-        Health::Critical.because(format!("{uncommitted} entries are not committed"))
-    } else if let Some(target) = now.catching_up_to {
+    } else if uncommitted > MAX_LAG_ENTRIES && observation.catching_up_to.is_none() {
+        Health::Critical.with_detail(format!("{uncommitted} entries are not committed"))
+    } else if let Some(target) = observation.catching_up_to {
         Health::Warning
-            .because(format!("the node is catching up, at index {} of {target}", status.applied))
+            .with_detail(format!("the node is catching up, at index {} of {target}", status.applied))
             .blocking(Stall::CatchingUp)
-    } else if apply_lag(now) > MAX_LAG {
+    } else if apply_lag(observation) > MAX_LAG_ENTRIES {
         Health::Warning
-            .because(format!("{} committed entries are not applied", apply_lag(now)))
+            .with_detail(format!("{} committed entries are not applied", apply_lag(observation)))
             .blocking(Stall::CatchingUp)
-    } else if now.stall == Some(Stall::Behind) {
-        Health::Warning.stalled(Stall::Behind)
-    } else if let Some((lag, node)) = lags.max()
-        && lag > MAX_LAG
+    } else if observation.stall == Some(Stall::Behind) {
+        Health::Warning.with_stall(Stall::Behind)
+    } else if let Some((lag, node)) = follower_lags.max()
+        && lag > MAX_LAG_ENTRIES
     {
-        Health::Warning.because(format!("{node} is {lag} entries behind"))
+        Health::Warning.with_detail(format!("{node} is {lag} entries behind"))
     } else {
-        Health::Healthy.because(format!("applied through index {}", status.applied))
+        Health::Healthy.with_detail(format!("applied through index {}", status.applied))
     }
 }
 
 /// Names the connected voters that have been behind for too long. `connectivity` names the disconnected ones.
-fn lagging_voters(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
-    let mut lagging = reading.now.lagging_voters.clone();
-    lagging.retain(|voter| is_connected(&node.peers.list(), *voter));
+fn check_lagging_voters(context: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
+    let mut lagging = reading.observation.lagging_voters.clone();
+    lagging.retain(|voter| is_connected(&context.peers.list(), *voter));
     if lagging.is_empty() {
-        return Health::Healthy.because("no voter is behind");
+        return Health::Healthy.with_detail("no voter is behind");
     }
-    Health::Warning.because(format!(
+    Health::Warning.with_detail(format!(
         "entries that were committed over {} s ago have not been acknowledged by {}; check /health there",
         STALL_TIMEOUT.as_secs(),
-        names(&lagging)
+        format_nodes(&lagging)
     ))
 }
 
-fn apply_lag(now: &Observation) -> u64 {
-    now.status.commit.0.saturating_sub(now.status.applied.0)
+fn apply_lag(observation: &Observation) -> u64 {
+    observation.status.commit.0.saturating_sub(observation.status.applied.0)
 }
 
-fn names(nodes: &[NodeId]) -> String {
+fn format_nodes(nodes: &[NodeId]) -> String {
     nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -17,18 +17,19 @@ use quorumscope_core::types::LogIndex;
 pub(super) use replica::AttachedThread;
 use summary::MachineSummary;
 use tokio::sync::{oneshot, watch};
-use worker::Shared;
+use worker::SharedQueues;
 
 use super::{Machine, NodeError, Options, StartError};
 use crate::os::lock;
 
 /// The maximum number of queued calls, which is also the driver's limit on pending requests.
-const MAX_CALLS: usize = 16_384;
+const MAX_QUEUED_CALLS: usize = 16_384;
 
 /// The usual stack size of a main thread. Serialization recurses as deeply as the state is nested.
 const STACK_BYTES: usize = 8 << 20;
 
-const PANICKED: &str = "the state machine's thread panicked; the message is on standard error, and the log is intact";
+const PANIC_REASON: &str =
+    "the state machine's thread panicked; the message is on standard error, and the log is intact";
 
 /// Owns a state machine's thread. Dropping it ends the thread after its current batch or call.
 pub struct MachineThread {
@@ -38,7 +39,7 @@ pub struct MachineThread {
 /// Calls a state machine on its thread. Clones refer to the same machine.
 #[derive(Clone)]
 pub struct MachineHandle {
-    shared: Arc<Shared>,
+    shared: Arc<SharedQueues>,
     /// Closes once the thread has dropped the machine and its lock.
     running: watch::Receiver<()>,
 }
@@ -55,14 +56,14 @@ pub enum CallError {
 /// Before the node runs, a call can fail only by a panic.
 impl From<CallError> for NodeError {
     fn from(_: CallError) -> Self {
-        Self::StateMachine(PANICKED.into())
+        Self::StateMachine(PANIC_REASON.into())
     }
 }
 
 impl MachineThread {
     /// Starts a thread that calls `build`. It releases `lock` after it has dropped the machine.
     pub fn start(lock: MachineLock, build: Box<dyn FnOnce() -> Machine + Send>) -> Result<Self, StartError> {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(SharedQueues::default());
         let (exited, running) = watch::channel(());
         let handle = MachineHandle { shared: Arc::clone(&shared), running };
         let run = move || {
@@ -82,7 +83,7 @@ impl MachineThread {
 
     /// The options of a replica that runs this machine, which must have restored the replica's stored snapshot.
     pub async fn into_options(self) -> Result<Options, CallError> {
-        let summary = self.handle.call(|machine, _| machine.with_state(MachineSummary::of(machine))).await?;
+        let summary = self.handle.call(|machine, _| machine.with_state(MachineSummary::from_machine(machine))).await?;
         Ok(Options { thread: Some(self), ..Options::new(summary) })
     }
 }
@@ -126,7 +127,7 @@ impl MachineHandle {
         if queues.is_closed {
             return Err(CallError::Stopped);
         }
-        if queues.calls.len() >= MAX_CALLS {
+        if queues.calls.len() >= MAX_QUEUED_CALLS {
             return Err(CallError::Overloaded);
         }
         let key = queues.push_call(call);
@@ -137,7 +138,7 @@ impl MachineHandle {
 
 /// Removes a call from the queue when its caller stops waiting.
 struct QueuedCall<'a> {
-    shared: &'a Shared,
+    shared: &'a SharedQueues,
     key: u64,
 }
 

@@ -9,8 +9,8 @@ use quorumscope_core::executor::{FrozenState, LiveApplier, StopReason};
 use quorumscope_core::types::{LogIndex, MonoTime};
 use tokio::sync::Notify;
 
-use super::worker::{LoopLink, Report};
-use super::{MachineThread, PANICKED};
+use super::worker::{EventLoopLink, Report};
+use super::{MachineThread, PANIC_REASON};
 use crate::os::lock;
 use crate::runtime::protocols::NativeProtocol;
 use crate::runtime::settings::time_delta;
@@ -22,11 +22,17 @@ type Continuation<P> = Box<dyn FnOnce(&mut Replica<P>) + Send>;
 /// The thread of a running replica's state machine.
 pub(in crate::runtime) struct AttachedThread {
     thread: MachineThread,
-    /// For each dispatch with entries that are not applied yet, its last index and its time.
-    unapplied: VecDeque<(LogIndex, MonoTime)>,
+    /// The dispatches with entries that are not applied yet, oldest first.
+    unapplied_dispatches: VecDeque<Dispatch>,
     entry_timer: EntryTimer,
     /// The load at the start of this turn.
     pub(in crate::runtime) load: MachineLoad,
+}
+
+/// Entries that were sent to the thread together.
+struct Dispatch {
+    last_index: LogIndex,
+    time: MonoTime,
 }
 
 impl MachineThread {
@@ -37,10 +43,10 @@ impl MachineThread {
         applied: LogIndex,
         wakeup: Arc<Notify>,
     ) -> AttachedThread {
-        self.handle.shared.event_loop.get_or_init(|| LoopLink { wakeup, applier, applied });
+        self.handle.shared.event_loop.get_or_init(|| EventLoopLink { wakeup, applier, applied });
         AttachedThread {
             thread: self,
-            unapplied: VecDeque::new(),
+            unapplied_dispatches: VecDeque::new(),
             entry_timer: EntryTimer::default(),
             load: MachineLoad::default(),
         }
@@ -49,17 +55,18 @@ impl MachineThread {
 
 impl<P: NativeProtocol> Replica<P> {
     /// Runs `read` with the state machine and its applied index, on whichever thread the machine lives. Then runs
-    /// `then` on the event loop while the executor has that applied index. `then` is dropped if the node stops first.
+    /// `on_result` on the event loop while the executor has that applied index. `on_result` is dropped if the node
+    /// stops first.
     ///
     /// The caller must bound the number of its unfinished calls.
     pub(in crate::runtime) fn with_machine<T: Send + 'static>(
         &mut self,
         read: impl FnOnce(&Machine, LogIndex) -> T + Send + 'static,
-        then: impl FnOnce(&mut Self, T) + Send + 'static,
+        on_result: impl FnOnce(&mut Self, T) + Send + 'static,
     ) {
         let Some(attached) = &self.machine_thread else {
             let value = read(self.executor.machine(), self.executor.applied());
-            return then(self, value);
+            return on_result(self, value);
         };
         let shared = &attached.thread.handle.shared;
         let mut queues = lock(&shared.queues);
@@ -68,25 +75,25 @@ impl<P: NativeProtocol> Replica<P> {
         }
         queues.push_call(Box::new(move |machine, applied| {
             let value = read(machine, applied);
-            let continuation: Continuation<P> = Box::new(move |replica| then(replica, value));
+            let continuation: Continuation<P> = Box::new(move |replica| on_result(replica, value));
             Some(Box::new(continuation))
         }));
         shared.wake_worker(queues);
     }
 
-    /// Like [`Self::copy`], on whichever thread the machine lives. See [`Self::with_machine`].
-    pub(in crate::runtime) fn request_copy(
+    /// Like [`Self::copy_state`], on whichever thread the machine lives. See [`Self::with_machine`].
+    pub(in crate::runtime) fn request_state_copy(
         &mut self,
-        then: impl FnOnce(&mut Self, Option<StateCopy>) + Send + 'static,
+        on_result: impl FnOnce(&mut Self, Option<StateCopy>) + Send + 'static,
     ) {
         if self.machine_thread.is_none() {
-            let copy = self.copy();
-            return then(self, copy);
+            let copy = self.copy_state();
+            return on_result(self, copy);
         }
         self.with_machine(FrozenState::of, |replica, state| {
             let blank = replica.executor.machine().blank();
             let copy = replica.executor.applied_meta().map(|meta| StateCopy { meta, state, blank });
-            then(replica, copy);
+            on_result(replica, copy);
         });
     }
 
@@ -100,9 +107,13 @@ impl<P: NativeProtocol> Replica<P> {
         if self.executor.pending_tasks() == 0 {
             return;
         }
-        let dispatched = attached.unapplied.back().map_or(self.executor.applied(), |(index, _)| *index);
-        if self.executor.apply_requested() > dispatched {
-            attached.unapplied.push_back((self.executor.apply_requested(), now));
+
+        let last_dispatched =
+            attached.unapplied_dispatches.back().map_or(self.executor.applied(), |dispatch| dispatch.last_index);
+        if self.executor.apply_requested() > last_dispatched {
+            attached
+                .unapplied_dispatches
+                .push_back(Dispatch { last_index: self.executor.apply_requested(), time: now });
         }
         let mut queues = lock(&shared.queues);
         self.executor.take_tasks(&mut queues.tasks);
@@ -126,15 +137,18 @@ impl<P: NativeProtocol> Replica<P> {
         }
         if has_exited {
             // If the machine has failed, its last report has already halted the node with that reason.
-            self.halt(StopReason::StateMachine(PANICKED.into()));
+            self.halt(StopReason::StateMachine(PANIC_REASON.into()));
         }
 
         let Some(attached) = &mut self.machine_thread else { return };
-        while attached.unapplied.pop_front_if(|(index, _)| *index <= self.executor.applied()).is_some() {}
+        let applied = self.executor.applied();
+        while attached.unapplied_dispatches.pop_front_if(|dispatch| dispatch.last_index <= applied).is_some() {}
+        let oldest_dispatch = attached.unapplied_dispatches.front().map_or(now, |dispatch| dispatch.time);
+        let busy_time = busy_since.map_or(Duration::ZERO, |since| since.elapsed());
         attached.load = MachineLoad {
             entry_time: attached.entry_timer.mean(),
-            queue_wait: now - attached.unapplied.front().map_or(now, |(_, since)| *since),
-            busy: time_delta(busy_since.map_or(Duration::ZERO, |since| since.elapsed())),
+            queue_wait: now - oldest_dispatch,
+            busy: time_delta(busy_time),
         };
     }
 

@@ -14,7 +14,7 @@ use quorumscope_core::types::{Digest, WallTime};
 
 use crate::runtime::Machine;
 
-/// Takes the machine's place in the executor. It is computed after every batch, so each field must be cheap.
+/// A stand-in for the state machine in the executor. It is computed after every batch, so each field must be cheap.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct MachineSummary {
     next_expiry: Option<WallTime>,
@@ -24,7 +24,7 @@ pub(super) struct MachineSummary {
 }
 
 impl MachineSummary {
-    pub(super) fn of(machine: &Machine) -> Self {
+    pub(super) fn from_machine(machine: &Machine) -> Self {
         Self {
             next_expiry: machine.next_expiry(),
             convicted: machine.convicted().to_vec(),
@@ -36,15 +36,15 @@ impl MachineSummary {
         }
     }
 
-    /// Stops the node before it can take the summary for the state.
-    fn fail(&self) {
+    /// Records a failure that stops the node, because the event loop has used the summary as if it were the state.
+    fn record_misuse(&self) {
         self.failure.get_or_init(|| "the event loop accessed a state machine on another thread; report a bug".into());
     }
 }
 
 impl LogApplier for MachineSummary {
     fn apply(&mut self, _: EntryRef<'_>) -> Option<ApplyResult> {
-        self.fail();
+        self.record_misuse();
         None
     }
 
@@ -54,7 +54,7 @@ impl LogApplier for MachineSummary {
     }
 
     fn snapshot(&self, _: Option<&[u64]>) -> (Digest, Bytes) {
-        self.fail();
+        self.record_misuse();
         (Digest(0), Bytes::new())
     }
 

@@ -28,14 +28,14 @@ pub(super) enum Report {
 }
 
 #[derive(Default)]
-pub(super) struct Shared {
+pub(super) struct SharedQueues {
     pub(super) queues: Mutex<Queues>,
-    changed: Condvar,
+    work_available: Condvar,
     /// Set before the first task.
-    pub(super) event_loop: OnceLock<LoopLink>,
+    pub(super) event_loop: OnceLock<EventLoopLink>,
 }
 
-pub(super) struct LoopLink {
+pub(super) struct EventLoopLink {
     pub(super) wakeup: Arc<Notify>,
     pub(super) applier: LiveApplier,
     /// The applied index at startup.
@@ -47,7 +47,7 @@ pub(super) struct Queues {
     pub(super) tasks: TaskQueue,
     /// The calls by their order of arrival.
     pub(super) calls: BTreeMap<u64, Call>,
-    last_call: u64,
+    last_call_key: u64,
     /// Each report completes queued work, and the event loop takes all of them in every turn.
     pub(super) reports: Vec<Report>,
     /// When the current batch or call began. `None` while the thread waits for work.
@@ -59,19 +59,19 @@ pub(super) struct Queues {
 impl Queues {
     /// Returns the call's key in `calls`.
     pub(super) fn push_call(&mut self, call: Call) -> u64 {
-        self.last_call += 1;
-        self.calls.insert(self.last_call, call);
-        self.last_call
+        self.last_call_key += 1;
+        self.calls.insert(self.last_call_key, call);
+        self.last_call_key
     }
 }
 
-impl Shared {
+impl SharedQueues {
     /// Releases the lock after work was added. Spares the system call if the thread is busy.
     pub(super) fn wake_worker(&self, queues: MutexGuard<'_, Queues>) {
         let is_idle = queues.busy_since.is_none();
         drop(queues);
         if is_idle {
-            self.changed.notify_one();
+            self.work_available.notify_one();
         }
     }
 
@@ -103,7 +103,7 @@ impl Shared {
 }
 
 /// Closes the queues when the thread ends, even by a panic.
-struct CloseOnExit<'a>(&'a Shared);
+struct CloseOnExit<'a>(&'a SharedQueues);
 
 impl Drop for CloseOnExit<'_> {
     fn drop(&mut self) {
@@ -118,7 +118,7 @@ enum Work {
 }
 
 struct Worker<'a> {
-    shared: &'a Shared,
+    shared: &'a SharedQueues,
     machine: Machine,
     /// `None` until a task has changed the state.
     applied: Option<LogIndex>,
@@ -132,7 +132,7 @@ struct Worker<'a> {
 }
 
 /// Builds the machine, runs it until the queues are closed or it fails, and drops it.
-pub(super) fn run(shared: &Shared, build: impl FnOnce() -> Machine) {
+pub(super) fn run(shared: &SharedQueues, build: impl FnOnce() -> Machine) {
     let _close = CloseOnExit(shared);
     let mut worker = Worker {
         shared,
@@ -164,6 +164,7 @@ impl Worker<'_> {
                 self.batch_time = Duration::ZERO;
                 self.call_time = Duration::ZERO;
             }
+
             let work = if self.call_time <= self.batch_time
                 && let Some((_, call)) = queues.calls.pop_first()
             {
@@ -172,7 +173,7 @@ impl Worker<'_> {
                 Work::Batch
             } else {
                 queues.busy_since = None;
-                queues = self.shared.changed.wait(queues).unwrap_or_else(PoisonError::into_inner);
+                queues = self.shared.work_available.wait(queues).unwrap_or_else(PoisonError::into_inner);
                 continue;
             };
             let start = Instant::now();
@@ -184,34 +185,36 @@ impl Worker<'_> {
     fn run_batch(&mut self, start: Instant) {
         let Some(link) = self.shared.event_loop.get() else { return self.shared.close() };
         let mut applier = link.applier;
-        let end = start + TIME_SLICE;
-        let batch = self.tasks.run_batch(&mut self.machine, &mut applier, || Instant::now() >= end);
+        let deadline = start + TIME_SLICE;
+        let batch = self.tasks.run_batch(&mut self.machine, &mut applier, || Instant::now() >= deadline);
         let duration = start.elapsed();
         let has_failed = batch.has_failed;
         self.batch_time += duration;
         self.applied = batch.applied.or(self.applied);
-        self.report(Some(Report::Batch(batch, duration)));
+        self.send_report(Some(Report::Batch(batch, duration)));
         if has_failed {
             self.shared.close();
         }
     }
 
     fn run_call(&mut self, call: Call, start: Instant) {
-        let at_startup = self.shared.event_loop.get().map_or(LogIndex::ZERO, |link| link.applied);
-        let returned = call(&mut self.machine, self.applied.unwrap_or(at_startup));
+        let applied_at_startup = self.shared.event_loop.get().map_or(LogIndex::ZERO, |link| link.applied);
+        let returned = call(&mut self.machine, self.applied.unwrap_or(applied_at_startup));
         self.call_time += start.elapsed();
-        self.report(returned.map(Report::Returned));
+        self.send_report(returned.map(Report::Returned));
     }
 
-    fn report(&mut self, report: Option<Report>) {
+    /// Sends `report` to the event loop, preceded by the summary if that has changed.
+    fn send_report(&mut self, report: Option<Report>) {
         if self.shared.event_loop.get().is_none() {
             return;
         }
-        let summary = MachineSummary::of(&self.machine);
+        let summary = MachineSummary::from_machine(&self.machine);
         let has_changed = self.summary.as_ref() != Some(&summary);
         if !has_changed && report.is_none() {
             return;
         }
+
         let mut queues = lock(&self.shared.queues);
         if queues.is_closed {
             return;

@@ -48,6 +48,7 @@ fn format_as<P: Instance<Hard: StorableState>>(
     let members = settings::initial_members(config);
     let state = state.map(Arc::new);
 
+    // Build the unsigned proof of epoch 1. A node that joins later has no state, so it uses an empty one.
     let empty_meta = SnapshotMeta {
         index: LogIndex(1),
         term: Term(0),
@@ -60,18 +61,16 @@ fn format_as<P: Instance<Hard: StorableState>>(
     let checkpoint = Checkpoint::of(Sequence(1), state.as_deref().unwrap_or(&empty_state));
     let proof = EpochProof { epoch: 1, checkpoint, members: members.clone(), certificate: Certificate::default() };
 
+    // An epoch begins from the replica of the previous one, so recover an empty replica of epoch 0.
     let blank = DiskImage::formatted(config.cluster.id, node, members);
     let voters = &proof.members.voters;
     let epoch_0_config = P::in_epoch(protocol_config, 0, voters, None);
-    let epoch_0_replica = P::recover(&epoch_0_config, node, &blank, 0, now());
+    let now = Clock::since_epoch(0).now();
+    let epoch_0_replica = P::recover(&epoch_0_config, node, &blank, 0, now);
 
     let root = proof.root();
     let epoch_1_config = P::in_epoch(protocol_config, 1, voters, Some(Arc::clone(&root)));
     let mut image = P::begin(&epoch_1_config, &root, state.as_ref(), &epoch_0_replica);
     *image.hard.epoch_mut() = HardState { number: 1, proofs: vec![Arc::new(proof)], ended: None };
     Ok(DiskStore::init(&settings::disk(config), &DiskImage { format: blank.format, ..image })?)
-}
-
-fn now() -> quorumscope_core::types::Now {
-    Clock::since_epoch(0).now()
 }

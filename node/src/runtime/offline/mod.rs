@@ -19,7 +19,7 @@ use crate::storage::disk::{DiskStore, StorableState};
 use crate::storage::store::StoreError;
 
 /// The number of entries that a replay applies in one batch.
-const REPLAY_BATCH: usize = 256;
+const REPLAY_BATCH_ENTRIES: usize = 256;
 
 /// Whether the node must be restored from a backup, instead of being initialized empty.
 #[must_use]
@@ -71,9 +71,9 @@ fn retire_as<H: StorableState>(
     votes: &[Vec<u8>],
     salvage: fn(&DiskImage<H>, &[H]) -> Salvage,
 ) -> Result<RetiredStore, NodeError> {
-    let check = |salvaged: &Salvage| salvaged.check_lost(config.node.id, lost).map_err(NodeError::input);
+    let check_lost_nodes = |salvaged: &Salvage| salvaged.check_lost(config.node.id, lost).map_err(NodeError::input);
     match launch::open_store(config) {
-        Ok((_, image)) => drop(check(&salvage(&image, &[]))?),
+        Ok((_, image)) => drop(check_lost_nodes(&salvage(&image, &[]))?),
         Err(StoreError::Retired) => {}
         Err(StoreError::Locked) => return Err(NodeError::input("the node is running; shut it down first")),
         Err(error) if error.is_loss() => {
@@ -81,11 +81,14 @@ fn retire_as<H: StorableState>(
         }
         Err(error) => return Err(error.into()),
     }
+
     let image = DiskStore::retire(&settings::disk(config))?;
-    let local = salvage(&image, &[]);
-    let survivors = check(&local)?;
-    let (senders, other_states): (Vec<_>, Vec<_>) = votes::decode(config, local.rank, votes)?.into_iter().unzip();
-    let votes = votes::encode(config, local.rank, &image.hard)?;
+    let local_salvage = salvage(&image, &[]);
+    let survivors = check_lost_nodes(&local_salvage)?;
+    let (senders, other_states): (Vec<_>, Vec<_>) =
+        votes::decode(config, local_salvage.rank, votes)?.into_iter().unzip();
+    let votes = votes::encode(config, local_salvage.rank, &image.hard)?;
+
     // A database cannot undo a value that another survivor's vote overrides, so it gets all votes at once or none.
     if config.is_on_disk
         && config.cluster.protocol == ProtocolKind::Paxos
@@ -94,9 +97,9 @@ fn retire_as<H: StorableState>(
         if !senders.is_empty() {
             return Err(NodeError::Input(format!("the votes of {missing} are missing; add them, or name it as lost")));
         }
-        let mut chosen = salvage(&DiskImage { hard: H::default(), ..image }, &[]);
-        chosen.rank = local.rank;
-        return Ok(RetiredStore { salvage: chosen, survivors, votes });
+        let mut chosen_only = salvage(&DiskImage { hard: H::default(), ..image }, &[]);
+        chosen_only.rank = local_salvage.rank;
+        return Ok(RetiredStore { salvage: chosen_only, survivors, votes });
     }
     Ok(RetiredStore { salvage: salvage(&image, &other_states), survivors, votes })
 }
@@ -106,7 +109,7 @@ pub fn replay(machine: &mut dyn LogApplier, salvage: &Salvage) -> Result<Snapsho
     if let Some(snapshot) = &salvage.snapshot {
         install(machine, snapshot)?;
     }
-    for batch in salvage.entries.chunks(REPLAY_BATCH) {
+    for batch in salvage.entries.chunks(REPLAY_BATCH_ENTRIES) {
         for entry in batch {
             machine.apply(entry.borrowed());
         }

@@ -7,24 +7,24 @@ use crate::runtime::NodeError;
 use crate::setup::config::{ProtocolKind, ReplicaConfig};
 use crate::storage::disk::StorableState;
 
-/// The encoded form is followed by its CRC-32C.
+/// A survivor's hard state, and its rank among the survivors. The encoded form is followed by its CRC-32C.
 #[derive(Serialize, Deserialize)]
 struct Votes<H> {
     cluster: u64,
     node: NodeId,
     rank: (u64, u64),
-    hard: H,
+    hard_state: H,
 }
 
 pub(super) fn encode(
     config: &ReplicaConfig,
     rank: (u64, u64),
-    hard: &impl StorableState,
+    hard_state: &impl StorableState,
 ) -> Result<Vec<u8>, NodeError> {
     if config.cluster.protocol == ProtocolKind::Raft {
         return Ok(Vec::new());
     }
-    let votes = Votes { cluster: config.cluster.id, node: config.node.id, rank, hard };
+    let votes = Votes { cluster: config.cluster.id, node: config.node.id, rank, hard_state };
     let mut bytes = postcard::to_allocvec(&votes).map_err(NodeError::input)?;
     bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
     Ok(bytes)
@@ -41,7 +41,7 @@ pub(super) fn decode<H: StorableState>(
         if bytes.is_empty() && config.cluster.protocol == ProtocolKind::Raft {
             continue;
         }
-        let Some(votes) = parse::<H>(bytes).filter(|votes| votes.cluster == config.cluster.id) else {
+        let Some(votes) = decode_checked::<H>(bytes).filter(|votes| votes.cluster == config.cluster.id) else {
             return Err(NodeError::Input(format!(
                 "`votes[{position}]` is corrupt, or comes from another cluster or release; retire that survivor again"
             )));
@@ -49,12 +49,12 @@ pub(super) fn decode<H: StorableState>(
         if votes.rank > rank {
             return Err(NodeError::Input(format!("{} has a higher rank; pass the votes to that node", votes.node)));
         }
-        states.push((votes.node, votes.hard));
+        states.push((votes.node, votes.hard_state));
     }
     Ok(states)
 }
 
-fn parse<H: StorableState>(bytes: &[u8]) -> Option<Votes<H>> {
+fn decode_checked<H: StorableState>(bytes: &[u8]) -> Option<Votes<H>> {
     let (contents, checksum) = bytes.split_last_chunk()?;
     if crc32c::crc32c(contents) != u32::from_le_bytes(*checksum) {
         return None;

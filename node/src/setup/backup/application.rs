@@ -82,9 +82,9 @@ impl Backup {
 }
 
 /// Syncs each part. One sync of a large backup would delay the log's syncs on the same disk, and could cause an election.
-struct SyncedParts<'a>(&'a File);
+struct SyncingWriter<'a>(&'a File);
 
-impl io::Write for SyncedParts<'_> {
+impl io::Write for SyncingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.0.write(&bytes[..bytes.len().min(PART_BYTES)])?;
         self.0.sync_data()?;
@@ -105,23 +105,24 @@ impl BackupWriter {
         Ok(Self { file: NamedTempFile::with_prefix_in(".backup-", path.parent().unwrap_or(&path))?, path })
     }
 
-    /// Writes the content, calling `state` once.
-    pub(crate) fn write(&self, header: &Header, state: &dyn Fn(Sink<'_>)) -> io::Result<Backup> {
-        let encoded = postcard::to_allocvec(header).map_err(io::Error::other)?;
-        let mut file = BufWriter::with_capacity(PART_BYTES, SyncedParts(self.file.as_file()));
+    /// Writes the content, calling `write_state` once.
+    pub(crate) fn write(&self, header: &Header, write_state: &dyn Fn(Sink<'_>)) -> io::Result<Backup> {
+        let encoded_header = postcard::to_allocvec(header).map_err(io::Error::other)?;
+        let mut file = BufWriter::with_capacity(PART_BYTES, SyncingWriter(self.file.as_file()));
         let mut hasher = Sha256::new();
         let mut result = Ok(());
-        let mut out = |bytes: &[u8]| {
+        let mut append = |bytes: &[u8]| {
             if result.is_ok() {
                 hasher.update(bytes);
                 result = file.write_all(bytes);
             }
         };
-        out(MAGIC);
-        out(&[LAYOUT]);
-        out(&encoded);
-        state(&mut out);
+        append(MAGIC);
+        append(&[LAYOUT]);
+        append(&encoded_header);
+        write_state(&mut append);
         result?;
+
         let checksum = hasher.finalize();
         file.write_all(&checksum)?;
         file.flush()?;
@@ -146,9 +147,9 @@ impl OpenBackup {
         let file = File::open(path)?;
         let length = usize::try_from(file.metadata()?.len()).map_err(io::Error::other)?;
         let content = FileSource { file: Mutex::new(file), start: 0, end: length.saturating_sub(CHECKSUM_BYTES) };
-        let first = content.read_part(0)?;
-        let Some(rest) = first.strip_prefix(MAGIC).and_then(|rest| rest.strip_prefix(&[LAYOUT])) else {
-            if let Err(error @ BackupError::Version(_)) = super::unseal(&first) {
+        let first_part = content.read_part(0)?;
+        let Some(body) = first_part.strip_prefix(MAGIC).and_then(|bytes| bytes.strip_prefix(&[LAYOUT])) else {
+            if let Err(error @ BackupError::Version(_)) = super::unseal(&first_part) {
                 return Err(io::Error::new(ErrorKind::InvalidData, error));
             }
             let reason = "this is not an application's backup; create one with `Handle::backup` or `Node::retire`";
@@ -166,8 +167,8 @@ impl OpenBackup {
             return Err(corrupt());
         }
 
-        let (Header { machine, cluster, meta }, state) = postcard::take_from_bytes(rest).map_err(|_| corrupt())?;
-        let state = FileSource { start: first.len() - state.len(), ..content };
+        let (Header { machine, cluster, meta }, state) = postcard::take_from_bytes(body).map_err(|_| corrupt())?;
+        let state = FileSource { start: first_part.len() - state.len(), ..content };
         let backup = Backup::new(&checksum, meta.index);
         let data = Blob::of(state.end - state.start, Arc::new(state));
         Ok(Self { backup, machine, cluster, snapshot: Snapshot { meta, data } })

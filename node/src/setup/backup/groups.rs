@@ -26,7 +26,7 @@ pub enum GroupsBackup {
         /// At most one part per level.
         parts: Vec<LevelBackup>,
         /// Regions known to the gateway but missing from the file, each with the base URLs of its nodes.
-        lacking: Vec<(String, Vec<String>)>,
+        missing_regions: Vec<(String, Vec<String>)>,
     },
 }
 
@@ -64,11 +64,11 @@ impl GroupsBackup {
     /// # Errors
     /// Fails if the bytes are not an intact backup.
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BackupError> {
-        let (kind, rest) = super::open(bytes)?;
-        if matches!(kind, ClusterKind::Keys(_)) {
+        let (kind, contents) = super::split_kind(bytes)?;
+        if matches!(kind, ClusterKind::KeyValue(_)) {
             return Ok(None);
         }
-        match postcard::from_bytes::<Self>(rest) {
+        match postcard::from_bytes::<Self>(contents) {
             Ok(backup) if backup.kind() == kind => Ok(Some(backup)),
             _ => Err(BackupError::Corrupt),
         }
@@ -105,14 +105,14 @@ fn check_shards(group_count: usize, shards: Option<u16>) -> Result<(), String> {
 fn check_regions(parts: &[LevelBackup], regions: &Regions) -> Result<(), String> {
     let has_regions = !regions.0.is_empty();
     for part in parts {
-        let fits = match &part.level {
+        let is_compatible = match &part.level {
             Level::Whole => !has_regions,
             Level::Global => has_regions,
             Level::Region(name) if has_regions => regions.0.contains(name),
             // A single region can become a federation without regions.
             Level::Region(_) => parts.len() == 1,
         };
-        if fits {
+        if is_compatible {
             continue;
         }
         if part.level == Level::Whole {
@@ -135,20 +135,20 @@ fn check_regions(parts: &[LevelBackup], regions: &Regions) -> Result<(), String>
 /// Formats a summary such as "12 keys of 4 shards, without local keys".
 impl std::fmt::Display for GroupsBackup {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let counted = |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+        let pluralize = |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
         match self {
             Self::Shards { keys, groups } => {
-                let shards = counted(groups.len().saturating_sub(1) as u64, "shard");
-                write!(f, "{} of {shards}, without local keys", counted(*keys, "key"))
+                let shards = pluralize(groups.len().saturating_sub(1) as u64, "shard");
+                write!(f, "{} of {shards}, without local keys", pluralize(*keys, "key"))
             }
-            Self::Federation { parts, lacking } => {
+            Self::Federation { parts, missing_regions } => {
                 let levels = parts.iter().map(|LevelBackup { level, agents, .. }| match level {
-                    Level::Whole => counted(*agents, "agent"),
-                    Level::Global => counted(*agents, "global agent"),
-                    Level::Region(name) => format!("{} of {name}", counted(*agents, "agent")),
+                    Level::Whole => pluralize(*agents, "agent"),
+                    Level::Global => pluralize(*agents, "global agent"),
+                    Level::Region(name) => format!("{} of {name}", pluralize(*agents, "agent")),
                 });
-                let lacking = lacking.iter().map(|(name, _)| format!("without {name}"));
-                f.write_str(&levels.chain(lacking).collect::<Vec<_>>().join(", "))
+                let missing_regions = missing_regions.iter().map(|(name, _)| format!("without {name}"));
+                f.write_str(&levels.chain(missing_regions).collect::<Vec<_>>().join(", "))
             }
         }
     }

@@ -25,7 +25,7 @@ use crate::setup::config::library::Cluster;
 use crate::setup::config::{self, ConfigError, ProtocolKind, Role};
 
 /// The statement kind for backups within a protocol's signature domain. Not used by any protocol.
-const BACKUP: u8 = 64;
+const BACKUP_STATEMENT_KIND: u8 = 64;
 
 /// The trust anchor for verifying a backup, supplied by the operator.
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ impl TrustAnchor {
     /// # Errors
     /// Fails if the file is unreadable or the section is invalid.
     pub fn load(path: &Path) -> Result<Self, ConfigError> {
-        Ok(Self { cluster: config::Cluster::section_of(path)?.library(), voters: None })
+        Ok(Self { cluster: config::Cluster::load_section(path)?.to_library(), voters: None })
     }
 }
 
@@ -72,7 +72,7 @@ fn domain(protocol: ProtocolKind, cluster: u64, epoch: u64) -> Domain {
 
 /// The statement that a voter of `epoch` signs: the snapshot's metadata and the hash of its data.
 pub(crate) fn statement(protocol: ProtocolKind, cluster: u64, epoch: u64, snapshot: &Snapshot) -> Statement {
-    Checkpoint::of_backup(snapshot).statement_of(BACKUP, &domain(protocol, cluster, epoch))
+    Checkpoint::of_backup(snapshot).statement_of(BACKUP_STATEMENT_KIND, &domain(protocol, cluster, epoch))
 }
 
 impl Signatures {
@@ -85,37 +85,37 @@ impl Signatures {
         &self,
         protocol: ProtocolKind,
         snapshot: &Snapshot,
-        TrustAnchor { cluster, voters: expected }: &TrustAnchor,
+        TrustAnchor { cluster, voters: expected_voters }: &TrustAnchor,
     ) -> Result<VerifiedBackup, BackupError> {
         if self.cluster != cluster.id {
             return Err(BackupError::Foreign { found: self.cluster, trusted: cluster.id });
         }
 
         let mut voters = cluster.with_role(Role::Voter);
-        let mut claims = Vec::new();
+        let mut checks = Vec::new();
         // A restored cluster starts in epoch 1 with its initial voters. That epoch has no signed proof.
         let unsigned_proofs = if cluster.backup.is_some() { 1 } else { 0 };
         for (epoch, proof) in (0..).zip(&self.proofs).skip(unsigned_proofs) {
             if !proof.follows(epoch, &ByzantineQuorum::of(&voters, false), true) {
                 return Err(BackupError::Forged);
             }
-            proof.claims(&domain(protocol, cluster.id, proof.epoch), &mut claims);
+            proof.claims(&domain(protocol, cluster.id, proof.epoch), &mut checks);
             voters.clone_from(&proof.members.voters);
         }
 
-        let is_whole =
+        let is_full_state =
             snapshot.meta.subscription.is_none() && snapshot.meta.membership == Membership::of(voters.clone());
         let has_quorum = self.certificate.is_quorum(&ByzantineQuorum::of(&voters, false));
-        if protocol != cluster.protocol || !is_whole || !has_quorum {
+        if protocol != cluster.protocol || !is_full_state || !has_quorum {
             return Err(BackupError::Forged);
         }
         let statement = statement(protocol, cluster.id, self.proofs.len() as u64, snapshot);
-        self.certificate.claims(|_| statement.clone(), &mut claims);
-        verify_claims(cluster, &claims)?;
+        self.certificate.claims(|_| statement.clone(), &mut checks);
+        verify_signatures(cluster, &checks)?;
 
-        if let Some(expected) = expected {
-            let is_same_set =
-                expected.iter().all(|node| voters.contains(node)) && voters.iter().all(|node| expected.contains(node));
+        if let Some(expected_voters) = expected_voters {
+            let is_same_set = expected_voters.iter().all(|node| voters.contains(node))
+                && voters.iter().all(|node| expected_voters.contains(node));
             if !is_same_set {
                 return Err(BackupError::OtherVoters);
             }
@@ -125,12 +125,12 @@ impl Signatures {
 }
 
 /// Verifies the signatures. The key ring rejects a key shared by two members, so no signature counts twice.
-fn verify_claims(cluster: &Cluster, claims: &[SignatureCheck]) -> Result<(), BackupError> {
+fn verify_signatures(cluster: &Cluster, checks: &[SignatureCheck]) -> Result<(), BackupError> {
     let mut ring = Ed25519Ring::default();
-    for claim in claims {
-        let Identity::Node(node) = claim.by else { return Err(BackupError::Forged) };
+    for check in checks {
+        let Identity::Node(node) = check.by else { return Err(BackupError::Forged) };
         let key = cluster.member(node).and_then(|member| member.key).ok_or(BackupError::UnknownSigner(node))?;
-        ring.register(claim.by, key).map_err(|_| BackupError::UnknownSigner(node))?;
+        ring.register(check.by, key).map_err(|_| BackupError::UnknownSigner(node))?;
     }
-    ring.verify(claims).map_err(|_| BackupError::Forged)
+    ring.verify(checks).map_err(|_| BackupError::Forged)
 }

@@ -13,7 +13,7 @@ use super::*;
 use crate::setup::config::ProtocolKind::{HotStuff, Paxos, Pbft, Raft};
 use crate::setup::keys::{self, ClusterPlan, SecretKey};
 
-fn ids(nodes: &[u32]) -> Vec<NodeId> {
+fn node_ids(nodes: &[u32]) -> Vec<NodeId> {
     nodes.iter().copied().map(NodeId).collect()
 }
 
@@ -22,7 +22,7 @@ fn snapshot(voters: &[u32]) -> Snapshot {
         index: LogIndex(9),
         term: Term(2),
         log_time: WallTime(5),
-        membership: Membership::of(ids(voters)),
+        membership: Membership::of(node_ids(voters)),
         digest: Digest(7),
         subscription: None,
     };
@@ -30,17 +30,17 @@ fn snapshot(voters: &[u32]) -> Snapshot {
 }
 
 /// The keys of a PBFT cluster with initial voters n1 to n4 and joining nodes n5 and n6.
-struct Keys {
+struct SigningCluster {
     dir: tempfile::TempDir,
     trust: TrustAnchor,
 }
 
-impl Keys {
+impl SigningCluster {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         keys::generate(dir.path(), &ClusterPlan { nodes: 4, protocol: Pbft, ..ClusterPlan::default() }).unwrap();
         for _ in 0..2 {
-            keys::add(dir.path(), None, None, None).unwrap();
+            keys::add_node(dir.path(), None, None, None).unwrap();
         }
         Self { trust: TrustAnchor::load(&dir.path().join("cluster.toml")).unwrap(), dir }
     }
@@ -50,7 +50,7 @@ impl Keys {
             let key = SecretKey::read(&self.dir.path().join(format!("{node}/node.key"))).unwrap();
             (node, Ed25519Signer::new(Identity::Node(node), key.bytes()).sign(statement))
         };
-        Certificate::of(ids(signers).into_iter().map(sign), signers.len() as u32)
+        Certificate::of(node_ids(signers).into_iter().map(sign), signers.len() as u32)
     }
 
     fn proof(&self, epoch: u64, voters: &[u32], signers: &[u32]) -> Arc<EpochProof> {
@@ -58,7 +58,7 @@ impl Keys {
         let domain =
             Domain { cluster: self.trust.cluster.id, configuration: epoch, instance: epoch, family: Family::Pbft };
         let certificate = self.sign(signers, &proof::statement(&checkpoint, &domain));
-        Arc::new(EpochProof { epoch, checkpoint, members: Membership::of(ids(voters)), certificate })
+        Arc::new(EpochProof { epoch, checkpoint, members: Membership::of(node_ids(voters)), certificate })
     }
 
     fn signatures(&self, proofs: &[Arc<EpochProof>], voters: &[u32], signers: &[u32]) -> Signatures {
@@ -81,12 +81,15 @@ const INITIAL_VOTERS: &[u32] = &[1, 2, 3, 4];
 #[test]
 fn backup_round_trips_protocol_and_snapshot() {
     assert_eq!(decode(&encode(Paxos, &snapshot(&[1]))), Ok((Paxos, snapshot(&[1]))));
-    assert_eq!(decode(&Keys::new().backup(&[], INITIAL_VOTERS, &[1, 2, 3])), Ok((Pbft, snapshot(INITIAL_VOTERS))));
+    assert_eq!(
+        decode(&SigningCluster::new().backup(&[], INITIAL_VOTERS, &[1, 2, 3])),
+        Ok((Pbft, snapshot(INITIAL_VOTERS)))
+    );
 }
 
 #[test]
 fn decode_rejects_bit_flips_and_truncation() {
-    for bytes in [encode(Raft, &snapshot(&[1])), Keys::new().backup(&[], INITIAL_VOTERS, &[1, 2, 3])] {
+    for bytes in [encode(Raft, &snapshot(&[1])), SigningCluster::new().backup(&[], INITIAL_VOTERS, &[1, 2, 3])] {
         for offset in 0..bytes.len() {
             let mut flipped = bytes.to_vec();
             flipped[offset] ^= 4;
@@ -118,78 +121,83 @@ fn restore_requires_compatible_cluster_kind() {
 
 #[test]
 fn verify_requires_trusted_keys() {
-    let keys = Keys::new();
-    let others = Keys::new();
-    let valid = keys.backup(&[], INITIAL_VOTERS, &[1, 2, 4]);
-    assert_eq!(keys.verify(&valid), Ok(ids(INITIAL_VOTERS)));
-    assert_eq!(verify(&valid, None), Err(BackupError::Unverified));
-    assert!(matches!(others.verify(&valid), Err(BackupError::Foreign { .. })));
-    let mut forger = others;
-    forger.trust.cluster.id = keys.trust.cluster.id;
-    assert_eq!(keys.verify(&forger.backup(&[], INITIAL_VOTERS, &[1, 2, 4])), Err(BackupError::Forged));
+    let cluster = SigningCluster::new();
+    let other_cluster = SigningCluster::new();
+    let valid_backup = cluster.backup(&[], INITIAL_VOTERS, &[1, 2, 4]);
+    assert_eq!(cluster.verify(&valid_backup), Ok(node_ids(INITIAL_VOTERS)));
+    assert_eq!(verify(&valid_backup, None), Err(BackupError::Unverified));
+    assert!(matches!(other_cluster.verify(&valid_backup), Err(BackupError::Foreign { .. })));
+
+    // A forger can copy the cluster ID, but not the keys.
+    let mut forger = other_cluster;
+    forger.trust.cluster.id = cluster.trust.cluster.id;
+    assert_eq!(cluster.verify(&forger.backup(&[], INITIAL_VOTERS, &[1, 2, 4])), Err(BackupError::Forged));
     assert_eq!(
-        keys.verify(&encode(Pbft, &snapshot(INITIAL_VOTERS))),
+        cluster.verify(&encode(Pbft, &snapshot(INITIAL_VOTERS))),
         Err(BackupError::Forged),
         "without its signatures"
     );
     assert_eq!(
-        keys.verify(&encode(Raft, &snapshot(INITIAL_VOTERS))),
-        Err(BackupError::Unsigned(ClusterKind::Keys(Raft)))
+        cluster.verify(&encode(Raft, &snapshot(INITIAL_VOTERS))),
+        Err(BackupError::Unsigned(ClusterKind::KeyValue(Raft)))
     );
 }
 
 #[test]
 fn verify_rejects_tampering_despite_valid_checksum() {
-    let keys = Keys::new();
-    let signatures = keys.signatures(&[], INITIAL_VOTERS, &[1, 2, 3]);
-    let changes: [fn(&mut Snapshot); 7] = [
+    let cluster = SigningCluster::new();
+    let signatures = cluster.signatures(&[], INITIAL_VOTERS, &[1, 2, 3]);
+    let tamperings: [fn(&mut Snapshot); 7] = [
         |snapshot| snapshot.data = b"other".to_vec().into(),
         |snapshot| snapshot.meta.index = LogIndex(1),
         |snapshot| snapshot.meta.term = Term(1),
         |snapshot| snapshot.meta.log_time = WallTime(1),
         |snapshot| snapshot.meta.digest = Digest(1),
-        |snapshot| snapshot.meta.membership = Membership::of(ids(&[1, 2, 3])),
+        |snapshot| snapshot.meta.membership = Membership::of(node_ids(&[1, 2, 3])),
         |snapshot| snapshot.meta.subscription = Some(Digest(1)),
     ];
-    for change in changes {
-        let mut changed = snapshot(INITIAL_VOTERS);
-        change(&mut changed);
-        assert_eq!(keys.verify(&signatures.seal(Pbft, &changed)), Err(BackupError::Forged), "{changed:?}");
+    for tamper in tamperings {
+        let mut tampered = snapshot(INITIAL_VOTERS);
+        tamper(&mut tampered);
+        assert_eq!(cluster.verify(&signatures.seal(Pbft, &tampered)), Err(BackupError::Forged), "{tampered:?}");
     }
-    assert_eq!(keys.verify(&signatures.seal(HotStuff, &snapshot(INITIAL_VOTERS))), Err(BackupError::Forged));
+    assert_eq!(cluster.verify(&signatures.seal(HotStuff, &snapshot(INITIAL_VOTERS))), Err(BackupError::Forged));
 }
 
 #[test]
 fn signers_must_be_quorum_of_proven_epoch() {
-    let keys = Keys::new();
-    let second: &[u32] = &[1, 2, 3, 5];
-    let third: &[u32] = &[1, 2, 5, 6];
-    let chain = [keys.proof(1, second, &[1, 2, 3]), keys.proof(2, third, &[1, 2, 5])];
-    let valid = keys.backup(&chain, third, &[1, 5, 6]);
-    assert_eq!(keys.verify(&valid), Ok(ids(third)));
-    let unsigned =
-        Arc::new(EpochProof { certificate: chain[0].certificate.clone(), ..(*keys.proof(1, &[4], &[])).clone() });
+    let cluster = SigningCluster::new();
+    let epoch_1_voters: &[u32] = &[1, 2, 3, 5];
+    let epoch_2_voters: &[u32] = &[1, 2, 5, 6];
+    let proofs = [cluster.proof(1, epoch_1_voters, &[1, 2, 3]), cluster.proof(2, epoch_2_voters, &[1, 2, 5])];
+    let valid_backup = cluster.backup(&proofs, epoch_2_voters, &[1, 5, 6]);
+    assert_eq!(cluster.verify(&valid_backup), Ok(node_ids(epoch_2_voters)));
+
+    let misattributed_proof =
+        Arc::new(EpochProof { certificate: proofs[0].certificate.clone(), ..(*cluster.proof(1, &[4], &[])).clone() });
     for (reason, forged) in [
-        ("too few", keys.backup(&[], INITIAL_VOTERS, &[1, 2])),
-        ("a node that has no vote yet", keys.backup(&[], INITIAL_VOTERS, &[1, 2, 5])),
-        ("a removed voter", keys.backup(&chain, third, &[1, 2, 3])),
-        ("no proof of the voters", keys.backup(&[], third, &[1, 5, 6])),
-        ("a gap in the proofs", keys.backup(&chain[1..], third, &[1, 5, 6])),
-        ("one voter elects itself", keys.backup(&[keys.proof(1, &[4], &[4])], &[4], &[4])),
-        ("the signatures of another proof", keys.backup(&[unsigned], &[4], &[4])),
+        ("too few", cluster.backup(&[], INITIAL_VOTERS, &[1, 2])),
+        ("a node that has no vote yet", cluster.backup(&[], INITIAL_VOTERS, &[1, 2, 5])),
+        ("a removed voter", cluster.backup(&proofs, epoch_2_voters, &[1, 2, 3])),
+        ("no proof of the voters", cluster.backup(&[], epoch_2_voters, &[1, 5, 6])),
+        ("a gap in the proofs", cluster.backup(&proofs[1..], epoch_2_voters, &[1, 5, 6])),
+        ("one voter elects itself", cluster.backup(&[cluster.proof(1, &[4], &[4])], &[4], &[4])),
+        ("the signatures of another proof", cluster.backup(&[misattributed_proof], &[4], &[4])),
     ] {
-        assert_eq!(keys.verify(&forged), Err(BackupError::Forged), "{reason}");
+        assert_eq!(cluster.verify(&forged), Err(BackupError::Forged), "{reason}");
     }
-    let older = TrustAnchor::load(&keys.dir.path().join("n1/node.toml")).unwrap();
-    assert_eq!(verify(&valid, Some(&older)), Err(BackupError::UnknownSigner(NodeId(5))));
+
+    // The file of an initial voter lacks the keys of the nodes that joined later.
+    let outdated_trust = TrustAnchor::load(&cluster.dir.path().join("n1/node.toml")).unwrap();
+    assert_eq!(verify(&valid_backup, Some(&outdated_trust)), Err(BackupError::UnknownSigner(NodeId(5))));
 }
 
 #[test]
 fn expected_voters_prevent_long_range_attack() {
-    let mut keys = Keys::new();
-    let forged = keys.backup(&[keys.proof(1, &[4], &[2, 3, 4])], &[4], &[4]);
-    assert_eq!(keys.verify(&forged), Ok(ids(&[4])));
-    keys.trust.voters = Some(ids(&[4, 3, 2, 1]));
-    assert_eq!(keys.verify(&forged), Err(BackupError::OtherVoters));
-    assert_eq!(keys.verify(&keys.backup(&[], INITIAL_VOTERS, &[1, 2, 3])), Ok(ids(INITIAL_VOTERS)));
+    let mut cluster = SigningCluster::new();
+    let forged = cluster.backup(&[cluster.proof(1, &[4], &[2, 3, 4])], &[4], &[4]);
+    assert_eq!(cluster.verify(&forged), Ok(node_ids(&[4])));
+    cluster.trust.voters = Some(node_ids(&[4, 3, 2, 1]));
+    assert_eq!(cluster.verify(&forged), Err(BackupError::OtherVoters));
+    assert_eq!(cluster.verify(&cluster.backup(&[], INITIAL_VOTERS, &[1, 2, 3])), Ok(node_ids(INITIAL_VOTERS)));
 }

@@ -1,6 +1,6 @@
 //! Validates that the settings are consistent with each other.
 //!
-//! The `place` of each error is a key such as `cluster.member.2.id`. Loading a file replaces it with the line.
+//! The `location` of each error is a key such as `cluster.member.2.id`. Loading a file replaces it with the line.
 
 use std::time::Duration;
 
@@ -29,19 +29,19 @@ pub const MAX_SHARDS: u16 = 64;
 pub(crate) const MAX_ZONE_BYTES: usize = 64;
 
 /// The checks for every node.
-pub(super) fn common(config: &Config) -> Result<(), ConfigError> {
-    members(&config.cluster)?;
-    identity(config)?;
-    member_keys(&config.cluster)?;
-    numbers(config)?;
-    ignored::by_protocol(config)?;
-    timeouts(&config.consensus)
+pub(super) fn check_common(config: &Config) -> Result<(), ConfigError> {
+    check_members(&config.cluster)?;
+    check_identity(config)?;
+    check_member_keys(&config.cluster)?;
+    check_numbers(config)?;
+    ignored::check_for_protocol(config)?;
+    check_timeouts(&config.consensus)
 }
 
 /// The checks for every node, then those of a server's own settings.
-pub(super) fn server(config: &NodeConfig) -> Result<(), ConfigError> {
-    common(&config.library())?;
-    signers(config)?;
+pub(super) fn check_server(config: &NodeConfig) -> Result<(), ConfigError> {
+    check_common(&config.to_library())?;
+    check_signers(config)?;
 
     let node = &config.node;
     let has_distinct_ports = node.listen_api != node.listen_peer || node.listen_api.port() == 0;
@@ -57,14 +57,15 @@ pub(super) fn server(config: &NodeConfig) -> Result<(), ConfigError> {
         "a federation requires raft; change the protocol, or remove [cluster.agents]",
     )?;
     let cluster = &config.cluster;
-    let is_plain = cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
-    check_shards(cluster.shards, cluster.protocol, is_plain)
+    let has_no_observers_or_agents =
+        cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
+    check_shards(cluster.shards, cluster.protocol, has_no_observers_or_agents)
         .map_err(|reason| ConfigError::new("cluster.shards", reason))?;
-    regions(config)?;
-    ignored::by_server(config)?;
+    check_regions(config)?;
+    ignored::check_for_server(config)?;
 
     let relay = &config.relay;
-    let is_url = |url: &String| url.starts_with("ws://") || url.starts_with("wss://");
+    let is_websocket_url = |url: &String| url.starts_with("ws://") || url.starts_with("wss://");
     let has_relay = relay.tabs_host.is_none() || relay.url.is_some();
     require(has_relay, "tabs_host", "tabs connect through a relay; also set url and token_file in [relay]")?;
     require(
@@ -72,16 +73,20 @@ pub(super) fn server(config: &NodeConfig) -> Result<(), ConfigError> {
         "tabs_url",
         "tabs_url needs tabs_host; set that too",
     )?;
-    require(relay.tabs_url.iter().all(is_url), "tabs_url", "tabs_url must begin with ws:// or wss://")?;
+    require(relay.tabs_url.iter().all(is_websocket_url), "tabs_url", "tabs_url must begin with ws:// or wss://")?;
     let is_complete = config.relay.url.is_some() == config.relay.token_file.is_some();
     require(is_complete, "relay", "[relay] needs both url and token_file; set both or neither")
 }
 
-/// Validates the shard count. `is_plain` means that the cluster has no observers and no agents.
-pub(crate) fn check_shards(shards: Option<u16>, protocol: ProtocolKind, is_plain: bool) -> Result<(), String> {
+/// Validates the shard count.
+pub(crate) fn check_shards(
+    shards: Option<u16>,
+    protocol: ProtocolKind,
+    has_no_observers_or_agents: bool,
+) -> Result<(), String> {
     match shards {
         Some(shards) if !(1..=MAX_SHARDS).contains(&shards) => Err(format!("choose 1 to {MAX_SHARDS} shards")),
-        Some(_) if protocol != ProtocolKind::Raft || !is_plain => {
+        Some(_) if protocol != ProtocolKind::Raft || !has_no_observers_or_agents => {
             Err("a sharded cluster requires raft and does not support observers or agents; remove these settings"
                 .into())
         }
@@ -93,16 +98,20 @@ pub(crate) fn check_shards(shards: Option<u16>, protocol: ProtocolKind, is_plain
 ///
 /// Those nodes do not know the new one, so an unlisted one would never be connected to it. The cluster would seem
 /// healthy until one of the two became the leader. A server's list is generated, and its regions leave gaps in the IDs.
-pub(super) fn earlier_joiners(config: &Config) -> Result<(), ConfigError> {
+pub(super) fn check_earlier_joiners(config: &Config) -> Result<(), ConfigError> {
     let cluster = &config.cluster;
     let node_id = config.node.id;
     if cluster.is_initial_member(node_id) {
         return Ok(());
     }
-    let initial = cluster.members.iter().filter(|member| member.role != Role::Joining);
-    let last = initial.map(|member| member.id).max().unwrap_or_default();
-    require(node_id > last, "node.id", format!("{node_id} joins later, so give it the next unused ID after {last}"))?;
-    for earlier in (last.0 + 1..node_id.0).map(NodeId) {
+    let initial_members = cluster.members.iter().filter(|member| member.role != Role::Joining);
+    let last_initial_id = initial_members.map(|member| member.id).max().unwrap_or_default();
+    require(
+        node_id > last_initial_id,
+        "node.id",
+        format!("{node_id} joins later, so give it the next unused ID after {last_initial_id}"),
+    )?;
+    for earlier in (last_initial_id.0 + 1..node_id.0).map(NodeId) {
         let problem = format!(
             "{node_id} could not connect to {earlier}, which is not listed; list it as joining even if it was removed, \
              or use the ID {earlier} if that is unused"
@@ -112,10 +121,10 @@ pub(super) fn earlier_joiners(config: &Config) -> Result<(), ConfigError> {
     Ok(())
 }
 
-pub(super) fn own_member(cluster: &Cluster, id: NodeId) -> Result<&Member, ConfigError> {
-    let missing =
+pub(super) fn local_member(cluster: &Cluster, id: NodeId) -> Result<&Member, ConfigError> {
+    let not_a_member =
         || ConfigError::new("node.id", format!("{id} is not a member; list the node itself among the members"));
-    cluster.member(id).ok_or_else(missing)
+    cluster.member(id).ok_or_else(not_a_member)
 }
 
 fn require(condition: bool, key: &str, problem: impl ToString) -> Result<(), ConfigError> {
@@ -126,34 +135,36 @@ fn reject_zero(key: &str, is_zero: bool) -> Result<(), ConfigError> {
     require(!is_zero, key, format!("{key} is zero; raise it, or remove it to get the default"))
 }
 
-fn members(cluster: &Cluster) -> Result<(), ConfigError> {
+fn check_members(cluster: &Cluster) -> Result<(), ConfigError> {
     for (index, member) in cluster.members.iter().enumerate() {
-        let key = |name| format!("cluster.member.{index}.{name}");
+        let key_of = |name| format!("cluster.member.{index}.{name}");
         let Member { id, peer, .. } = member;
         require(
             (1..=MAX_NODE_ID).contains(&id.0),
-            &key("id"),
+            &key_of("id"),
             format!("{id} is out of range; use 1 to {MAX_NODE_ID}"),
         )?;
         let Some((_, port)) = split_address(peer) else {
-            return Err(ConfigError::new(key("peer"), format!("\"{peer}\" is not an address; expected host:port")));
+            return Err(ConfigError::new(key_of("peer"), format!("\"{peer}\" is not an address; expected host:port")));
         };
         let problem = format!("peers cannot connect to port 0; specify the port of {id}");
-        require(port != 0 || cluster.members.len() == 1, &key("peer"), problem)?;
+        require(port != 0 || cluster.members.len() == 1, &key_of("peer"), problem)?;
+
         for earlier in &cluster.members[..index] {
-            let other = earlier.id;
-            require(*id != other, &key("id"), format!("{id} is listed twice; give each member its own id"))?;
-            let problem = format!("{id} has the key of {other}; give each member its own key");
-            require(member.key.is_none() || member.key != earlier.key, &key("key"), problem)?;
+            let earlier_id = earlier.id;
+            require(*id != earlier_id, &key_of("id"), format!("{id} is listed twice; give each member its own id"))?;
+            let problem = format!("{id} has the key of {earlier_id}; give each member its own key");
+            require(member.key.is_none() || member.key != earlier.key, &key_of("key"), problem)?;
             // A replacement may take over the address of a lost node, which stays in the list.
             let may_replace = member.role == Role::Joining || earlier.role == Role::Joining;
-            let problem = format!("{id} has the address of {other}; give each member its own address");
-            require(may_replace || !peer.eq_ignore_ascii_case(&earlier.peer), &key("peer"), problem)?;
+            let problem = format!("{id} has the address of {earlier_id}; give each member its own address");
+            require(may_replace || !peer.eq_ignore_ascii_case(&earlier.peer), &key_of("peer"), problem)?;
         }
+
         let is_short_enough = member.zone.as_ref().is_none_or(|zone| zone.len() <= MAX_ZONE_BYTES);
         require(
             is_short_enough,
-            &key("zone"),
+            &key_of("zone"),
             format!("the zone's name is too long; use at most {MAX_ZONE_BYTES} bytes"),
         )?;
     }
@@ -161,36 +172,36 @@ fn members(cluster: &Cluster) -> Result<(), ConfigError> {
     require(has_voters, "cluster.member", "the cluster has no voters; list its initial voters with the role voter")
 }
 
-fn member_keys(cluster: &Cluster) -> Result<(), ConfigError> {
+fn check_member_keys(cluster: &Cluster) -> Result<(), ConfigError> {
     let protocol = cluster.protocol;
     for (index, member) in cluster.members.iter().enumerate() {
-        let place = format!("cluster.member.{index}.key");
+        let location = format!("cluster.member.{index}.key");
         let id = member.id;
         if let Some(certificate) = &member.certificate {
             let problem =
                 format!("the certificate is for another node or authority; use the one that was issued to {id}");
-            require(tls::certified_key(certificate, id, cluster.id).is_some(), &place, problem)?;
+            require(tls::certified_key(certificate, id, cluster.id).is_some(), &location, problem)?;
         }
         if protocol.is_byzantine() && member.role == Role::Voter {
             let problem = format!("{protocol} needs the key of the initial voter {id}; use `Member::with_certificate`");
-            require(member.key.is_some(), &place, problem)?;
+            require(member.key.is_some(), &location, problem)?;
         }
     }
     Ok(())
 }
 
-fn signers(config: &NodeConfig) -> Result<(), ConfigError> {
+fn check_signers(config: &NodeConfig) -> Result<(), ConfigError> {
     let signers = &config.federation.security.signers;
     for (index, signer) in signers.iter().enumerate() {
         let is_unique =
-            signers.iter().take(index).all(|other| other.subject != signer.subject && other.key != signer.key);
+            signers.iter().take(index).all(|earlier| earlier.subject != signer.subject && earlier.key != signer.key);
         let problem = "this signer has a duplicate subject or key; give each signer its own";
         require(is_unique, &format!("federation.security.signers.{index}"), problem)?;
     }
     Ok(())
 }
 
-fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), ConfigError> {
+fn check_regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), ConfigError> {
     cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ConfigError::new("cluster.regions", problem))?;
     let is_voter = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
     let are_regions_complete =
@@ -202,17 +213,17 @@ fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), ConfigError> {
     )
 }
 
-fn identity(config: &Config) -> Result<(), ConfigError> {
+fn check_identity(config: &Config) -> Result<(), ConfigError> {
     let id = config.node.id;
-    let listed = own_member(&config.cluster, id)?.key;
+    let listed_key = local_member(&config.cluster, id)?.key;
     let problem = format!("this is not the key that the members list for {id}; use the node's own key");
-    require(listed.is_none_or(|key| key == config.credentials.key.public()), "credentials.key", problem)?;
+    require(listed_key.is_none_or(|key| key == config.credentials.key.public()), "credentials.key", problem)?;
     config.credentials.check(id, config.cluster.id)
 }
 
-fn numbers(config: &Config) -> Result<(), ConfigError> {
+fn check_numbers(config: &Config) -> Result<(), ConfigError> {
     let Config { node, consensus, .. } = config;
-    let zeros = [
+    let zero_checks = [
         ("node.segment_bytes", node.segment_bytes == Some(0)),
         ("consensus.election_timeout", consensus.election_timeout == Some(Duration::ZERO)),
         ("consensus.heartbeat", consensus.heartbeat == Some(Duration::ZERO)),
@@ -220,7 +231,7 @@ fn numbers(config: &Config) -> Result<(), ConfigError> {
         ("consensus.snapshot_threshold", consensus.snapshot_threshold == Some(0)),
         ("consensus.snapshot_bytes", consensus.snapshot_bytes == Some(0)),
     ];
-    for (key, is_zero) in zeros {
+    for (key, is_zero) in zero_checks {
         reject_zero(key, is_zero)?;
     }
     let is_supported = node.max_format.is_none_or(|format| format >= OLDEST_FORMAT);
@@ -228,15 +239,15 @@ fn numbers(config: &Config) -> Result<(), ConfigError> {
     require(is_supported, "node.max_format", advice)
 }
 
-fn timeouts(consensus: &Consensus) -> Result<(), ConfigError> {
+fn check_timeouts(consensus: &Consensus) -> Result<(), ConfigError> {
     let timers =
         [("consensus.election_timeout", consensus.election_timeout), ("consensus.heartbeat", consensus.heartbeat)];
     for (key, duration) in timers {
         let is_in_range = duration.is_none_or(|duration| (MIN_TIMEOUT..=MAX_DURATION).contains(&duration));
         require(is_in_range, key, format!("{key} is out of range; use 1ms to 3650d"))?;
     }
-    let (default, _) = raft::Config::of(consensus.profile, Vec::new(), AllOn).election_timeout;
-    let timeout = consensus.election_timeout.unwrap_or(Duration::from_micros(default.0));
+    let (default_timeout, _) = raft::Config::of(consensus.profile, Vec::new(), AllOn).election_timeout;
+    let timeout = consensus.election_timeout.unwrap_or(Duration::from_micros(default_timeout.0));
     let problem = format!("heartbeat is not below election_timeout, which is {timeout:?}; use a third of it or less");
     require(consensus.heartbeat.is_none_or(|heartbeat| heartbeat < timeout), "consensus.heartbeat", problem)
 }

@@ -56,10 +56,10 @@ pub struct Cluster {
 #[serde(deny_unknown_fields)]
 pub struct Member {
     /// The node ID, from 1 to 65535.
-    #[serde(deserialize_with = "values::node")]
+    #[serde(deserialize_with = "values::node_id")]
     pub id: NodeId,
     /// The `host:port` that peers connect to.
-    #[serde(deserialize_with = "values::address")]
+    #[serde(deserialize_with = "values::host_and_port")]
     pub peer: String,
     /// The member's public key. If it is `None`, peers accept any key that the authority has certified for `id`.
     pub key: Option<PublicKey>,
@@ -79,12 +79,12 @@ pub struct Member {
 #[non_exhaustive]
 pub struct Local {
     /// This node's ID, which must be one of the members.
-    #[serde(deserialize_with = "values::node")]
+    #[serde(deserialize_with = "values::node_id")]
     pub id: NodeId,
     /// The directory for the log and snapshots.
     pub data: PathBuf,
     /// The address to listen on for peer connections.
-    #[serde(deserialize_with = "values::listen")]
+    #[serde(deserialize_with = "values::socket_address")]
     pub listen_peer: SocketAddr,
     /// The newest disk format that the node may use.
     pub max_format: Option<u8>,
@@ -95,7 +95,7 @@ pub struct Local {
 /// The `node.toml` that [`Config::generate`] writes.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct File {
+struct NodeFile {
     cluster: Cluster,
     node: Local,
     #[serde(default)]
@@ -174,14 +174,14 @@ impl Config {
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
         let source = Source::read(path.as_ref(), environment)?;
-        let locate = |error: ConfigError| source.at(&error.place, error.problem);
+        let locate = |error: ConfigError| source.error_at_key(&error.location, error.problem);
         let config = if source.has_section("federation") {
             let server = NodeConfig::parse(&source)?;
-            ignored::by_library(&server).map_err(locate)?;
-            server.library()
+            ignored::check_for_library(&server).map_err(locate)?;
+            server.to_library()
         } else {
-            let File { cluster, mut node, consensus, credentials: mut files } = source.parse()?;
-            source.resolve([&mut node.data, &mut files.ca, &mut files.certificate, &mut files.key].into_iter());
+            let NodeFile { cluster, mut node, consensus, credentials: mut files } = source.parse()?;
+            source.resolve_paths([&mut node.data, &mut files.ca, &mut files.certificate, &mut files.key].into_iter());
             let credentials = Credentials::read(&files.ca, &files.certificate, &files.key).map_err(locate)?;
             Self { cluster, node, consensus, credentials }
         };
@@ -196,7 +196,7 @@ impl Config {
         cluster: Cluster,
         credentials: Credentials,
     ) -> Result<Self, ConfigError> {
-        let listen_peer = values::listen_address(&check::own_member(&cluster, id)?.peer);
+        let listen_peer = values::listen_address(&check::local_member(&cluster, id)?.peer);
         let node = Local { id, data, listen_peer, max_format: None, segment_bytes: None };
         let config = Self { cluster, node, consensus: Consensus::default(), credentials };
         config.check()?;
@@ -204,8 +204,8 @@ impl Config {
     }
 
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
-        check::common(self)?;
-        check::earlier_joiners(self)
+        check::check_common(self)?;
+        check::check_earlier_joiners(self)
     }
 }
 
@@ -231,11 +231,11 @@ impl Cluster {
         self.member(node).is_some_and(|member| member.role != Role::Joining)
     }
 
-    /// How far a restore moves log time back from `saved`, the backup's log time, to start at the time of the restore.
+    /// How far a restore moves log time back from `backup_log_time`, to start at the time of the restore.
     #[doc(hidden)]
     #[must_use]
-    pub fn restore_rewind(&self, saved: WallTime) -> TimeDelta {
-        self.restored_us.map_or(TimeDelta(0), |restored| saved - WallTime(restored))
+    pub fn restore_rewind(&self, backup_log_time: WallTime) -> TimeDelta {
+        self.restored_us.map_or(TimeDelta(0), |restored| backup_log_time - WallTime(restored))
     }
 
     /// Reads a file that holds only a `[cluster]` section.
@@ -271,8 +271,8 @@ impl Member {
     /// # Errors
     /// Fails if `pem` contains no certificate.
     pub fn with_certificate(self, pem: impl AsRef<[u8]>) -> Result<Self, ConfigError> {
-        let place = format!("the certificate of {}", self.id);
-        let certificate = tls::parse_certificates(pem.as_ref(), &place)?.remove(0);
+        let location = format!("the certificate of {}", self.id);
+        let certificate = tls::parse_certificates(pem.as_ref(), &location)?.remove(0);
         Ok(Self { key: tls::public_key(&certificate), certificate: Some(certificate), ..self })
     }
 }

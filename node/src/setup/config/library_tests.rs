@@ -19,7 +19,7 @@ fn joining(id: u32) -> Member {
 }
 
 /// The configuration of a cluster of one node.
-fn single(protocol: ProtocolKind) -> Config {
+fn single_node_config(protocol: ProtocolKind) -> Config {
     let credentials = Authority::generate().unwrap().issue(N1).unwrap();
     let member = voter(1).with_certificate(credentials.certificate_pem()).unwrap();
     Config::new(N1, "data", protocol, [member], credentials).unwrap()
@@ -56,9 +56,9 @@ fn new_rejects_invalid_members() {
     let authority = Authority::generate().unwrap();
     let credentials = authority.issue(N1).unwrap();
     let local = voter(1).with_certificate(credentials.certificate_pem()).unwrap();
-    let of_n3 = authority.issue(NodeId(3)).unwrap().certificate_pem();
+    let n3_certificate = authority.issue(NodeId(3)).unwrap().certificate_pem();
     let foreign = Authority::generate().unwrap().issue(N2).unwrap().certificate_pem();
-    for (protocol, other, expected) in [
+    for (protocol, second_member, expected) in [
         (Raft, voter(1), "n1 is listed twice"),
         (Raft, voter(0), "n0 is out of range"),
         (Raft, voter(65_537), "n65537 is out of range"),
@@ -66,18 +66,21 @@ fn new_rejects_invalid_members() {
         (Raft, Member::voter(N2, "https://db2:7000"), "expected host:port"),
         (Raft, Member::voter(N2, "db2:0"), "cannot connect to port 0"),
         (Pbft, voter(2), "needs the key of the initial voter n2"),
-        (Pbft, voter(2).with_certificate(of_n3).unwrap(), "for another node or authority"),
+        (Pbft, voter(2).with_certificate(n3_certificate).unwrap(), "for another node or authority"),
         (Pbft, voter(2).with_certificate(foreign).unwrap(), "for another node or authority"),
         (Pbft, Member::observer(N2, "db2:7000"), "pbft sends nothing to observers"),
     ] {
-        assert_rejected(Config::new(N1, "data", protocol, [local.clone(), other], credentials.clone()), expected);
+        assert_rejected(
+            Config::new(N1, "data", protocol, [local.clone(), second_member], credentials.clone()),
+            expected,
+        );
     }
     assert_rejected(Config::new(N1, "data", Raft, [voter(2)], credentials.clone()), "n1 is not a member");
     assert_rejected(Config::new(N1, "data", Raft, [joining(1)], credentials), "has no voters");
 }
 
 #[test]
-fn joining_node_lists_earlier_ones_and_may_reuse_address() {
+fn joining_node_lists_earlier_joiners_and_may_reuse_address() {
     let id = NodeId(3);
     let credentials = Authority::generate().unwrap().issue(id).unwrap();
     let configure = |members: &[Member]| Config::new(id, "data", Raft, members.to_vec(), credentials.clone());
@@ -89,13 +92,13 @@ fn joining_node_lists_earlier_ones_and_may_reuse_address() {
 #[test]
 fn invalid_timeouts_are_rejected_under_every_protocol() {
     for protocol in ProtocolKind::ALL {
-        let mut config = single(protocol);
-        let too_slow = if protocol == ProtocolKind::HotStuff { "sends no heartbeats" } else { "which is 150ms" };
+        let mut config = single_node_config(protocol);
+        let heartbeat_error = if protocol == ProtocolKind::HotStuff { "sends no heartbeats" } else { "which is 150ms" };
         for (election_timeout, heartbeat, expected) in [
             (Some(Duration::ZERO), None, "election_timeout is zero"),
             (Some(Duration::from_nanos(150)), None, "election_timeout is out of range"),
             (Some(Duration::MAX), None, "election_timeout is out of range"),
-            (None, Some(Duration::from_secs(1)), too_slow),
+            (None, Some(Duration::from_secs(1)), heartbeat_error),
         ] {
             config.consensus.election_timeout = election_timeout;
             config.consensus.heartbeat = heartbeat;
@@ -106,12 +109,12 @@ fn invalid_timeouts_are_rejected_under_every_protocol() {
 
 #[test]
 fn debug_output_and_errors_hide_keys() {
-    let config = single(Raft);
+    let config = single_node_config(Raft);
     let pem = config.credentials.key_pem();
     let authority = Authority::from_pem(&pem).unwrap();
-    let swapped = Credentials::from_pem(config.credentials.ca_pem(), &pem, &pem).unwrap_err();
-    let on_one_line = Authority::from_pem(pem.replace('\n', "\\n")).unwrap_err();
-    let debug_output = format!("{config:?} {authority:?} {swapped:?} {on_one_line:?}");
+    let swapped_error = Credentials::from_pem(config.credentials.ca_pem(), &pem, &pem).unwrap_err();
+    let one_line_error = Authority::from_pem(pem.replace('\n', "\\n")).unwrap_err();
+    let debug_output = format!("{config:?} {authority:?} {swapped_error:?} {one_line_error:?}");
 
     let secret = authority.key().bytes();
     let hex: String = secret.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -128,12 +131,14 @@ fn generated_files_load_and_have_no_server_settings() {
     configs.push(Config::add_node(&dir, None).unwrap());
     configs.push(Config::add_node(&dir, Some("fd00::4")).unwrap());
     assert_eq!(configs[3].node.listen_peer.to_string(), "[::]:7204");
+
     for config in configs {
         let path = config.node.data.with_file_name("node.toml");
         assert_eq!(format!("{:?}", Config::load_with(&path, []).unwrap()), format!("{config:?}"));
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(!["api", "token", "federation"].iter().any(|word| text.contains(word)), "{text}");
     }
+
     let mut names: Vec<_> = dir.path().read_dir().unwrap().map(|entry| entry.unwrap().file_name()).collect();
     names.sort();
     assert_eq!(names, ["ca.key", "cluster.toml", "n1", "n2", "n3", "n4"]);
@@ -146,7 +151,7 @@ fn generated_files_load_and_have_no_server_settings() {
 fn invalid_plan_writes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let plan = ClusterPlan::default;
-    for wrong in [
+    for invalid_plan in [
         ClusterPlan { nodes: 0, ..plan() },
         ClusterPlan { observers: u16::MAX, ..plan() },
         ClusterPlan { port: 65_533, ..plan() },
@@ -154,7 +159,7 @@ fn invalid_plan_writes_nothing() {
         ClusterPlan { hosts: vec!["0.0.0.0".into()], ..plan() },
         ClusterPlan { protocol: Pbft, observers: 1, ..plan() },
     ] {
-        assert!(Config::generate(&dir, &wrong).is_err(), "{wrong:?}");
+        assert!(Config::generate(&dir, &invalid_plan).is_err(), "{invalid_plan:?}");
     }
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }
@@ -164,8 +169,8 @@ fn server_file_loads_unless_it_needs_the_server() {
     let dir = tempfile::tempdir().unwrap();
     let path = keys::generate(dir.path(), &keys::ClusterPlan::default()).unwrap().remove(0);
     let loaded = Config::load_with(&path, []).unwrap();
-    let in_code = Config::new(N1, "data", Raft, loaded.cluster.members, loaded.credentials).unwrap();
-    assert_eq!(in_code.cluster.id, Config::add_node(&dir, None).unwrap().cluster.id);
+    let built_in_code = Config::new(N1, "data", Raft, loaded.cluster.members, loaded.credentials).unwrap();
+    assert_eq!(built_in_code.cluster.id, Config::add_node(&dir, None).unwrap().cluster.id);
 
     let text = std::fs::read_to_string(&path).unwrap();
     for (section, setting) in [("[cluster]", "shards = 2"), ("[node]", "allow_faults = true")] {

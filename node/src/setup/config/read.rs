@@ -18,7 +18,7 @@ const SECTIONS: [&str; 8] =
     ["cluster", "node", "consensus", "credentials", "federation.tls", "federation.security", "telemetry", "relay"];
 
 /// The keys whose overrides are TOML values. All other overrides are plain text.
-const NOT_TEXT: [&str; 10] = [
+const NON_TEXT_KEYS: [&str; 10] = [
     "allow_faults",
     "api",
     "max_format",
@@ -45,9 +45,9 @@ struct Override {
     value: String,
 }
 
-pub(super) fn text(path: &Path) -> Result<String, ConfigError> {
+pub(super) fn read_text(path: &Path) -> Result<String, ConfigError> {
     std::fs::read_to_string(path).map_err(|error| ConfigError {
-        place: path.display().to_string(),
+        location: path.display().to_string(),
         problem: match error.kind() {
             io::ErrorKind::NotFound => "there is no such file; `quorumscope config generate` writes one".into(),
             io::ErrorKind::IsADirectory => "this is a directory; specify a file in it".into(),
@@ -78,15 +78,15 @@ impl<'a> Source<'a> {
     ) -> Result<Self, ConfigError> {
         let mut overrides = Vec::new();
         for (variable, value) in environment {
-            if let Some((section, key)) = setting_of(&variable) {
+            if let Some((section, key)) = overridden_setting(&variable) {
                 overrides.push(Override { variable, section, key, value });
             }
         }
-        Ok(Self { path, text: text(path)?, overrides })
+        Ok(Self { path, text: read_text(path)?, overrides })
     }
 
     pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, ConfigError> {
-        T::deserialize(Deserializer::from(self.table()?)).map_err(|error| self.explain(&error))
+        T::deserialize(Deserializer::from(self.merged_table()?)).map_err(|error| self.convert_error(&error))
     }
 
     /// Whether the file itself, without overrides, has this top-level section.
@@ -95,7 +95,7 @@ impl<'a> Source<'a> {
     }
 
     /// Resolves relative paths against the file's directory.
-    pub(super) fn resolve<'p>(&self, paths: impl Iterator<Item = &'p mut PathBuf>) {
+    pub(super) fn resolve_paths<'p>(&self, paths: impl Iterator<Item = &'p mut PathBuf>) {
         let dir = self.path.parent().unwrap_or(Path::new(""));
         for path in paths {
             *path = dir.join(&path);
@@ -103,11 +103,11 @@ impl<'a> Source<'a> {
     }
 
     /// Builds an error located at a key such as `cluster.member.2.id` or, if the key is absent, at its nearest parent.
-    pub(super) fn at(&self, key: &str, problem: String) -> ConfigError {
-        let Ok(table) = self.table() else { return self.error(None, problem) };
+    pub(super) fn error_at_key(&self, key: &str, problem: String) -> ConfigError {
+        let Ok(table) = self.merged_table() else { return self.error_at_offset(None, problem) };
         let mut parts = key.split('.');
-        let Some(mut value) = parts.next().and_then(|first| table.get_ref().get(first)) else {
-            return self.error(None, problem);
+        let Some(mut value) = parts.next().and_then(|section| table.get_ref().get(section)) else {
+            return self.error_at_offset(None, problem);
         };
         for part in parts {
             let child = match part.parse::<usize>() {
@@ -118,50 +118,51 @@ impl<'a> Source<'a> {
                 value = child;
             }
         }
-        self.error(Some(value.span().start), problem)
+        self.error_at_offset(Some(value.span().start), problem)
     }
 
-    fn table(&self) -> Result<Spanned<DeTable<'_>>, ConfigError> {
-        let mut table = DeTable::parse(&self.text).map_err(|error| self.explain(&error))?;
-        for (number, change) in self.overrides.iter().enumerate() {
-            let offset = self.text.len() + 1 + number;
-            let mut value = DeValue::String(change.value.as_str().into());
-            if NOT_TEXT.contains(&change.key.as_str()) {
-                let parsed = DeValue::parse(&change.value).map(Spanned::into_inner).ok();
+    /// Parses the file and applies the overrides.
+    fn merged_table(&self) -> Result<Spanned<DeTable<'_>>, ConfigError> {
+        let mut table = DeTable::parse(&self.text).map_err(|error| self.convert_error(&error))?;
+        for (override_index, env_override) in self.overrides.iter().enumerate() {
+            let offset = self.text.len() + 1 + override_index;
+            let mut value = DeValue::String(env_override.value.as_str().into());
+            if NON_TEXT_KEYS.contains(&env_override.key.as_str()) {
+                let parsed = DeValue::parse(&env_override.value).map(Spanned::into_inner).ok();
                 let scalar = parsed.filter(|value| value.is_bool() || value.is_integer());
                 let problem = "expected true, false or a whole number; lists can only be set in the file";
-                value = scalar.ok_or_else(|| self.error(Some(offset), problem.into()))?;
+                value = scalar.ok_or_else(|| self.error_at_offset(Some(offset), problem.into()))?;
             }
-            insert(table.get_mut(), change, value, offset);
+            insert_override(table.get_mut(), env_override, value, offset);
         }
         Ok(table)
     }
 
-    fn explain(&self, error: &toml::de::Error) -> ConfigError {
+    fn convert_error(&self, error: &toml::de::Error) -> ConfigError {
         let message = error.message().trim().replace('\n', "; ");
         let problem = match message.strip_prefix("missing field ") {
             Some(key) => format!("the key {key} is missing; add it to this section"),
             None => message.replace("unknown field", "unknown key").replace("unknown variant", "unknown value"),
         };
-        self.error(error.span().map(|span| span.start), problem)
+        self.error_at_offset(error.span().map(|span| span.start), problem)
     }
 
-    fn error(&self, offset: Option<usize>, problem: String) -> ConfigError {
-        let Some(offset) = offset else { return ConfigError { place: self.path.display().to_string(), problem } };
-        let place = if let Some(number) = offset.checked_sub(self.text.len() + 1)
-            && let Some(change) = self.overrides.get(number)
+    fn error_at_offset(&self, offset: Option<usize>, problem: String) -> ConfigError {
+        let Some(offset) = offset else { return ConfigError { location: self.path.display().to_string(), problem } };
+        let location = if let Some(override_index) = offset.checked_sub(self.text.len() + 1)
+            && let Some(env_override) = self.overrides.get(override_index)
         {
-            change.variable.clone()
+            env_override.variable.clone()
         } else {
             let line = 1 + self.text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
             format!("{}:{line}", self.path.display())
         };
-        ConfigError { place, problem }
+        ConfigError { location, problem }
     }
 }
 
 /// The section and the key that an environment variable overrides, if any.
-fn setting_of(variable: &str) -> Option<(&'static str, String)> {
+fn overridden_setting(variable: &str) -> Option<(&'static str, String)> {
     for section in SECTIONS {
         let prefix = format!("QUORUMSCOPE_{}_", section.to_uppercase().replace('.', "_"));
         if let Some(key) = variable.strip_prefix(&prefix) {
@@ -171,9 +172,9 @@ fn setting_of(variable: &str) -> Option<(&'static str, String)> {
     None
 }
 
-fn insert<'a>(mut table: &mut DeTable<'a>, change: &'a Override, value: DeValue<'a>, offset: usize) {
+fn insert_override<'a>(mut table: &mut DeTable<'a>, env_override: &'a Override, value: DeValue<'a>, offset: usize) {
     let span = offset..offset;
-    for part in change.section.split('.') {
+    for part in env_override.section.split('.') {
         let empty = Spanned::new(span.clone(), DeValue::Table(DeTable::new()));
         // If the file has a value in place of the section, serde reports that.
         let DeValue::Table(inner) = table.entry(Spanned::new(span.clone(), part.into())).or_insert(empty).get_mut()
@@ -182,5 +183,5 @@ fn insert<'a>(mut table: &mut DeTable<'a>, change: &'a Override, value: DeValue<
         };
         table = inner;
     }
-    table.insert(Spanned::new(span.clone(), change.key.as_str().into()), Spanned::new(span, value));
+    table.insert(Spanned::new(span.clone(), env_override.key.as_str().into()), Spanned::new(span, value));
 }

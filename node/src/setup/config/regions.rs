@@ -11,7 +11,7 @@ use super::{Cluster, MAX_ZONE_BYTES, Member, Role};
 
 /// The allowed number of regions. The global groups need three to survive the loss of one, and each write of a global
 /// agent goes to all of them.
-const COUNTS: std::ops::RangeInclusive<usize> = 3..=9;
+const ALLOWED_COUNTS: std::ops::RangeInclusive<usize> = 3..=9;
 
 /// The region names, in the order of their gateways. Empty for a cluster without regions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -46,13 +46,13 @@ impl Regions {
 
     /// The gateway of the region with this name.
     #[must_use]
-    pub fn named(&self, name: &str) -> Option<NodeId> {
+    pub fn gateway_by_name(&self, name: &str) -> Option<NodeId> {
         self.gateways().find(|gateway| self.name_of(*gateway) == Some(name))
     }
 
     /// Whether two nodes belong to the same federation: either one region's or the global one.
     #[must_use]
-    pub fn same_federation(&self, node: NodeId, other: NodeId) -> bool {
+    pub fn are_in_same_federation(&self, node: NodeId, other: NodeId) -> bool {
         match (self.is_gateway(node), self.is_gateway(other)) {
             (true, true) => true,
             (false, false) => self.gateway_of(node) == self.gateway_of(other),
@@ -65,7 +65,8 @@ impl Regions {
         if self.0.is_empty() {
             return Ok(());
         }
-        if is_federation && COUNTS.contains(&self.0.len()) && self.0.iter().all(|name| self.is_valid_name(name)) {
+        if is_federation && ALLOWED_COUNTS.contains(&self.0.len()) && self.0.iter().all(|name| self.is_valid_name(name))
+        {
             return Ok(());
         }
         Err("a federation needs 3 to 9 regions with unique names that consist of a-z, 0-9 and - and are not node \
@@ -84,20 +85,20 @@ impl Regions {
 }
 
 impl Cluster {
-    /// Returns a copy with the members of `node`'s federation in `members` and the rest in `others`.
-    pub(crate) fn seen_by(&self, node: NodeId) -> Self {
-        let (members, others) =
-            self.all_members().cloned().partition(|member| self.regions.same_federation(node, member.id));
-        Self { members, others, ..self.clone() }
+    /// Returns a copy with the members of `node`'s federation in `members` and the rest in `remote_members`.
+    pub(crate) fn view_from(&self, node: NodeId) -> Self {
+        let (members, remote_members) =
+            self.all_members().cloned().partition(|member| self.regions.are_in_same_federation(node, member.id));
+        Self { members, remote_members, ..self.clone() }
     }
 
     pub(crate) fn all_members(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().chain(&self.others)
+        self.members.iter().chain(&self.remote_members)
     }
 
     /// The initial voters of this gateway's region.
     pub fn region_voters(&self, gateway: NodeId) -> Vec<NodeId> {
         let first_member = NodeId(gateway.0 + self.regions.0.len() as u32);
-        self.seen_by(first_member).with_role(Role::Voter)
+        self.view_from(first_member).with_role(Role::Voter)
     }
 }

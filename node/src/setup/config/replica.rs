@@ -21,12 +21,12 @@ pub struct ReplicaConfig {
     /// A hash of the program's further settings on which all nodes must agree.
     pub(crate) layout: Hash256,
     /// A server's `[cluster]` section, for [`Self::remedy`].
-    server: Option<Cluster>,
+    server_cluster: Option<Cluster>,
     /// The base URL of each member that has a REST API.
     pub(crate) api_urls: BTreeMap<NodeId, String>,
     pub(crate) regions: Regions,
     /// The members outside this node's own region or level.
-    others: Vec<library::Member>,
+    remote_members: Vec<library::Member>,
     pub(crate) emulated_latency: Option<Duration>,
     pub(crate) relay: Relay,
     /// Whether the application keeps its state on disk.
@@ -37,12 +37,14 @@ impl ReplicaConfig {
     /// Checks `config` and binds it to the state machine `name`.
     pub(crate) fn for_application(config: Config, name: &str) -> Result<Self, ConfigError> {
         config.check()?;
-        // Peers thus reject a later node that lists itself as an initial observer, to which no leader would replicate.
+        // The layout covers the initial observers. Peers thus reject a later node that lists itself as one, because no
+        // leader would replicate to it.
         let mut layout = Hasher256::new();
         for observer in config.cluster.with_role(Role::Observer) {
             layout.number(observer.0.into());
         }
-        // A restored store thus refuses a configuration without its backup, under which empty nodes would be its peers.
+        // The service name covers the backup. A restored store thus rejects a configuration without it, under which
+        // empty nodes would be accepted as peers.
         let service = match &config.cluster.backup {
             Some(backup) => format!("`{name}` (cluster.backup = \"{backup}\")"),
             None => format!("`{name}`"),
@@ -50,10 +52,10 @@ impl ReplicaConfig {
         Ok(Self {
             service: Some(service),
             layout: layout.finish(),
-            server: None,
+            server_cluster: None,
             api_urls: BTreeMap::new(),
             regions: Regions::default(),
-            others: Vec::new(),
+            remote_members: Vec::new(),
             emulated_latency: None,
             relay: Relay::default(),
             is_on_disk: false,
@@ -72,7 +74,7 @@ impl ReplicaConfig {
 
     /// The advice for an operator if the store of `node` is lost.
     pub(crate) fn remedy(&self, node: NodeId) -> String {
-        match &self.server {
+        match &self.server_cluster {
             Some(cluster) => advice::remedy(cluster, node),
             None => format!(
                 "replace {node} with a node under a new ID, through `change_voters`. If the other nodes do not form a \
@@ -90,12 +92,15 @@ impl ReplicaConfig {
     }
 
     pub(crate) fn all_members(&self) -> impl Iterator<Item = &library::Member> {
-        self.cluster.members.iter().chain(&self.others)
+        self.cluster.members.iter().chain(&self.remote_members)
     }
 
     /// The nodes that this node dials, and the node itself: its own federation, and the gateways.
-    pub(crate) fn dialled(&self) -> impl Iterator<Item = &library::Member> {
-        self.cluster.members.iter().chain(self.others.iter().filter(|other| self.regions.is_gateway(other.id)))
+    pub(crate) fn dialled_members(&self) -> impl Iterator<Item = &library::Member> {
+        self.cluster
+            .members
+            .iter()
+            .chain(self.remote_members.iter().filter(|member| self.regions.is_gateway(member.id)))
     }
 }
 
@@ -119,16 +124,16 @@ impl NodeConfig {
     pub fn replica(&self) -> ReplicaConfig {
         let cluster = &self.cluster;
         let mode = if cluster.signed_writes_only { ", signed_writes_only" } else { "" };
+        let service =
+            cluster.client_authority.map(|key| format!("(client_authority hash {}{mode})", Hash256::of(&key.0)));
         ReplicaConfig {
-            library: self.library(),
-            service: cluster
-                .client_authority
-                .map(|key| format!("(client_authority hash {}{mode})", Hash256::of(&key.0))),
-            layout: cluster.layout(),
-            server: Some(cluster.clone()),
+            library: self.to_library(),
+            service,
+            layout: cluster.layout_hash(),
+            server_cluster: Some(cluster.clone()),
             api_urls: cluster.members.iter().map(|member| (member.id, member.api.clone())).collect(),
             regions: cluster.regions.clone(),
-            others: cluster.others.iter().map(Member::library).collect(),
+            remote_members: cluster.remote_members.iter().map(Member::to_library).collect(),
             emulated_latency: self.node.emulated_latency,
             relay: self.relay.clone(),
             is_on_disk: false,
@@ -136,10 +141,10 @@ impl NodeConfig {
     }
 
     /// Returns the settings that an application's node has too.
-    pub(super) fn library(&self) -> Config {
+    pub(super) fn to_library(&self) -> Config {
         let super::Local { id, listen_peer, max_format, segment_bytes, .. } = self.node;
         Config {
-            cluster: self.cluster.library(),
+            cluster: self.cluster.to_library(),
             node: library::Local { id, data: self.node.data.clone(), listen_peer, max_format, segment_bytes },
             consensus: self.consensus.clone(),
             credentials: self.credentials.clone(),
@@ -150,17 +155,17 @@ impl NodeConfig {
 impl Cluster {
     /// Returns the settings that an application's cluster has too.
     #[must_use]
-    pub fn library(&self) -> library::Cluster {
+    pub fn to_library(&self) -> library::Cluster {
         library::Cluster {
             id: self.id,
             protocol: self.protocol,
             backup: self.backup.clone(),
             restored_us: self.restored_us,
-            members: self.members.iter().map(Member::library).collect(),
+            members: self.members.iter().map(Member::to_library).collect(),
         }
     }
 
-    fn layout(&self) -> Hash256 {
+    fn layout_hash(&self) -> Hash256 {
         let mut digest = Hasher256::new();
         if let Some(capacity) = self.agents {
             // With different founders, the replicas of a federation would place agents differently.
@@ -183,7 +188,7 @@ impl Cluster {
 }
 
 impl Member {
-    fn library(&self) -> library::Member {
+    fn to_library(&self) -> library::Member {
         let Self { id, peer, key, zone, role, .. } = self.clone();
         library::Member { id, peer, key: Some(key), zone, role, certificate: None }
     }

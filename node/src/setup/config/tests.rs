@@ -3,7 +3,7 @@
 use super::*;
 use crate::setup::keys::{self, ClusterPlan};
 
-fn generated() -> (tempfile::TempDir, PathBuf) {
+fn generate_node_file() -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
     let path = keys::generate(dir.path(), &ClusterPlan::default()).unwrap().remove(0);
     (dir, path)
@@ -15,10 +15,11 @@ fn load_with_overrides(path: &Path, variables: &[(&str, &str)]) -> Result<NodeCo
 
 #[test]
 fn load_resolves_paths_and_debug_hides_secret() {
-    let (dir, path) = generated();
+    let (dir, path) = generate_node_file();
     let config = load_with_overrides(&path, &[]).unwrap();
     assert_eq!(config.node.data, dir.path().join("n1/data"));
     assert_eq!(config.cluster.with_role(Role::Voter), [1, 2, 3].map(NodeId));
+
     let hex: String = config.secret().iter().take(4).map(|byte| format!("{byte:02x}")).collect();
     let debug_output = format!("{config:?}");
     assert!(
@@ -30,7 +31,7 @@ fn load_resolves_paths_and_debug_hides_secret() {
 /// Unrelated environment variables are ignored.
 #[test]
 fn environment_overrides_file() {
-    let (_dir, path) = generated();
+    let (_dir, path) = generate_node_file();
     let variables = [
         ("NODE_ALLOW_FAULTS", "true"),
         ("NODE_LISTEN_API", "0.0.0.0:1"),
@@ -52,7 +53,7 @@ fn environment_overrides_file() {
 
 #[test]
 fn invalid_override_error_names_variable() {
-    let (_dir, path) = generated();
+    let (_dir, path) = generate_node_file();
     for (name, value, expected) in [
         ("NODE_ALOW_FAULTS", "true", "unknown key `alow_faults`"),
         ("NODE_ALLOW_FAULTS", "yes", "expected true, false"),
@@ -63,15 +64,15 @@ fn invalid_override_error_names_variable() {
         ("TELEMETRY_SAMPLE_ONE_IN", "0", "is zero"),
     ] {
         let error = load_with_overrides(&path, &[(name, value)]).unwrap_err();
-        assert!(error.place == format!("QUORUMSCOPE_{name}") && error.problem.contains(expected), "{error}");
+        assert!(error.location == format!("QUORUMSCOPE_{name}") && error.problem.contains(expected), "{error}");
     }
 }
 
 #[test]
 fn invalid_file_error_names_line() {
-    let (_dir, path) = generated();
-    let good = std::fs::read_to_string(&path).unwrap();
-    for (original, wrong, expected) in [
+    let (_dir, path) = generate_node_file();
+    let valid_text = std::fs::read_to_string(&path).unwrap();
+    for (original, invalid, expected) in [
         ("data =", "date =", "unknown key `date`, expected one of `id`, `data`"),
         ("\"raft\"", "\"zab\"", "unknown value `zab`"),
         ("\"raft\"", "raft", "quoted"),
@@ -85,33 +86,31 @@ fn invalid_file_error_names_line() {
         ("profile = \"lan\"", "heartbeat = \"1s\"\nelection_timeout = \"1s\"", "not below election_timeout"),
         ("[federation.tls]\nca = \"ca.crt\"", "[federation.tls]", "`ca` is missing"),
     ] {
-        std::fs::write(&path, good.replacen(original, wrong, 1)).unwrap();
-        let line = 1 + good[..good.find(original).unwrap()].matches('\n').count();
+        std::fs::write(&path, valid_text.replacen(original, invalid, 1)).unwrap();
+        let line = 1 + valid_text[..valid_text.find(original).unwrap()].matches('\n').count();
         let error = load_with_overrides(&path, &[]).unwrap_err();
-        assert!(
-            error.place == format!("{}:{line}", path.display()) && error.problem.contains(expected),
-            "{wrong}: {error}"
-        );
+        assert_eq!(error.location, format!("{}:{line}", path.display()), "{invalid}: {error}");
+        assert!(error.problem.contains(expected), "{invalid}: {error}");
     }
 }
 
 #[test]
 fn signer_is_limited_to_operations_and_prefixes() {
-    let (_dir, path) = generated();
+    let (_dir, path) = generate_node_file();
     let key = "ab".repeat(32);
     let signers = format!("signers = [{{ subject = 'bob', key = '{key}', allow = ['set'], prefixes = ['b/'] }}]");
     std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + &signers).unwrap();
     let bob = load_with_overrides(&path, &[]).unwrap().federation.security.signers.remove(0);
-    assert!(
-        bob.allows(Operation::Set, "b/1") && !bob.allows(Operation::Set, "a") && !bob.allows(Operation::Get, "b/1")
-    );
+    assert!(bob.allows(Operation::Set, "b/1"));
+    assert!(!bob.allows(Operation::Set, "a"));
+    assert!(!bob.allows(Operation::Get, "b/1"));
 }
 
 #[test]
 fn duration_requires_unit_and_rejects_overflow() {
     assert_eq!(parse_duration("24h"), Ok(Duration::from_secs(86_400)));
     assert_eq!(parse_duration("1.5s"), parse_duration("1500 ms"));
-    for wrong in ["", "5", "ms", "-1s", "1.5us", "3651d", "5é", "18446744073709551615d", "99999999999999999999s"] {
-        assert!(parse_duration(wrong).is_err(), "{wrong}");
+    for invalid in ["", "5", "ms", "-1s", "1.5us", "3651d", "5é", "18446744073709551615d", "99999999999999999999s"] {
+        assert!(parse_duration(invalid).is_err(), "{invalid}");
     }
 }

@@ -19,7 +19,7 @@ pub struct Trust {
     /// The epoch from which the client follows membership changes.
     pub epoch: u64,
     /// The voters of `epoch`.
-    #[serde(deserialize_with = "values::nodes")]
+    #[serde(deserialize_with = "values::node_ids")]
     pub voters: Vec<NodeId>,
     /// The known replicas, including all of `voters`.
     #[serde(rename = "replica")]
@@ -31,7 +31,7 @@ pub struct Trust {
 #[serde(deny_unknown_fields)]
 pub struct TrustedReplica {
     /// The node ID.
-    #[serde(deserialize_with = "values::node")]
+    #[serde(deserialize_with = "values::node_id")]
     pub id: NodeId,
     /// The base URL of the replica's REST API. It serves only to name the replica behind an endpoint.
     #[serde(deserialize_with = "values::base_url")]

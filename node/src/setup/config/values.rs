@@ -16,7 +16,8 @@ pub(super) const MAX_DURATION: Duration = Duration::from_secs(3_650 * 86_400);
 /// # Errors
 /// Fails if the text is malformed or the duration exceeds ten years.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration = Duration::from_micros(text.parse::<TimeDelta>().map_err(|error| error.to_string())?.0);
+    let delta = text.parse::<TimeDelta>().map_err(|error| error.to_string())?;
+    let duration = Duration::from_micros(delta.0);
     if duration > MAX_DURATION {
         return Err(format!("{text} is too long; the maximum is 3650d"));
     }
@@ -28,11 +29,15 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 pub fn split_address(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {
-        Some(rest) => rest.strip_suffix(']').filter(|host| host.parse::<Ipv6Addr>().is_ok())?,
-        None if !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) => host,
+        Some(after_bracket) => after_bracket.strip_suffix(']').filter(|host| host.parse::<Ipv6Addr>().is_ok())?,
+        None if !host.is_empty() && host.chars().all(is_host_character) => host,
         None => return None,
     };
     Some((host, port.parse().ok()?))
+}
+
+fn is_host_character(character: char) -> bool {
+    character.is_ascii_alphanumeric() || "-._".contains(character)
 }
 
 pub(crate) fn is_loopback(host: &str) -> bool {
@@ -62,19 +67,19 @@ pub(super) fn default_true() -> bool {
     true
 }
 
-pub(super) fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+pub(super) fn optional_duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
     let text =
         String::deserialize(deserializer).map_err(|_| Error::custom("expected a quoted duration such as \"150ms\""))?;
     parse_duration(&text).map(Some).map_err(Error::custom)
 }
 
-pub(super) fn node<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
+pub(super) fn node_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<NodeId, D::Error> {
     let text =
         String::deserialize(deserializer).map_err(|_| Error::custom("expected a quoted node id such as \"n1\""))?;
     text.parse().map_err(Error::custom)
 }
 
-pub(super) fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NodeId>, D::Error> {
+pub(super) fn node_ids<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NodeId>, D::Error> {
     Vec::<String>::deserialize(deserializer)?.iter().map(|text| text.parse().map_err(Error::custom)).collect()
 }
 
@@ -95,13 +100,13 @@ pub(super) fn profile<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Prof
     })
 }
 
-pub(super) fn listen<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SocketAddr, D::Error> {
+pub(super) fn socket_address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SocketAddr, D::Error> {
     parse_string(deserializer, |text| {
         text.parse().map_err(|_| format!("\"{text}\" is not an IP address and port; use a form such as 0.0.0.0:7101"))
     })
 }
 
-pub(super) fn address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+pub(super) fn host_and_port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     parse_string(deserializer, |text| match split_address(text) {
         Some(_) => Ok(text.to_owned()),
         None => Err(format!("\"{text}\" is not an address; expected host:port")),
@@ -109,7 +114,7 @@ pub(super) fn address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Stri
 }
 
 pub(super) fn base_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    parse_string(deserializer, url)
+    parse_string(deserializer, parse_base_url)
 }
 
 pub(super) fn endpoints<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
@@ -117,13 +122,14 @@ pub(super) fn endpoints<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Ve
     if texts.is_empty() {
         return Err(Error::custom("list at least one endpoint, as in [\"http://127.0.0.1:7101\"]"));
     }
-    texts.iter().map(|text| url(text).map_err(Error::custom)).collect()
+    texts.iter().map(|text| parse_base_url(text).map_err(Error::custom)).collect()
 }
 
 /// Validates a base URL and strips trailing slashes.
-pub fn url(text: &str) -> Result<String, String> {
+pub fn parse_base_url(text: &str) -> Result<String, String> {
     let base = text.trim_end_matches('/');
-    match base.strip_prefix("http://").or_else(|| base.strip_prefix("https://")).and_then(split_address) {
+    let address = base.strip_prefix("http://").or_else(|| base.strip_prefix("https://"));
+    match address.and_then(split_address) {
         Some(_) => Ok(base.to_owned()),
         None => Err(format!("\"{text}\" is not a base URL; expected http://host:port or https://host:port")),
     }

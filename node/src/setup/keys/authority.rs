@@ -10,7 +10,7 @@ use rcgen::{
 
 use super::{KeysError, SecretKey};
 use crate::setup::error::ConfigError;
-use crate::setup::secret::pem;
+use crate::setup::secret::encode_pem;
 use crate::setup::tls::{self, Credentials};
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -95,7 +95,7 @@ impl Authority {
 
     /// Returns the self-signed CA certificate, as PEM.
     pub(crate) fn certificate(&self) -> Result<String, KeysError> {
-        Ok(pem("CERTIFICATE", self.parameters()?.self_signed(&key_pair(&self.key)?)?.der()))
+        Ok(encode_pem("CERTIFICATE", self.ca_parameters()?.self_signed(&key_pair(&self.key)?)?.der()))
     }
 
     /// Issues a PEM certificate that names the node and cluster (for peers) and the host (for REST clients).
@@ -105,16 +105,16 @@ impl Authority {
         if let Some(host) = host {
             names.push(host.to_owned());
         }
-        let mut parameters = parameters(&name, names)?;
+        let mut parameters = common_parameters(&name, names)?;
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         parameters.use_authority_key_identifier_extension = true;
-        let issuer = Issuer::new(self.parameters()?, key_pair(&self.key)?);
-        Ok(pem("CERTIFICATE", parameters.signed_by(&key_pair(key)?, &issuer)?.der()))
+        let issuer = Issuer::new(self.ca_parameters()?, key_pair(&self.key)?);
+        Ok(encode_pem("CERTIFICATE", parameters.signed_by(&key_pair(key)?, &issuer)?.der()))
     }
 
-    fn parameters(&self) -> Result<CertificateParams, KeysError> {
-        let mut parameters = parameters(&format!("quorumscope {:016x} CA", self.cluster), Vec::new())?;
+    fn ca_parameters(&self) -> Result<CertificateParams, KeysError> {
+        let mut parameters = common_parameters(&format!("quorumscope {:016x} CA", self.cluster), Vec::new())?;
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         Ok(parameters)
@@ -131,7 +131,7 @@ fn key_pair(key: &SecretKey) -> Result<KeyPair, KeysError> {
     Ok(KeyPair::from_pkcs8_der_and_sign_algo(&key.pkcs8(), &rcgen::PKCS_ED25519)?)
 }
 
-fn parameters(common_name: &str, names: Vec<String>) -> Result<CertificateParams, KeysError> {
+fn common_parameters(common_name: &str, names: Vec<String>) -> Result<CertificateParams, KeysError> {
     let mut parameters = CertificateParams::new(names)?;
     parameters.distinguished_name = DistinguishedName::new();
     parameters.distinguished_name.push(DnType::CommonName, common_name);
@@ -148,9 +148,9 @@ fn parameters(common_name: &str, names: Vec<String>) -> Result<CertificateParams
 fn expired_certificate_fails_only_at_start() -> Result<(), KeysError> {
     let authority = Authority::generate()?;
     let mut credentials = authority.issue(NodeId(1))?;
-    let mut expired = parameters("n1", vec![tls::node_name(NodeId(1), authority.cluster)])?;
+    let mut expired = common_parameters("n1", vec![tls::node_name(NodeId(1), authority.cluster)])?;
     expired.not_after = expired.not_before + DAY;
-    let issuer = Issuer::new(authority.parameters()?, key_pair(&authority.key)?);
+    let issuer = Issuer::new(authority.ca_parameters()?, key_pair(&authority.key)?);
     credentials.chain = vec![expired.signed_by(&key_pair(&credentials.key)?, &issuer)?.into()];
 
     credentials.check(NodeId(1), authority.cluster)?;

@@ -11,7 +11,7 @@ use super::{KeysError, SecretKey};
 use crate::setup::config::{Capacity, Cluster, Member, library, listen_address};
 
 /// The `lan` profile suits links up to this delay.
-const LAN_LATENCY: Duration = Duration::from_millis(20);
+const MAX_LAN_LATENCY: Duration = Duration::from_millis(20);
 
 const PUBLIC_MODE: u32 = 0o644;
 const SECRET_MODE: u32 = 0o600;
@@ -30,16 +30,16 @@ struct PendingFile {
 }
 
 impl Files {
-    pub(super) fn public(&mut self, path: PathBuf, text: String) {
+    pub(super) fn add_public(&mut self, path: PathBuf, text: String) {
         self.pending.push(PendingFile { path, text, mode: PUBLIC_MODE });
     }
 
-    pub(super) fn secret(&mut self, path: PathBuf, text: String) {
+    pub(super) fn add_secret(&mut self, path: PathBuf, text: String) {
         self.pending.push(PendingFile { path, text, mode: SECRET_MODE });
     }
 
-    pub(super) fn key(&mut self, path: PathBuf, key: &SecretKey) {
-        self.secret(path, key.to_pem());
+    pub(super) fn add_key(&mut self, path: PathBuf, key: &SecretKey) {
+        self.add_secret(path, key.to_pem());
     }
 
     /// Writes all files, or none if any already exists. On failure, removes the files that it created.
@@ -48,18 +48,18 @@ impl Files {
             return Err(KeysError::Exists(existing.path.clone()));
         }
         for (position, file) in self.pending.iter().enumerate() {
-            if let Err(error) = create(&file.path, &file.text, file.mode) {
+            if let Err(error) = create_file(&file.path, &file.text, file.mode) {
                 for created in &self.pending[..position] {
                     let _ = fs::remove_file(&created.path);
                 }
-                return Err(KeysError::at(&file.path)(error));
+                return Err(KeysError::for_file(&file.path)(error));
             }
         }
         Ok(())
     }
 }
 
-fn create(path: &Path, text: &str, mode: u32) -> std::io::Result<()> {
+fn create_file(path: &Path, text: &str, mode: u32) -> std::io::Result<()> {
     if let Some(dir) = path.parent() {
         fs::create_dir_all(dir)?;
     }
@@ -76,9 +76,9 @@ fn create(path: &Path, text: &str, mode: u32) -> std::io::Result<()> {
 }
 
 /// Replaces a file atomically.
-pub(super) fn replace(path: &Path, text: &str) -> Result<(), KeysError> {
+pub(super) fn replace_file(path: &Path, text: &str) -> Result<(), KeysError> {
     let temporary = path.with_extension("tmp");
-    fs::write(&temporary, text).and_then(|()| fs::rename(&temporary, path)).map_err(KeysError::at(path))
+    fs::write(&temporary, text).and_then(|()| fs::rename(&temporary, path)).map_err(KeysError::for_file(path))
 }
 
 /// Quotes a string for TOML, using the fact that a JSON string is also a TOML string.
@@ -86,20 +86,20 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-fn hex(key: &PublicKey) -> String {
+fn to_hex(key: &PublicKey) -> String {
     key.0.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub(super) fn cluster(cluster: &Cluster) -> String {
+pub(super) fn render_cluster(cluster: &Cluster) -> String {
     let Cluster { id, name, protocol, backup, restored_us, agents, shards, regions, members, .. } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
     if let Some(key) = &cluster.client_authority {
-        text += &format!("client_authority = \"{}\"\n", hex(key));
+        text += &format!("client_authority = \"{}\"\n", to_hex(key));
     }
     if cluster.signed_writes_only {
         text += "signed_writes_only = true\n";
     }
-    text += &restore_settings(backup.as_deref(), *restored_us);
+    text += &render_restore_settings(backup.as_deref(), *restored_us);
     if let Some(shards) = shards {
         text += &format!("shards = {shards}\n");
     }
@@ -110,15 +110,15 @@ pub(super) fn cluster(cluster: &Cluster) -> String {
         text += &format!("\n[cluster.agents]\ncpu_milli = {cpu_milli}\nmemory_mib = {memory_mib}\n");
     }
     for Member { id, peer, api, key, zone, role } in members {
-        let zone = zone.as_deref().map(|zone| format!("zone = {}\n", quoted(zone))).unwrap_or_default();
+        let zone_line = zone.as_deref().map(|zone| format!("zone = {}\n", quoted(zone))).unwrap_or_default();
         text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\napi = \"{api}\"\n");
-        text += &format!("key = \"{}\"\n{zone}role = \"{}\"\n", hex(key), role.name());
+        text += &format!("key = \"{}\"\n{zone_line}role = \"{}\"\n", to_hex(key), role.name());
     }
     text
 }
 
 /// The lines of a `[cluster]` section that describe its restore, if there was one.
-fn restore_settings(backup: Option<&str>, restored_us: Option<u64>) -> String {
+fn render_restore_settings(backup: Option<&str>, restored_us: Option<u64>) -> String {
     let mut text = String::new();
     if let Some(backup) = backup {
         text += &format!("backup = {}\n", quoted(backup));
@@ -129,7 +129,7 @@ fn restore_settings(backup: Option<&str>, restored_us: Option<u64>) -> String {
     text
 }
 
-pub(super) fn node(
+pub(super) fn render_node(
     whole_cluster: &Cluster,
     member: &Member,
     token_key: &PublicKey,
@@ -138,7 +138,7 @@ pub(super) fn node(
     // A region's own groups do not use the delayed links.
     let uses_delayed_links = whole_cluster.regions.gateway_of(member.id).is_none_or(|gateway| gateway == member.id);
     let profile =
-        if uses_delayed_links && latency.is_some_and(|latency| latency > LAN_LATENCY) { "wan" } else { "lan" };
+        if uses_delayed_links && latency.is_some_and(|latency| latency > MAX_LAN_LATENCY) { "wan" } else { "lan" };
     let latency = latency.map(|latency| match latency.subsec_micros() % 1_000 {
         0 => format!("emulated_latency = \"{}ms\"\n", latency.as_millis()),
         _ => format!("emulated_latency = \"{}us\"\n", latency.as_micros()),
@@ -165,26 +165,26 @@ api = {tls}
 [federation.security]
 token_key = "{token_key}"
 "#,
-        cluster = cluster(whole_cluster),
+        cluster = render_cluster(whole_cluster),
         id = member.id,
         peer = listen_address(&member.peer),
         api = listen_address(member.api.rsplit('/').next().unwrap_or_default()),
         latency = latency.unwrap_or_default(),
         tls = member.api.starts_with("https:"),
-        token_key = hex(token_key),
+        token_key = to_hex(token_key),
     )
 }
 
-pub(super) fn client(cluster: &Cluster) -> String {
+pub(super) fn render_client(cluster: &Cluster) -> String {
     let endpoints: Vec<_> = cluster.members.iter().map(|member| quoted(&member.api)).collect();
     let mut text = format!("endpoints = [{}]\ntoken_file = \"admin.token\"\nca = \"ca.crt\"\n", endpoints.join(", "));
     if cluster.client_authority.is_some() {
-        text += &trust(cluster);
+        text += &render_trust(cluster);
     }
     text
 }
 
-fn trust(cluster: &Cluster) -> String {
+fn render_trust(cluster: &Cluster) -> String {
     let Cluster { id, protocol, members, .. } = cluster;
     let voters: Vec<_> = members.iter().map(|member| quoted(&member.id.to_string())).collect();
     format!(
@@ -200,22 +200,22 @@ voters = [{voters}]
         // A restored cluster starts in epoch 1.
         epoch = if cluster.backup.is_some() { 1 } else { 0 },
         voters = voters.join(", "),
-        replicas = members.iter().map(trusted_replica).collect::<String>(),
+        replicas = members.iter().map(render_trusted_replica).collect::<String>(),
     )
 }
 
-pub(super) fn trusted_replica(Member { id, api, key, .. }: &Member) -> String {
-    format!("\n[[trust.replica]]\nid = \"{id}\"\napi = \"{api}\"\nkey = \"{}\"\n", hex(key))
+pub(super) fn render_trusted_replica(Member { id, api, key, .. }: &Member) -> String {
+    format!("\n[[trust.replica]]\nid = \"{id}\"\napi = \"{api}\"\nkey = \"{}\"\n", to_hex(key))
 }
 
-pub(super) fn library_cluster(cluster: &library::Cluster) -> String {
+pub(super) fn render_library_cluster(cluster: &library::Cluster) -> String {
     let library::Cluster { id, protocol, backup, restored_us, members } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nprotocol = \"{protocol}\"\n");
-    text += &restore_settings(backup.as_deref(), *restored_us);
+    text += &render_restore_settings(backup.as_deref(), *restored_us);
     for library::Member { id, peer, key, zone, role, .. } in members {
         text += &format!("\n[[cluster.member]]\nid = \"{id}\"\npeer = \"{peer}\"\nrole = \"{}\"\n", role.name());
         if let Some(key) = key {
-            text += &format!("key = \"{}\"\n", hex(key));
+            text += &format!("key = \"{}\"\n", to_hex(key));
         }
         if let Some(zone) = zone {
             text += &format!("zone = {}\n", quoted(zone));
@@ -224,7 +224,7 @@ pub(super) fn library_cluster(cluster: &library::Cluster) -> String {
     text
 }
 
-pub(super) fn library_node(config: &library::Config) -> String {
+pub(super) fn render_library_node(config: &library::Config) -> String {
     format!(
         r#"# Paths are relative to this file. The documentation of quorumscope_node::Config lists every key.
 
@@ -242,7 +242,7 @@ ca = "ca.crt"
 certificate = "node.crt"
 key = "node.key"
 "#,
-        cluster = library_cluster(&config.cluster),
+        cluster = render_library_cluster(&config.cluster),
         id = config.node.id,
         listen_peer = config.node.listen_peer,
         profile = config.consensus.profile.name(),

@@ -51,26 +51,27 @@ impl ClusterPlan {
     /// The ports on which the nodes listen.
     #[must_use]
     pub fn ports(&self) -> Vec<u16> {
-        (1..=self.size()).filter_map(|node| self.port.checked_add(node)).collect()
+        (1..=self.node_count()).filter_map(|node| self.port.checked_add(node)).collect()
     }
 
-    fn size(&self) -> u16 {
+    fn node_count(&self) -> u16 {
         self.nodes.saturating_add(self.observers)
     }
 
     fn members(&self) -> Result<Vec<Member>, KeysError> {
         check_size(self.nodes, self.observers)?;
-        let size = self.size();
-        let hosts = self.hosts.len();
-        if hosts != 1 && hosts != usize::from(size) {
-            let fix = "specify one host for all nodes, or one per node";
-            return Err(KeysError::Input(format!("got {hosts} hosts for {size} nodes; {fix}")));
+        let node_count = self.node_count();
+        let host_count = self.hosts.len();
+        if host_count != 1 && host_count != usize::from(node_count) {
+            let remedy = "specify one host for all nodes, or one per node";
+            return Err(KeysError::Input(format!("got {host_count} hosts for {node_count} nodes; {remedy}")));
         }
+
         let mut zones = self.zones.iter().cycle();
         let mut members = Vec::new();
-        for (number, host) in (1..=size).zip(self.hosts.iter().cycle()) {
+        for (number, host) in (1..=node_count).zip(self.hosts.iter().cycle()) {
             let id = NodeId(number.into());
-            let address = address(id, host, u32::from(self.port) + id.0)?;
+            let address = peer_address(id, host, u32::from(self.port) + id.0)?;
             let mut member =
                 if number <= self.nodes { Member::voter(id, address) } else { Member::observer(id, address) };
             member.zone = zones.next().cloned();
@@ -99,16 +100,16 @@ impl Config {
             restored_us: if plan.backup.is_some() { Some(crate::os::clock::unix_now_us()) } else { None },
             members: Vec::new(),
         };
-        let mut issued = Vec::new();
+        let mut node_credentials = Vec::new();
         for member in plan.members()? {
-            issued.push((member.id, add_member(&mut cluster, member, &authority)?));
+            node_credentials.push((member.id, add_member(&mut cluster, member, &authority)?));
         }
 
         let mut files = Files::default();
-        files.key(dir.join("ca.key"), authority.key());
-        files.public(dir.join("cluster.toml"), files::library_cluster(&cluster));
+        files.add_key(dir.join("ca.key"), authority.key());
+        files.add_public(dir.join("cluster.toml"), files::render_library_cluster(&cluster));
         let mut configs = Vec::new();
-        for (id, credentials) in issued {
+        for (id, credentials) in node_credentials {
             configs.push(add_node_dir(&mut files, dir, &cluster, id, credentials)?);
         }
         files.create()?;
@@ -127,7 +128,7 @@ impl Config {
         let cluster_file = dir.join("cluster.toml");
         let is_from_command_line = config::Cluster::load(&cluster_file).is_ok();
         if is_from_command_line {
-            return Ok(Self::load_with(super::add(dir, host, None, None)?, [])?);
+            return Ok(Self::load_with(super::add_node(dir, host, None, None)?, [])?);
         }
         let mut cluster = Cluster::load(&cluster_file)?;
         let key_file = dir.join("ca.key");
@@ -142,7 +143,7 @@ impl Config {
         let mut files = Files::default();
         let config = add_node_dir(&mut files, dir, &cluster, id, credentials)?;
         files.create()?;
-        files::replace(&cluster_file, &files::library_cluster(&cluster))?;
+        files::replace_file(&cluster_file, &files::render_library_cluster(&cluster))?;
         Ok(config)
     }
 }
@@ -157,20 +158,20 @@ pub(crate) fn check_size(voters: u16, observers: u16) -> Result<(), KeysError> {
 }
 
 fn next_member(cluster: &Cluster, host: Option<&str>) -> Result<Member, KeysError> {
-    let Some(last) = cluster.members.iter().max_by_key(|member| member.id) else {
+    let Some(last_member) = cluster.members.iter().max_by_key(|member| member.id) else {
         return Err(KeysError::Input("cluster.toml lists no members; restore it".into()));
     };
     // Loading has validated the addresses.
-    let (last_host, last_port) = split_address(&last.peer).unwrap_or_default();
+    let (last_host, last_port) = split_address(&last_member.peer).unwrap_or_default();
     let shares_host = |member: &Member| split_address(&member.peer).is_some_and(|(host, _)| host == last_host);
     if host.is_none() && !cluster.members.iter().all(shares_host) {
         return Err(KeysError::Input("the members have different hosts; specify the new node's host".into()));
     }
-    let id = NodeId(last.id.0.saturating_add(1));
-    Ok(Member::joining(id, address(id, host.unwrap_or(last_host), u32::from(last_port) + 1)?))
+    let id = NodeId(last_member.id.0.saturating_add(1));
+    Ok(Member::joining(id, peer_address(id, host.unwrap_or(last_host), u32::from(last_port) + 1)?))
 }
 
-fn address(id: NodeId, host: &str, port: u32) -> Result<String, KeysError> {
+fn peer_address(id: NodeId, host: &str, port: u32) -> Result<String, KeysError> {
     if port > u32::from(u16::MAX) {
         return Err(KeysError::Input(format!("{id} would need port {port}; choose a lower `port`")));
     }
@@ -194,9 +195,9 @@ fn add_node_dir(
 ) -> Result<Config, KeysError> {
     let dir = parent.join(id.to_string());
     let config = Config::in_cluster(id, dir.join("data"), cluster.clone(), credentials)?;
-    files.key(dir.join("node.key"), &config.credentials.key);
-    files.public(dir.join("node.crt"), config.credentials.certificate_pem());
-    files.public(dir.join("ca.crt"), config.credentials.ca_pem());
-    files.public(dir.join("node.toml"), files::library_node(&config));
+    files.add_key(dir.join("node.key"), &config.credentials.key);
+    files.add_public(dir.join("node.crt"), config.credentials.certificate_pem());
+    files.add_public(dir.join("ca.crt"), config.credentials.ca_pem());
+    files.add_public(dir.join("node.toml"), files::render_library_node(&config));
     Ok(config)
 }

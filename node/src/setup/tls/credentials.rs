@@ -11,11 +11,12 @@ use tokio_rustls::rustls::{CertificateError, Error, client::Resumption};
 
 use super::{Issuer, TlsAcceptor, TlsConnector};
 use crate::setup::error::ConfigError;
-use crate::setup::secret::{SecretKey, pem};
+use crate::setup::secret::{SecretKey, encode_pem};
 
-const CA: &str = "credentials.ca";
-const CERTIFICATE: &str = "credentials.certificate";
-const KEY: &str = "credentials.key";
+// The names of the settings, for error messages.
+const CA_SETTING: &str = "credentials.ca";
+const CERTIFICATE_SETTING: &str = "credentials.certificate";
+const KEY_SETTING: &str = "credentials.key";
 
 /// A node's secret key, its certificate, and the certificate of the cluster's [`Authority`](crate::Authority).
 ///
@@ -55,9 +56,9 @@ impl Credentials {
         key: impl AsRef<[u8]>,
     ) -> Result<Self, ConfigError> {
         Ok(Self {
-            ca: super::parse_certificates(ca.as_ref(), CA)?,
-            chain: super::parse_certificates(certificate.as_ref(), CERTIFICATE)?,
-            key: SecretKey::parse(key.as_ref(), KEY)?,
+            ca: super::parse_certificates(ca.as_ref(), CA_SETTING)?,
+            chain: super::parse_certificates(certificate.as_ref(), CERTIFICATE_SETTING)?,
+            key: SecretKey::parse(key.as_ref(), KEY_SETTING)?,
         })
     }
 
@@ -81,9 +82,10 @@ impl Credentials {
 
     pub(crate) fn read(ca: &Path, certificate: &Path, key: &Path) -> Result<Self, ConfigError> {
         Ok(Self {
-            key: SecretKey::read(key).map_err(|error| ConfigError::new(KEY, error))?,
-            ca: super::certificates(ca).map_err(|error| ConfigError::new(CA, error))?,
-            chain: super::certificates(certificate).map_err(|error| ConfigError::new(CERTIFICATE, error))?,
+            key: SecretKey::read(key).map_err(|error| ConfigError::new(KEY_SETTING, error))?,
+            ca: super::read_certificates(ca).map_err(|error| ConfigError::new(CA_SETTING, error))?,
+            chain: super::read_certificates(certificate)
+                .map_err(|error| ConfigError::new(CERTIFICATE_SETTING, error))?,
         })
     }
 
@@ -91,11 +93,11 @@ impl Credentials {
     pub(crate) fn cluster_id(&self) -> Result<u64, ConfigError> {
         let key = super::public_key(&self.ca[0]);
         let problem = "this certificate has no Ed25519 key; use the output of `Credentials::ca_pem`";
-        key.map(|key| super::cluster_id(&key)).ok_or_else(|| ConfigError::new(CA, problem))
+        key.map(|key| super::cluster_id(&key)).ok_or_else(|| ConfigError::new(CA_SETTING, problem))
     }
 
     pub(crate) fn issuer(&self, cluster: u64) -> Result<Issuer, ConfigError> {
-        Issuer::trusting(&self.ca, cluster).map_err(|problem| ConfigError::new(CA, problem))
+        Issuer::from_certificates(&self.ca, cluster).map_err(|problem| ConfigError::new(CA_SETTING, problem))
     }
 
     /// Checks that the three parts belong together, and to this node.
@@ -109,19 +111,19 @@ impl Credentials {
                 CertificateError::ExpiredContext { .. } | CertificateError::NotValidYetContext { .. },
             )) => {}
             Err(reason) => {
-                let fix = "use the certificate and the `ca` that were issued together";
-                let problem = format!("the authority in `ca` has not issued this certificate ({reason}); {fix}");
-                return Err(ConfigError::new(CERTIFICATE, problem));
+                let remedy = "use the certificate and the `ca` that were issued together";
+                let problem = format!("the authority in `ca` has not issued this certificate ({reason}); {remedy}");
+                return Err(ConfigError::new(CERTIFICATE_SETTING, problem));
             }
         }
-        let Some(certified) = super::certified_key(&self.chain[0], node, cluster) else {
+        let Some(certified_key) = super::certified_key(&self.chain[0], node, cluster) else {
             let name = super::node_name(node, cluster);
             let problem = format!("this certificate does not name {name}; use the one that was issued to {node}");
-            return Err(ConfigError::new(CERTIFICATE, problem));
+            return Err(ConfigError::new(CERTIFICATE_SETTING, problem));
         };
-        if certified != self.key.public() {
+        if certified_key != self.key.public() {
             let problem = format!("this key does not match the certificate of {node}; use the key that came with it");
-            return Err(ConfigError::new(KEY, problem));
+            return Err(ConfigError::new(KEY_SETTING, problem));
         }
         Ok(())
     }
@@ -129,22 +131,25 @@ impl Credentials {
     /// Builds the acceptor and connector for mutual TLS. Fails early if peers would reject the certificate.
     pub(crate) fn peer_tls(&self, cluster: u64) -> Result<(TlsAcceptor, TlsConnector), ConfigError> {
         let issuer = self.issuer(cluster)?;
-        self.verify_chain(&issuer).map_err(unusable)?;
+        self.verify_chain(&issuer).map_err(invalid_certificate_error)?;
 
-        let server = super::server().with_client_cert_verifier(issuer.verifier);
-        let mut server = server.with_single_cert(self.chain.clone(), self.key.pkcs8().into()).map_err(unusable)?;
+        let server = super::server_builder().with_client_cert_verifier(issuer.verifier);
+        let mut server =
+            server.with_single_cert(self.chain.clone(), self.key.pkcs8().into()).map_err(invalid_certificate_error)?;
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
 
-        let client = super::client().with_root_certificates(issuer.roots);
-        let mut client = client.with_client_auth_cert(self.chain.clone(), self.key.pkcs8().into()).map_err(unusable)?;
+        let client = super::client_builder().with_root_certificates(issuer.roots);
+        let mut client = client
+            .with_client_auth_cert(self.chain.clone(), self.key.pkcs8().into())
+            .map_err(invalid_certificate_error)?;
         client.resumption = Resumption::disabled();
         Ok((Arc::new(server).into(), Arc::new(client).into()))
     }
 
     /// Builds an acceptor for HTTP clients, which present no certificate.
     pub(crate) fn http_acceptor(&self) -> Result<TlsAcceptor, ConfigError> {
-        super::http_acceptor(self.chain.clone(), self.key.pkcs8().into()).map_err(unusable)
+        super::http_acceptor(self.chain.clone(), self.key.pkcs8().into()).map_err(invalid_certificate_error)
     }
 
     fn verify_chain(&self, issuer: &Issuer) -> Result<(), Error> {
@@ -160,9 +165,9 @@ impl fmt::Debug for Credentials {
 }
 
 fn to_pem(certificates: &[CertificateDer<'_>]) -> String {
-    certificates.iter().map(|certificate| pem("CERTIFICATE", certificate)).collect()
+    certificates.iter().map(|certificate| encode_pem("CERTIFICATE", certificate)).collect()
 }
 
-fn unusable(reason: Error) -> ConfigError {
-    ConfigError::new(CERTIFICATE, format!("the node's certificate is not valid ({reason}); check the clock"))
+fn invalid_certificate_error(reason: Error) -> ConfigError {
+    ConfigError::new(CERTIFICATE_SETTING, format!("the node's certificate is not valid ({reason}); check the clock"))
 }

@@ -54,10 +54,10 @@ impl FederationService {
 
     pub(super) async fn health(&self) -> Result<Checks, Problem> {
         let (stats, census) = self.stats().await?;
-        let mut checks = Checks::of(&self.config.replica(), &self.peers, &stats.readings);
+        let mut checks = Checks::run(&self.config.replica(), &self.peers, &stats.readings);
         let lease = match stats.lease.0 {
-            0 => Health::Critical.because("the node has no lease from the cluster group").blocking(Stall::NoQuorum),
-            _ => Health::Healthy.because("the node has a lease"),
+            0 => Health::Critical.with_detail("the node has no lease from the cluster group").blocking(Stall::NoQuorum),
+            _ => Health::Healthy.with_detail("the node has a lease"),
         };
         checks.add("consensus", lease);
         if stats.readings.is_empty() {
@@ -67,7 +67,7 @@ impl FederationService {
         if let Some((_, pending)) = agents.iter().find(|(state, count)| state == "pending" && *count > 0.0) {
             checks.add(
                 "capacity",
-                Health::Warning.because(format!("agents waiting for a node with free capacity: {pending}")),
+                Health::Warning.with_detail(format!("agents waiting for a node with free capacity: {pending}")),
             );
         }
         Ok(checks)
@@ -76,8 +76,8 @@ impl FederationService {
     pub(super) async fn metrics(&self) -> Result<Vec<Metric>, Problem> {
         let (stats, census) = self.stats().await?;
         let of_voters = census.map(Census::rows).into_iter().chain(stats.decisions.map(decisions)).flatten();
-        let mut all = self.metrics.meter.replicas(&self.peers, &stats.readings);
-        all.extend(Metric::all(None, self.own(&stats).into_iter().chain(of_voters)));
+        let mut all = self.metrics.meter.common_metrics(&self.peers, &stats.readings);
+        all.extend(Metric::from_rows(None, self.own(&stats).into_iter().chain(of_voters)));
         Ok(all)
     }
 

@@ -120,7 +120,7 @@ impl FederationService {
                     votes: profile.kind == NodeKind::Voter,
                     vote: super::voters::vote(cluster, *node),
                     health: health(cluster, *node, admission),
-                    api: peers.api_of(*node),
+                    api: peers.api_url_of(*node),
                     agents: held,
                     copies,
                     capacity: profile.capacity,

@@ -159,7 +159,7 @@ impl FederationService {
             return name.parse().map_err(|_| Problem::conflict("refused", detail));
         }
         let regions = &self.config.cluster.regions;
-        regions.named(name).ok_or_else(|| {
+        regions.gateway_by_name(name).ok_or_else(|| {
             let detail = format!("a global agent can only move to a region; specify one of {}", regions.0.join(", "));
             Problem::conflict("refused", detail)
         })

@@ -38,12 +38,12 @@ impl ShardService {
         let mut groups = self.node.status().await?;
         groups.retain(|group| !matches!(group.id, GroupId::Local(_)));
         let mut global = groups.first().ok_or_else(Problem::stopped)?.reading.clone();
-        let all = || groups.iter().map(|group| &group.reading.now.members);
+        let all = || groups.iter().map(|group| &group.reading.observation.members);
         let mut nodes: Vec<_> = all().flat_map(Membership::members).collect();
         nodes.sort_unstable();
         nodes.dedup();
         let (voters, learners) = nodes.into_iter().partition(|node| all().all(|members| members.is_voter(*node)));
-        global.now.members = Membership { voters, learners, ..Membership::default() };
+        global.observation.members = Membership { voters, learners, ..Membership::default() };
         Ok([global].into_iter().chain(groups.into_iter().skip(1).map(|group| group.reading)).collect())
     }
 
@@ -51,10 +51,10 @@ impl ShardService {
     pub(super) async fn format(&self, body: LimitedBody) -> Result<Response, Problem> {
         let FormatRequest { level } = body.json(r#"{"level":17}"#).await?;
         let global = self.status().await?.into_iter().next().ok_or_else(Problem::stopped)?;
-        check_format(level, global.disk.usage().format, &global.now.members, &self.config, &self.peers)?;
+        check_format(level, global.disk.usage().format, &global.observation.members, &self.config, &self.peers)?;
         self.commit(Command::Upgrade(level)).await?;
         self.node.catch_up(self.deadline()).await?;
-        let index = self.status().await?.first().ok_or_else(Problem::stopped)?.now.status.applied.0;
+        let index = self.status().await?.first().ok_or_else(Problem::stopped)?.observation.status.applied.0;
         Ok(body::json(&FormatResponse { index, level }))
     }
 

@@ -184,19 +184,19 @@ impl ShardService {
         let groups = self.node.status().await?;
         let (_, map) = self.node.map.borrow().clone();
         let mut readings = Vec::new();
-        let mut all = Metric::all(None, [
+        let mut all = Metric::from_rows(None, [
             ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
             ("consensus.shard.moves", "", "Range moves in progress.", gauge(map.moves().len() as u64)),
         ]);
         for GroupStatus { usage, reading, .. } in groups {
-            all.extend(Metric::all(reading.group.as_deref(), [
+            all.extend(Metric::from_rows(reading.group.as_deref(), [
                 ("consensus.shard.keys", "", "Keys in the group.", gauge(usage.keys)),
                 ("consensus.shard.size", "By", "Size of the group's keys and values, as counted against \
                     its limit.", gauge(usage.bytes)),
             ]));
             readings.push(reading);
         }
-        all.extend(self.metrics.meter.replicas(&self.peers, &readings));
+        all.extend(self.metrics.meter.common_metrics(&self.peers, &readings));
         Ok(all)
     }
 
@@ -204,7 +204,7 @@ impl ShardService {
     async fn map(&self) -> Result<Response, Problem> {
         let groups = self.node.status().await?.into_iter().map(|group| GroupInfo {
             name: group.id.to_string(),
-            leader: group.reading.now.status.leader.map(NodeName),
+            leader: group.reading.observation.status.leader.map(NodeName),
             keys: group.usage.keys,
             bytes: group.usage.bytes,
             syncs: group.reading.disk.usage().syncs,

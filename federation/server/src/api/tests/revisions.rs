@@ -69,7 +69,7 @@ async fn barrier_queries_all_shards_at_once() {
     node.barrier(Scope::Sharded, deadline).await.unwrap();
     let mut barrier = std::pin::pin!(node.barrier(Scope::Sharded, deadline));
     assert!(futures_util::FutureExt::now_or_never(barrier.as_mut()).is_none());
-    let has_read = |group: &&shards::GroupStatus| group.reading.now.counters.reads == 2;
+    let has_read = |group: &&shards::GroupStatus| group.reading.observation.counters.reads == 2;
     until(async || (node.status().await.unwrap().iter().filter(has_read).count() == 4).then_some(())).await;
 
     let passed = Instant::now() - Duration::from_secs(1);

@@ -46,7 +46,7 @@ const FIRST_PORT: u16 = 12_000;
 type TestDaemon = Daemon;
 
 fn is_served(plan: &ClusterPlan) -> bool {
-    matches!(plan.kind(), ClusterKind::Keys(_))
+    matches!(plan.kind(), ClusterKind::KeyValue(_))
 }
 
 struct Cluster {

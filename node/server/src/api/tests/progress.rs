@@ -38,7 +38,7 @@ async fn removal_does_not_count_stalled_voter() {
         let cluster = &nodes.configs[0].cluster;
         let body = if cluster.protocol.is_byzantine() {
             let change = VoterChange { add: Vec::new(), remove: vec![NodeId(4)], epoch: 0, number: 1 };
-            change.signed(cluster.id, &nodes.authority()).to_string()
+            change.signed_request_body(cluster.id, &nodes.authority()).to_string()
         } else {
             r#"{"remove":["n1"]}"#.to_owned()
         };

@@ -59,7 +59,7 @@ impl Cluster {
     }
 
     async fn launch_successor(&mut self) {
-        let file = keys::add(self.dir.path(), None, None, None).unwrap();
+        let file = keys::add_node(self.dir.path(), None, None, None).unwrap();
         self.launch(&file, |config| Daemon::init(config).unwrap()).await;
     }
 
@@ -75,7 +75,7 @@ impl Cluster {
 
     fn signed(&self, key: &str, epoch: u64, add: &[u32], remove: &[u32]) -> String {
         let change = VoterChange { add: ids(add), remove: ids(remove), epoch, number: 1 };
-        change.signed(self.configs[0].cluster.id, &SecretKey::read(&self.dir.path().join(key)).unwrap()).to_string()
+        change.signed_request_body(self.configs[0].cluster.id, &SecretKey::read(&self.dir.path().join(key)).unwrap()).to_string()
     }
 
     /// Replaces n4 with n5.

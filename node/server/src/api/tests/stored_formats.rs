@@ -75,7 +75,7 @@ fn describe_image<H: StorableState + Debug>(config: &NodeConfig) -> Vec<String> 
 
 fn describe_backup(config: &NodeConfig, saved: &[u8]) -> Vec<String> {
     let (protocol, snapshot) = backup::decode(saved).expect(ADVICE);
-    let trust = TrustAnchor { cluster: config.cluster.library(), voters: None };
+    let trust = TrustAnchor { cluster: config.cluster.to_library(), voters: None };
     let verified = backup::verify(saved, protocol.is_byzantine().then_some(&trust)).expect(ADVICE);
     vec![format!("backup of {protocol}: {verified:?}"), describe_state(Sessions::<KeyValue>::default(), &snapshot)]
 }

@@ -38,7 +38,7 @@ impl Fixture {
         let dir = tempfile::tempdir().unwrap();
         keys::generate(dir.path(), &ClusterPlan { zones: vec!["a".into(), "b".into()], ..ClusterPlan::default() })
             .unwrap();
-        Self { dir, listeners: (0..4).map(|_| listener()).collect() }
+        Self { dir, listeners: (0..4).map(|_| bind_listener()).collect() }
     }
 
     fn address(&self, node: NodeId) -> SocketAddr {
@@ -56,43 +56,43 @@ impl Fixture {
 
     fn start(&self, node: NodeId, incarnation: u32) -> TestNode {
         let config = self.config(node);
-        self.start_with(&config, hello(&config, incarnation))
+        self.start_with(&config, new_hello(&config, incarnation))
     }
 
     fn start_with(&self, config: &ReplicaConfig, hello: Hello) -> TestNode {
-        run(self.listeners[config.node.id.0 as usize - 1].try_clone().unwrap(), config, hello)
+        start_node(self.listeners[config.node.id.0 as usize - 1].try_clone().unwrap(), config, hello)
     }
 
     /// Opens TLS and the WebSocket to n1.
-    async fn call(&self, connector: &TlsConnector) -> Result<(Socket, TlsSession), HandshakeError> {
+    async fn connect_to_n1(&self, connector: &TlsConnector) -> Result<(Socket, TlsSession), HandshakeError> {
         let stream = TcpStream::connect(self.address(N1)).await.unwrap();
         connect::open_outbound(connector, stream, &tls::node_name(N1, self.config(N1).cluster.id)).await
     }
 
     /// Sends n1 a hello under the certificate of `config`, and returns n1's verdict.
-    async fn greet(
+    async fn send_hello(
         &self,
         config: &ReplicaConfig,
-        seal: impl FnOnce(&[u8; 32]) -> Vec<u8>,
+        sign_hello: impl FnOnce(&[u8; 32]) -> Vec<u8>,
     ) -> (Socket, Option<HelloRejection>) {
         let (_, connector) = config.credentials.peer_tls(config.cluster.id).unwrap();
-        let (mut socket, session) = self.call(&connector).await.unwrap();
-        connect::exchange(&mut socket, seal(&session.nonce)).await.unwrap();
+        let (mut socket, session) = self.connect_to_n1(&connector).await.unwrap();
+        connect::exchange(&mut socket, sign_hello(&session.nonce)).await.unwrap();
         let verdict = connect::exchange(&mut socket, b"null".into()).await.unwrap();
         (socket, serde_json::from_slice(&verdict).unwrap())
     }
 
-    async fn verdict(&self, config: &ReplicaConfig, hello: &Hello) -> Option<HelloRejection> {
-        let (_, verdict) = self.greet(config, |nonce| hello.seal(config.key(), nonce)).await;
+    async fn verdict_on(&self, config: &ReplicaConfig, hello: &Hello) -> Option<HelloRejection> {
+        let (_, verdict) = self.send_hello(config, |nonce| hello.sign(config.key(), nonce)).await;
         verdict
     }
 
     /// Opens a raw link to n1 as n2. Nothing is sent or read except by the test.
-    async fn bare_link(&self, n1: &TestNode) -> Socket {
+    async fn open_raw_link(&self, n1: &TestNode) -> Socket {
         let config = self.config(N2);
-        let (socket, verdict) = self.greet(&config, |nonce| hello(&config, 1).seal(config.key(), nonce)).await;
+        let (socket, verdict) = self.send_hello(&config, |nonce| new_hello(&config, 1).sign(config.key(), nonce)).await;
         assert_eq!(verdict, None);
-        wait_until(|| n1.info(N2).connected).await;
+        wait_until(|| n1.peer_info(N2).connected).await;
         socket
     }
 
@@ -102,30 +102,35 @@ impl Fixture {
 }
 
 impl TestNode {
-    fn info(&self, node: NodeId) -> PeerInfo {
+    fn peer_info(&self, node: NodeId) -> PeerInfo {
         self.peers.list().into_iter().find(|info| info.node == node).unwrap_or_default()
     }
 
-    async fn next(&mut self) -> (NodeId, Bytes) {
+    async fn receive(&mut self) -> (NodeId, Bytes) {
         tokio::time::timeout(TIMEOUT, self.inbox.recv()).await.unwrap().unwrap()
     }
 
-    async fn rejection(&self, node: NodeId, expected: &str) {
-        wait_until(|| self.info(node).rejection.is_some_and(|rejection| rejection.contains(expected))).await;
+    async fn receive_payload(&mut self) -> Bytes {
+        let (_, payload) = self.receive().await;
+        payload
+    }
+
+    async fn wait_for_rejection(&self, node: NodeId, expected: &str) {
+        wait_until(|| self.peer_info(node).rejection.is_some_and(|rejection| rejection.contains(expected))).await;
     }
 }
 
-fn listener() -> std::net::TcpListener {
+fn bind_listener() -> std::net::TcpListener {
     std::net::TcpListener::bind("127.0.0.1:0").unwrap()
 }
 
-fn hello(config: &ReplicaConfig, incarnation: u32) -> Hello {
+fn new_hello(config: &ReplicaConfig, incarnation: u32) -> Hello {
     Hello::new(config, Incarnation(incarnation)).unwrap()
 }
 
-fn run(listener: std::net::TcpListener, config: &ReplicaConfig, hello: Hello) -> TestNode {
+fn start_node(listener: std::net::TcpListener, config: &ReplicaConfig, hello: Hello) -> TestNode {
     listener.set_nonblocking(true).unwrap();
-    let (peers, inbox) = Peers::start_on(TcpListener::from_std(listener).unwrap(), config, hello).unwrap();
+    let (peers, inbox) = Peers::start_with_hello(TcpListener::from_std(listener).unwrap(), config, hello).unwrap();
     TestNode { peers, inbox }
 }
 
@@ -139,9 +144,9 @@ async fn wait_until(condition: impl Fn() -> bool) {
 }
 
 /// Waits until both links are open at both ends, after which payloads stay in order.
-async fn wait_for_links(node: &TestNode, other: &TestNode) {
-    let links = |from: &TestNode, to: &TestNode| from.peers.shared.table().links(to.peers.shared.hello.node);
-    wait_until(|| links(node, other) == 2 && links(other, node) == 2).await;
+async fn wait_for_links(node: &TestNode, peer: &TestNode) {
+    let link_count = |from: &TestNode, to: &TestNode| from.peers.shared.table().link_count(to.peers.shared.hello.node);
+    wait_until(|| link_count(node, peer) == 2 && link_count(peer, node) == 2).await;
 }
 
 async fn wait_for_close(stream: &mut TcpStream) {

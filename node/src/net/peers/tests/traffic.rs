@@ -13,6 +13,8 @@ async fn bidirectional_payloads_arrive_intact_and_in_order() {
     let mut n1 = fixture.start(N1, 1);
     let mut n2 = fixture.start(N2, 1);
     wait_for_links(&n1, &n2).await;
+
+    // Many small payloads, with an empty one and one of the maximum size among them.
     let mut payloads: Vec<Bytes> = (0..3_000).map(|number| format!("{number}").into()).collect();
     payloads.splice(7..7, [Bytes::new(), vec![7; MAX_PAYLOAD_BYTES].into()]);
     for payload in &payloads {
@@ -20,7 +22,7 @@ async fn bidirectional_payloads_arrive_intact_and_in_order() {
         assert!(n2.peers.send(N1, payload.clone()));
     }
     for payload in payloads {
-        assert!(n1.next().await == (N2, payload.clone()) && n2.next().await == (N1, payload));
+        assert!(n1.receive().await == (N2, payload.clone()) && n2.receive().await == (N1, payload));
     }
     assert!(!n1.peers.send(N2, vec![0; MAX_PAYLOAD_BYTES + 1].into()));
 }
@@ -31,12 +33,15 @@ async fn partition_drops_one_direction_until_healed() {
     let mut n1 = fixture.start(N1, 1);
     let mut n2 = fixture.start(N2, 1);
     wait_for_links(&n1, &n2).await;
+
     n1.peers.set_cut(&[N2]);
-    assert!(!n1.peers.send(N2, "lost".into()) && n2.peers.send(N1, "back".into()));
-    assert_eq!(n1.next().await.1, "back");
+    assert!(!n1.peers.send(N2, "lost".into()));
+    assert!(n2.peers.send(N1, "back".into()));
+    assert_eq!(n1.receive_payload().await, "back");
+
     n1.peers.set_cut(&[]);
     assert!(n1.peers.send(N2, "healed".into()));
-    assert_eq!((n2.next().await.1, n1.info(N2).send_failures), ("healed".into(), 0));
+    assert_eq!((n2.receive_payload().await, n1.peer_info(N2).send_failures), ("healed".into(), 0));
 }
 
 #[tokio::test]
@@ -44,15 +49,17 @@ async fn joining_node_connects_without_reconfiguring_peers() {
     let fixture = Fixture::new();
     let n4 = NodeId(4);
     let mut n1 = fixture.start(N1, 1);
-    keys::add(fixture.path(), None, Some("c"), None).unwrap();
+    keys::add_node(fixture.path(), None, Some("c"), None).unwrap();
     let mut config = fixture.config(n4);
     config.node.max_format = Some(16);
-    let mut joining = fixture.start_with(&config, hello(&config, 1));
-    wait_until(|| n1.info(n4).connected && joining.info(N1).connected).await;
-    assert!(n1.peers.send(n4, "log".into()) && joining.peers.send(N1, "ack".into()));
-    assert_eq!((joining.next().await, n1.next().await), ((N1, "log".into()), (n4, "ack".into())));
-    assert_eq!(n1.peers.api_of(n4).unwrap(), "http://127.0.0.1:7104");
-    assert_eq!((n1.info(n4).zone.unwrap().as_str(), n1.info(n4).max_format), ("c", Some(16)));
+    let mut joining = fixture.start_with(&config, new_hello(&config, 1));
+
+    wait_until(|| n1.peer_info(n4).connected && joining.peer_info(N1).connected).await;
+    assert!(n1.peers.send(n4, "log".into()));
+    assert!(joining.peers.send(N1, "ack".into()));
+    assert_eq!((joining.receive().await, n1.receive().await), ((N1, "log".into()), (n4, "ack".into())));
+    assert_eq!(n1.peers.api_url_of(n4).unwrap(), "http://127.0.0.1:7104");
+    assert_eq!((n1.peer_info(n4).zone.unwrap().as_str(), n1.peer_info(n4).max_format), ("c", Some(16)));
 }
 
 #[tokio::test]
@@ -61,15 +68,20 @@ async fn links_close_on_drop_and_reconnect_after_restart() {
     let n1 = fixture.start(N1, 1);
     let n2 = fixture.start(N2, 1);
     wait_for_links(&n1, &n2).await;
+
+    // Stop n2.
     let TestNode { peers, mut inbox } = n2;
     drop(peers);
     assert_eq!(tokio::time::timeout(TIMEOUT, inbox.recv()).await, Ok(None), "every task has ended");
-    wait_until(|| !n1.info(N2).connected).await;
-    assert!(!n1.peers.send(N2, "lost".into()) && n1.info(N2).send_failures == 1);
+    wait_until(|| !n1.peer_info(N2).connected).await;
+    assert!(!n1.peers.send(N2, "lost".into()));
+    assert_eq!(n1.peer_info(N2).send_failures, 1);
+
+    // Restart n2 with its next incarnation.
     let mut n2 = fixture.start(N2, 2);
     wait_for_links(&n1, &n2).await;
     assert!(n1.peers.send(N2, "again".into()));
-    assert_eq!(n2.next().await, (N1, "again".into()));
+    assert_eq!(n2.receive().await, (N1, "again".into()));
 }
 
 #[tokio::test]
@@ -86,8 +98,8 @@ async fn full_send_queue_drops_and_counts_payloads() {
             queued += 1;
         }
     }
-    assert_eq!((queued, n1.info(N2).send_failures), (QUEUE_BYTES / payload.len() - 1, 100 - queued as u64));
-    n2.next().await;
+    assert_eq!((queued, n1.peer_info(N2).send_failures), (QUEUE_BYTES / payload.len() - 1, 100 - queued as u64));
+    n2.receive().await;
     assert!(n1.peers.send(N2, payload));
 }
 
@@ -106,12 +118,12 @@ async fn inbox_bounds_payload_count_and_bytes() {
 async fn oversized_frame_closes_link() {
     let fixture = Fixture::new();
     let mut n1 = fixture.start(N1, 1);
-    let mut socket = fixture.bare_link(&n1).await;
+    let mut socket = fixture.open_raw_link(&n1).await;
     let _ = socket.send(Message::binary(vec![0; MAX_PAYLOAD_BYTES + 1])).await;
     // Reading responds to pings, so only the oversized frame can close this link.
-    let ended = async { while let Some(Ok(_)) = socket.next().await {} };
-    tokio::time::timeout(TIMEOUT, ended).await.unwrap();
-    assert!(!n1.info(N2).connected && n1.inbox.try_recv().is_err());
+    let read_until_closed = async { while let Some(Ok(_)) = socket.next().await {} };
+    tokio::time::timeout(TIMEOUT, read_until_closed).await.unwrap();
+    assert!(!n1.peer_info(N2).connected && n1.inbox.try_recv().is_err());
 }
 
 #[tokio::test]
@@ -119,26 +131,26 @@ async fn keepalive_closes_dead_link_but_not_idle_link() {
     let fixture = Fixture::new();
     let n3 = NodeId(3);
     let n1 = fixture.start(N1, 1);
-    let idle = fixture.start(n3, 1);
-    wait_for_links(&n1, &idle).await;
-    let before = n1.peers.shared.table().link_to(n3).unwrap();
-    let _dead = fixture.bare_link(&n1).await;
-    wait_until(|| !n1.info(N2).connected).await;
-    assert!(Arc::ptr_eq(&before, &n1.peers.shared.table().link_to(n3).unwrap()));
+    let idle_peer = fixture.start(n3, 1);
+    wait_for_links(&n1, &idle_peer).await;
+    let idle_link = n1.peers.shared.table().link_to(n3).unwrap();
+    let _dead = fixture.open_raw_link(&n1).await;
+    wait_until(|| !n1.peer_info(N2).connected).await;
+    assert!(Arc::ptr_eq(&idle_link, &n1.peers.shared.table().link_to(n3).unwrap()));
 }
 
 #[tokio::test]
 async fn slow_message_does_not_trigger_idle_timeout() {
     let fixture = Fixture::new();
     let mut n1 = fixture.start(N1, 1);
-    let mut socket = fixture.bare_link(&n1).await;
+    let mut socket = fixture.open_raw_link(&n1).await;
     // One binary frame with a mask of zeros, over seven seconds.
     for byte in b"\x82\x88\0\0\0\0trickled" {
         socket.get_mut().write_u8(*byte).await.unwrap();
         socket.get_mut().flush().await.unwrap();
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
-    assert_eq!(n1.next().await, (N2, "trickled".into()));
+    assert_eq!(n1.receive().await, (N2, "trickled".into()));
 }
 
 /// Delayed payloads stay in order.
@@ -148,18 +160,20 @@ async fn emulated_latency_applies_only_across_zones() {
     let mut config = fixture.config(N1);
     let latency = Duration::from_millis(100);
     config.emulated_latency = Some(latency);
-    let n1 = fixture.start_with(&config, hello(&config, 1));
-    let mut far = fixture.start(N2, 1);
-    let near = fixture.start(NodeId(3), 1);
-    wait_for_links(&n1, &far).await;
-    wait_for_links(&n1, &near).await;
+    let n1 = fixture.start_with(&config, new_hello(&config, 1));
+    let mut other_zone = fixture.start(N2, 1);
+    let same_zone = fixture.start(NodeId(3), 1);
+    wait_for_links(&n1, &other_zone).await;
+    wait_for_links(&n1, &same_zone).await;
     assert_eq!(n1.peers.shared.table().link_to(NodeId(3)).unwrap().delay, None);
+
     let sent_at = std::time::Instant::now();
-    assert!(n1.peers.send(N2, "first".into()) && n1.peers.send(N2, "second".into()));
-    assert_eq!(far.next().await.1, "first");
+    assert!(n1.peers.send(N2, "first".into()));
+    assert!(n1.peers.send(N2, "second".into()));
+    assert_eq!(other_zone.receive_payload().await, "first");
     // Check only the lower bound, which holds on any machine.
     assert!(sent_at.elapsed() >= latency);
-    assert_eq!(far.next().await.1, "second");
+    assert_eq!(other_zone.receive_payload().await, "second");
 }
 
 #[tokio::test]
@@ -182,18 +196,21 @@ async fn hellos_and_pings_carry_clock_readings() {
     let fixture = Fixture::new();
     let n3 = NodeId(3);
     let n1 = fixture.start(N1, 1);
-    let future = ClockReading { wall: WallTime(1 << 60), floor: WallTime(0) };
+    let future_reading = ClockReading { wall: WallTime(1 << 60), floor: WallTime(0) };
     let mut sockets = Vec::new();
-    for (node, reading) in [(n3, future), (N2, ClockReading::default())] {
+    for (node, reading) in [(n3, future_reading), (N2, ClockReading::default())] {
         let config = fixture.config(node);
-        let hello = Hello { clock: Some(reading), ..hello(&config, 1) };
-        sockets.push(fixture.greet(&config, |nonce| hello.seal(config.key(), nonce)).await.0);
+        let hello = Hello { clock: Some(reading), ..new_hello(&config, 1) };
+        let (socket, _) = fixture.send_hello(&config, |nonce| hello.sign(config.key(), nonce)).await;
+        sockets.push(socket);
     }
-    sockets[1].send(Message::Ping(postcard::to_allocvec(&future).unwrap().into())).await.unwrap();
+
+    sockets[1].send(Message::Ping(postcard::to_allocvec(&future_reading).unwrap().into())).await.unwrap();
     // The first review accepts readings of any age, so wait until both have arrived.
     while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
-    wait_until(|| n1.info(n3).connected).await;
+    wait_until(|| n1.peer_info(n3).connected).await;
+
     let mut clock = crate::os::clock::Clock::since_epoch(0);
     n1.peers.sync_clock(&mut clock, &[N1, N2, n3], WallTime(0), WallTime::default);
-    assert!(clock.now().wall >= future.wall);
+    assert!(clock.now().wall >= future_reading.wall);
 }

@@ -62,7 +62,7 @@ impl TrustState {
                 continue;
             }
             let Some(issuer) = &self.issuer else { return };
-            let Some(key) = issuer.certifies(certificate, *node) else { return };
+            let Some(key) = issuer.verified_key(certificate, *node) else { return };
             if self.keys.register(Identity::Node(*node), key).is_err() {
                 return;
             }
