@@ -161,7 +161,7 @@ impl Handle {
         let ids = group_ids(self.node, self.shards);
         let group_status = |groups: &Groups, id: GroupId| {
             let usage = groups.get(wire_id(id))?.machine::<Group>()?.usage();
-            Some(GroupStatus { id, usage, reading: groups.read(wire_id(id), id.to_string())? })
+            Some(GroupStatus { id, usage, reading: groups.reading(wire_id(id), id.to_string())? })
         };
         self.on_event_loop(move |_, groups| ids.filter_map(|id| group_status(groups, id)).collect()).await
     }

@@ -69,13 +69,13 @@ impl FederationService {
 
     pub(super) async fn health(&self) -> Result<Checks, Problem> {
         let (stats, state_counts) = self.stats().await?;
-        let mut checks = Checks::of(&self.config.replica(), &self.peers, &stats.readings);
+        let mut checks = Checks::run(&self.config.replica(), &self.peers, &stats.readings);
 
         let has_lease = stats.lease.0 > 0;
         let lease_check = if has_lease {
-            Health::Healthy.because("the node has a lease")
+            Health::Healthy.with_detail("the node has a lease")
         } else {
-            Health::Critical.because("the node has no lease from the cluster group").blocking(Stall::NoQuorum)
+            Health::Critical.with_detail("the node has no lease from the cluster group").blocking(Stall::NoQuorum)
         };
         checks.add("consensus", lease_check);
 
@@ -87,7 +87,7 @@ impl FederationService {
         if pending > 0.0 {
             checks.add(
                 "capacity",
-                Health::Warning.because(format!("agents waiting for a node with free capacity: {pending}")),
+                Health::Warning.with_detail(format!("agents waiting for a node with free capacity: {pending}")),
             );
         }
         Ok(checks)
@@ -95,7 +95,7 @@ impl FederationService {
 
     pub(super) async fn metrics(&self) -> Result<Vec<Metric>, Problem> {
         let (stats, state_counts) = self.stats().await?;
-        let mut metrics = self.metrics.meter.replicas(&self.peers, &stats.readings);
+        let mut metrics = self.metrics.meter.common_metrics(&self.peers, &stats.readings);
 
         // Only voters have state counts and decision counts.
         let mut rows = self.local_rows(&stats);
@@ -105,7 +105,7 @@ impl FederationService {
         if let Some(counts) = stats.decisions {
             rows.extend(decision_rows(counts));
         }
-        metrics.extend(Metric::all(None, rows));
+        metrics.extend(Metric::from_rows(None, rows));
         Ok(metrics)
     }
 

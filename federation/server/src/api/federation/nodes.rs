@@ -120,7 +120,7 @@ impl FederationService {
                     votes: profile.kind == NodeKind::Voter,
                     vote: super::voters::voting_status_name(cluster, *node),
                     health: health_name(cluster, *node, admission),
-                    api: peers.api_of(*node),
+                    api: peers.api_url_of(*node),
                     agents: load.held_agents,
                     copies: load.copies,
                     capacity: profile.capacity,

@@ -39,13 +39,13 @@ impl ShardService {
         groups.retain(|group| !matches!(group.id, GroupId::Local(_)));
         let mut global = groups.first().ok_or_else(Problem::stopped)?.reading.clone();
 
-        let memberships = || groups.iter().map(|group| &group.reading.now.members);
+        let memberships = || groups.iter().map(|group| &group.reading.observation.members);
         let mut nodes: Vec<_> = memberships().flat_map(Membership::members).collect();
         nodes.sort_unstable();
         nodes.dedup();
         let votes_in_all_groups = |node: &NodeId| memberships().all(|members| members.is_voter(*node));
         let (voters, learners) = nodes.into_iter().partition(votes_in_all_groups);
-        global.now.members = Membership { voters, learners, ..Membership::default() };
+        global.observation.members = Membership { voters, learners, ..Membership::default() };
 
         let mut readings = vec![global];
         readings.extend(groups.into_iter().skip(1).map(|group| group.reading));
@@ -60,11 +60,11 @@ impl ShardService {
     pub(super) async fn raise_format(&self, body: LimitedBody) -> Result<Response, Problem> {
         let FormatRequest { level } = body.json(r#"{"level":17}"#).await?;
         let global = self.global_reading().await?;
-        check_format(level, global.disk.usage().format, &global.now.members, &self.config, &self.peers)?;
+        check_format(level, global.disk.usage().format, &global.observation.members, &self.config, &self.peers)?;
 
         self.commit(Command::Upgrade(level)).await?;
         self.handle.catch_up(self.deadline()).await?;
-        let index = self.global_reading().await?.now.status.applied.0;
+        let index = self.global_reading().await?.observation.status.applied.0;
         Ok(body::json(&FormatResponse { index, level }))
     }
 

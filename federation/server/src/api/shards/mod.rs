@@ -196,19 +196,19 @@ impl ShardService {
         let groups = self.handle.status().await?;
         let (_, map) = self.handle.map.borrow().clone();
         let mut readings = Vec::new();
-        let mut metrics = Metric::all(None, [
+        let mut metrics = Metric::from_rows(None, [
             ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
             ("consensus.shard.moves", "", "Range moves in progress.", gauge(map.moves().len() as u64)),
         ]);
         for GroupStatus { usage, reading, .. } in groups {
-            metrics.extend(Metric::all(reading.group.as_deref(), [
+            metrics.extend(Metric::from_rows(reading.group.as_deref(), [
                 ("consensus.shard.keys", "", "Keys in the group.", gauge(usage.keys)),
                 ("consensus.shard.size", "By", "Size of the group's keys and values, as counted against \
                     its limit.", gauge(usage.bytes)),
             ]));
             readings.push(reading);
         }
-        metrics.extend(self.metrics.meter.replicas(&self.peers, &readings));
+        metrics.extend(self.metrics.meter.common_metrics(&self.peers, &readings));
         Ok(metrics)
     }
 
@@ -216,7 +216,7 @@ impl ShardService {
     async fn show_map(&self) -> Result<Response, Problem> {
         let groups = self.handle.status().await?.into_iter().map(|group| GroupInfo {
             name: group.id.to_string(),
-            leader: group.reading.now.status.leader.map(NodeName),
+            leader: group.reading.observation.status.leader.map(NodeName),
             keys: group.usage.keys,
             bytes: group.usage.bytes,
             syncs: group.reading.disk.usage().syncs,
