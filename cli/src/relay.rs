@@ -21,7 +21,7 @@ use crate::{page, runtime, serve};
   quorumscope serve --class --relay http://192.168.1.7:8081 --relay-token-file relay.token")]
 pub struct Arguments {
     /// Address to listen on; port 0 picks a free port
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8081", value_parser = serve::listen)]
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8081", value_parser = serve::parse_listen_address)]
     listen: SocketAddr,
     /// File with a secret of 16 to 128 characters, which a host needs to open a room
     #[arg(long, alias = "token-file", value_name = "FILE")]
@@ -59,7 +59,7 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
         tls = Some(quorumscope_server::tls::acceptor(chain, key).map_err(|error| Failure::input(error.to_string()))?);
     }
 
-    let page = Some(page::choose(arguments.web_dir.as_deref())).filter(|page| page.text("tab.html").is_some());
+    let page = Some(page::from_dir_or_default(arguments.web_dir.as_deref())).filter(|page| page.text("tab.html").is_some());
     match (&page, &arguments.web_dir) {
         (None, Some(dir)) => {
             let problem = format!("{} contains no tab.html; pass the directory of a built page", dir.display());
@@ -76,7 +76,7 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let settings =
         Settings { listen: arguments.listen, page, allowed_hosts: arguments.allow_host.clone(), rooms: Vec::new() };
     let relay = Relay::bind(settings).await.map_err(|error| Failure::environment(error.to_string()))?;
-    println!("relay         {}://{}", if tls.is_some() { "https" } else { "http" }, serve::reachable(relay.address()));
+    println!("relay         {}://{}", if tls.is_some() { "https" } else { "http" }, serve::reachable_address(relay.address()));
     println!("Pass this address to `quorumscope serve --relay`. Stop with Ctrl-C.");
     let result = relay.with_switch(switch).run_with(tls, shutdown_signal()).await;
     result.map_err(|error| Failure::environment(error.to_string()))

@@ -38,30 +38,31 @@ fn main() -> Result<()> {
     let megabytes: u64 = arguments.next().map_or(Ok(1000), |text| text.parse())?;
 
     println!("records of 256 bytes | store, commits/s | append + fdatasync, commits/s | ratio (medians)");
-    let mut log = Log::create(&dir.path().join("commits"))?;
-    for records in [1, 16, 256] {
-        let mut bare = File::create(dir.path().join("bare"))?;
-        let bytes = RECORD.repeat(records);
+    let mut log = BenchmarkLog::create(&dir.path().join("commits"))?;
+    for record_count in [1, 16, 256] {
+        let mut bare_file = File::create(dir.path().join("bare"))?;
+        let bytes = RECORD.repeat(record_count);
         let mut store_rates = Vec::new();
         let mut bare_rates = Vec::new();
         let mut ratios = Vec::new();
         for _ in 0..ROUNDS {
-            let store_rate = rate(|| log.commit(records, COMPACT_BYTES))?;
-            let bare_rate = rate(|| {
-                bare.write_all(&bytes)?;
-                Ok(bare.sync_data()?)
+            let store_rate = commits_per_second(|| log.commit(record_count, COMPACT_BYTES))?;
+            let bare_rate = commits_per_second(|| {
+                bare_file.write_all(&bytes)?;
+                Ok(bare_file.sync_data()?)
             })?;
             store_rates.push(store_rate);
             bare_rates.push(bare_rate);
             ratios.push(store_rate / bare_rate);
         }
-        let store = median(store_rates);
-        let bare = median(bare_rates);
+        let store_median = median(store_rates);
+        let bare_median = median(bare_rates);
         let ratio = median(ratios);
-        println!("{records:20} | {store:16.0} | {bare:29.0} | {ratio:.2}");
+        println!("{record_count:20} | {store_median:16.0} | {bare_median:29.0} | {ratio:.2}");
     }
 
-    log = Log::create(&dir.path().join("long"))?;
+    // Write a long log without compacting it, and time its recovery.
+    log = BenchmarkLog::create(&dir.path().join("long"))?;
     while log.store.disk().usage().log_bytes < megabytes * 1_000_000 {
         log.commit(256, u64::MAX)?;
     }
@@ -75,7 +76,7 @@ fn main() -> Result<()> {
 }
 
 /// Measures commits per second for the duration `SAMPLE_TIME`.
-fn rate(mut commit: impl FnMut() -> Result<()>) -> Result<f64> {
+fn commits_per_second(mut commit: impl FnMut() -> Result<()>) -> Result<f64> {
     let start = Instant::now();
     let mut commits = 0;
     while start.elapsed() < SAMPLE_TIME {
@@ -90,13 +91,13 @@ fn median(mut samples: Vec<f64>) -> f64 {
     samples[samples.len() / 2]
 }
 
-struct Log {
+struct BenchmarkLog {
     settings: DiskSettings,
     store: DiskStore<HardState>,
     last_index: LogIndex,
 }
 
-impl Log {
+impl BenchmarkLog {
     fn create(dir: &Path) -> Result<Self> {
         let identity = Identity { cluster: 1, node: NodeId(1), key: [0; 32], protocol: "raft".into() };
         let settings = DiskSettings::new(dir, identity);
@@ -106,7 +107,7 @@ impl Log {
         Ok(Self { settings, store, last_index: LogIndex::ZERO })
     }
 
-    fn commit(&mut self, records: usize, compact_bytes: u64) -> Result<()> {
+    fn commit(&mut self, record_count: usize, compact_bytes: u64) -> Result<()> {
         let term = Term(1);
         let log_time = WallTime(0);
         let mut snapshot = None;
@@ -123,8 +124,8 @@ impl Log {
             snapshot = Some(Arc::new(Snapshot { meta, data: RECORD.to_vec().into() }));
         }
 
-        let mut entries = Vec::with_capacity(records);
-        for _ in 0..records {
+        let mut entries = Vec::with_capacity(record_count);
+        for _ in 0..record_count {
             self.last_index = self.last_index.next();
             entries.push(Arc::new(Entry {
                 index: self.last_index,

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 
 use quorumscope_node::{ClusterPlan, Config, Context, Handle, Node, ProtocolKind, RequestError, StateMachine};
 
+const VALUE_BYTES: usize = 100;
+
 /// The number of entries between two snapshots of a preloaded state.
 const SNAPSHOT_THRESHOLD: u64 = 10_000;
 
@@ -29,15 +31,20 @@ impl StateMachine for Store {
     }
 }
 
-/// Proposes until `end`, and returns the latency of each write.
-async fn client(node: Handle<Store>, key: u64, end: Instant) -> Result<Vec<Duration>, RequestError> {
+/// Proposes until `deadline`, and returns the latency of each write.
+async fn run_client(node: Handle<Store>, key: u64, deadline: Instant) -> Result<Vec<Duration>, RequestError> {
     let mut latencies = Vec::new();
-    while Instant::now() < end {
+    while Instant::now() < deadline {
         let start = Instant::now();
-        node.propose((key, "v".repeat(100))).await?;
+        node.propose((key, "v".repeat(VALUE_BYTES))).await?;
         latencies.push(start.elapsed());
     }
     Ok(latencies)
+}
+
+fn percentile(sorted_latencies: &[Duration], percent: usize) -> Duration {
+    let position = sorted_latencies.len() * percent / 100;
+    sorted_latencies.get(position).copied().unwrap_or_default()
 }
 
 /// Counters that are summed over all nodes.
@@ -48,7 +55,7 @@ struct Totals {
     leader_changes: u64,
 }
 
-async fn totals(nodes: &[Node<Store>]) -> Result<Totals, RequestError> {
+async fn sum_counters(nodes: &[Node<Store>]) -> Result<Totals, RequestError> {
     let mut totals = Totals::default();
     for node in nodes {
         let counters = node.status().await?.counters;
@@ -61,11 +68,11 @@ async fn totals(nodes: &[Node<Store>]) -> Result<Totals, RequestError> {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let argument = |position, default: &str| std::env::args().nth(position).unwrap_or_else(|| default.into());
-    let protocol: ProtocolKind = argument(1, "raft").parse()?;
-    let clients: u64 = argument(2, "64").parse()?;
-    let seconds: u64 = argument(3, "5").parse()?;
-    let jobs: u64 = argument(4, "0").parse()?;
+    let argument_or = |position, default: &str| std::env::args().nth(position).unwrap_or_else(|| default.into());
+    let protocol: ProtocolKind = argument_or(1, "raft").parse()?;
+    let clients: u64 = argument_or(2, "64").parse()?;
+    let seconds: u64 = argument_or(3, "5").parse()?;
+    let jobs: u64 = argument_or(4, "0").parse()?;
 
     let dir = tempfile::tempdir()?;
     let plan = ClusterPlan { protocol, nodes: if protocol.is_byzantine() { 4 } else { 3 }, ..ClusterPlan::default() };
@@ -77,35 +84,39 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             config.consensus.snapshot_threshold = if protocol.is_byzantine() { None } else { Some(SNAPSHOT_THRESHOLD) };
         }
         Node::<Store>::init(&config)?;
-        let initial = || Store((0..jobs).map(|job| (job, format!("{job:0100}"))).collect());
-        nodes.push(Node::start(config, initial).await?);
+        let initial_state = || Store((0..jobs).map(|job| (job, format!("{job:0100}"))).collect());
+        nodes.push(Node::start(config, initial_state).await?);
     }
+
+    // Wait until every node is ready.
     nodes[0].propose((0, String::new())).await?;
     let leader = nodes[0].status().await?.leader;
     for node in &nodes {
         node.read(|_| ()).await?;
     }
-    let before = totals(&nodes).await?;
+    let totals_before = sum_counters(&nodes).await?;
 
     for (role, is_leader) in [("leader", true), ("follower", false)] {
         let node = nodes.iter().find(|node| (Some(node.id()) == leader) == is_leader).ok_or("no leader")?;
-        let end = Instant::now() + Duration::from_secs(seconds);
-        let tasks: Vec<_> = (0..clients).map(|key| tokio::spawn(client(node.handle(), key, end))).collect();
+        let deadline = Instant::now() + Duration::from_secs(seconds);
+        let tasks: Vec<_> = (0..clients).map(|key| tokio::spawn(run_client(node.handle(), key, deadline))).collect();
         let mut latencies = Vec::new();
         for task in tasks {
             latencies.extend(task.await??);
         }
         latencies.sort_unstable();
-        let [median, p99] =
-            [50, 99].map(|percent| latencies.get(latencies.len() * percent / 100).copied().unwrap_or_default());
-        let rate = latencies.len() as u64 / seconds.max(1);
-        println!("{protocol}, {clients} clients on the {role}: {rate} writes/s, median {median:.1?}, p99 {p99:.1?}");
+        let median = percentile(&latencies, 50);
+        let p99 = percentile(&latencies, 99);
+        let writes_per_second = latencies.len() as u64 / seconds.max(1);
+        println!(
+            "{protocol}, {clients} clients on the {role}: {writes_per_second} writes/s, median {median:.1?}, p99 {p99:.1?}"
+        );
     }
     if jobs > 0 {
-        let after = totals(&nodes).await?;
-        let snapshots = after.snapshots - before.snapshots;
-        let elections = after.elections - before.elections;
-        let leader_changes = after.leader_changes - before.leader_changes;
+        let totals_after = sum_counters(&nodes).await?;
+        let snapshots = totals_after.snapshots - totals_before.snapshots;
+        let elections = totals_after.elections - totals_before.elections;
+        let leader_changes = totals_after.leader_changes - totals_before.leader_changes;
         println!(
             "{protocol}, {jobs} jobs: {snapshots} snapshots, {elections} elections, {leader_changes} leader changes"
         );

@@ -45,7 +45,7 @@ pub(crate) enum Retention {
 pub(crate) struct Entry {
     pub(crate) position: u64,
     pub(crate) at: Time,
-    pub(crate) kind: Retention,
+    pub(crate) retention: Retention,
     pub(crate) bytes: Bytes,
 }
 
@@ -54,17 +54,23 @@ pub(crate) struct Entry {
 #[derive(Debug)]
 pub(crate) struct ArchiveRead {
     /// Start time of the gap.
-    pub(crate) at: Time,
+    pub(crate) gap_start: Time,
     /// Number of records omitted in the gap.
     pub(crate) missing: u64,
     pub(crate) records: Vec<Entry>,
     /// Stream position at which the next read starts.
-    pub(crate) next: u64,
+    pub(crate) next_position: u64,
 }
 
 #[derive(Debug)]
 struct ArchivedEntry {
     entry: Entry,
+    is_near_key_event: bool,
+}
+
+/// An entry of a segment that is being archived.
+struct Candidate<'a> {
+    entry: &'a Entry,
     is_near_key_event: bool,
 }
 
@@ -82,7 +88,7 @@ pub(crate) struct Archive {
     /// Number of records in each segment, oldest first.
     segment_lengths: VecDeque<usize>,
     /// Total size of `records`.
-    bytes: usize,
+    total_bytes: usize,
     last_key_event: Option<Time>,
     /// The state that each node last reported.
     last_states: BTreeMap<NodeId, LeadershipState>,
@@ -131,34 +137,34 @@ impl Archive {
     }
 
     /// Archives a segment. `key_event_times` holds the sorted times of the key events in this segment and after it.
-    pub(crate) fn add<'a>(&mut self, segment: impl Iterator<Item = &'a Entry>, key_event_times: &[Time]) {
+    pub(crate) fn add_segment<'a>(&mut self, segment: impl Iterator<Item = &'a Entry>, key_event_times: &[Time]) {
         let mut entries = Vec::new();
         for entry in segment {
-            if entry.kind == Retention::KeyEvent {
+            if entry.retention == Retention::KeyEvent {
                 self.last_key_event = Some(entry.at);
             }
             let is_near_key_event = self.is_near_key_event(entry.at, key_event_times);
-            entries.push((entry, is_near_key_event));
+            entries.push(Candidate { entry, is_near_key_event });
         }
-        if !entries.iter().any(|(_, is_near_key_event)| *is_near_key_event) {
+        if !entries.iter().any(|candidate| candidate.is_near_key_event) {
             return;
         }
 
         let keep_flags = select_entries(&entries);
         let mut omitted_statuses: BTreeMap<NodeId, Vec<&Entry>> = BTreeMap::new();
         let previous_len = self.records.len();
-        for ((entry, is_near_key_event), is_kept) in entries.into_iter().zip(keep_flags) {
+        for (Candidate { entry, is_near_key_event }, is_kept) in entries.into_iter().zip(keep_flags) {
             if is_kept {
                 let mut entry = entry.clone();
-                if let Retention::Status(node) = entry.kind
+                if let Retention::Status(node) = entry.retention
                     && let Some(earlier) = omitted_statuses.remove(&node)
                     && let Some(merged) = merge_statuses(&earlier, &entry)
                 {
                     entry.bytes = merged;
                 }
-                self.bytes += entry.bytes.len();
+                self.total_bytes += entry.bytes.len();
                 self.records.push_back(ArchivedEntry { entry, is_near_key_event });
-            } else if let Retention::Status(node) = entry.kind {
+            } else if let Retention::Status(node) = entry.retention {
                 omitted_statuses.entry(node).or_default().push(entry);
             }
         }
@@ -177,18 +183,18 @@ impl Archive {
 
     /// Evicts the oldest segments until the archive is within its limits.
     fn evict_while_full(&mut self) {
-        while (self.records.len() > MAX_RECORDS || self.bytes > MAX_BYTES)
+        while (self.records.len() > MAX_RECORDS || self.total_bytes > MAX_BYTES)
             && let Some(oldest_len) = self.segment_lengths.pop_front()
         {
             for evicted in self.records.drain(..oldest_len) {
-                self.bytes -= evicted.entry.bytes.len();
+                self.total_bytes -= evicted.entry.bytes.len();
             }
         }
     }
 
-    /// Reads the part that starts at position `from`. `end` and `ends_at` are the position and time at which the ring
-    /// buffer takes over.
-    pub(crate) fn read(&self, from: u64, end: u64, ends_at: Time) -> ArchiveRead {
+    /// Reads the part that starts at position `from`. `ring_start` and `ring_start_time` are the position and time at
+    /// which the ring buffer takes over.
+    pub(crate) fn read(&self, from: u64, ring_start: u64, ring_start_time: Time) -> ArchiveRead {
         let first_index = self.records.partition_point(|archived| archived.entry.position < from);
         let mut remaining = self.records.range(first_index..).peekable();
 
@@ -197,34 +203,35 @@ impl Archive {
         while let Some(archived) = remaining.next_if(|archived| !archived.is_near_key_event) {
             records.push(archived.entry.clone());
         }
-        let mut next = remaining.peek().map_or(end.max(from), |archived| archived.entry.position);
-        let missing = (next - from).saturating_sub(records.len() as u64);
+        let mut next_position = remaining.peek().map_or(ring_start.max(from), |archived| archived.entry.position);
+        let missing = (next_position - from).saturating_sub(records.len() as u64);
 
         // Read the contiguous records around the following key events.
         while let Some(archived) =
-            remaining.next_if(|archived| archived.is_near_key_event && archived.entry.position == next)
+            remaining.next_if(|archived| archived.is_near_key_event && archived.entry.position == next_position)
         {
             records.push(archived.entry.clone());
-            next += 1;
+            next_position += 1;
         }
 
-        let at = self.records.get(first_index.saturating_sub(1)).map_or(ends_at, |archived| archived.entry.at);
-        ArchiveRead { at, missing, records, next }
+        let gap_start =
+            self.records.get(first_index.saturating_sub(1)).map_or(ring_start_time, |archived| archived.entry.at);
+        ArchiveRead { gap_start, missing, records, next_position }
     }
 }
 
-/// Returns whether to keep each entry of a segment. Each entry is paired with whether it is near a key event.
-fn select_entries(entries: &[(&Entry, bool)]) -> Vec<bool> {
+/// Returns whether to keep each entry of a segment.
+fn select_entries(entries: &[Candidate<'_>]) -> Vec<bool> {
     // Iterate in reverse, so that only each node's last status before a key event is kept.
     let mut nodes_with_status = BTreeSet::new();
     let mut keep_flags = Vec::with_capacity(entries.len());
-    for &(entry, is_near_key_event) in entries.iter().rev() {
+    for &Candidate { entry, is_near_key_event } in entries.iter().rev() {
         if is_near_key_event {
             nodes_with_status.clear();
             keep_flags.push(true);
             continue;
         }
-        let is_kept = match entry.kind {
+        let is_kept = match entry.retention {
             Retention::KeyEvent | Retention::StateChange => true,
             Retention::Status(node) => nodes_with_status.insert(node),
             Retention::Transient => false,
@@ -255,7 +262,7 @@ impl ArchiveRead {
     pub(crate) fn frames(&self) -> Vec<Bytes> {
         let mut frames = Vec::new();
         let mut batch = RecordBatch::default();
-        let mut last_time = self.at;
+        let mut last_time = self.gap_start;
         for entry in &self.records {
             if !batch.push(&entry.bytes) {
                 let full_batch = std::mem::take(&mut batch);
@@ -281,20 +288,20 @@ mod tests {
     const N1: NodeId = NodeId(1);
 
     /// Builds records of the given kinds, one second apart, starting at position `first`.
-    fn segment(first: u64, kinds: &[Retention], bytes: &Bytes) -> Vec<Entry> {
-        let entry = |(position, kind): (u64, &Retention)| Entry {
+    fn make_segment(first: u64, kinds: &[Retention], bytes: &Bytes) -> Vec<Entry> {
+        let entry = |(position, retention): (u64, &Retention)| Entry {
             position,
             at: Time(position * 1_000_000),
-            kind: *kind,
+            retention: *retention,
             bytes: bytes.clone(),
         };
         (first..).zip(kinds).map(entry).collect()
     }
 
-    fn add(archive: &mut Archive, segment: &[Entry]) {
+    fn archive_segment(archive: &mut Archive, segment: &[Entry]) {
         let key_event_times: Vec<Time> =
-            segment.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|entry| entry.at).collect();
-        archive.add(segment.iter(), &key_event_times);
+            segment.iter().filter(|entry| entry.retention == Retention::KeyEvent).map(|entry| entry.at).collect();
+        archive.add_segment(segment.iter(), &key_event_times);
     }
 
     fn status_record(change: StatusChange) -> Record {
@@ -323,12 +330,12 @@ mod tests {
             let status = NodeStatus { progress: rows.iter().map(row).collect(), ..NodeStatus::default() };
             RecordBatch::encode(&status_record(StatusChange { status, kept_from: Some(2) }))
         };
-        let mut entries = segment(0, &[Status(N1), Status(N1), Status(N1), Status(N1), KeyEvent], &Bytes::new());
+        let mut entries = make_segment(0, &[Status(N1), Status(N1), Status(N1), Status(N1), KeyEvent], &Bytes::new());
         for (entry, row) in entries.iter_mut().zip([(3, 1), (2, 1), (3, 2), (4, 2)]) {
             entry.bytes = encode(&[row]);
         }
         let mut archive = Archive::default();
-        add(&mut archive, &entries);
+        archive_segment(&mut archive, &entries);
         let kept: Vec<Bytes> = archive.read(0, 5, Time(0)).records.into_iter().map(|entry| entry.bytes).collect();
         assert_eq!(kept, [encode(&[(2, 1), (3, 2)]), encode(&[(4, 2)]), Bytes::new()]);
     }
@@ -336,13 +343,13 @@ mod tests {
     #[test]
     fn term_or_leader_change_is_key_event() {
         let mut archive = Archive::default();
-        let mut kind = |term, role| {
+        let mut classify = |term, role| {
             archive.classify(&status_record(NodeStatus { term: Term(term), role, ..NodeStatus::default() }.into()))
         };
-        kind(1, Role::Follower);
-        assert_eq!([kind(1, Role::PreCandidate), kind(1, Role::Follower)], [Retention::Status(N1); 2]);
+        classify(1, Role::Follower);
+        assert_eq!([classify(1, Role::PreCandidate), classify(1, Role::Follower)], [Retention::Status(N1); 2]);
         assert_eq!(
-            [kind(2, Role::Candidate), kind(2, Role::Leader), kind(2, Role::Follower)],
+            [classify(2, Role::Candidate), classify(2, Role::Leader), classify(2, Role::Follower)],
             [Retention::KeyEvent; 3]
         );
     }
@@ -353,20 +360,24 @@ mod tests {
         use Retention::{KeyEvent, StateChange, Status, Transient};
         let mut archive = Archive::default();
         let no_bytes = Bytes::new();
-        add(&mut archive, &segment(0, &[StateChange, Transient, Status(N1)], &no_bytes));
-        add(
+        archive_segment(&mut archive, &make_segment(0, &[StateChange, Transient, Status(N1)], &no_bytes));
+        archive_segment(
             &mut archive,
-            &segment(3, &[StateChange, Status(N1), Status(N1), Transient, Transient, KeyEvent, Transient], &no_bytes),
+            &make_segment(
+                3,
+                &[StateChange, Status(N1), Status(N1), Transient, Transient, KeyEvent, Transient],
+                &no_bytes,
+            ),
         );
         let read = archive.read(0, 10, Time(10_000_000));
         let positions: Vec<u64> = read.records.iter().map(|entry| entry.position).collect();
         assert_eq!(positions, [3, 5, 7, 8]);
-        assert_eq!((read.missing, read.next), (5, 9));
+        assert_eq!((read.missing, read.next_position), (5, 9));
 
-        let rest = archive.read(9, 10, Time(10_000_000));
-        assert_eq!(rest.at, Time(8_000_000));
-        assert!(rest.records.is_empty());
-        assert_eq!((rest.missing, rest.next), (1, 10));
+        let second_read = archive.read(9, 10, Time(10_000_000));
+        assert_eq!(second_read.gap_start, Time(8_000_000));
+        assert!(second_read.records.is_empty());
+        assert_eq!((second_read.missing, second_read.next_position), (1, 10));
     }
 
     /// Evicted records are reported as missing.
@@ -375,10 +386,10 @@ mod tests {
         let mut archive = Archive::default();
         let large = Bytes::from(vec![0; MAX_BYTES / 5]);
         for first in [0, 2, 4] {
-            add(&mut archive, &segment(first, &[Retention::StateChange, Retention::KeyEvent], &large));
+            archive_segment(&mut archive, &make_segment(first, &[Retention::StateChange, Retention::KeyEvent], &large));
         }
-        assert!(archive.bytes <= MAX_BYTES);
+        assert!(archive.total_bytes <= MAX_BYTES);
         let read = archive.read(0, 6, Time(6_000_000));
-        assert_eq!((read.missing, read.records.len(), read.next), (2, 4, 6));
+        assert_eq!((read.missing, read.records.len(), read.next_position), (2, 4, 6));
     }
 }

@@ -35,16 +35,16 @@ pub struct Metadata {
 }
 
 impl EmbeddedFiles {
-    fn file(self, path: &Path) -> io::Result<File> {
-        let Self(find) = self;
+    fn open_file(self, path: &Path) -> io::Result<File> {
+        let Self(lookup) = self;
         let name = path.strip_prefix(".").unwrap_or(path).to_str();
-        let (bytes, modified) = name.and_then(find).ok_or(io::ErrorKind::NotFound)?;
+        let (bytes, modified) = name.and_then(lookup).ok_or(io::ErrorKind::NotFound)?;
         let metadata = Metadata { is_dir: false, len: bytes.len() as u64, modified };
         Ok(File { bytes: Cursor::new(bytes), metadata })
     }
 
     fn directory_metadata(self, path: &Path) -> io::Result<Metadata> {
-        let index = self.file(&path.join("index.html"))?;
+        let index = self.open_file(&path.join("index.html"))?;
         Ok(Metadata { is_dir: true, ..index.metadata })
     }
 }
@@ -56,12 +56,12 @@ impl fs::Backend for EmbeddedFiles {
     type MetadataFuture = Ready<io::Result<Metadata>>;
 
     fn open(&self, path: PathBuf) -> Self::OpenFuture {
-        ready(self.file(&path))
+        ready(self.open_file(&path))
     }
 
     /// A directory is considered to exist if it contains `index.html`.
     fn metadata(&self, path: PathBuf) -> Self::MetadataFuture {
-        ready(match self.file(&path) {
+        ready(match self.open_file(&path) {
             Ok(file) => Ok(file.metadata),
             Err(_) => self.directory_metadata(&path),
         })

@@ -21,29 +21,34 @@ pub(crate) struct RoomClock {
 
 impl RoomClock {
     pub(crate) fn since_epoch(epoch_unix_us: u64) -> Self {
-        Self { epoch_unix_us, start_instant: Instant::now(), start_time: wall_time(epoch_unix_us) }
+        Self { epoch_unix_us, start_instant: Instant::now(), start_time: wall_time_since_epoch(epoch_unix_us) }
     }
 
     /// The later of two readings: the wall clock may be set back, and `Instant` may stop while the machine is
     /// suspended.
     pub(crate) fn now(&self) -> Time {
         let elapsed = TimeDelta(u64::try_from(self.start_instant.elapsed().as_micros()).unwrap_or(u64::MAX));
-        wall_time(self.epoch_unix_us).max(self.start_time + elapsed)
+        wall_time_since_epoch(self.epoch_unix_us).max(self.start_time + elapsed)
     }
 }
 
-fn wall_time(epoch_unix_us: u64) -> Time {
+fn wall_time_since_epoch(epoch_unix_us: u64) -> Time {
     let since_unix_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let unix_us = u64::try_from(since_unix_epoch.as_micros()).unwrap_or(u64::MAX);
     Time(unix_us.saturating_sub(epoch_unix_us))
 }
 
-/// The stream's time for a record that claims the time `claimed` and arrives at `now`.
+/// The stream's time for a record that claims the time `claimed_time` and arrives at `now`.
 ///
-/// An implausible time is replaced by `now`. The result is not before `previous`, the time of the stream's last record,
-/// because lookups by time need sorted records. The exception is a new epoch, which puts `previous` after `now`.
-pub(crate) fn record_time(claimed: Time, previous: Time, now: Time) -> Time {
-    if now - claimed > MAX_RECORD_AGE { now } else { claimed.max(previous).min(now) }
+/// An implausible time is replaced by `now`. The result is not before `previous_time`, the time of the stream's last
+/// record, because lookups by time need sorted records. The exception is a new epoch, which puts `previous_time` after
+/// `now`.
+pub(crate) fn record_time(claimed_time: Time, previous_time: Time, now: Time) -> Time {
+    let is_too_old = now - claimed_time > MAX_RECORD_AGE;
+    if is_too_old {
+        return now;
+    }
+    claimed_time.max(previous_time).min(now)
 }
 
 #[cfg(test)]
@@ -53,7 +58,7 @@ mod tests {
     #[test]
     fn record_times_are_sorted_and_bounded() {
         let seconds = |seconds: u64| Time(seconds * 1_000_000);
-        let time_of = |claimed| record_time(seconds(claimed), seconds(97), seconds(100));
+        let time_of = |claimed_time| record_time(seconds(claimed_time), seconds(97), seconds(100));
         assert_eq!(time_of(98), seconds(98), "a plausible time is kept");
         assert_eq!(time_of(95), seconds(97), "time never decreases");
         assert_eq!([0, 101, 1_798_466_808].map(time_of), [seconds(100); 3]);

@@ -65,22 +65,22 @@ async fn send_close(sink: &mut Sink, close_reason: CloseReason) {
 
 async fn run_session(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be_node: bool) -> CloseReason {
     let (hello, room) = match authenticate(source, rooms, may_be_node).await {
-        Ok(admitted) => admitted,
+        Ok(hello_and_room) => hello_and_room,
         Err(close_reason) => return close_reason,
     };
-    let (queue, outgoing) = mpsc::channel(QUEUE_FRAMES);
+    let (queue, outgoing_frames) = mpsc::channel(QUEUE_FRAMES);
     let (close, close_receiver) = watch::channel(None);
     let peer = Peer { id: NEXT_CONNECTION_ID.fetch_add(1, Ordering::Relaxed), queue, close };
-    let id = peer.id;
+    let connection_id = peer.id;
     if let Err(problem) = room.join(&hello, peer) {
         return Some(problem);
     }
 
-    let member = RoomGuard { room, role: hello.role, id };
+    let membership = RoomGuard { room, role: hello.role, connection_id };
     let cursor = Mutex::new(Cursor::New);
     tokio::select! {
-        close_reason = read_loop(source, &member, &cursor) => close_reason,
-        close_reason = write_loop(sink, &member, &cursor, outgoing) => close_reason,
+        close_reason = read_loop(source, &membership, &cursor) => close_reason,
+        close_reason = write_loop(sink, &membership, &cursor, outgoing_frames) => close_reason,
         close_reason = close_requested(close_receiver) => close_reason,
     }
 }
@@ -89,12 +89,12 @@ async fn run_session(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be
 struct RoomGuard<'a> {
     room: &'a Room,
     role: Role,
-    id: u64,
+    connection_id: u64,
 }
 
 impl Drop for RoomGuard<'_> {
     fn drop(&mut self) {
-        self.room.leave(self.role, self.id);
+        self.room.leave(self.role, self.connection_id);
     }
 }
 
@@ -128,7 +128,7 @@ async fn authenticate<'a>(
     };
     if let Some(room) = rooms.get(&hello.room)
         && is_role_allowed
-        && room.admits(&hello)
+        && room.accepts_token(&hello)
     {
         return Ok((hello, room));
     }
@@ -162,10 +162,10 @@ fn is_observer(role: Role) -> bool {
 }
 
 /// Validates incoming frames and passes them to the room, until the connection must close.
-async fn read_loop(source: &mut Source, member: &RoomGuard<'_>, cursor: &Mutex<Cursor>) -> CloseReason {
-    let mut limiter = frame_rate_limiter(member.role);
-    let max_bytes = max_frame_bytes(member.role);
-    let idle_timeout = if is_observer(member.role) { OBSERVER_TIMEOUT } else { IDLE_TIMEOUT };
+async fn read_loop(source: &mut Source, membership: &RoomGuard<'_>, cursor: &Mutex<Cursor>) -> CloseReason {
+    let mut limiter = frame_rate_limiter(membership.role);
+    let max_bytes = max_frame_bytes(membership.role);
+    let idle_timeout = if is_observer(membership.role) { OBSERVER_TIMEOUT } else { IDLE_TIMEOUT };
     loop {
         let bytes = match timeout(idle_timeout, next_frame(source)).await {
             Err(_) => {
@@ -180,7 +180,7 @@ async fn read_loop(source: &mut Source, member: &RoomGuard<'_>, cursor: &Mutex<C
             return Some(ErrorCode::TooFast.with("the frame rate limit for this role was exceeded"));
         }
         let result = match Frame::decode_within(&bytes, max_bytes) {
-            Ok(frame) => member.room.handle(member.role, member.id, frame, cursor),
+            Ok(frame) => membership.room.handle_frame(membership.role, membership.connection_id, frame, cursor),
             Err(error) => Err(error.code().with(error.to_string())),
         };
         if let Err(problem) = result {
@@ -192,11 +192,11 @@ async fn read_loop(source: &mut Source, member: &RoomGuard<'_>, cursor: &Mutex<C
 /// Sends pings, queued frames and batches of records, until the connection must close.
 async fn write_loop(
     sink: &mut Sink,
-    member: &RoomGuard<'_>,
+    membership: &RoomGuard<'_>,
     cursor: &Mutex<Cursor>,
-    mut outgoing: mpsc::Receiver<Bytes>,
+    mut outgoing_frames: mpsc::Receiver<Bytes>,
 ) -> CloseReason {
-    let receives_records = is_observer(member.role);
+    let receives_records = is_observer(membership.role);
     let write_timeout = if receives_records { OBSERVER_TIMEOUT } else { WRITE_TIMEOUT };
     let mut batches = interval(Duration::from_secs(1) / BATCHES_PER_SECOND);
     batches.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -206,9 +206,9 @@ async fn write_loop(
             // Pings go first. For a slow observer a batch is always due, and without pings it would time out as idle.
             biased;
             _ = pings.tick() => send_within(write_timeout, sink.send(Message::Ping(Bytes::new()))).await,
-            Some(frame) = outgoing.recv() => send_all(sink, [frame], &mut outgoing, write_timeout).await,
+            Some(frame) = outgoing_frames.recv() => send_all(sink, [frame], &mut outgoing_frames, write_timeout).await,
             _ = batches.tick(), if receives_records => {
-                send_all(sink, member.room.next_frames(cursor), &mut outgoing, write_timeout).await
+                send_all(sink, membership.room.next_frames(cursor), &mut outgoing_frames, write_timeout).await
             }
         };
         if let ControlFlow::Break(close_reason) = flow {
@@ -221,13 +221,13 @@ async fn write_loop(
 async fn send_all(
     sink: &mut Sink,
     frames: impl IntoIterator<Item = Bytes>,
-    outgoing: &mut mpsc::Receiver<Bytes>,
+    outgoing_frames: &mut mpsc::Receiver<Bytes>,
     write_timeout: Duration,
 ) -> ControlFlow<CloseReason> {
     for frame in frames {
         send_within(write_timeout, sink.feed(Message::Binary(frame))).await?;
     }
-    while let Ok(frame) = outgoing.try_recv() {
+    while let Ok(frame) = outgoing_frames.try_recv() {
         send_within(write_timeout, sink.feed(Message::Binary(frame))).await?;
     }
     send_within(write_timeout, sink.flush()).await

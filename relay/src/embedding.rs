@@ -8,7 +8,7 @@ use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::Response;
 
 /// Content Security Policy for these pages. It omits `frame-ancestors`.
-const POLICY: &str = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; img-src 'self' data:; \
+const FRAMEABLE_POLICY: &str = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; img-src 'self' data:; \
                       style-src 'self' 'unsafe-inline'; base-uri 'none'; form-action 'none'";
 
 /// Middleware that overrides the Content Security Policy on responses for these pages.
@@ -18,7 +18,7 @@ pub(crate) async fn allow_framing(uri: Uri, mut response: Response) -> Response 
     // The response for a missing file is another page. The headers of a 304 replace those in the browser's cache.
     let is_found = response.status().is_success() || response.status() == StatusCode::NOT_MODIFIED;
     if is_embed_path && is_found {
-        response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
+        response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(FRAMEABLE_POLICY));
     }
     response
 }
@@ -30,10 +30,10 @@ mod tests {
     #[tokio::test]
     async fn only_embed_pages_allow_framing() {
         for (path, status, policy) in [
-            ("/embed.html", 200, POLICY),
-            ("/builds/1/quorum-scope.app/frame.html", 200, POLICY),
+            ("/embed.html", 200, FRAMEABLE_POLICY),
+            ("/builds/1/quorum-scope.app/frame.html", 200, FRAMEABLE_POLICY),
             ("/?/quorum-scope.app/frame.html", 200, "closed"),
-            ("/quorum-scope.app/frame.html", 304, POLICY),
+            ("/quorum-scope.app/frame.html", 304, FRAMEABLE_POLICY),
             ("/index.html/quorum-scope.app/frame.html", 503, "closed"),
             ("/", 200, "closed"),
             ("/embed.html/../index.html", 200, "closed"),

@@ -24,8 +24,12 @@ const MAX_QUOTED_CHARS: usize = 100;
 pub(crate) type AllowedHosts = Arc<[String]>;
 
 /// Middleware that responds with 403 and a reason if the header checks fail.
-pub(crate) async fn guard(State(allowed_hosts): State<AllowedHosts>, request: Request, next: Next) -> Response {
-    match check(request.headers(), request.version(), request.uri().authority(), &allowed_hosts) {
+pub(crate) async fn reject_foreign_requests(
+    State(allowed_hosts): State<AllowedHosts>,
+    request: Request,
+    next: Next,
+) -> Response {
+    match check_host_and_origin(request.headers(), request.version(), request.uri().authority(), &allowed_hosts) {
         Ok(()) => next.run(request).await,
         Err(HeaderRejection::ForeignOrigin(_)) if request.uri().path() == quorumscope_live::frame::PATH => {
             next.run(request).await
@@ -48,7 +52,7 @@ pub(crate) enum HeaderRejection {
     ForeignOrigin(String),
 }
 
-fn check(
+fn check_host_and_origin(
     headers: &HeaderMap,
     version: Version,
     target: Option<&Authority>,
@@ -111,7 +115,7 @@ mod tests {
         if let Some(origin) = origin {
             headers.insert(ORIGIN, origin.parse().unwrap());
         }
-        check(&headers, Version::HTTP_11, None, &["lab.example".into()])
+        check_host_and_origin(&headers, Version::HTTP_11, None, &["lab.example".into()])
     }
 
     #[test]
@@ -150,9 +154,9 @@ mod tests {
     #[test]
     fn rejects_missing_or_duplicate_host() {
         let mut headers = HeaderMap::new();
-        assert_eq!(check(&headers, Version::HTTP_11, None, &[]), Err(HeaderRejection::NoHost));
+        assert_eq!(check_host_and_origin(&headers, Version::HTTP_11, None, &[]), Err(HeaderRejection::NoHost));
         headers.append(HOST, "127.0.0.1".parse().unwrap());
         headers.append(HOST, "evil.example".parse().unwrap());
-        assert_eq!(check(&headers, Version::HTTP_11, None, &[]), Err(HeaderRejection::NoHost));
+        assert_eq!(check_host_and_origin(&headers, Version::HTTP_11, None, &[]), Err(HeaderRejection::NoHost));
     }
 }

@@ -56,6 +56,12 @@ pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a closing WebSocket waits for its peer to read the last frame.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Rate limit for nodes and hosts. A node sends one frame of records and a few messages per step.
+const NODE_FRAMES_PER_SECOND: u32 = 10_000;
+
+/// Rate limit for observers and controllers, whose frames are triggered by user input.
+const OBSERVER_FRAMES_PER_SECOND: u32 = 50;
+
 const MICROTOKENS_PER_TOKEN: u64 = 1_000_000;
 
 /// Largest frame that a role may send.
@@ -66,13 +72,13 @@ pub(crate) fn max_frame_bytes(role: Role) -> usize {
     }
 }
 
-/// Returns the rate limiter for frames sent by `role`.
+/// Returns the rate limiter for frames sent by `role`. A burst may contain two seconds' worth of frames.
 pub(crate) fn frame_rate_limiter(role: Role) -> RateLimiter {
     match role {
-        // A node sends one frame of records and a few messages per step.
-        Role::Node(_) | Role::Host => RateLimiter::new(20_000, 10_000),
-        // These frames are triggered by user input.
-        Role::Observer | Role::Controller => RateLimiter::new(100, 50),
+        Role::Node(_) | Role::Host => RateLimiter::new(2 * NODE_FRAMES_PER_SECOND, NODE_FRAMES_PER_SECOND),
+        Role::Observer | Role::Controller => {
+            RateLimiter::new(2 * OBSERVER_FRAMES_PER_SECOND, OBSERVER_FRAMES_PER_SECOND)
+        }
     }
 }
 
@@ -113,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rate_allows_burst_then_steady_rate() {
+    fn limiter_allows_burst_then_steady_rate() {
         let start = Instant::now();
         let mut limiter = RateLimiter::new(3, 2);
         for _ in 0..3 {
@@ -126,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn rate_refill_is_capped_at_burst() {
+    fn limiter_refill_is_capped_at_burst() {
         let start = Instant::now();
         let mut limiter = RateLimiter::new(3, 2);
         assert!(limiter.try_acquire(start));

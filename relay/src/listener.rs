@@ -36,9 +36,9 @@ const BUFFER_BYTES: usize = 64 << 10;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct HttpLimits {
     /// The number of WebSockets that the endpoints accept. HTTP connections may use the unused capacity.
-    pub(crate) websockets: usize,
+    pub(crate) max_websockets: usize,
     /// The number of HTTP connections that are kept in addition.
-    pub(crate) spare: usize,
+    pub(crate) spare_connections: usize,
     /// Timeout for the TLS handshake, and for the head of each request. It includes the idle time before the request.
     pub(crate) read_timeout: Duration,
     /// How long a write may be blocked.
@@ -50,13 +50,18 @@ pub(crate) struct HttpServer {
     pub(crate) router: Router,
     pub(crate) tls: Option<TlsAcceptor>,
     pub(crate) limits: HttpLimits,
-    pub(crate) sockets: Arc<SocketCount>,
+    pub(crate) socket_count: Arc<SocketCount>,
     pub(crate) stop: watch::Receiver<bool>,
 }
 
 impl HttpLimits {
-    pub(crate) fn new(websockets: usize) -> Self {
-        Self { websockets, spare: SPARE_HTTP_CONNECTIONS, read_timeout: HELLO_TIMEOUT, write_timeout: IDLE_TIMEOUT }
+    pub(crate) fn new(max_websockets: usize) -> Self {
+        Self {
+            max_websockets,
+            spare_connections: SPARE_HTTP_CONNECTIONS,
+            read_timeout: HELLO_TIMEOUT,
+            write_timeout: IDLE_TIMEOUT,
+        }
     }
 }
 
@@ -65,7 +70,7 @@ impl HttpServer {
     pub(crate) async fn run(self, listener: TcpListener) -> io::Result<()> {
         let mut stop = self.stop.clone();
         let server = Arc::new(self);
-        let HttpLimits { websockets, spare, write_timeout, .. } = server.limits;
+        let HttpLimits { max_websockets, spare_connections, write_timeout, .. } = server.limits;
         let mut tasks = JoinSet::new();
         let mut oldest_first = VecDeque::<AbortHandle>::new();
         loop {
@@ -81,13 +86,14 @@ impl HttpServer {
             }
             match accepted {
                 Ok((stream, _)) => {
-                    let is_full = tasks.len() >= spare && server.sockets.get() >= websockets.saturating_add(spare);
+                    let is_full = tasks.len() >= spare_connections
+                        && server.socket_count.open_sockets() >= max_websockets.saturating_add(spare_connections);
                     if is_full {
                         evict_oldest(&mut oldest_first);
                         // An aborted task closes its socket only when it is next scheduled.
                         tasks.join_next().await;
                     }
-                    let socket = Socket::new(stream, &server.sockets, write_timeout);
+                    let socket = Socket::new(stream, &server.socket_count, write_timeout);
                     let task = tasks.spawn(Arc::clone(&server).serve_connection(socket));
                     oldest_first.push_back(task);
                 }

@@ -50,9 +50,10 @@ impl Page {
 }
 
 /// Builds the page's Content Security Policy. It allows scripts and wasm from this relay, and the inline scripts that
-/// `index` contains at startup, identified by their hashes. Inline styles are allowed, because the scene uses them.
-fn content_security_policy(index: &str) -> String {
-    let script_hashes: String = inline_scripts(index)
+/// `index_html` contains at startup, identified by their hashes. Inline styles are allowed, because the scene uses
+/// them.
+fn content_security_policy(index_html: &str) -> String {
+    let script_hashes: String = inline_scripts(index_html)
         .map(|script| format!(" 'sha256-{}'", BASE64_STANDARD.encode(Sha256::digest(script))))
         .collect();
     format!(
@@ -64,10 +65,10 @@ fn content_security_policy(index: &str) -> String {
 }
 
 /// Returns the contents of the non-empty script elements. Tags must be in lower case, without `>` in attributes.
-fn inline_scripts(index: &str) -> impl Iterator<Item = &str> {
-    index.split("<script").skip(1).filter_map(|element| {
-        let (_attributes, rest) = element.split_once('>')?;
-        let (script, _) = rest.split_once("</script>")?;
+fn inline_scripts(index_html: &str) -> impl Iterator<Item = &str> {
+    index_html.split("<script").skip(1).filter_map(|element| {
+        let (_attributes, after_tag) = element.split_once('>')?;
+        let (script, _) = after_tag.split_once("</script>")?;
         if script.is_empty() { None } else { Some(script) }
     })
 }
@@ -94,9 +95,9 @@ pub(crate) fn route(page: Option<&Page>) -> Router {
         }),
     };
 
-    let index = page.and_then(|page| page.text("index.html")).unwrap_or_default();
+    let index_html = page.and_then(|page| page.text("index.html")).unwrap_or_default();
     // A digest in base64 is a valid header value.
-    let policy = HeaderValue::from_str(&content_security_policy(&index));
+    let policy = HeaderValue::from_str(&content_security_policy(&index_html));
     let policy = policy.unwrap_or(HeaderValue::from_static("default-src 'none'"));
     let headers = [
         (CONTENT_SECURITY_POLICY, policy),
@@ -192,9 +193,9 @@ mod tests {
 
     #[test]
     fn policy_allows_only_inline_scripts_of_index() {
-        let index = "<head><script src=\"a.js\"></script><script type=\"module\">\n  init();\n</script></head>";
-        assert_eq!(inline_scripts(index).collect::<Vec<_>>(), ["\n  init();\n"]);
-        let policy = content_security_policy(index);
+        let index_html = "<head><script src=\"a.js\"></script><script type=\"module\">\n  init();\n</script></head>";
+        assert_eq!(inline_scripts(index_html).collect::<Vec<_>>(), ["\n  init();\n"]);
+        let policy = content_security_policy(index_html);
         assert!(policy.contains("script-src 'self' 'wasm-unsafe-eval' 'sha256-"), "{policy}");
         assert!(!content_security_policy("").contains("sha256"));
     }

@@ -35,11 +35,11 @@ impl Default for PresenterChannels {
 }
 
 pub(crate) fn route(presenter: PresenterChannels, tokens: Tokens) -> Router {
-    let unauthenticated = Arc::new(Semaphore::new(MAX_RARE_CONNECTIONS));
+    let unauthenticated_permits = Arc::new(Semaphore::new(MAX_RARE_CONNECTIONS));
     let handler = async move |upgrade: WebSocketUpgrade| {
         let upgrade = upgrade.max_message_size(MAX_REQUEST_BYTES).max_frame_size(MAX_REQUEST_BYTES);
         upgrade.on_upgrade(async move |mut socket| {
-            run_session(&mut socket, presenter, &tokens, &unauthenticated).await;
+            run_session(&mut socket, presenter, &tokens, &unauthenticated_permits).await;
             // The presenter may have disconnected.
             let _ = timeout(WRITE_TIMEOUT, socket.send(Message::Close(None))).await;
         })
@@ -49,14 +49,14 @@ pub(crate) fn route(presenter: PresenterChannels, tokens: Tokens) -> Router {
 
 /// Serves one connection. Returns `None` when it fails or closes.
 ///
-/// `unauthenticated` limits the connections that have not sent a token yet.
+/// `unauthenticated_permits` limits the connections that have not sent a token yet.
 async fn run_session(
     socket: &mut WebSocket,
     mut presenter: PresenterChannels,
     tokens: &Tokens,
-    unauthenticated: &Semaphore,
+    unauthenticated_permits: &Semaphore,
 ) -> Option<()> {
-    let permit = unauthenticated.try_acquire().ok()?;
+    let permit = unauthenticated_permits.try_acquire().ok()?;
     let Ok(Some(Ok(token))) = timeout(HELLO_TIMEOUT, socket.recv()).await else { return None };
     if !tokens.verify(Role::Controller, token.to_text().ok()?) {
         return None;
@@ -65,20 +65,20 @@ async fn run_session(
 
     presenter.overview.mark_changed();
     loop {
-        let text = tokio::select! {
+        let outgoing_text = tokio::select! {
             changed = presenter.overview.changed() => {
                 changed.ok()?;
                 presenter.overview.borrow_and_update().clone()
             }
             message = socket.recv() => {
                 let Message::Text(command) = message?.ok()? else { continue };
-                let (rejection_sender, rejection) = oneshot::channel();
+                let (rejection_sender, rejection_receiver) = oneshot::channel();
                 presenter.commands.send((command.to_string(), rejection_sender)).await.ok()?;
-                let Ok(rejection) = rejection.await else { continue };
+                let Ok(rejection) = rejection_receiver.await else { continue };
                 rejection
             }
         };
-        let send_result = timeout(WRITE_TIMEOUT, socket.send(text.into())).await.ok()?;
+        let send_result = timeout(WRITE_TIMEOUT, socket.send(outgoing_text.into())).await.ok()?;
         send_result.ok()?;
     }
 }

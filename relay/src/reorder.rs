@@ -11,13 +11,14 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 
 /// Maximum time a `Delivered` record waits for its `Departed` record. The sender may not be connected to the relay.
-const MAX_HOLD: Duration = Duration::from_millis(200);
+const MAX_HOLD_TIME: Duration = Duration::from_millis(200);
 
 /// A message is reported as lost if it has not been delivered within this time.
 const LOST_AFTER: Duration = Duration::from_secs(1);
 
-/// The longest announced flight time that is added to `LOST_AFTER`. A class in slow motion announces one.
-const MAX_FLIGHT: Duration = Duration::from_secs(2);
+/// The longest announced flight time that is added to `LOST_AFTER`. A classroom cluster in slow motion
+/// announces flight times.
+const MAX_FLIGHT_TIME: Duration = Duration::from_secs(2);
 
 /// Maximum number of buffered records per node, and of tracked in-flight messages.
 const MAX_BUFFERED: usize = 16_384;
@@ -105,7 +106,7 @@ fn pop_ready(
     now: Instant,
 ) -> Option<Item> {
     let oldest = queue.front()?;
-    let is_overdue = now >= oldest.received_at + MAX_HOLD;
+    let is_overdue = now >= oldest.received_at + MAX_HOLD_TIME;
     let is_full = queue.len() > MAX_BUFFERED;
     if is_overdue || is_full || is_ready(&oldest.item, in_flight) {
         return queue.pop_front().map(|buffered| buffered.item);
@@ -124,7 +125,7 @@ fn track_in_flight(item: &Item, in_flight: &mut BTreeMap<RecordId, Instant>, now
     let Item::Record(record) = item else { return };
     if let Body::Departed { message, arrives, .. } = record.body {
         let flight_time = Duration::from_micros(arrives.map_or(0, |arrives| (arrives - record.at).0));
-        in_flight.insert(message, now + flight_time.min(MAX_FLIGHT));
+        in_flight.insert(message, now + flight_time.min(MAX_FLIGHT_TIME));
     } else if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body {
         in_flight.remove(message);
     }
@@ -140,7 +141,7 @@ mod tests {
     const DEPARTED: Body = Body::Departed { message: MESSAGE, arrives: None, duplicate: false };
     const DELIVERED: Body = Body::Delivered { message: MESSAGE };
 
-    fn item(node: u32, body: Body) -> (NodeId, Item) {
+    fn record_item(node: u32, body: Body) -> (NodeId, Item) {
         let id = RecordId { origin: NodeId(node), sequence: 2 };
         let record = Record {
             id,
@@ -154,7 +155,7 @@ mod tests {
         (id.origin, Item::Record(Box::new(record)))
     }
 
-    fn push(buffer: &mut ReorderBuffer, (node, item): (NodeId, Item), now: Instant) -> Vec<(NodeId, Item)> {
+    fn push_item(buffer: &mut ReorderBuffer, (node, item): (NodeId, Item), now: Instant) -> Vec<(NodeId, Item)> {
         buffer.push(node, [item].into_iter(), now)
     }
 
@@ -163,10 +164,10 @@ mod tests {
     fn delivery_waits_for_departure() {
         let mut buffer = ReorderBuffer::default();
         let now = Instant::now();
-        assert_eq!(push(&mut buffer, item(2, DELIVERED), now), []);
-        assert_eq!(push(&mut buffer, item(2, Body::Paused), now), []);
-        let ready = push(&mut buffer, item(1, DEPARTED), now);
-        assert_eq!(ready, [item(1, DEPARTED), item(2, DELIVERED), item(2, Body::Paused)]);
+        assert_eq!(push_item(&mut buffer, record_item(2, DELIVERED), now), []);
+        assert_eq!(push_item(&mut buffer, record_item(2, Body::Paused), now), []);
+        let ready = push_item(&mut buffer, record_item(1, DEPARTED), now);
+        assert_eq!(ready, [record_item(1, DEPARTED), record_item(2, DELIVERED), record_item(2, Body::Paused)]);
         assert_eq!(buffer.push(NodeId(1), [].into_iter(), now + LOST_AFTER), []);
     }
 
@@ -174,9 +175,9 @@ mod tests {
     fn unmatched_delivery_and_departure_time_out() {
         let mut buffer = ReorderBuffer::default();
         let now = Instant::now();
-        push(&mut buffer, item(2, DELIVERED), now);
-        assert_eq!(buffer.push(NodeId(3), [].into_iter(), now + MAX_HOLD), [item(2, DELIVERED)]);
-        push(&mut buffer, item(1, DEPARTED), now);
+        push_item(&mut buffer, record_item(2, DELIVERED), now);
+        assert_eq!(buffer.push(NodeId(3), [].into_iter(), now + MAX_HOLD_TIME), [record_item(2, DELIVERED)]);
+        push_item(&mut buffer, record_item(1, DEPARTED), now);
         assert_eq!(buffer.push(NodeId(3), [].into_iter(), now + LOST_AFTER), [(NodeId(1), Item::Lost(MESSAGE))]);
     }
 }

@@ -24,14 +24,14 @@ use tokio::sync::{mpsc, watch};
 use crate::clock::RoomClock;
 use crate::limits::{MAX_IN_FLIGHT, MAX_OBSERVERS, MAX_PENDING_COMMANDS};
 use crate::reorder::ReorderBuffer;
-use crate::stream::{Cursor, Next, Stream};
+use crate::stream::{Cursor, Stream, StreamRead};
 use crate::tokens::RoomSettings;
 
 /// A group of connections that belong to one cluster.
 #[derive(Debug)]
 pub(crate) struct Room {
     settings: RoomSettings,
-    state: Mutex<State>,
+    state: Mutex<RoomState>,
 }
 
 /// Handle for sending frames to a connection or closing it.
@@ -58,11 +58,11 @@ impl Peer {
 }
 
 #[derive(Debug)]
-struct State {
+struct RoomState {
     cluster: Option<ClusterInfo>,
     /// Counts from the epoch of `cluster`.
     clock: RoomClock,
-    nodes: BTreeMap<NodeId, Member>,
+    nodes: BTreeMap<NodeId, ConnectedNode>,
     host: Option<Peer>,
     observers: BTreeMap<u64, Peer>,
     /// The links on which messages are dropped, as (sender, receiver).
@@ -70,7 +70,7 @@ struct State {
     stream: Stream,
     /// Commands awaiting the host's response, by the number that the relay assigned.
     pending_commands: BTreeMap<u64, PendingCommand>,
-    next_command: u64,
+    next_command_number: u64,
     /// Sequence counter for records that the relay itself creates, such as `Gap` and `Began`.
     relay_record_count: u64,
     /// Reorder buffer. `Some` if messages bypass the room, because the nodes connect directly or include a tab.
@@ -92,7 +92,7 @@ struct PendingCommand {
 
 /// A connected node.
 #[derive(Debug)]
-struct Member {
+struct ConnectedNode {
     peer: Peer,
     /// Messages forwarded to this node but not yet delivered, with their senders.
     in_flight: BTreeMap<RecordId, Role>,
@@ -100,7 +100,7 @@ struct Member {
 
 impl Room {
     pub(crate) fn new(settings: RoomSettings) -> Self {
-        let state = State {
+        let state = RoomState {
             cluster: None,
             clock: RoomClock::since_epoch(0),
             nodes: BTreeMap::new(),
@@ -109,7 +109,7 @@ impl Room {
             cut_links: BTreeSet::new(),
             stream: Stream::new(),
             pending_commands: BTreeMap::new(),
-            next_command: 1,
+            next_command_number: 1,
             relay_record_count: 0,
             reorder: None,
             is_observe_only: false,
@@ -119,13 +119,13 @@ impl Room {
     }
 
     /// Ignores lock poisoning: no update panics midway, so the state is always consistent.
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn lock_state(&self) -> MutexGuard<'_, RoomState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes this room observe a cluster whose nodes connect directly. Such a room needs no host.
     pub(crate) fn watch(&self, cluster: ClusterInfo) {
-        let mut state = self.state();
+        let mut state = self.lock_state();
         state.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
         state.cluster = Some(cluster);
         state.reorder = Some(ReorderBuffer::default());
@@ -133,13 +133,13 @@ impl Room {
     }
 
     /// Returns whether the hello carries the correct token for its role.
-    pub(crate) fn admits(&self, hello: &Hello) -> bool {
+    pub(crate) fn accepts_token(&self, hello: &Hello) -> bool {
         self.settings.tokens.verify(hello.role, &hello.token)
     }
 
     /// Adds an authenticated connection to the room.
     pub(crate) fn join(&self, hello: &Hello, peer: Peer) -> Result<(), Problem> {
-        let mut state = self.state();
+        let mut state = self.lock_state();
         state.check_admission(hello)?;
 
         peer.send(&Frame::Welcome(hello.role));
@@ -148,7 +148,7 @@ impl Room {
         }
         match hello.role {
             Role::Node(node) => {
-                state.nodes.insert(node, Member { peer, in_flight: BTreeMap::new() });
+                state.nodes.insert(node, ConnectedNode { peer, in_flight: BTreeMap::new() });
                 state.send_to_host(&Frame::Joined(node));
             }
             Role::Host => {
@@ -165,8 +165,8 @@ impl Room {
     }
 
     /// Removes a closed connection from the room.
-    pub(crate) fn leave(&self, role: Role, id: u64) {
-        let mut state = self.state();
+    pub(crate) fn leave(&self, role: Role, connection_id: u64) {
+        let mut state = self.lock_state();
         match role {
             Role::Node(node) => {
                 if let Some(member) = state.nodes.remove(&node) {
@@ -184,16 +184,22 @@ impl Room {
                 }
             }
             Role::Observer | Role::Controller => {
-                state.observers.remove(&id);
-                state.pending_commands.retain(|_, command| command.controller != id);
+                state.observers.remove(&connection_id);
+                state.pending_commands.retain(|_, command| command.controller != connection_id);
             }
         }
         state.stream.on_left(role, Instant::now());
     }
 
     /// Handles a frame from a member. An error closes that member's connection.
-    pub(crate) fn handle(&self, role: Role, id: u64, frame: Frame, cursor: &Mutex<Cursor>) -> Result<(), Problem> {
-        let mut state = self.state();
+    pub(crate) fn handle_frame(
+        &self,
+        role: Role,
+        connection_id: u64,
+        frame: Frame,
+        cursor: &Mutex<Cursor>,
+    ) -> Result<(), Problem> {
+        let mut state = self.lock_state();
         match (role, frame) {
             (Role::Node(node), Frame::Peer(envelope)) if envelope.from == node => state.forward_message(envelope),
             (Role::Node(node), Frame::Answer(response)) if response.from == node => state.forward_response(response),
@@ -209,8 +215,8 @@ impl Room {
                 }
             }
             (Role::Controller, Frame::Command { number, command }) => {
-                if let Err(problem) = state.forward_command(id, number, command) {
-                    state.send_done(id, number, Some(problem));
+                if let Err(problem) = state.forward_command(connection_id, number, command) {
+                    state.send_done(connection_id, number, Some(problem));
                 }
             }
             (Role::Observer | Role::Controller, Frame::Resync { .. }) => {
@@ -226,42 +232,42 @@ impl Room {
 
     /// Returns the next frames for an observer, or none if there are no new records.
     pub(crate) fn next_frames(&self, cursor: &Mutex<Cursor>) -> Vec<Bytes> {
-        let mut state = self.state();
+        let mut state = self.lock_state();
         if state.cluster.is_none() {
             return Vec::new(); // Records cannot be interpreted without the cluster description.
         }
         let mut cursor = cursor.lock().unwrap_or_else(PoisonError::into_inner);
         let is_new_observer = *cursor == Cursor::New;
-        match state.stream.next(&mut cursor, Instant::now()) {
-            Next::Nothing => Vec::new(),
-            Next::NeedsRound => {
+        match state.stream.read_next(&mut cursor, Instant::now()) {
+            StreamRead::Nothing => Vec::new(),
+            StreamRead::NeedsRound => {
                 state.begin_round();
                 Vec::new()
             }
-            Next::Archived(read) => {
+            StreamRead::Archived(read) => {
                 let mut frames = Vec::new();
-                if let Some(markers) = state.start_markers(read.at, is_new_observer, read.missing) {
+                if let Some(markers) = state.start_markers(read.gap_start, is_new_observer, read.missing) {
                     frames.push(markers);
                 }
                 frames.extend(read.frames());
                 frames
             }
-            Next::Start { at, missing } => {
+            StreamRead::Skipped { at, missing } => {
                 let mut frames = Vec::new();
                 if let Some(markers) = state.start_markers(at, false, missing) {
                     frames.push(markers);
                 }
-                if let Next::Records(batch) = state.stream.next(&mut cursor, Instant::now()) {
+                if let StreamRead::Records(batch) = state.stream.read_next(&mut cursor, Instant::now()) {
                     frames.push(batch.finish(state.clock.now()));
                 }
                 frames
             }
-            Next::Records(batch) => vec![batch.finish(state.clock.now())],
+            StreamRead::Records(batch) => vec![batch.finish(state.clock.now())],
         }
     }
 }
 
-impl State {
+impl RoomState {
     /// Checks that the room has capacity for the role in `hello`, and shows the cluster that it names.
     fn check_admission(&self, hello: &Hello) -> Result<(), Problem> {
         if let Some(cluster) = &self.cluster
@@ -414,8 +420,8 @@ impl State {
         if self.pending_commands.len() >= MAX_PENDING_COMMANDS {
             return Err(ErrorCode::Busy.with("too many commands are pending; try again"));
         }
-        let relay_number = self.next_command;
-        self.next_command += 1;
+        let relay_number = self.next_command_number;
+        self.next_command_number += 1;
         self.pending_commands.insert(relay_number, PendingCommand { controller, number });
         host.send(&Frame::Command { number: relay_number, command });
         Ok(())

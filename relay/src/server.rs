@@ -65,8 +65,8 @@ pub struct Relay {
     rooms: Rooms,
     stop: watch::Sender<bool>,
     /// The number of WebSockets that the rooms and the switch accept.
-    websockets: usize,
-    sockets: Arc<SocketCount>,
+    max_websockets: usize,
+    socket_count: Arc<SocketCount>,
 }
 
 /// An error that prevents a relay from running.
@@ -129,18 +129,19 @@ impl Relay {
         let rooms = settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room)));
         let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
         let (stop, stop_receiver) = watch::channel(false);
-        let websockets = if rooms.is_empty() { MAX_RARE_CONNECTIONS } else { MAX_CONNECTIONS };
+        let max_websockets = if rooms.is_empty() { MAX_RARE_CONNECTIONS } else { MAX_CONNECTIONS };
         let server = ServerState {
             rooms: Arc::clone(&rooms),
-            permits: Arc::new(Semaphore::new(websockets)),
+            permits: Arc::new(Semaphore::new(max_websockets)),
             stop: stop_receiver,
         };
+
         let allowed_hosts: guard::AllowedHosts = settings.allowed_hosts.into();
         let room_routes = Router::new().route(LIVE_PATH, any(upgrade_live)).route(PEER_PATH, any(upgrade_peer));
         let page_routes =
             page::route(settings.page.as_ref()).layer(axum::middleware::map_response(embedding::allow_framing));
         let router = room_routes.with_state(server).merge(page_routes);
-        Ok(Self { listener, address, router, allowed_hosts, rooms, stop, websockets, sockets: Arc::default() })
+        Ok(Self { listener, address, router, allowed_hosts, rooms, stop, max_websockets, socket_count: Arc::default() })
     }
 
     /// Also serves the newest value of `analysis` at `/analysis.json`.
@@ -153,13 +154,14 @@ impl Relay {
     #[must_use]
     pub fn with_switch(self, switch: Arc<Switch>) -> Self {
         let stop = self.stop.subscribe();
-        let open = async move |State(switch), upgrade| party::open(switch, upgrade, stop);
-        let sockets = Arc::clone(&self.sockets);
-        let metrics = async move |State(switch): State<Arc<Switch>>| switch.metrics(sockets.get());
-        let websockets = self.websockets.saturating_add(switch.max_connections());
-        let routes = Router::new().route(quorumscope_live::frame::PATH, any(open));
-        let routes = routes.route("/health", get(health)).route("/metrics", get(metrics)).with_state(switch);
-        Self { router: self.router.merge(routes), websockets, ..self }
+        let open_party = async move |State(switch), upgrade| party::open_websocket(switch, upgrade, stop);
+        let socket_count = Arc::clone(&self.socket_count);
+        let metrics = async move |State(switch): State<Arc<Switch>>| switch.metrics(socket_count.open_sockets());
+        let max_websockets = self.max_websockets.saturating_add(switch.max_connections());
+
+        let routes = Router::new().route(quorumscope_live::frame::PATH, any(open_party));
+        let routes = routes.route("/health", get(report_health)).route("/metrics", get(metrics)).with_state(switch);
+        Self { router: self.router.merge(routes), max_websockets, ..self }
     }
 
     /// Also lets a page with the controller's token talk to the host of tabs.
@@ -198,9 +200,10 @@ impl Relay {
         tls: Option<TlsAcceptor>,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), RelayError> {
-        let router = self.router.layer(axum::middleware::from_fn_with_state(self.allowed_hosts, guard::guard));
-        let limits = HttpLimits::new(self.websockets);
-        let server = HttpServer { router, tls, limits, sockets: self.sockets, stop: self.stop.subscribe() };
+        let router =
+            self.router.layer(axum::middleware::from_fn_with_state(self.allowed_hosts, guard::reject_foreign_requests));
+        let limits = HttpLimits::new(self.max_websockets);
+        let server = HttpServer { router, tls, limits, socket_count: self.socket_count, stop: self.stop.subscribe() };
         let serving = async {
             server.run(self.listener).await.map_err(RelayError::Serve)?;
             // Each WebSocket holds a receiver until it has sent its close frame.
@@ -228,7 +231,7 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(LISTEN_BACKLOG)
 }
 
-async fn health(State(switch): State<Arc<Switch>>) -> (StatusCode, &'static str) {
+async fn report_health(State(switch): State<Arc<Switch>>) -> (StatusCode, &'static str) {
     if switch.is_healthy() {
         (StatusCode::OK, "healthy\n")
     } else {

@@ -12,7 +12,10 @@ use tokio::time::{Sleep, sleep};
 
 /// Counts the open sockets of a listener, including those that have become WebSockets.
 #[derive(Debug, Default)]
-pub(crate) struct SocketCount(Arc<()>);
+pub(crate) struct SocketCount {
+    /// Each open socket holds a clone.
+    token: Arc<()>,
+}
 
 /// A TCP stream with a write timeout.
 pub(crate) struct Socket {
@@ -24,8 +27,8 @@ pub(crate) struct Socket {
 }
 
 impl SocketCount {
-    pub(crate) fn get(&self) -> usize {
-        Arc::strong_count(&self.0) - 1
+    pub(crate) fn open_sockets(&self) -> usize {
+        Arc::strong_count(&self.token) - 1
     }
 }
 
@@ -33,13 +36,13 @@ impl Socket {
     pub(crate) fn new(stream: TcpStream, count: &SocketCount, write_timeout: Duration) -> Self {
         // Disable Nagle's algorithm, which would delay small frames such as votes and heartbeats.
         drop(stream.set_nodelay(true));
-        Self { stream, write_timeout, write_timer: None, _count_guard: Arc::clone(&count.0) }
+        Self { stream, write_timeout, write_timer: None, _count_guard: Arc::clone(&count.token) }
     }
 
     /// Passes on the result of a write, or fails if writes have been blocked for `write_timeout`.
     fn apply_write_timeout(
         &mut self,
-        cx: &mut Context<'_>,
+        context: &mut Context<'_>,
         write_result: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
         if write_result.is_ready() {
@@ -47,41 +50,45 @@ impl Socket {
             return write_result;
         }
         let timer = self.write_timer.get_or_insert_with(|| Box::pin(sleep(self.write_timeout)));
-        ready!(timer.as_mut().poll(cx));
+        ready!(timer.as_mut().poll(context));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
 impl AsyncRead for Socket {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_read(context, buffer)
     }
 }
 
 impl AsyncWrite for Socket {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let write_result = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.apply_write_timeout(cx, write_result)
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let write_result = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.apply_write_timeout(context, write_result)
     }
 
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
+        context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let write_result = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.apply_write_timeout(cx, write_result)
+        let write_result = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        self.apply_write_timeout(context, write_result)
     }
 
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(context)
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

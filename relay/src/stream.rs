@@ -31,7 +31,7 @@ const MAX_LAG: u64 = 8_192;
 #[derive(Debug)]
 pub(crate) struct Stream {
     records: VecDeque<Entry>,
-    bytes: usize,
+    total_bytes: usize,
     /// Position of the oldest record in the ring buffer.
     first_position: u64,
     /// Sync points, oldest first. Position 0 is a sync point, because nothing precedes it.
@@ -62,7 +62,7 @@ pub(crate) enum Cursor {
     /// Catching up from this position. `MAX_LAG` does not apply while the ring buffer still holds the position.
     CatchingUp(u64),
     /// Following the live stream from this position.
-    At(u64),
+    Live(u64),
     /// Waiting for a recent sync point to skip to.
     AwaitingSyncPoint {
         /// Position at which the observer stopped reading.
@@ -74,13 +74,13 @@ pub(crate) enum Cursor {
 
 /// Result of reading the stream for an observer.
 #[derive(Debug)]
-pub(crate) enum Next {
+pub(crate) enum StreamRead {
     /// There are no new records.
     Nothing,
     /// A resync round must complete before the observer can continue.
     NeedsRound,
     /// The observer has skipped ahead to a sync point.
-    Start {
+    Skipped {
         /// Global time of the first record.
         at: Time,
         /// Number of records skipped.
@@ -96,7 +96,7 @@ impl Stream {
     pub(crate) fn new() -> Self {
         Self {
             records: VecDeque::new(),
-            bytes: 0,
+            total_bytes: 0,
             first_position: 0,
             sync_points: VecDeque::from([0]),
             round: None,
@@ -114,15 +114,15 @@ impl Stream {
     /// Appends a record, evicting the oldest records if the ring buffer is full.
     pub(crate) fn push(&mut self, record: &Record) {
         let bytes = RecordBatch::encode(record);
-        let kind = self.archive.classify(record);
-        self.bytes += bytes.len();
-        self.records.push_back(Entry { position: self.end_position(), at: record.at, kind, bytes });
-        while self.records.len() > MAX_RECORDS || self.bytes > MAX_BYTES {
+        let retention = self.archive.classify(record);
+        self.total_bytes += bytes.len();
+        self.records.push_back(Entry { position: self.end_position(), at: record.at, retention, bytes });
+        while self.records.len() > MAX_RECORDS || self.total_bytes > MAX_BYTES {
             if self.sync_points.front() == Some(&self.first_position) {
                 self.archive_segment();
             }
             let Some(oldest) = self.records.pop_front() else { break };
-            self.bytes -= oldest.bytes.len();
+            self.total_bytes -= oldest.bytes.len();
             self.first_position += 1;
         }
     }
@@ -136,8 +136,9 @@ impl Stream {
             (None, _) => self.end_position(),
         };
         let key_event_times: Vec<Time> =
-            self.records.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|entry| entry.at).collect();
-        self.archive.add(self.records.iter().take_while(|entry| entry.position < segment_end), &key_event_times);
+            self.records.iter().filter(|entry| entry.retention == Retention::KeyEvent).map(|entry| entry.at).collect();
+        self.archive
+            .add_segment(self.records.iter().take_while(|entry| entry.position < segment_end), &key_event_times);
     }
 
     /// The position of the next record to be appended.
@@ -156,7 +157,7 @@ impl Stream {
         }
         // A few large records can fill the ring buffer too.
         let has_later_sync_point = self.sync_points.back().is_some_and(|sync_point| *sync_point > self.first_position);
-        self.bytes > MAX_BYTES / 2 && !has_later_sync_point && records_since_round > 0
+        self.total_bytes > MAX_BYTES / 2 && !has_later_sync_point && records_since_round > 0
     }
 
     /// Starts a resync round with `members` and returns its number, or `None` if one is already in progress.
@@ -207,7 +208,7 @@ impl Stream {
     }
 
     /// Returns the next output for an observer and advances its cursor.
-    pub(crate) fn next(&mut self, cursor: &mut Cursor, now: Instant) -> Next {
+    pub(crate) fn read_next(&mut self, cursor: &mut Cursor, now: Instant) -> StreamRead {
         self.try_finish_round(now);
         match *cursor {
             Cursor::New => self.read_archive(cursor, 0),
@@ -215,50 +216,54 @@ impl Stream {
             Cursor::CatchingUp(position)
                 if position >= self.first_position && self.end_position() - position > MAX_LAG / 2 =>
             {
-                let (next, position) = self.read(position);
+                let (output, position) = self.read_batch(position);
                 *cursor = Cursor::CatchingUp(position);
-                next
+                output
             }
             Cursor::CatchingUp(position) => {
-                *cursor = Cursor::At(position);
-                self.next(cursor, now)
+                *cursor = Cursor::Live(position);
+                self.read_next(cursor, now)
             }
             Cursor::AwaitingSyncPoint { from, min_sync_point } => match self.sync_points.back().copied() {
                 Some(sync_point) if sync_point >= min_sync_point => self.skip_to(cursor, from, sync_point),
-                Some(_) | None => Next::NeedsRound,
+                Some(_) | None => StreamRead::NeedsRound,
             },
-            Cursor::At(position) if position < self.first_position || self.end_position() - position > MAX_LAG => {
+            Cursor::Live(position) if position < self.first_position || self.end_position() - position > MAX_LAG => {
                 // Require a recent sync point, or the observer would exceed `MAX_LAG` again right away.
                 let min_sync_point = self.end_position().saturating_sub(MAX_LAG / 2).max(position + 1);
                 *cursor = Cursor::AwaitingSyncPoint { from: position, min_sync_point };
-                self.next(cursor, now)
+                self.read_next(cursor, now)
             }
-            Cursor::At(position) => {
-                let (next, position) = self.read(position);
-                *cursor = Cursor::At(position);
-                next
+            Cursor::Live(position) => {
+                let (output, position) = self.read_batch(position);
+                *cursor = Cursor::Live(position);
+                output
             }
         }
     }
 
     /// Makes the observer skip ahead to the next sync point at or after the current end of the stream.
     pub(crate) fn skip_ahead(&self, cursor: &mut Cursor) {
-        if let Cursor::At(from) | Cursor::CatchingUp(from) | Cursor::InArchive(from) = *cursor {
+        if let Cursor::Live(from) | Cursor::CatchingUp(from) | Cursor::InArchive(from) = *cursor {
             *cursor = Cursor::AwaitingSyncPoint { from, min_sync_point: self.end_position() };
         }
     }
 
     /// Reads the archive from position `from`. The cursor moves on to the ring buffer at the oldest sync point.
-    fn read_archive(&self, cursor: &mut Cursor, from: u64) -> Next {
-        let Some(&sync_point) = self.sync_points.front() else { return Next::NeedsRound };
+    fn read_archive(&self, cursor: &mut Cursor, from: u64) -> StreamRead {
+        let Some(&sync_point) = self.sync_points.front() else { return StreamRead::NeedsRound };
         let read = self.archive.read(from, sync_point, self.time_at(sync_point));
-        *cursor = if read.next < sync_point { Cursor::InArchive(read.next) } else { Cursor::CatchingUp(read.next) };
-        Next::Archived(read)
+        *cursor = if read.next_position < sync_point {
+            Cursor::InArchive(read.next_position)
+        } else {
+            Cursor::CatchingUp(read.next_position)
+        };
+        StreamRead::Archived(read)
     }
 
-    fn skip_to(&self, cursor: &mut Cursor, from: u64, sync_point: u64) -> Next {
-        *cursor = Cursor::At(sync_point);
-        Next::Start { at: self.time_at(sync_point), missing: sync_point.saturating_sub(from) }
+    fn skip_to(&self, cursor: &mut Cursor, from: u64, sync_point: u64) -> StreamRead {
+        *cursor = Cursor::Live(sync_point);
+        StreamRead::Skipped { at: self.time_at(sync_point), missing: sync_point.saturating_sub(from) }
     }
 
     fn time_at(&self, sync_point: u64) -> Time {
@@ -271,7 +276,7 @@ impl Stream {
     }
 
     /// Returns the records from position `from` that fit in one frame, and the position after them.
-    fn read(&self, from: u64) -> (Next, u64) {
+    fn read_batch(&self, from: u64) -> (StreamRead, u64) {
         let mut batch = RecordBatch::default();
         let mut position = from;
         while let Some(entry) = self.record_at(position) {
@@ -284,8 +289,8 @@ impl Stream {
             }
             position += 1;
         }
-        let next = if batch.is_empty() { Next::Nothing } else { Next::Records(batch) };
-        (next, position)
+        let output = if batch.is_empty() { StreamRead::Nothing } else { StreamRead::Records(batch) };
+        (output, position)
     }
 }
 
@@ -297,7 +302,7 @@ mod tests {
     use quorumscope_core::wire::Frame;
     use std::time::Duration;
 
-    fn record(stream: &mut Stream, at: Time, body: Body) {
+    fn push_record(stream: &mut Stream, at: Time, body: Body) {
         let id = RecordId { origin: NodeId(1), sequence: stream.end_position() + 1 };
         stream.push(&Record {
             id,
@@ -311,14 +316,14 @@ mod tests {
     }
 
     /// Appends routine records, a millisecond apart.
-    fn push(stream: &mut Stream, count: u64) {
+    fn push_routine_records(stream: &mut Stream, count: u64) {
         for _ in 0..count {
-            record(stream, Time(stream.end_position() * 1_000), Body::DeadlineReached);
+            push_record(stream, Time(stream.end_position() * 1_000), Body::DeadlineReached);
         }
     }
 
-    fn sequences(next: Next) -> Vec<u64> {
-        let Next::Records(batch) = next else { panic!("records, not {next:?}") };
+    fn sequence_numbers(output: StreamRead) -> Vec<u64> {
+        let StreamRead::Records(batch) = output else { panic!("records, not {output:?}") };
         let Ok(Frame::Records(records)) = Frame::decode(&batch.finish(Time(0))) else { panic!("a batch") };
         records.records.iter().map(|record| record.id.sequence).collect()
     }
@@ -332,31 +337,34 @@ mod tests {
         let mut stream = Stream::new();
         let now = Instant::now();
         let mut cursor = Cursor::New;
-        push(&mut stream, 2);
-        assert!(matches!(stream.next(&mut cursor, now), Next::Archived(read) if read.missing == 0));
-        assert_eq!(sequences(stream.next(&mut cursor, now)), [1, 2]);
-        assert!(matches!(stream.next(&mut cursor, now), Next::Nothing));
-        push(&mut stream, 1);
-        assert_eq!(sequences(stream.next(&mut cursor, now)), [3]);
+        push_routine_records(&mut stream, 2);
+        assert!(matches!(stream.read_next(&mut cursor, now), StreamRead::Archived(read) if read.missing == 0));
+        assert_eq!(sequence_numbers(stream.read_next(&mut cursor, now)), [1, 2]);
+        assert!(matches!(stream.read_next(&mut cursor, now), StreamRead::Nothing));
+        push_routine_records(&mut stream, 1);
+        assert_eq!(sequence_numbers(stream.read_next(&mut cursor, now)), [3]);
     }
 
     #[test]
     fn full_ring_evicts_oldest_after_resync() {
         let mut stream = Stream::new();
         let now = Instant::now();
-        push(&mut stream, MAX_RECORDS as u64 / 2 + 1);
+        push_routine_records(&mut stream, MAX_RECORDS as u64 / 2 + 1);
         assert!(stream.is_round_due());
         let number = stream.begin_round(members(), now).expect("no round is in progress");
         assert!(!stream.is_round_due());
         stream.on_response(Role::Host, number, now);
         stream.on_response(Role::Node(NodeId(1)), number, now);
-        push(&mut stream, MAX_RECORDS as u64 - 1);
+        push_routine_records(&mut stream, MAX_RECORDS as u64 - 1);
         assert_eq!(stream.records.len(), MAX_RECORDS);
+
         let mut late_cursor = Cursor::New;
-        let Next::Archived(read) = stream.next(&mut late_cursor, now) else { panic!("an archived segment remains") };
+        let StreamRead::Archived(read) = stream.read_next(&mut late_cursor, now) else {
+            panic!("an archived segment remains")
+        };
         assert_eq!(read.missing, MAX_RECORDS as u64 / 2 + 1);
         assert_eq!(
-            sequences(stream.next(&mut late_cursor, now)).len(),
+            sequence_numbers(stream.read_next(&mut late_cursor, now)).len(),
             MAX_RECORDS - 1,
             "a lagging viewer loses nothing"
         );
@@ -370,30 +378,32 @@ mod tests {
         let fault_position = 20_000;
         while stream.end_position() < 3 * MAX_RECORDS as u64 {
             if stream.end_position() == fault_position {
-                record(&mut stream, Time(fault_position * 1_000), Body::Paused);
+                push_record(&mut stream, Time(fault_position * 1_000), Body::Paused);
             }
-            push(&mut stream, 1);
+            push_routine_records(&mut stream, 1);
             if stream.is_round_due() {
                 stream.begin_round(BTreeSet::new(), now);
             }
         }
+
         assert!(stream.first_position > fault_position);
         let mut late_cursor = Cursor::New;
         let mut archived = Vec::new();
         let mut record_count = 0;
         loop {
-            match stream.next(&mut late_cursor, now) {
-                Next::Archived(read) => {
+            match stream.read_next(&mut late_cursor, now) {
+                StreamRead::Archived(read) => {
                     record_count += read.missing + read.records.len() as u64;
                     archived.extend(read.records);
                 }
-                Next::Nothing => break,
-                next => record_count += sequences(next).len() as u64,
+                StreamRead::Nothing => break,
+                output => record_count += sequence_numbers(output).len() as u64,
             }
         }
+
         assert_eq!(record_count, stream.end_position());
         let key_event_times: Vec<Time> =
-            archived.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|entry| entry.at).collect();
+            archived.iter().filter(|entry| entry.retention == Retention::KeyEvent).map(|entry| entry.at).collect();
         assert_eq!(key_event_times, [Time(fault_position * 1_000)]);
         assert_eq!(archived.len(), 1_501, "1 s before and 0.5 s after");
     }
@@ -402,26 +412,31 @@ mod tests {
     fn slow_observer_skips_to_next_sync_point() {
         let mut stream = Stream::new();
         let now = Instant::now();
-        let mut slow_cursor = Cursor::At(0);
-        push(&mut stream, MAX_LAG + 5);
-        assert!(matches!(stream.next(&mut slow_cursor, now), Next::NeedsRound));
+        let mut slow_cursor = Cursor::Live(0);
+        push_routine_records(&mut stream, MAX_LAG + 5);
+        assert!(matches!(stream.read_next(&mut slow_cursor, now), StreamRead::NeedsRound));
         let number = stream.begin_round(members(), now).expect("no round is in progress");
         stream.on_response(Role::Host, number, now);
-        assert!(matches!(stream.next(&mut slow_cursor, now), Next::NeedsRound), "one node has not responded");
-        push(&mut stream, 1);
+        assert!(
+            matches!(stream.read_next(&mut slow_cursor, now), StreamRead::NeedsRound),
+            "one node has not responded"
+        );
+        push_routine_records(&mut stream, 1);
         stream.on_left(Role::Node(NodeId(1)), now);
-        assert!(matches!(stream.next(&mut slow_cursor, now), Next::Start { missing, .. } if missing == MAX_LAG + 5));
-        assert_eq!(sequences(stream.next(&mut slow_cursor, now)), [MAX_LAG + 6]);
+        assert!(
+            matches!(stream.read_next(&mut slow_cursor, now), StreamRead::Skipped { missing, .. } if missing == MAX_LAG + 5)
+        );
+        assert_eq!(sequence_numbers(stream.read_next(&mut slow_cursor, now)), [MAX_LAG + 6]);
     }
 
     #[test]
     fn observer_within_max_lag_never_skips() {
         let mut stream = Stream::new();
         let now = Instant::now();
-        let mut cursor = Cursor::At(0);
+        let mut cursor = Cursor::Live(0);
         for _ in 0..10 {
-            push(&mut stream, MAX_LAG);
-            assert_eq!(sequences(stream.next(&mut cursor, now)).len() as u64, MAX_LAG);
+            push_routine_records(&mut stream, MAX_LAG);
+            assert_eq!(sequence_numbers(stream.read_next(&mut cursor, now)).len() as u64, MAX_LAG);
         }
     }
 
@@ -429,11 +444,11 @@ mod tests {
     fn resync_times_out_on_silent_member() {
         let mut stream = Stream::new();
         let now = Instant::now();
-        let mut slow_cursor = Cursor::At(0);
-        push(&mut stream, MAX_LAG + 1);
-        assert!(matches!(stream.next(&mut slow_cursor, now), Next::NeedsRound));
+        let mut slow_cursor = Cursor::Live(0);
+        push_routine_records(&mut stream, MAX_LAG + 1);
+        assert!(matches!(stream.read_next(&mut slow_cursor, now), StreamRead::NeedsRound));
         stream.begin_round(members(), now);
         let later = now + ROUND_TIMEOUT + Duration::from_millis(1);
-        assert!(matches!(stream.next(&mut slow_cursor, later), Next::Start { .. }));
+        assert!(matches!(stream.read_next(&mut slow_cursor, later), StreamRead::Skipped { .. }));
     }
 }

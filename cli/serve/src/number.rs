@@ -9,10 +9,13 @@ pub fn integer<N: TryFrom<u64> + 'static>(
     range: RangeInclusive<u64>,
 ) -> impl Fn(&str) -> Result<N, String> + Clone + Send + Sync + 'static {
     move |text| {
-        let number = text.parse::<u64>().ok().filter(|number| range.contains(number));
-        number
-            .and_then(|number| N::try_from(number).ok())
-            .ok_or_else(|| format!("expected an integer from {} to {}", range.start(), range.end()))
+        if let Ok(number) = text.parse::<u64>()
+            && range.contains(&number)
+            && let Ok(converted) = N::try_from(number)
+        {
+            return Ok(converted);
+        }
+        Err(format!("expected an integer from {} to {}", range.start(), range.end()))
     }
 }
 

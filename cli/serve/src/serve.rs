@@ -27,9 +27,11 @@ use crate::number::integer;
 use crate::page::{self, NO_PAGE_HINT};
 use crate::process::{MAX_CONNECTIONS, raise_file_limit, shutdown_signal};
 
+const DEFAULT_PORT: u16 = 8080;
+
 /// Snapshot settings for native nodes. The log stays far below the frame size limit, and a briefly disconnected node
 /// can catch up without a snapshot.
-const SNAPSHOTS: SnapshotConfig = SnapshotConfig {
+const SNAPSHOT_CONFIG: SnapshotConfig = SnapshotConfig {
     threshold: 1_024,
     threshold_bytes: 1 << 20,
     interval: TimeDelta(0),
@@ -49,7 +51,7 @@ const SNAPSHOTS: SnapshotConfig = SnapshotConfig {
   quorumscope serve --class --max-tabs 60")]
 pub struct Serve {
     /// Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080, or 0.0.0.0:8080 with --class]
-    #[arg(long, value_name = "ADDRESS:PORT", value_parser = listen)]
+    #[arg(long, value_name = "ADDRESS:PORT", value_parser = parse_listen_address)]
     listen: Option<SocketAddr>,
     /// Use standard input as the listening socket, as `./run` does
     #[arg(long)]
@@ -64,7 +66,7 @@ pub struct Serve {
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = integer::<u32>(0..=16))]
     spares: u32,
     /// Network profile for timeouts and windows: lan, wan or throughput
-    #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = profile(), hide_possible_values = true)]
+    #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = profile_parser(), hide_possible_values = true)]
     profile: Profile,
     /// Directory for the nodes' logs, so that the cluster survives a restart [default: in memory]
     #[arg(long, value_name = "DIR")]
@@ -84,21 +86,21 @@ pub struct Serve {
 
 impl Serve {
     /// The number of voters. Four is the smallest cluster that tolerates one Byzantine node.
-    fn nodes(&self) -> u32 {
+    fn voter_count(&self) -> u32 {
         self.nodes.unwrap_or(if self.protocol.is_byzantine() { 4 } else { 3 })
     }
 
     /// Rejects the options that the protocol does not support.
-    fn check(&self) -> Result<(), ServeError> {
+    fn check_protocol_support(&self) -> Result<(), ServeError> {
         let protocol = self.protocol;
         if protocol.is_byzantine() && self.spares > 0 {
             return Err(ServeError::Input(format!(
                 "the page cannot add spares to a {protocol} cluster; remove --spares"
             )));
         }
-        if !accepts_tabs(protocol) && (self.tabs.class || self.tabs.are_set()) {
-            let fix = "choose another --protocol, or remove the options for tabs";
-            return Err(ServeError::Input(format!("a browser tab cannot run {protocol}; {fix}")));
+        if !accepts_tabs(protocol) && (self.tabs.class || self.tabs.has_tab_options()) {
+            let remedy = "choose another --protocol, or remove the options for tabs";
+            return Err(ServeError::Input(format!("a browser tab cannot run {protocol}; {remedy}")));
         }
         Ok(())
     }
@@ -109,11 +111,11 @@ fn accepts_tabs(protocol: ProtocolKind) -> bool {
 }
 
 /// Parses the value of `--listen`.
-pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
+pub fn parse_listen_address(text: &str) -> Result<SocketAddr, &'static str> {
     text.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:8080")
 }
 
-fn profile() -> impl TypedValueParser<Value = Profile> {
+fn profile_parser() -> impl TypedValueParser<Value = Profile> {
     let find = |name: String| Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or("unknown profile");
     PossibleValuesParser::new(Profile::ALL.map(Profile::name)).try_map(find)
 }
@@ -184,62 +186,73 @@ fn serve_on_new_runtime(arguments: &Serve) -> Result<(), ServeError> {
 }
 
 async fn serve(arguments: &Serve) -> Result<(), ServeError> {
-    arguments.check()?;
+    arguments.check_protocol_support()?;
     let page = find_page(arguments.web_dir.as_deref())?;
     let watched = arguments.watch.as_ref().map(NodeConfig::load).transpose()?;
-    let node = match &watched {
-        Some(config) => token_of(config)?,
+    let node_token = match &watched {
+        Some(config) => read_node_token(config)?,
         None => random_token()?,
     };
-    let tokens = Tokens { node, observer: random_token()?, controller: random_token()?, host: random_token()? };
-    let options = &arguments.tabs;
+    let tokens =
+        Tokens { node: node_token, observer: random_token()?, controller: random_token()?, host: random_token()? };
+    let tab_options = &arguments.tabs;
     let data = arguments.data.as_deref();
-    let relay_token = relay_token(options, watched.as_ref().map(|config| (config, &tokens)))?;
+    let relay_token = relay_token(tab_options, watched.as_ref().map(|config| (config, &tokens)))?;
 
-    let phones_connect_directly = options.class && options.relay.is_none();
+    let phones_connect_directly = tab_options.class && tab_options.relay.is_none();
     let default_ip = if phones_connect_directly { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
     let settings = Settings {
-        listen: arguments.listen.unwrap_or(SocketAddr::from((default_ip, 8080))),
+        listen: arguments.listen.unwrap_or(SocketAddr::from((default_ip, DEFAULT_PORT))),
         page: Some(page),
-        allowed_hosts: arguments.allow_host.iter().cloned().chain(options.public_name()).collect(),
+        allowed_hosts: arguments.allow_host.iter().cloned().chain(tab_options.public_name()).collect(),
         rooms: vec![RoomSettings { name: ROOM.into(), tokens: tokens.clone() }],
     };
     let relay = if arguments.listener_on_stdin { relay_on_stdin(settings)? } else { Relay::bind(settings).await? };
-    let address = reachable(relay.address());
-    let watching = format!("Watching the nodes that connect to ws://{address}{PEER_PATH}.");
+    let address = reachable_address(relay.address());
+
+    // Watched nodes need no host, unless tabs may join them.
+    let watching_message = format!("Watching the nodes that connect to ws://{address}{PEER_PATH}.");
     let watched = watched.map(|config| (Daemon::describe(&config), config));
     if let Some((cluster, _)) = &watched {
         relay.watch(ROOM, cluster.clone());
-        if options.tabs.is_none() {
-            announce(address, &tokens, None, &watching);
+        if tab_options.tabs.is_none() {
+            print_links(address, &tokens, None, &watching_message);
             return Ok(relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await?);
         }
     }
+
+    // Without tabs, the host only runs the native nodes.
     let settings = host_settings(arguments, address, &tokens);
     if !accepts_tabs(arguments.protocol) {
         let host = Host::start(settings)?;
-        announce(address, &tokens, None, &startup_message(arguments));
+        print_links(address, &tokens, None, &startup_message(arguments));
         let result = relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await;
         host.stop().await;
         return Ok(result?);
     }
-    let tabs = Tabs::open(options.settings(arguments.protocol, relay.address(), data)?, relay_token)?;
-    let switch = SwitchSettings { token: tabs.token(), max_connections: raise_file_limit(MAX_CONNECTIONS) };
+
+    // With tabs, the relay also runs a switch and the presenter's endpoint.
+    let tabs = Tabs::open(tab_options.settings(arguments.protocol, relay.address(), data)?, relay_token)?;
+    let switch_settings = SwitchSettings { token: tabs.token(), max_connections: raise_file_limit(MAX_CONNECTIONS) };
     let (description, (host, presenter)) = match watched {
         Some((cluster, config)) => {
-            let key: String = tabs.key().0.iter().map(|byte| format!("{byte:02x}")).collect();
-            let text = format!("{watching}\nA node accepts tabs if its [relay] has tabs_host = \"{key}\".");
+            let key_hex: String = tabs.key().0.iter().map(|byte| format!("{byte:02x}")).collect();
+            let text = format!("{watching_message}\nA node accepts tabs if its [relay] has tabs_host = \"{key_hex}\".");
             (text, Host::for_daemons(settings, tabs, &config, cluster)?)
         }
-        None if options.class => (options.startup_message(arguments.protocol), Host::start_with(settings, tabs)?),
+        None if tab_options.class => {
+            (tab_options.startup_message(arguments.protocol), Host::start_with(settings, tabs)?)
+        }
         None => (startup_message(arguments), Host::start_with(settings, tabs)?),
     };
+
     let Presenter { link, overview, commands, mut error } = presenter;
-    if options.class {
+    if tab_options.class {
         print!("{}", tabs::terminal_qr_code(&link));
     }
-    announce(address, &tokens, Some(&link), &description);
-    let (stopping, is_stopping) = tokio::sync::watch::channel(false);
+    print_links(address, &tokens, Some(&link), &description);
+
+    let (stopping_sender, is_stopping) = tokio::sync::watch::channel(false);
     // This task ends when the host stops.
     let mut error_reporter = tokio::spawn(async move {
         while error.changed().await.is_ok() {
@@ -251,10 +264,11 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
             }
         }
     });
+
     let relay = relay
         .with_presenter(PresenterChannels { overview, commands }, tokens)
-        .with_switch(Arc::new(Switch::new(switch)));
-    let signal = shutdown_signal().map(move |()| _ = stopping.send_replace(true));
+        .with_switch(Arc::new(Switch::new(switch_settings)));
+    let signal = shutdown_signal().map(move |()| _ = stopping_sender.send_replace(true));
     let result = tokio::select! {
         result = relay.run(signal) => result.map_err(ServeError::from),
         _ = &mut error_reporter => Err(ServeError::HostEnded),
@@ -275,7 +289,7 @@ fn relay_on_stdin(settings: Settings) -> Result<Relay, ServeError> {
 fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>) -> Result<Option<String>, ServeError> {
     let reject = |problem: &str| Err(ServeError::Input(problem.into()));
     match (watched, &options.relay_token_file) {
-        (Some(_), _) if options.tabs.is_none() && options.are_set() => {
+        (Some(_), _) if options.tabs.is_none() && options.has_tab_options() => {
             reject("watched nodes accept tabs only with --tabs FILE; add that option")
         }
         (Some((config, _)), _) if options.tabs.is_some() && !config.is_plain_raft() => {
@@ -293,9 +307,12 @@ fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>)
 /// Builds the host settings. Class mode starts with one native node, which uses the same WAN timeouts as the phones.
 fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> HostSettings {
     let (name, config) = if arguments.tabs.class {
-        ("a class".into(), config(Profile::Wan, 1))
+        ("a class".into(), raft_config(Profile::Wan, 1))
     } else {
-        (native_nodes(arguments.nodes() + arguments.spares), config(arguments.profile, arguments.nodes()))
+        (
+            describe_node_count(arguments.voter_count() + arguments.spares),
+            raft_config(arguments.profile, arguments.voter_count()),
+        )
     };
     HostSettings {
         name,
@@ -312,31 +329,31 @@ fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> Hos
 
 /// Reads a relay's token.
 pub fn read_token(file: &Path) -> Result<String, String> {
-    let fix = "write a secret into it, for example with `openssl rand -hex 16`";
+    let remedy = "write a secret into it, for example with `openssl rand -hex 16`";
     match std::fs::read_to_string(file) {
         Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
-        Ok(_) => Err(format!("{}: the token must have 16 to 128 characters; {fix}", file.display())),
-        Err(error) => Err(format!("{}: {error}; {fix}", file.display())),
+        Ok(_) => Err(format!("{}: the token must have 16 to 128 characters; {remedy}", file.display())),
+        Err(error) => Err(format!("{}: {error}; {remedy}", file.display())),
     }
 }
 
-fn token_of(config: &NodeConfig) -> Result<String, ServeError> {
+fn read_node_token(config: &NodeConfig) -> Result<String, ServeError> {
     let file = config.relay.token_file.as_ref().ok_or(ServeError::NoRelay)?;
     read_token(file).map_err(ServeError::Input)
 }
 
 /// Returns the Raft configuration for a cluster of `nodes` voters.
-fn config(profile: Profile, nodes: u32) -> Config<AllOn> {
-    Config { snapshots: SNAPSHOTS, ..Config::of(profile, (1..=nodes).map(NodeId).collect(), AllOn) }
+fn raft_config(profile: Profile, nodes: u32) -> Config<AllOn> {
+    Config { snapshots: SNAPSHOT_CONFIG, ..Config::of(profile, (1..=nodes).map(NodeId).collect(), AllOn) }
 }
 
-fn native_nodes(count: u32) -> String {
+fn describe_node_count(count: u32) -> String {
     if count == 1 { "1 native node".into() } else { format!("{count} native nodes") }
 }
 
 fn startup_message(arguments: &Serve) -> String {
     let Serve { protocol, spares, profile, data, .. } = arguments;
-    let nodes = native_nodes(arguments.nodes());
+    let nodes = describe_node_count(arguments.voter_count());
     let spares = match spares {
         0 => String::new(),
         1 => " and 1 spare".into(),
@@ -352,7 +369,7 @@ fn startup_message(arguments: &Serve) -> String {
 
 /// Returns the page in the named directory. Without one, returns the embedded page, or else the page in `dist`.
 pub fn find_page(web_dir: Option<&Path>) -> Result<Page, ServeError> {
-    let page = page::choose(web_dir);
+    let page = page::from_dir_or_default(web_dir);
     match (page.text("index.html"), web_dir) {
         (Some(_), _) => Ok(page),
         (None, Some(dir)) => Err(ServeError::NoPage(dir.into())),
@@ -361,7 +378,7 @@ pub fn find_page(web_dir: Option<&Path>) -> Result<Page, ServeError> {
 }
 
 /// Returns a locally reachable address for a listener, replacing an unspecified IP with loopback.
-pub fn reachable(listen_address: SocketAddr) -> SocketAddr {
+pub fn reachable_address(listen_address: SocketAddr) -> SocketAddr {
     let ip = match listen_address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
@@ -370,7 +387,7 @@ pub fn reachable(listen_address: SocketAddr) -> SocketAddr {
     SocketAddr::new(ip, listen_address.port())
 }
 
-fn announce(address: SocketAddr, tokens: &Tokens, invitation: Option<&str>, description: &str) {
+fn print_links(address: SocketAddr, tokens: &Tokens, invitation: Option<&str>, description: &str) {
     println!("page          http://{address}/");
     println!("live cluster  http://{address}/#live={ROOM}&token={}", tokens.controller);
     if let Some(link) = invitation {
@@ -394,13 +411,13 @@ mod tests {
     #[test]
     fn every_profile_yields_valid_config() {
         for profile in Profile::ALL {
-            let config = config(profile, 3);
-            assert_eq!((config.validate(), config.snapshots), (Ok(()), SNAPSHOTS));
+            let config = raft_config(profile, 3);
+            assert_eq!((config.validate(), config.snapshots), (Ok(()), SNAPSHOT_CONFIG));
             assert_eq!(config.election_timeout, Config::of(profile, vec![NodeId(1)], AllOn).election_timeout);
         }
     }
 
-    fn parse(line: &str) -> Serve {
+    fn parse_arguments(line: &str) -> Serve {
         let command = <Serve as clap::Args>::augment_args(clap::Command::new("serve").no_binary_name(true));
         clap::FromArgMatches::from_arg_matches(&command.get_matches_from(line.split_whitespace())).unwrap()
     }
@@ -413,22 +430,22 @@ mod tests {
             ("--nodes 1", "1 native node, protocol raft,"),
             ("--protocol hotstuff", "4 native nodes, protocol hotstuff,"),
         ] {
-            assert!(startup_message(&parse(line)).starts_with(start), "{line}");
+            assert!(startup_message(&parse_arguments(line)).starts_with(start), "{line}");
         }
     }
 
     #[test]
     fn options_must_fit_the_protocol() {
         for line in ["--protocol hybrid --spares 1", "--protocol paxos --class", "--protocol hotstuff --max-tabs 2"] {
-            assert_eq!(parse(line).check().unwrap_err().code(), 2, "{line}");
+            assert_eq!(parse_arguments(line).check_protocol_support().unwrap_err().code(), 2, "{line}");
         }
-        assert!(parse("--protocol paxos --spares 1").check().is_ok());
+        assert!(parse_arguments("--protocol paxos --spares 1").check_protocol_support().is_ok());
     }
 
     #[test]
     fn unspecified_address_maps_to_loopback() {
-        assert_eq!(reachable("0.0.0.0:80".parse().unwrap()), "127.0.0.1:80".parse().unwrap());
-        assert_eq!(reachable("[::]:80".parse().unwrap()), "[::1]:80".parse().unwrap());
-        assert_eq!(reachable("10.0.0.1:80".parse().unwrap()), "10.0.0.1:80".parse().unwrap());
+        assert_eq!(reachable_address("0.0.0.0:80".parse().unwrap()), "127.0.0.1:80".parse().unwrap());
+        assert_eq!(reachable_address("[::]:80".parse().unwrap()), "[::1]:80".parse().unwrap());
+        assert_eq!(reachable_address("10.0.0.1:80".parse().unwrap()), "10.0.0.1:80".parse().unwrap());
     }
 }

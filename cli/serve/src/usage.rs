@@ -5,6 +5,9 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{Command, FromArgMatches};
 
+/// The exit code for invalid arguments.
+const USAGE_EXIT_CODE: u8 = 2;
+
 /// Parses the arguments of this process.
 ///
 /// # Errors
@@ -22,17 +25,23 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
             // Ignore write errors, such as a closed pipe.
             let _ = error.print();
             if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
-                return ExitCode::from(2);
+                return ExitCode::from(USAGE_EXIT_CODE);
             }
             ExitCode::SUCCESS
         }
         _ => {
-            let text = error.to_string();
-            let parts = text.lines().map(str::trim).filter(|part| !part.is_empty() && !part.starts_with("Usage:"));
-            let line: Vec<&str> = parts.filter(|part| !part.starts_with("For more information")).collect();
-            let line = line.join("; ").replace(":; ", ": ");
-            eprintln!("quorumscope: {} (see --help)", line.trim_start_matches("error: "));
-            ExitCode::from(2)
+            eprintln!("quorumscope: {} (see --help)", to_single_line(error));
+            ExitCode::from(USAGE_EXIT_CODE)
         }
     }
+}
+
+/// Joins the lines of clap's message, without its usage and its pointer to the help.
+fn to_single_line(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let is_relevant =
+        |line: &&str| !line.is_empty() && !line.starts_with("Usage:") && !line.starts_with("For more information");
+    let lines: Vec<&str> = text.lines().map(str::trim).filter(is_relevant).collect();
+    let joined = lines.join("; ").replace(":; ", ": ");
+    joined.trim_start_matches("error: ").to_owned()
 }

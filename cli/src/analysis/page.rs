@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::failure::Failure;
 use crate::page::{self, NO_PAGE_HINT};
 use crate::report;
-use crate::serve::{listen, reachable};
+use crate::serve::{parse_listen_address, reachable_address};
 
 const PAGE: &str = "analysis.html";
 
@@ -20,7 +20,7 @@ pub struct PageOptions {
     #[arg(long, alias = "page")]
     web: bool,
     /// Address to listen on; port 0 picks a free port. Anyone who can connect can read the analysis
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = listen, requires = "web")]
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = parse_listen_address, requires = "web")]
     listen: SocketAddr,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, alias = "page-dir", value_name = "DIR", requires = "web")]
@@ -30,7 +30,7 @@ pub struct PageOptions {
 impl PageOptions {
     /// Returns whether `--web` is set. Fails if it is set but the page has not been built.
     pub fn is_enabled(&self) -> Result<bool, Failure> {
-        if self.web && page::choose(self.web_dir.as_deref()).text(PAGE).is_none() {
+        if self.web && page::from_dir_or_default(self.web_dir.as_deref()).text(PAGE).is_none() {
             let location = self.web_dir.as_ref().map_or("this binary or in dist".into(), |dir| dir.to_string_lossy());
             let fix = format!("{NO_PAGE_HINT}, or pass a directory with --web-dir DIR");
             return Err(Failure::input(format!("there is no {PAGE} in {location}: {fix}")));
@@ -40,12 +40,12 @@ impl PageOptions {
 
     /// Prints the address, and serves in the background until the event loop ends.
     pub async fn serve(&self, analysis: watch::Receiver<PublishedAnalysis>) -> Result<(), Failure> {
-        let page = Some(page::choose(self.web_dir.as_deref()));
+        let page = Some(page::from_dir_or_default(self.web_dir.as_deref()));
         let relay = Relay::bind(Settings { listen: self.listen, page, allowed_hosts: Vec::new(), rooms: Vec::new() });
         let relay = relay.await.map_err(|error| Failure::environment(error.to_string()))?.with_analysis(analysis);
         report::print(&format!(
             "page  http://{}/{PAGE}#analysis.json\nStop with Ctrl-C.\n",
-            reachable(relay.address())
+            reachable_address(relay.address())
         ))?;
         tokio::spawn(relay.run(std::future::pending()));
         Ok(())

@@ -16,20 +16,20 @@ use quorumscope_node::{DiskResult, DiskStateMachine as _, ProtocolKind};
 #[test]
 fn sqlite_survives_kills_under_raft() -> DiskResult {
     child::run_if_requested()?;
-    scenarios::kills(ProtocolKind::Raft, 7)
+    scenarios::survive_kills(ProtocolKind::Raft, 7)
 }
 
 #[test]
 fn sqlite_survives_kills_under_paxos() -> DiskResult {
     child::run_if_requested()?;
-    scenarios::kills(ProtocolKind::Paxos, 7)
+    scenarios::survive_kills(ProtocolKind::Paxos, 7)
 }
 
 /// The database is larger than both the limit on memory and the limit on what a restart reads.
 #[test]
 fn sqlite_state_stays_out_of_memory() -> DiskResult {
     child::run_if_requested()?;
-    scenarios::memory(ProtocolKind::Raft, 140, scenarios::DEFAULT_ROW_BYTES)
+    scenarios::measure_memory(ProtocolKind::Raft, 140, scenarios::DEFAULT_ROW_BYTES)
 }
 
 /// Migration tools keep the version of the schema there.

@@ -30,7 +30,7 @@ const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(1);
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// A leadership transfer is repeated after this many election timeouts. The leader accepts no command during the first.
-const TRANSFER_TIMEOUTS: u32 = 4;
+const TRANSFER_ELECTION_TIMEOUTS: u32 = 4;
 
 const TIMED_OUT: RequestError = RequestError::OutcomeUnknown(UnknownOutcome::TimedOut);
 
@@ -77,8 +77,9 @@ impl<S: StateMachine> Handle<S> {
         let goal = MembershipGoal { voters: add.to_vec(), removed: remove.to_vec(), observers: Vec::new() };
         let protocol = self.connection.config.cluster.protocol;
         let operation = if protocol.is_byzantine() {
-            let unsigned = || Rejection::Membership(format!("{protocol} needs the operator's signature; pass ca.key"));
-            Operation::ChangeEpoch(goal, authority.ok_or_else(unsigned)?)
+            let missing_signature =
+                || Rejection::Membership(format!("{protocol} needs the operator's signature; pass ca.key"));
+            Operation::ChangeEpoch(goal, authority.ok_or_else(missing_signature)?)
         } else {
             Operation::ChangeMembers(goal)
         };
@@ -103,7 +104,7 @@ impl<S: StateMachine> Handle<S> {
     /// # }
     /// ```
     pub async fn add_observer(&self, observer: NodeId) -> Result<(), RequestError> {
-        self.connection.check_observers()?;
+        self.connection.check_observers_supported()?;
         let goal = MembershipGoal { observers: vec![observer], ..MembershipGoal::default() };
         let span = info_span!("consensus.add_observer", node = %self.id(), %observer);
         self.connection.administer(Operation::ChangeMembers(goal), self.deadline()).instrument(span).await
@@ -123,7 +124,7 @@ impl<S: StateMachine> Handle<S> {
     /// # }
     /// ```
     pub async fn remove_observer(&self, observer: NodeId) -> Result<(), RequestError> {
-        self.connection.check_observers()?;
+        self.connection.check_observers_supported()?;
         let span = info_span!("consensus.remove_observer", node = %self.id(), %observer);
         self.connection.administer(Operation::RemoveObserver(observer), self.deadline()).instrument(span).await
     }
@@ -144,7 +145,7 @@ impl<S: StateMachine> Handle<S> {
     /// # }
     /// ```
     pub async fn transfer_leadership(&self, to: NodeId) -> Result<(), RequestError> {
-        self.connection.administrator(None).check_transfer().map_err(|error| unsupported(&error))?;
+        self.connection.administrator(None).check_transfer().map_err(|error| unsupported_rejection(&error))?;
         let span = info_span!("consensus.transfer_leadership", node = %self.id(), %to);
         self.connection.administer(Operation::Transfer(to), self.deadline()).instrument(span).await
     }
@@ -171,8 +172,8 @@ impl<S: StateMachine> Handle<S> {
         let snapshot = administrator.snapshot().instrument(info_span!("consensus.take_snapshot", node = %self.id()));
         match timeout_at(self.deadline(), snapshot).await.map_err(|_| TIMED_OUT)? {
             Ok(observation) => Ok(observation.snapshot_index),
-            Err(AdminError::Stopped) => Err(self.connection.stopped_meanwhile().await),
-            Err(error) => Err(unsupported(&error).into()),
+            Err(AdminError::Stopped) => Err(self.connection.stopped_error().await),
+            Err(error) => Err(unsupported_rejection(&error).into()),
         }
     }
 }
@@ -182,12 +183,12 @@ impl Operation<'_> {
     fn forwarded_goal(&self) -> Option<MembershipGoal> {
         match self {
             Self::ChangeMembers(goal) => Some(goal.clone()),
-            Self::RemoveObserver(node) => Some(removal_of(*node)),
+            Self::RemoveObserver(node) => Some(removal_goal(*node)),
             Self::ChangeEpoch(..) | Self::Transfer(_) => None,
         }
     }
 
-    fn rejection(&self, error: &AdminError) -> Rejection {
+    fn rejection_for(&self, error: &AdminError) -> Rejection {
         match self {
             Self::ChangeMembers(_) | Self::ChangeEpoch(..) | Self::RemoveObserver(_) => {
                 Rejection::Membership(error.to_string())
@@ -201,28 +202,30 @@ impl Connection {
     async fn administer(&self, operation: Operation<'_>, deadline: Instant) -> Result<(), RequestError> {
         // A stale view could make the operation look complete.
         let observation = self.observe_after_barrier(deadline).await?;
-        let Some(goal) = operation.forwarded_goal() else { return self.retry(&operation, observation, deadline).await };
+        let Some(goal) = operation.forwarded_goal() else {
+            return self.retry_operation(&operation, observation, deadline).await;
+        };
         tokio::select! {
             biased;
-            result = self.retry(&operation, observation.clone(), deadline) => result,
-            () = self.confirm_by_peers(&goal, &observation) => Ok(()),
+            result = self.retry_operation(&operation, observation.clone(), deadline) => result,
+            () = self.wait_for_peer_confirmation(&goal, &observation) => Ok(()),
         }
     }
 
     /// Waits until a peer has reached `goal` after the observation `before`. If the leader's confirmation is lost, a
     /// removed node has no other way to learn the outcome.
-    async fn confirm_by_peers(&self, goal: &MembershipGoal, before: &Observation) {
+    async fn wait_for_peer_confirmation(&self, goal: &MembershipGoal, before: &Observation) {
         loop {
             sleep(CONFIRMATION_INTERVAL).await;
             for peer in before.members.voters.iter().chain(&goal.voters) {
                 if self.administrator(Some(*peer)).has_reached(goal, before.status.applied).await {
-                    return self.learn_of(&goal.remaining(&before.members).unwrap_or_default()).await;
+                    return self.wait_for_local_effect(&goal.remaining(&before.members).unwrap_or_default()).await;
                 }
             }
         }
     }
 
-    async fn retry(
+    async fn retry_operation(
         &self,
         operation: &Operation<'_>,
         mut observation: Observation,
@@ -231,20 +234,22 @@ impl Connection {
         // Whether an earlier attempt may still take effect.
         let mut is_in_doubt = false;
         let mut last_rejection = Rejection::Unavailable;
+
         let rejection = loop {
-            let attempt = timeout_at(deadline + GRACE_PERIOD, self.attempt(operation, observation));
+            let attempt = timeout_at(deadline + GRACE_PERIOD, self.attempt_once(operation, observation));
             let Err(error) = attempt.await.map_err(|_| TIMED_OUT)? else { return Ok(()) };
             match error {
                 AdminError::Unconfirmed => is_in_doubt = true,
                 AdminError::NotLeader(leader) => last_rejection = Rejection::NotLeader(leader),
-                AdminError::NotYet(_) => last_rejection = operation.rejection(&error),
+                AdminError::NotYet(_) => last_rejection = operation.rejection_for(&error),
                 // The earlier attempt may have made this one invalid.
                 AdminError::Rejected(_) if is_in_doubt => {}
-                AdminError::Rejected(_) | AdminError::InvalidSignature => break operation.rejection(&error),
-                AdminError::Unsupported(..) => break unsupported(&error),
+                AdminError::Rejected(_) | AdminError::InvalidSignature => break operation.rejection_for(&error),
+                AdminError::Unsupported(..) => break unsupported_rejection(&error),
                 AdminError::NotAVoter => break Rejection::NotAVoter,
-                AdminError::Stopped => return Err(self.stopped_meanwhile().await),
+                AdminError::Stopped => return Err(self.stopped_error().await),
             }
+
             sleep(ATTEMPT_INTERVAL).await;
             if Instant::now() >= deadline {
                 break last_rejection;
@@ -255,6 +260,7 @@ impl Connection {
                 Err(rejection) => break rejection,
             };
         };
+
         if !is_in_doubt {
             return Err(rejection.into());
         }
@@ -262,14 +268,14 @@ impl Connection {
         Err(RequestError::OutcomeUnknown(cause))
     }
 
-    async fn attempt(&self, operation: &Operation<'_>, observation: Observation) -> Result<(), AdminError> {
+    async fn attempt_once(&self, operation: &Operation<'_>, observation: Observation) -> Result<(), AdminError> {
         match operation {
             Operation::ChangeMembers(goal) => self.change_members(goal, observation).await,
             Operation::ChangeEpoch(goal, authority) => self.change_epoch(goal, authority, observation).await,
             Operation::RemoveObserver(node) if observation.members.is_full_member(*node) => {
                 Err(AdminError::Rejected(format!("{node} is not an observer; remove it with `change_voters`")))
             }
-            Operation::RemoveObserver(node) => self.change_members(&removal_of(*node), observation).await,
+            Operation::RemoveObserver(node) => self.change_members(&removal_goal(*node), observation).await,
             Operation::Transfer(to) => self.transfer(*to, observation).await,
         }
     }
@@ -283,13 +289,13 @@ impl Connection {
         while let Some(change) = goal.next_change(&members) {
             let index = administrator.begin_change(&change).await?;
             (_, members) = administrator.complete_change(&change, index).await?;
-            self.learn_of(&change).await;
+            self.wait_for_local_effect(&change).await;
         }
         Ok(())
     }
 
     /// Waits briefly until this node's own status shows a committed change. A removed node may never learn of it.
-    async fn learn_of(&self, change: &MembershipChange) {
+    async fn wait_for_local_effect(&self, change: &MembershipChange) {
         if change.remove.contains(&self.config.node.id) {
             return;
         }
@@ -318,14 +324,15 @@ impl Connection {
         self.replica.change_voters(&change, signature, &self.config, &peers).await.map(drop)
     }
 
-    async fn transfer(&self, to: NodeId, observation: Observation) -> Result<(), AdminError> {
-        let is_connected = to == self.config.node.id || self.peers.upgrade().is_some_and(|peers| peers.is_linked(to));
-        if observation.members.is_voter(to) && !is_connected {
-            return Err(AdminError::NotYet(format!("{to} is not connected; start it, or choose another voter")));
+    async fn transfer(&self, target: NodeId, observation: Observation) -> Result<(), AdminError> {
+        let is_connected =
+            target == self.config.node.id || self.peers.upgrade().is_some_and(|peers| peers.is_linked(target));
+        if observation.members.is_voter(target) && !is_connected {
+            return Err(AdminError::NotYet(format!("{target} is not connected; start it, or choose another voter")));
         }
-        let limit = TRANSFER_TIMEOUTS * settings::max_election_timeout(&self.config);
+        let transfer_timeout = TRANSFER_ELECTION_TIMEOUTS * settings::max_election_timeout(&self.config);
         let administrator = self.administrator(observation.status.leader);
-        timeout(limit, administrator.transfer(to)).await.map_err(|_| AdminError::Unconfirmed)?.map(drop)
+        timeout(transfer_timeout, administrator.transfer(target)).await.map_err(|_| AdminError::Unconfirmed)?.map(drop)
     }
 
     pub(super) fn administrator(&self, leader: Option<NodeId>) -> Administrator<'_> {
@@ -333,23 +340,26 @@ impl Connection {
         Administrator { replica: &self.replica, protocol: self.config.cluster.protocol, leader }
     }
 
-    fn check_observers(&self) -> Result<(), Rejection> {
+    fn check_observers_supported(&self) -> Result<(), Rejection> {
         let protocol = self.config.cluster.protocol;
         if protocol.is_byzantine() {
-            return Err(unsupported(&AdminError::Unsupported(protocol, "observers; all its members are voters")));
+            return Err(unsupported_rejection(&AdminError::Unsupported(
+                protocol,
+                "observers; all its members are voters",
+            )));
         }
         Ok(())
     }
 
-    async fn stopped_meanwhile(&self) -> RequestError {
+    async fn stopped_error(&self) -> RequestError {
         RequestError::OutcomeUnknown(UnknownOutcome::Stopped(self.replica.failure().await))
     }
 }
 
-fn removal_of(node: NodeId) -> MembershipGoal {
+fn removal_goal(node: NodeId) -> MembershipGoal {
     MembershipGoal { removed: vec![node], ..MembershipGoal::default() }
 }
 
-fn unsupported(error: &AdminError) -> Rejection {
+fn unsupported_rejection(error: &AdminError) -> Rejection {
     Rejection::Unsupported(error.to_string())
 }

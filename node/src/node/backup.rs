@@ -18,7 +18,7 @@ use super::agreement::files::NodeSupervisor;
 use super::agreement::replica_info;
 use super::error::Rejection;
 use super::handle::{Connection, Handle};
-use super::{Node, for_machine, on_disk, stored_name};
+use super::{Node, config_for_machine, on_disk, stored_machine_name};
 use crate::runtime::machine_thread::{CallError, MachineLock};
 use crate::runtime::{NodeError, StateCopy, offline};
 use crate::setup::backup::application::{Backup, BackupWriter, Header, OpenBackup};
@@ -65,7 +65,7 @@ impl<S: StateMachine> Handle<S> {
     /// # }
     /// ```
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<Backup, Rejection> {
-        let backup = self.connection.backup(stored_name::<S>(), path.as_ref().to_owned(), self.deadline());
+        let backup = self.connection.backup(stored_machine_name::<S>(), path.as_ref().to_owned(), self.deadline());
         backup.instrument(info_span!("consensus.backup", node = %self.id())).await
     }
 }
@@ -98,17 +98,25 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub fn restore(config: &Config, initial: impl FnOnce() -> S, path: impl AsRef<Path>) -> Result<(), NodeError> {
-        let config = for_machine::<S>(config.clone())?;
-        let saved = open_backup(&config, &stored_name::<S>(), path.as_ref())?;
+        let config = config_for_machine::<S>(config.clone())?;
+        let backup_snapshot = open_backup(&config, &stored_machine_name::<S>(), path.as_ref())?;
         if S::IS_ON_DISK {
-            return on_disk::restore(&config, UserMachine::in_cluster(initial(), replica_info(&config)), &saved);
+            return on_disk::restore(
+                &config,
+                UserMachine::in_cluster(initial(), replica_info(&config)),
+                &backup_snapshot,
+            );
         }
+
         let mut machine = offline_machine(initial(), &config);
-        offline::install(&mut machine, &saved)?;
+        offline::install(&mut machine, &backup_snapshot)?;
         machine.clear_convictions();
         let data = machine.snapshot().into();
         offline::check_failure(&machine)?;
-        let meta = SnapshotMeta { digest: machine.snapshot_digest(), ..offline::restored_meta(&config, &saved.meta) };
+        let meta = SnapshotMeta {
+            digest: machine.snapshot_digest(),
+            ..offline::restored_meta(&config, &backup_snapshot.meta)
+        };
         offline::format(&config, Some(Snapshot { meta, data }))
     }
 
@@ -167,8 +175,8 @@ impl<S: StateMachine> Node<S> {
         path: impl AsRef<Path>,
     ) -> Result<Retired, NodeError> {
         let path = path.as_ref();
-        let file_error = |error| NodeError::Input(describe(path, &error));
-        let config = for_machine::<S>(config.clone())?;
+        let file_error = |error| NodeError::Input(describe_file_error(path, &error));
+        let config = config_for_machine::<S>(config.clone())?;
         let file = BackupWriter::create(path).map_err(file_error)?;
         let offline::RetiredStore { salvage, survivors, votes } = offline::retire(&config, lost, votes)?;
 
@@ -176,11 +184,13 @@ impl<S: StateMachine> Node<S> {
         if S::IS_ON_DISK {
             let mut machine = UserMachine::in_cluster(initial(), replica_info(&config));
             NodeSupervisor::open(&config, S::VERSION)?.attach(&mut machine, salvage.last.index);
-            let write =
-                |state| on_disk::write_backup(file, stored_name::<S>(), config.cluster.id, state).map_err(file_error);
+            let write = |state| {
+                on_disk::write_backup(file, stored_machine_name::<S>(), config.cluster.id, state).map_err(file_error)
+            };
             let backup = on_disk::retire(&config, machine, &salvage, write)?;
             return Ok(Retired { backup, rank: salvage.rank, survivors, votes });
         }
+
         let (machine, meta) = replay_verified(initial(), &config, &salvage)?;
         let (digest, state) = machine.stream();
         let meta = SnapshotMeta { digest, ..meta };
@@ -193,11 +203,11 @@ impl<S: StateMachine> Node<S> {
 }
 
 impl Connection {
-    async fn backup(&self, machine: String, path: PathBuf, deadline: Instant) -> Result<Backup, Rejection> {
+    async fn backup(&self, machine_name: String, path: PathBuf, deadline: Instant) -> Result<Backup, Rejection> {
         self.barrier(deadline).await?;
-        self.verified(deadline).await?;
+        self.wait_until_verified(deadline).await?;
         if self.config.is_on_disk {
-            return self.backup_database(machine, path, deadline).await;
+            return self.backup_database(machine_name, path, deadline).await;
         }
         let cluster = self.config.cluster.id;
         let copy = timeout_at(deadline + FREEZE_TIMEOUT, self.replica.begin_backup());
@@ -206,14 +216,20 @@ impl Connection {
             return Err(Rejection::Backup("the node is writing a backup or receiving a snapshot; try again".into()));
         };
         let written = copy.write(move |state| {
-            write_copy(state, &machine, cluster, &path).map_err(|error| Rejection::Backup(describe(&path, &error)))
+            write_copy(state, &machine_name, cluster, &path)
+                .map_err(|error| Rejection::Backup(describe_file_error(&path, &error)))
         });
         written.await.map_err(|error| Rejection::Backup(error.to_string()))?
     }
 
-    async fn backup_database(&self, machine: String, path: PathBuf, deadline: Instant) -> Result<Backup, Rejection> {
-        let pin = self.machine.call(|machine, _| machine.get::<DiskMachine>()?.pin());
-        let state = match timeout_at(deadline + FREEZE_TIMEOUT, pin).await.map_err(|_| Rejection::Busy)? {
+    async fn backup_database(
+        &self,
+        machine_name: String,
+        path: PathBuf,
+        deadline: Instant,
+    ) -> Result<Backup, Rejection> {
+        let pinning = self.machine.call(|machine, _| machine.get::<DiskMachine>()?.pin());
+        let state = match timeout_at(deadline + FREEZE_TIMEOUT, pinning).await.map_err(|_| Rejection::Busy)? {
             Ok(Some(state)) => state,
             Err(CallError::Overloaded) => return Err(Rejection::Overloaded),
             Ok(None) | Err(CallError::Stopped) => return Err(Rejection::Stopped(self.replica.failure().await)),
@@ -221,8 +237,8 @@ impl Connection {
         let cluster = self.config.cluster.id;
         let written = tokio::task::spawn_blocking(move || {
             let backup =
-                BackupWriter::create(&path).and_then(|file| on_disk::write_backup(file, machine, cluster, state));
-            backup.map_err(|error| Rejection::Backup(describe(&path, &error)))
+                BackupWriter::create(&path).and_then(|file| on_disk::write_backup(file, machine_name, cluster, state));
+            backup.map_err(|error| Rejection::Backup(describe_file_error(&path, &error)))
         });
         written.await.map_err(|error| Rejection::Backup(error.to_string()))?
     }
@@ -242,6 +258,7 @@ fn replay_verified<S: StateMachine>(
     // With the votes of other survivors, a later call may replay other uncommitted entries.
     supervisor.records_results = false;
     supervisor.attach(&mut machine, salvage.last.index);
+
     let mut machine = Sessions::of(machine);
     let meta = offline::replay(&mut machine, salvage)?;
     if let Some(index) = machine.machine().agreement().replay_mismatch() {
@@ -260,20 +277,23 @@ fn replay_verified<S: StateMachine>(
     Ok((machine, meta))
 }
 
-fn write_copy(copy: StateCopy, machine: &str, cluster: u64, path: &Path) -> io::Result<Backup> {
+fn write_copy(copy: StateCopy, machine_name: &str, cluster: u64, path: &Path) -> io::Result<Backup> {
     let file = BackupWriter::create(path)?;
-    let written = copy.stream(|meta, state| file.write(&Header { machine: machine.into(), cluster, meta }, &state));
+    let written = copy.stream(|meta, state| {
+        let header = Header { machine: machine_name.into(), cluster, meta };
+        file.write(&header, &state)
+    });
     let backup = written.map_err(io::Error::other)??;
     file.commit()?;
     Ok(backup)
 }
 
 /// Returns the state in a backup file, if the node may be restored from it.
-fn open_backup(config: &ReplicaConfig, machine: &str, path: &Path) -> Result<Snapshot, NodeError> {
-    let file = OpenBackup::open(path).map_err(|error| NodeError::Input(describe(path, &error)))?;
+fn open_backup(config: &ReplicaConfig, machine_name: &str, path: &Path) -> Result<Snapshot, NodeError> {
+    let file = OpenBackup::open(path).map_err(|error| NodeError::Input(describe_file_error(path, &error)))?;
     let name = &file.backup.name;
-    let problem = if file.machine != machine {
-        format!("the backup holds a `{}`, not a `{machine}`; check the path", file.machine)
+    let problem = if file.machine != machine_name {
+        format!("the backup holds a `{}`, not a `{machine_name}`; check the path", file.machine)
     } else if file.cluster == config.cluster.id {
         "the backup comes from this cluster, whose other members could return; restore it into a new cluster, from \
          `Config::generate` or a new `Authority`"
@@ -293,6 +313,6 @@ fn offline_machine<S: StateMachine>(state: S, config: &ReplicaConfig) -> Session
     Sessions::of(UserMachine::in_cluster(state, replica_info(config)))
 }
 
-fn describe(path: &Path, error: &io::Error) -> String {
+fn describe_file_error(path: &Path, error: &io::Error) -> String {
     format!("{}: {error}", path.display())
 }

@@ -111,20 +111,22 @@ impl<S: StateMachine> Handle<S> {
         let shapes = if encoded.is_ok() { self.connection.unconfirmed_shapes(&command) } else { BTreeSet::new() };
         async move {
             let mut bytes = encoded.map_err(Rejection::Encoding)?;
-            let mut limit = self.timeout;
+            let mut time_left = self.timeout;
             let deadline = self.deadline();
             if !self.connection.admits_all() {
                 bytes = Box::pin(self.connection.admit(&bytes, admit::<S>, deadline)).await?;
-                limit = deadline - Instant::now();
+                time_left = deadline - Instant::now();
             }
+
             let span = debug_span!("consensus.propose", node = %self.id(), bytes = bytes.len());
             let CommandResponse { index, term, result } =
-                self.connection.execute(bytes, adds_data, limit).instrument(span).await?;
+                self.connection.execute(bytes, adds_data, time_left).instrument(span).await?;
             let is_skipped = result.is_empty();
             if !is_skipped && !shapes.is_empty() {
                 let confirmation = Box::pin(self.connection.confirm_shapes(shapes, index, deadline));
                 confirmation.await.map_err(RequestError::OutcomeUnknown)?;
             }
+
             let output = decode_output::<S>(&result).ok_or(Rejection::Skipped)?;
             let output = output.map_err(|error| RequestError::InvalidOutput { index, error })?;
             Ok(Applied { index, epoch: term.instance(), term: term.within_instance(), output })
@@ -161,7 +163,7 @@ impl<S: StateMachine> Handle<S> {
         let span = debug_span!("consensus.read", node = %self.id());
         match self.connection.barrier(deadline).instrument(span.clone()).await {
             Ok(()) => {
-                self.connection.verified(deadline).await?;
+                self.connection.wait_until_verified(deadline).await?;
                 self.read_until(deadline, read).instrument(span).await
             }
             Err(Rejection::Unavailable) if self.connection.machine.is_busy() => Err(Rejection::Busy),
@@ -325,15 +327,21 @@ impl Connection {
         }
     }
 
-    async fn execute(&self, bytes: Bytes, adds_data: bool, limit: Duration) -> Result<CommandResponse, RequestError> {
+    async fn execute(
+        &self,
+        bytes: Bytes,
+        adds_data: bool,
+        time_left: Duration,
+    ) -> Result<CommandResponse, RequestError> {
         self.check_running()?;
         if bytes.len() > MAX_COMMAND_BYTES {
             return Err(Rejection::TooLarge { bytes: bytes.len() as u64, limit: MAX_COMMAND_BYTES as u64 }.into());
         }
-        let executed = self.replica.execute(Command { bytes, adds_data, timeout: limit }, None);
-        match timeout(limit.saturating_add(GRACE_PERIOD), executed).await.unwrap_or(Err(ProposeError::TimedOut)) {
+        let execution = self.replica.execute(Command { bytes, adds_data, timeout: time_left }, None);
+        let result = timeout(time_left.saturating_add(GRACE_PERIOD), execution).await;
+        match result.unwrap_or(Err(ProposeError::TimedOut)) {
             Ok(response) => Ok(response),
-            Err(error) => Err(self.explain(error).await),
+            Err(error) => Err(self.to_request_error(error).await),
         }
     }
 
@@ -361,7 +369,7 @@ impl Connection {
         Err(Rejection::Unavailable)
     }
 
-    async fn explain(&self, error: ProposeError) -> RequestError {
+    async fn to_request_error(&self, error: ProposeError) -> RequestError {
         match error {
             ProposeError::NotLeader { .. } => Rejection::Unavailable.into(),
             ProposeError::NoVote => Rejection::NotAVoter.into(),

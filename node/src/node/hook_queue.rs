@@ -13,15 +13,15 @@ use crate::runtime::handle::Handle;
 use crate::runtime::hooks::Hooks;
 
 /// Above this number of queued events, a new one is merged with the last of its kind.
-const MAX_EVENTS: usize = 64;
+const MAX_QUEUED_EVENTS: usize = 64;
 
 #[derive(Debug, PartialEq)]
 enum HookEvent {
     SettingsDiffer(String),
     State(Role, Term),
     Leader(Option<NodeId>, Term),
-    Commit(LogIndex, LogIndex),
-    Apply(LogIndex, LogIndex),
+    Commit { from: LogIndex, through: LogIndex },
+    Apply { from: LogIndex, through: LogIndex },
 }
 
 /// The hooks that the event loop calls.
@@ -44,14 +44,14 @@ impl HookQueue {
 
     fn push(&self, mut event: HookEvent) {
         let mut events = lock(&self.events);
-        if events.len() >= MAX_EVENTS
+        if events.len() >= MAX_QUEUED_EVENTS
             && let Some(position) = events.iter().rposition(|earlier| discriminant(earlier) == discriminant(&event))
         {
             let earlier = events.remove(position);
-            if let HookEvent::Commit(start, _) | HookEvent::Apply(start, _) = earlier
-                && let HookEvent::Commit(from, _) | HookEvent::Apply(from, _) = &mut event
+            if let HookEvent::Commit { from: earlier_from, .. } | HookEvent::Apply { from: earlier_from, .. } = earlier
+                && let HookEvent::Commit { from, .. } | HookEvent::Apply { from, .. } = &mut event
             {
-                *from = start;
+                *from = earlier_from;
             }
         }
         events.push(event);
@@ -60,8 +60,8 @@ impl HookQueue {
 }
 
 impl Hooks for HookQueue {
-    fn on_settings_differ(&mut self, why: &str) {
-        self.push(HookEvent::SettingsDiffer(why.into()));
+    fn on_settings_differ(&mut self, reason: &str) {
+        self.push(HookEvent::SettingsDiffer(reason.into()));
     }
 
     fn on_state(&mut self, role: Role, term: Term) {
@@ -73,11 +73,11 @@ impl Hooks for HookQueue {
     }
 
     fn on_commit(&mut self, from: LogIndex, through: LogIndex) {
-        self.push(HookEvent::Commit(from, through));
+        self.push(HookEvent::Commit { from, through });
     }
 
     fn on_apply(&mut self, from: LogIndex, through: LogIndex) {
-        self.push(HookEvent::Apply(from, through));
+        self.push(HookEvent::Apply { from, through });
     }
 }
 
@@ -88,26 +88,26 @@ impl HookReceiver {
             let events = std::mem::take(&mut *lock(&self.events));
             let delivery = tokio::task::spawn_blocking(move || {
                 for event in events {
-                    call(hooks.as_mut(), event);
+                    call_hook(hooks.as_mut(), event);
                 }
                 hooks
             });
-            let Ok(returned) = delivery.await else {
+            let Ok(returned_hooks) = delivery.await else {
                 let reason = "a hook panicked; the message is on standard error, and the log is intact";
                 return replica.halt(StopReason::StateMachine(reason.into())).await;
             };
-            hooks = returned;
+            hooks = returned_hooks;
         }
     }
 }
 
-fn call(hooks: &mut dyn Hooks, event: HookEvent) {
+fn call_hook(hooks: &mut dyn Hooks, event: HookEvent) {
     match event {
-        HookEvent::SettingsDiffer(why) => hooks.on_settings_differ(&why),
+        HookEvent::SettingsDiffer(reason) => hooks.on_settings_differ(&reason),
         HookEvent::State(role, term) => hooks.on_state(role, term),
         HookEvent::Leader(leader, term) => hooks.on_leader(leader, term),
-        HookEvent::Commit(from, through) => hooks.on_commit(from, through),
-        HookEvent::Apply(from, through) => hooks.on_apply(from, through),
+        HookEvent::Commit { from, through } => hooks.on_commit(from, through),
+        HookEvent::Apply { from, through } => hooks.on_apply(from, through),
     }
 }
 
@@ -118,11 +118,14 @@ mod tests {
     #[test]
     fn full_queue_merges_events_without_gap() {
         let mut queue = HookQueue::default();
-        for number in 0..1_000 {
-            queue.on_commit(LogIndex(number), LogIndex(number + 1));
-            queue.on_state(Role::Follower, Term(number));
+        for index in 0..1_000 {
+            queue.on_commit(LogIndex(index), LogIndex(index + 1));
+            queue.on_state(Role::Follower, Term(index));
         }
-        let merged = [HookEvent::Commit(LogIndex(31), LogIndex(1_000)), HookEvent::State(Role::Follower, Term(999))];
-        assert_eq!(lock(&queue.events)[MAX_EVENTS - 2..], merged);
+        let merged = [
+            HookEvent::Commit { from: LogIndex(31), through: LogIndex(1_000) },
+            HookEvent::State(Role::Follower, Term(999)),
+        ];
+        assert_eq!(lock(&queue.events)[MAX_QUEUED_EVENTS - 2..], merged);
     }
 }

@@ -22,7 +22,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 struct NodeCollector {
     replica: replica::Handle,
-    latest: watch::Receiver<Arc<Scrape>>,
+    latest_sample: watch::Receiver<Arc<Scrape>>,
 }
 
 impl<S: StateMachine> Handle<S> {
@@ -49,25 +49,26 @@ impl<S: StateMachine> Handle<S> {
     /// ```
     pub async fn register_metrics(&self, registry: &mut Registry) -> Result<(), Rejection> {
         let meter = Meter::default();
-        let (samples, latest) = watch::channel(self.connection.sample(&meter).await?);
-        registry.register_collector(Box::new(NodeCollector { replica: self.connection.replica.clone(), latest }));
-        tokio::spawn(Arc::clone(&self.connection).keep_sampling(meter, samples));
+        let (sample_sender, latest_sample) = watch::channel(self.connection.sample(&meter).await?);
+        registry
+            .register_collector(Box::new(NodeCollector { replica: self.connection.replica.clone(), latest_sample }));
+        tokio::spawn(Arc::clone(&self.connection).keep_sampling(meter, sample_sender));
         Ok(())
     }
 }
 
 impl Connection {
     async fn sample(&self, meter: &Meter) -> Result<Arc<Scrape>, Rejection> {
-        let (peers, reading) = self.reading().await?;
+        let (peers, reading) = self.health_inputs().await?;
         Ok(Arc::new(Scrape::new(meter.read(&peers, reading))))
     }
 
     /// Ends when the node stops or the registry is dropped.
-    async fn keep_sampling(self: Arc<Self>, meter: Meter, samples: watch::Sender<Arc<Scrape>>) {
-        while !samples.is_closed() {
+    async fn keep_sampling(self: Arc<Self>, meter: Meter, sample_sender: watch::Sender<Arc<Scrape>>) {
+        while !sample_sender.is_closed() {
             tokio::time::sleep(SAMPLE_INTERVAL).await;
             let Ok(sample) = self.sample(&meter).await else { return };
-            samples.send_replace(sample);
+            sample_sender.send_replace(sample);
         }
     }
 }
@@ -77,7 +78,7 @@ impl Collector for NodeCollector {
         if self.replica.stop_reason().is_some() {
             return Ok(());
         }
-        let sample = Arc::clone(&self.latest.borrow());
+        let sample = Arc::clone(&self.latest_sample.borrow());
         sample.encode(encoder)
     }
 }

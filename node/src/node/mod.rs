@@ -80,7 +80,7 @@ impl<S: StateMachine> Node<S> {
     /// # }
     /// ```
     pub fn init(config: &Config) -> Result<(), NodeError> {
-        let config = for_machine::<S>(config.clone())?;
+        let config = config_for_machine::<S>(config.clone())?;
         if offline::needs_backup(&config) {
             return Err(NodeError::input("this cluster starts from a backup; call `Node::restore` with that file"));
         }
@@ -161,33 +161,36 @@ impl<S: StateMachine> Node<S> {
         initial: impl FnOnce() -> S,
         hooks: Box<dyn Hooks>,
     ) -> Result<Self, NodeError> {
-        let config = for_machine::<S>(config)?;
+        let config = config_for_machine::<S>(config)?;
         let timeout = config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
-        let (opened, lock) = open(listener, &config, timeout).await?;
+        let (opened, lock) = open_data_directory(listener, &config, timeout).await?;
+
         let state = initial();
         let (subscribers, observer) = Subscribers::new();
         let mut supervisor = NodeSupervisor::open(&config, S::VERSION)?;
-        let stored = opened.snapshot.as_ref().map(|snapshot| snapshot.meta.clone());
-        let on_disk = if S::IS_ON_DISK { Some(on_disk::prepare(&config, stored.as_ref())?) } else { None };
+        let snapshot_meta = opened.snapshot.as_ref().map(|snapshot| snapshot.meta.clone());
+        let on_disk = if S::IS_ON_DISK { Some(on_disk::prepare(&config, snapshot_meta.as_ref())?) } else { None };
         let state_dirs = on_disk.as_ref().map(|options| options.dirs.clone());
         let links = MachineLinks { subscribers, verification: supervisor.verification.clone() };
-        let replica = agreement::replica_info(&config);
+        let replica_info = agreement::replica_info(&config);
         let last_index = opened.last_index;
-        let build = move || {
-            let mut machine = UserMachine::in_cluster(state, replica).with_observer(observer);
-            if stored.is_some() || S::IS_ON_DISK {
+
+        let build_machine = move || {
+            let mut machine = UserMachine::in_cluster(state, replica_info).with_observer(observer);
+            if snapshot_meta.is_some() || S::IS_ON_DISK {
                 supervisor.forget_initial_state();
             } else {
                 supervisor.pin_initial_state(&mut machine);
             }
             supervisor.attach(&mut machine, last_index);
             match state_dirs {
-                Some(dirs) => on_disk::recover(machine, &dirs, stored.as_ref(), last_index),
-                None => machine_of(machine),
+                Some(dirs) => on_disk::recover(machine, &dirs, snapshot_meta.as_ref(), last_index),
+                None => machine_with_sessions(machine),
             }
         };
-        let thread = MachineThread::start(lock, Box::new(build))?;
-        let (running, connection) = start(listener, config, opened, thread, links, on_disk, hooks).await?;
+        let thread = MachineThread::start(lock, Box::new(build_machine))?;
+
+        let (running, connection) = start_runtime(listener, config, opened, thread, links, on_disk, hooks).await?;
         let connection = Arc::new(connection);
         Arc::clone(&connection).maintain_agreement(Announcement::of::<S>());
         Ok(Self { running, handle: Handle { connection, timeout, machine: PhantomData } })
@@ -261,8 +264,8 @@ impl<S> fmt::Debug for Node<S> {
 }
 
 /// Checks a configuration and binds it to a state machine.
-fn for_machine<S: StateMachine>(config: Config) -> Result<ReplicaConfig, NodeError> {
-    let mut config = ReplicaConfig::for_application(config, &stored_name::<S>()).map_err(NodeError::input)?;
+fn config_for_machine<S: StateMachine>(config: Config) -> Result<ReplicaConfig, NodeError> {
+    let mut config = ReplicaConfig::for_application(config, &stored_machine_name::<S>()).map_err(NodeError::input)?;
     if S::IS_ON_DISK {
         on_disk::configure(&mut config, S::name())?;
     }
@@ -270,12 +273,12 @@ fn for_machine<S: StateMachine>(config: Config) -> Result<ReplicaConfig, NodeErr
 }
 
 /// Identifies `S` in stores, handshakes and backups. A state in memory cannot read the snapshots of one on disk.
-fn stored_name<S: StateMachine>() -> String {
+fn stored_machine_name<S: StateMachine>() -> String {
     if S::IS_ON_DISK { format!("OnDisk<{}>", S::name()) } else { S::name().into() }
 }
 
 /// Opens the data directory, and waits at most `timeout` for its previous state machine to end.
-async fn open(
+async fn open_data_directory(
     listener: Option<&TcpListener>,
     config: &ReplicaConfig,
     timeout: Duration,
@@ -290,12 +293,12 @@ async fn open(
     Ok((opened, MachineLock::acquire(&config.node.data, timeout).await?))
 }
 
-fn machine_of(state: UserMachine) -> Machine {
+fn machine_with_sessions(state: UserMachine) -> Machine {
     Machine::new(Sessions::of(state), || Sessions::of(UserMachine::placeholder()))
 }
 
 /// Restores the snapshot in the data directory. Runs on the machine's thread, before the node starts.
-fn restore_stored(machine: &mut Machine, snapshot: &Snapshot, is_byzantine: bool) -> Result<(), StopReason> {
+fn restore_stored_snapshot(machine: &mut Machine, snapshot: &Snapshot, is_byzantine: bool) -> Result<(), StopReason> {
     if is_byzantine {
         // The protocol would otherwise load and hash the snapshot on the caller's task.
         let _ = snapshot.data.tree()?.root();
@@ -314,7 +317,7 @@ struct MachineLinks {
 }
 
 /// The part of starting a node that does not depend on the state machine's type.
-fn start(
+fn start_runtime(
     listener: Option<&TcpListener>,
     config: ReplicaConfig,
     opened: OpenedNode,
@@ -330,9 +333,11 @@ fn start(
         }
         if let Some(snapshot) = opened.snapshot.clone() {
             let is_byzantine = config.cluster.protocol.is_byzantine();
-            let restored = machine.call(move |machine, _| restore_stored(machine, &snapshot, is_byzantine)).await?;
+            let restored =
+                machine.call(move |machine, _| restore_stored_snapshot(machine, &snapshot, is_byzantine)).await?;
             restored.map_err(|reason| NodeError::StateMachine(reason.to_string()))?;
         }
+
         let options = Options {
             hooks,
             on_disk,
@@ -344,13 +349,15 @@ fn start(
             Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
             None => Peers::start(&config, opened.incarnation).await?,
         };
+
         let disk = opened.disk.clone();
         let span = tracing::info_span!(parent: None, "consensus.node", node = %config.node.id);
         let running = span.in_scope(|| opened.start((peers.clone(), packets), options))?;
-        if let Some(reason) = running.observe().await.and_then(|first| first.fatal) {
+        if let Some(reason) = running.observe().await.and_then(|observation| observation.fatal) {
             running.kill().await;
             return Err(NodeError::StateMachine(reason));
         }
+
         tokio::spawn(Subscribers::supervise(subscribers.clone(), running.clone()));
         let connection = Connection {
             replica: running.clone(),

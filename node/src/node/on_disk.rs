@@ -1,4 +1,4 @@
-//! What a node does differently if its state is [on disk](crate::OnDisk): defaults, startup and backups.
+//! The defaults, startup and backups of a node whose state is [on disk](crate::OnDisk).
 
 use std::cell::Cell;
 use std::io::{self, Write};
@@ -20,39 +20,39 @@ use crate::storage::disk::{StateDirs, holds_store};
 use crate::storage::store::StoreError;
 
 /// The default entries and bytes between two snapshots. A snapshot costs only a sync, and the log is in memory.
-const SNAPSHOT_ENTRIES: u64 = 20_000;
-const SNAPSHOT_BYTES: u64 = 8 << 20;
+const DEFAULT_SNAPSHOT_ENTRIES: u64 = 20_000;
+const DEFAULT_SNAPSHOT_BYTES: u64 = 8 << 20;
 
 /// The default size of a log segment. A restart reads each segment into memory, including the spare ones.
-const SEGMENT_BYTES: u64 = 4 << 20;
+const DEFAULT_SEGMENT_BYTES: u64 = 4 << 20;
 
 /// The log retained for peers, and the entries that wait for the database, as multiples of `snapshot_bytes`.
 const RETAINED_LOG_FACTOR: u64 = 3;
 const BACKLOG_FACTOR: u64 = 4;
 
 /// Rejects a Byzantine protocol, and fills in the defaults for a state on disk.
-pub(super) fn configure(config: &mut ReplicaConfig, name: &str) -> Result<(), NodeError> {
+pub(super) fn configure(config: &mut ReplicaConfig, machine_name: &str) -> Result<(), NodeError> {
     let protocol = config.cluster.protocol;
     if protocol.is_byzantine() {
         return Err(NodeError::Input(format!(
-            "{name} keeps its state on disk, but {protocol} signs a hash of the whole state; use Raft or Paxos, or keep \
-             the state in memory"
+            "{machine_name} keeps its state on disk, but {protocol} signs a hash of the whole state; use Raft or Paxos, \
+             or keep the state in memory"
         )));
     }
     config.is_on_disk = true;
-    config.consensus.snapshot_threshold.get_or_insert(SNAPSHOT_ENTRIES);
-    config.consensus.snapshot_bytes.get_or_insert(SNAPSHOT_BYTES);
-    config.node.segment_bytes.get_or_insert(SEGMENT_BYTES);
+    config.consensus.snapshot_threshold.get_or_insert(DEFAULT_SNAPSHOT_ENTRIES);
+    config.consensus.snapshot_bytes.get_or_insert(DEFAULT_SNAPSHOT_BYTES);
+    config.node.segment_bytes.get_or_insert(DEFAULT_SEGMENT_BYTES);
     Ok(())
 }
 
 /// Prepares the directories of a node that is about to start from `marker`.
 pub(super) fn prepare(config: &Config, marker: Option<&SnapshotMeta>) -> Result<OnDiskOptions, NodeError> {
-    let unit = config.consensus.snapshot_bytes.unwrap_or(0).max(SNAPSHOT_BYTES);
+    let snapshot_bytes = config.consensus.snapshot_bytes.unwrap_or(0).max(DEFAULT_SNAPSHOT_BYTES);
     Ok(OnDiskOptions {
         dirs: StateDirs::prepare(&config.node.data, marker)?,
-        retained_log_bytes: unit.saturating_mul(RETAINED_LOG_FACTOR),
-        backlog_bytes: unit.saturating_mul(BACKLOG_FACTOR),
+        retained_log_bytes: snapshot_bytes.saturating_mul(RETAINED_LOG_FACTOR),
+        backlog_bytes: snapshot_bytes.saturating_mul(BACKLOG_FACTOR),
     })
 }
 
@@ -63,10 +63,10 @@ pub(super) fn recover(
     marker: Option<&SnapshotMeta>,
     last_index: LogIndex,
 ) -> Machine {
-    let mut machine = open(state, dirs);
+    let mut machine = open_database(state, dirs);
     machine.recover(marker, last_index);
-    let blank = || Sessions::of(UserMachine::placeholder());
-    Machine::new(blank(), blank).with_state(machine)
+    let blank_machine = || Sessions::of(UserMachine::placeholder());
+    Machine::new(blank_machine(), blank_machine).with_state(machine)
 }
 
 /// Fills the database from a backup, and then formats the store.
@@ -76,7 +76,7 @@ pub(super) fn restore(config: &ReplicaConfig, state: UserMachine, backup: &Snaps
     }
     let mut export = backup.data.reader().ok_or_else(|| NodeError::input("the backup is not in a file"))?;
     let meta = offline::restored_meta(config, &backup.meta);
-    let mut machine = open(state, &StateDirs::prepare(&config.node.data, None)?);
+    let mut machine = open_database(state, &StateDirs::prepare(&config.node.data, None)?);
     machine.restore_backup(&meta, &mut export);
     offline::check_failure(&machine)?;
     offline::format(config, Some(Snapshot { meta, data: Blob::default() }))
@@ -90,7 +90,7 @@ pub(super) fn retire(
     write: impl FnOnce(PinnedState) -> Result<Backup, NodeError>,
 ) -> Result<Backup, NodeError> {
     let marker = salvage.snapshot.as_ref().map(|marker| &marker.meta);
-    let mut machine = open(state, &StateDirs::prepare(&config.node.data, marker)?);
+    let mut machine = open_database(state, &StateDirs::prepare(&config.node.data, marker)?);
     machine.recover(marker, salvage.last.index);
     offline::replay(&mut machine, salvage)?;
     machine.end_batch();
@@ -103,7 +103,7 @@ pub(super) fn retire(
 /// Streams a state into a backup file, and commits the file.
 pub(super) fn write_backup(
     file: BackupWriter,
-    machine: String,
+    machine_name: String,
     cluster: u64,
     state: PinnedState,
 ) -> io::Result<Backup> {
@@ -111,19 +111,21 @@ pub(super) fn write_backup(
     // A restored cluster has its own terms and members.
     let membership = Membership::default();
     let meta = SnapshotMeta { index, term: Term(0), log_time, membership, digest: Digest(0), subscription: None };
+
+    // The writer takes an `Fn`, but the export consumes the state, so it moves through a `Cell`.
     let state = Cell::new(Some(state));
-    let exported = Cell::new(Ok(()));
-    let backup = file.write(&Header { machine, cluster, meta }, &|out| {
+    let export_result = Cell::new(Ok(()));
+    let backup = file.write(&Header { machine: machine_name, cluster, meta }, &|out| {
         if let Some(state) = state.take() {
-            exported.set(state.export(&mut SinkWriter(out)));
+            export_result.set(state.export(&mut SinkWriter(out)));
         }
     })?;
-    exported.into_inner().map_err(io::Error::other)?;
+    export_result.into_inner().map_err(io::Error::other)?;
     file.commit()?;
     Ok(backup)
 }
 
-fn open(state: UserMachine, dirs: &StateDirs) -> DiskMachine {
+fn open_database(state: UserMachine, dirs: &StateDirs) -> DiskMachine {
     DiskMachine::open(state, &dirs.database, Box::new(dirs.clone()))
 }
 

@@ -180,46 +180,53 @@ impl Connection {
     }
 
     /// The inputs of health checks and metrics.
-    pub(super) async fn reading(&self) -> Result<(Peers, ReplicaReading), Rejection> {
-        let now = self.observe().await?;
+    pub(super) async fn health_inputs(&self) -> Result<(Peers, ReplicaReading), Rejection> {
+        let observation = self.observe().await?;
         let Some(peers) = self.peers.upgrade() else { return Err(Rejection::Stopped(self.replica.failure().await)) };
-        Ok((peers, ReplicaReading { group: None, now, disk: self.disk.clone() }))
+        Ok((peers, ReplicaReading { group: None, now: observation, disk: self.disk.clone() }))
     }
 
     async fn status(&self) -> Result<Status, Rejection> {
-        let (links, reading) = self.reading().await?;
+        let (links, reading) = self.health_inputs().await?;
         let not_ready = Checks::of(&self.config, &links, std::slice::from_ref(&reading)).not_ready;
-        let now = reading.now;
-        let others = now.members.members().filter(|member| *member != self.config.node.id);
-        let sees_peers = self.config.cluster.protocol.is_byzantine() || now.status.role == Role::Leader;
-        let peers = others.map(|id| PeerStatus {
+        let observation = reading.now;
+
+        let other_members = observation.members.members().filter(|member| *member != self.config.node.id);
+        let knows_peer_progress =
+            self.config.cluster.protocol.is_byzantine() || observation.status.role == Role::Leader;
+        let peers = other_members.map(|id| PeerStatus {
             id,
             is_connected: links.is_linked(id),
-            match_index: if sees_peers { now.matched_by(id).or(now.acknowledged_by(id)) } else { None },
-            is_lagging: now.lagging_voters.contains(&id),
+            match_index: if knows_peer_progress {
+                observation.matched_by(id).or(observation.acknowledged_by(id))
+            } else {
+                None
+            },
+            is_lagging: observation.lagging_voters.contains(&id),
         });
+
         let verification = self.verification.borrow();
         let unverified = if verification.has_started { None } else { Some(Stall::Unverified) };
         Ok(Status {
             id: self.config.node.id,
-            role: now.status.role,
-            epoch: now.status.term.instance(),
-            term: now.status.term.within_instance(),
-            leader: now.status.leader,
-            commit_index: now.status.commit,
-            applied_index: now.status.applied,
-            snapshot_index: now.snapshot_index,
+            role: observation.status.role,
+            epoch: observation.status.term.instance(),
+            term: observation.status.term.within_instance(),
+            leader: observation.status.leader,
+            commit_index: observation.status.commit,
+            applied_index: observation.status.applied,
+            snapshot_index: observation.snapshot_index,
             peers: peers.collect(),
-            threat_level: now.threat(),
-            // A condition that has lasted says more than a momentary one.
-            stall: now.stall.or(not_ready.map(|(stall, _)| stall)).or(unverified),
+            threat_level: observation.threat(),
+            // A lasting stall is more informative than a momentary one, so it takes precedence.
+            stall: observation.stall.or(not_ready.map(|(stall, _)| stall)).or(unverified),
             version: verification.agreement.version(),
             upgrade_waits_for: verification.agreement.upgrade_waits_for(),
-            voters: now.members.voters,
-            learners: now.members.learners,
-            observers: now.members.observers,
-            rejected_peers: now.rejected_peers,
-            counters: now.counters,
+            voters: observation.members.voters,
+            learners: observation.members.learners,
+            observers: observation.members.observers,
+            rejected_peers: observation.rejected_peers,
+            counters: observation.counters,
         })
     }
 }

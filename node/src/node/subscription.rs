@@ -23,7 +23,7 @@ use crate::runtime::handle::Handle;
 const MAX_UNREAD_BYTES: usize = 64 << 20;
 
 /// The memory charged for each update in addition to its command and output.
-const UPDATE_BYTES: usize = 128;
+const UPDATE_OVERHEAD_BYTES: usize = 128;
 
 /// The interval at which a node with subscribers checks for a stall.
 const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -83,27 +83,29 @@ pub struct Subscription<S> {
 
 #[derive(Clone)]
 enum RawUpdate {
-    Applied(Context, Bytes, Bytes),
-    Expired(Context, Vec<Bytes>),
+    Applied { context: Context, command: Bytes, result: Bytes },
+    Expired { context: Context, results: Vec<Bytes> },
     Restored,
     Lagged,
     Stalled(Stall),
 }
 
 impl RawUpdate {
-    fn bytes(&self) -> usize {
+    fn memory_bytes(&self) -> usize {
         match self {
-            Self::Applied(_, command, result) => UPDATE_BYTES + command.len() + result.len(),
-            Self::Expired(_, results) => {
-                UPDATE_BYTES + results.iter().map(|result| size_of::<Bytes>() + result.len()).sum::<usize>()
+            Self::Applied { command, result, .. } => UPDATE_OVERHEAD_BYTES + command.len() + result.len(),
+            Self::Expired { results, .. } => {
+                UPDATE_OVERHEAD_BYTES + results.iter().map(|result| size_of::<Bytes>() + result.len()).sum::<usize>()
             }
-            Self::Restored | Self::Lagged | Self::Stalled(_) => UPDATE_BYTES,
+            Self::Restored | Self::Lagged | Self::Stalled(_) => UPDATE_OVERHEAD_BYTES,
         }
     }
 }
 
 #[derive(Default)]
-pub(super) struct Subscribers(Mutex<Vec<Subscriber>>);
+pub(super) struct Subscribers {
+    list: Mutex<Vec<Subscriber>>,
+}
 
 struct Subscriber {
     queue: mpsc::UnboundedSender<RawUpdate>,
@@ -119,15 +121,16 @@ impl Subscribers {
     }
 
     /// Reports the stalls of `replica` until it stops, and then ends all subscriptions.
-    pub(super) async fn supervise(this: Weak<Self>, replica: Handle) {
+    pub(super) async fn supervise(weak_subscribers: Weak<Self>, replica: Handle) {
         let report_stalls = async {
             loop {
                 sleep(STALL_CHECK_INTERVAL).await;
-                let has_subscribers = this.upgrade().is_some_and(|subscribers| !lock(&subscribers.0).is_empty());
+                let has_subscribers =
+                    weak_subscribers.upgrade().is_some_and(|subscribers| !lock(&subscribers.list).is_empty());
                 if has_subscribers
                     && let Some(stall) = replica.observe().await.and_then(|observation| observation.stall)
                 {
-                    if let Some(subscribers) = this.upgrade() {
+                    if let Some(subscribers) = weak_subscribers.upgrade() {
                         subscribers.send(|| RawUpdate::Stalled(stall));
                     }
                     sleep(STALL_TIMEOUT).await;
@@ -138,30 +141,30 @@ impl Subscribers {
             _ = replica.failure() => {}
             () = report_stalls => {}
         }
-        if let Some(subscribers) = this.upgrade() {
-            lock(&subscribers.0).clear();
+        if let Some(subscribers) = weak_subscribers.upgrade() {
+            lock(&subscribers.list).clear();
         }
     }
 
     fn publish(&self, change: StateChange<'_>) {
         self.send(|| match change {
             StateChange::Applied { context, command, result } => {
-                RawUpdate::Applied(context, Bytes::copy_from_slice(command), result.clone())
+                RawUpdate::Applied { context, command: Bytes::copy_from_slice(command), result: result.clone() }
             }
-            StateChange::Expired { context, results } => RawUpdate::Expired(context, results.to_vec()),
+            StateChange::Expired { context, results } => RawUpdate::Expired { context, results: results.to_vec() },
             StateChange::Restored => RawUpdate::Restored,
         });
     }
 
     /// Queues an update for each subscriber. `update` is only called if there is one.
     fn send(&self, update: impl FnOnce() -> RawUpdate) {
-        let mut subscribers = lock(&self.0);
+        let mut subscribers = lock(&self.list);
         if subscribers.is_empty() {
             return;
         }
         let update = update();
         subscribers.retain(|subscriber| {
-            let unread_bytes = subscriber.unread_bytes.fetch_add(update.bytes(), Relaxed);
+            let unread_bytes = subscriber.unread_bytes.fetch_add(update.memory_bytes(), Relaxed);
             if unread_bytes > MAX_UNREAD_BYTES {
                 let _ = subscriber.queue.send(RawUpdate::Lagged);
                 return false;
@@ -176,7 +179,7 @@ impl<S: StateMachine> Subscription<S> {
         let (queue, updates) = mpsc::unbounded_channel();
         let unread_bytes = Arc::new(AtomicUsize::new(0));
         if let Some(subscribers) = subscribers.upgrade() {
-            let mut subscribers = lock(&subscribers.0);
+            let mut subscribers = lock(&subscribers.list);
             subscribers.retain(|subscriber| !subscriber.queue.is_closed());
             subscribers.push(Subscriber { queue, unread_bytes: Arc::clone(&unread_bytes) });
         }
@@ -189,19 +192,28 @@ impl<S: StateMachine> Subscription<S> {
     }
 
     fn decode(&self, update: &RawUpdate) -> Option<Result<Update<S>, SubscriptionError>> {
-        self.unread_bytes.fetch_sub(update.bytes(), Relaxed);
-        Some(match update {
-            &RawUpdate::Applied(context, ref command, ref result) => decode_output::<S>(result)?
-                .and_then(|output| Ok(Update::Applied { context, command: decode_command::<S>(command)?, output }))
-                .map_err(SubscriptionError::from),
-            &RawUpdate::Expired(context, ref results) => {
-                let outputs: Result<_, _> = results.iter().filter_map(|result| decode_output::<S>(result)).collect();
-                outputs.map(|outputs| Update::Expired(Expiry { context, outputs })).map_err(SubscriptionError::from)
+        self.unread_bytes.fetch_sub(update.memory_bytes(), Relaxed);
+        let decoded = match update {
+            RawUpdate::Applied { context, command, result } => match decode_output::<S>(result)? {
+                Ok(output) => match decode_command::<S>(command) {
+                    Ok(command) => Ok(Update::Applied { context: *context, command, output }),
+                    Err(error) => Err(SubscriptionError::InvalidOutput(error)),
+                },
+                Err(error) => Err(SubscriptionError::InvalidOutput(error)),
+            },
+            RawUpdate::Expired { context, results } => {
+                let outputs: Result<Vec<_>, _> =
+                    results.iter().filter_map(|result| decode_output::<S>(result)).collect();
+                match outputs {
+                    Ok(outputs) => Ok(Update::Expired(Expiry { context: *context, outputs })),
+                    Err(error) => Err(SubscriptionError::InvalidOutput(error)),
+                }
             }
             RawUpdate::Restored => Ok(Update::Restored),
             RawUpdate::Lagged => Err(SubscriptionError::Lagged),
             RawUpdate::Stalled(stall) => Err(SubscriptionError::Stalled(*stall)),
-        })
+        };
+        Some(decoded)
     }
 }
 

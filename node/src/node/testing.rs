@@ -33,7 +33,10 @@ const SNAPSHOT_THRESHOLD: u64 = 100;
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// The timeout of requests. It is long, because test machines are often overloaded.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long the search for the leader waits for one node before it asks the next.
+const LEADER_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A cluster whose nodes run in this process, with real sockets and TLS on the loopback address, and real files in a
 /// temporary directory. Dropping it kills the nodes and deletes the directory.
@@ -42,11 +45,11 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct TestCluster<S> {
     nodes: Vec<Option<Node<S>>>,
     initial: Box<dyn Fn() -> S + Send + Sync>,
-    files: Files,
+    deployment: Deployment,
 }
 
 /// The configuration and the peer socket of each node. A stopped node keeps its socket, so its port stays reserved.
-struct Files {
+struct Deployment {
     protocol: ProtocolKind,
     authority: Authority,
     members: Vec<Member>,
@@ -67,9 +70,10 @@ impl<S: StateMachine> TestCluster<S> {
         nodes: u16,
         initial: impl Fn() -> S + Send + Sync + 'static,
     ) -> Result<Self, NodeError> {
-        let mut cluster = Self { nodes: Vec::new(), initial: Box::new(initial), files: Files::new(protocol, nodes)? };
+        let mut cluster =
+            Self { nodes: Vec::new(), initial: Box::new(initial), deployment: Deployment::new(protocol, nodes)? };
         for _ in 0..nodes {
-            cluster.start_next().await?;
+            cluster.start_next_node().await?;
         }
         Ok(cluster)
     }
@@ -85,9 +89,10 @@ impl<S: StateMachine> TestCluster<S> {
         path: impl AsRef<Path>,
     ) -> Result<Self, NodeError> {
         let backup = Backup::verify(&path).map_err(NodeError::input)?;
-        let mut cluster = Self { nodes: Vec::new(), initial: Box::new(initial), files: Files::new(protocol, nodes)? };
+        let mut cluster =
+            Self { nodes: Vec::new(), initial: Box::new(initial), deployment: Deployment::new(protocol, nodes)? };
         for index in 0..usize::from(nodes) {
-            cluster.files.configs[index].cluster.backup = Some(backup.name.clone());
+            cluster.deployment.configs[index].cluster.backup = Some(backup.name.clone());
             Node::restore(cluster.config(index), &cluster.initial, &path)?;
             cluster.nodes.push(None);
             cluster.restart(index).await?;
@@ -115,13 +120,14 @@ impl<S: StateMachine> TestCluster<S> {
     /// # Errors
     /// [`Rejection::Unavailable`] if there is no leader after 60 seconds.
     pub async fn leader(&self) -> Result<usize, Rejection> {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
             // A linearizable read shows that the node is up to date, and replaces a dead primary.
             for node in self.running() {
-                let status = node.with_timeout(Duration::from_secs(5)).read(|_| ()).await.and(node.status().await);
-                let leader = status.ok().and_then(|status| status.leader);
-                let Some(index) = leader.map(|leader| leader.0 as usize - 1) else { continue };
+                let read_result = node.with_timeout(LEADER_PROBE_TIMEOUT).read(|_| ()).await;
+                let Ok(status) = read_result.and(node.status().await) else { continue };
+                let Some(leader_id) = status.leader else { continue };
+                let index = leader_id.0 as usize - 1;
                 if let Some(Some(leader)) = self.nodes.get(index)
                     && leader.status().await.is_ok_and(|status| status.role == Role::Leader)
                 {
@@ -140,7 +146,7 @@ impl<S: StateMachine> TestCluster<S> {
         }
     }
 
-    /// Removes a running node from the cluster's care, for example to [shut it down](Node::shutdown).
+    /// Removes a running node from the cluster and returns it, for example to [shut it down](Node::shutdown).
     pub fn take(&mut self, index: usize) -> Option<Node<S>> {
         self.nodes.get_mut(index)?.take()
     }
@@ -154,8 +160,8 @@ impl<S: StateMachine> TestCluster<S> {
     /// Panics if the node does not exist.
     pub async fn restart(&mut self, index: usize) -> Result<(), NodeError> {
         self.kill(index).await;
-        let listener = &self.files.listeners[index];
-        let config = self.files.configs[index].clone();
+        let listener = &self.deployment.listeners[index];
+        let config = self.deployment.configs[index].clone();
         self.nodes[index] = Some(Node::start_on(Some(listener), config, &self.initial, Box::new(NoHooks)).await?);
         Ok(())
     }
@@ -173,7 +179,8 @@ impl<S: StateMachine> TestCluster<S> {
         initial: impl FnOnce() -> T,
     ) -> Result<Node<T>, NodeError> {
         self.kill(index).await;
-        Node::start_on(Some(&self.files.listeners[index]), self.config(index).clone(), initial, Box::new(NoHooks)).await
+        Node::start_on(Some(&self.deployment.listeners[index]), self.config(index).clone(), initial, Box::new(NoHooks))
+            .await
     }
 
     /// Starts a new node and returns its index. It does not vote until [`Self::change_voters`] adds it.
@@ -181,8 +188,8 @@ impl<S: StateMachine> TestCluster<S> {
     /// # Errors
     /// Fails if a file or socket cannot be created.
     pub async fn start_new_node(&mut self) -> Result<usize, NodeError> {
-        self.files.add(1, Member::joining)?;
-        self.start_next().await
+        self.deployment.add_members(1, Member::joining)?;
+        self.start_next_node().await
     }
 
     /// Calls [`change_voters`](crate::Handle::change_voters) on the leader, with the cluster's CA key.
@@ -204,16 +211,16 @@ impl<S: StateMachine> TestCluster<S> {
     /// Panics if the node does not exist.
     #[must_use]
     pub fn config(&self, index: usize) -> &Config {
-        &self.files.configs[index]
+        &self.deployment.configs[index]
     }
 
     /// Returns the authority that has issued the nodes' credentials.
     #[must_use]
     pub fn authority(&self) -> &Authority {
-        &self.files.authority
+        &self.deployment.authority
     }
 
-    async fn start_next(&mut self) -> Result<usize, NodeError> {
+    async fn start_next_node(&mut self) -> Result<usize, NodeError> {
         let index = self.nodes.len();
         Node::<S>::init(self.config(index))?;
         self.nodes.push(None);
@@ -224,36 +231,40 @@ impl<S: StateMachine> TestCluster<S> {
 
 impl<S> fmt::Debug for TestCluster<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TestCluster").field("nodes", &self.nodes).field("dir", &self.files.dir).finish_non_exhaustive()
+        f.debug_struct("TestCluster")
+            .field("nodes", &self.nodes)
+            .field("dir", &self.deployment.dir)
+            .finish_non_exhaustive()
     }
 }
 
-impl Files {
+impl Deployment {
     fn new(protocol: ProtocolKind, nodes: u16) -> Result<Self, NodeError> {
         let dir =
             TempDir::with_prefix("quorumscope-").map_err(|error| directory_error(&std::env::temp_dir(), &error))?;
         check_size(nodes, 0).map_err(NodeError::input)?;
         let authority = Authority::generate().map_err(NodeError::input)?;
-        let mut files =
+        let mut deployment =
             Self { protocol, authority, members: Vec::new(), configs: Vec::new(), listeners: Vec::new(), dir };
-        files.add(nodes, Member::voter)?;
-        Ok(files)
+        deployment.add_members(nodes, Member::voter)?;
+        Ok(deployment)
     }
 
     /// Configures `count` more nodes, each on a free port.
-    fn add(&mut self, count: u16, new_member: fn(NodeId, String) -> Member) -> Result<(), NodeError> {
+    fn add_members(&mut self, count: u16, new_member: fn(NodeId, String) -> Member) -> Result<(), NodeError> {
         let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let unavailable = |error| PeerError::Listen(any_port, error);
+        let listen_error = |error| PeerError::Listen(any_port, error);
         let mut issued = Vec::new();
         for _ in 0..count {
             let id = NodeId(self.members.len() as u32 + 1);
-            let listener = TcpListener::bind(any_port).map_err(unavailable)?;
+            let listener = TcpListener::bind(any_port).map_err(listen_error)?;
             let credentials = self.authority.issue(id).map_err(NodeError::input)?;
-            let member = new_member(id, listener.local_addr().map_err(unavailable)?.to_string());
+            let member = new_member(id, listener.local_addr().map_err(listen_error)?.to_string());
             self.members.push(member.with_certificate(credentials.certificate_pem()).map_err(NodeError::input)?);
             self.listeners.push(listener);
             issued.push((id, credentials));
         }
+
         for (id, credentials) in issued {
             let data = self.dir.path().join(id.to_string()).join("data");
             let mut config =
@@ -263,7 +274,7 @@ impl Files {
             config.node.listen_peer = any_port;
             config.node.segment_bytes = Some(SEGMENT_BYTES);
             config.consensus.election_timeout = Some(ELECTION_TIMEOUT);
-            config.consensus.request_timeout = Some(TIMEOUT);
+            config.consensus.request_timeout = Some(REQUEST_TIMEOUT);
             if !config.cluster.protocol.is_byzantine() {
                 config.consensus.snapshot_threshold = Some(SNAPSHOT_THRESHOLD);
             }

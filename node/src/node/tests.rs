@@ -36,7 +36,10 @@ impl StateMachine for Bank {
     type Output = u64;
 
     fn apply(&mut self, Deposit(account, amount): Deposit, _: &Context) -> u64 {
-        *self.0.lock().unwrap().entry(account).and_modify(|balance| *balance += amount).or_insert(amount)
+        let mut balances = self.0.lock().unwrap();
+        let balance = balances.entry(account).or_default();
+        *balance += amount;
+        *balance
     }
 
     fn adds_data(Deposit(_, amount): &Deposit) -> bool {
@@ -58,31 +61,31 @@ fn deposit(amount: u64) -> Deposit {
     Deposit("a".into(), amount)
 }
 
-fn total(bank: &Bank) -> u64 {
+fn total_balance(bank: &Bank) -> u64 {
     bank.0.lock().unwrap().values().sum()
 }
 
-fn size_of(protocol: ProtocolKind) -> u16 {
+fn cluster_size(protocol: ProtocolKind) -> u16 {
     if protocol.is_byzantine() { 4 } else { 3 }
 }
 
-async fn banks(protocol: ProtocolKind) -> TestCluster<Bank> {
-    TestCluster::start(protocol, size_of(protocol), Bank::default).await.unwrap()
+async fn start_bank_cluster(protocol: ProtocolKind) -> TestCluster<Bank> {
+    TestCluster::start(protocol, cluster_size(protocol), Bank::default).await.unwrap()
 }
 
 /// Starts a cluster, and waits until a quorum has confirmed each node.
-async fn started<S: StateMachine>(
+async fn start_confirmed_cluster<S: StateMachine>(
     protocol: ProtocolKind,
     initial: impl Fn() -> S + Send + Sync + 'static,
 ) -> TestCluster<S> {
-    let cluster = TestCluster::start(protocol, size_of(protocol), initial).await.unwrap();
+    let cluster = TestCluster::start(protocol, cluster_size(protocol), initial).await.unwrap();
     for node in cluster.running() {
         node.read(|_| ()).await.unwrap();
     }
     cluster
 }
 
-async fn status_when<S: StateMachine>(node: &Node<S>, condition: impl Fn(&crate::Status) -> bool) -> crate::Status {
+async fn wait_for_status<S: StateMachine>(node: &Node<S>, condition: impl Fn(&crate::Status) -> bool) -> crate::Status {
     let start = std::time::Instant::now();
     loop {
         let status = node.status().await.unwrap();
@@ -95,7 +98,7 @@ async fn status_when<S: StateMachine>(node: &Node<S>, condition: impl Fn(&crate:
 }
 
 /// Implements `StateMachine` under the name `Queue`, which the releases of one application share.
-macro_rules! machine {
+macro_rules! impl_queue_machine {
     ($state:ty, |$this:ident, $command:ident: $input:ty| -> $output:ty $body:block) => {
         impl StateMachine for $state {
             type Command = $input;
@@ -112,34 +115,37 @@ macro_rules! machine {
         }
     };
 }
-use machine;
+use impl_queue_machine;
 
 /// The index of a node other than `node`.
-fn other_than(node: usize) -> usize {
+fn another_node(node: usize) -> usize {
     if node == 0 { 1 } else { 0 }
 }
 
 /// Each deposit of 1 returns the new balance, so the outputs are 1, 2, 3, ... exactly if each is applied once.
-async fn counts_exactly(protocol: ProtocolKind) {
-    let mut cluster = banks(protocol).await;
+async fn applies_each_deposit_once(protocol: ProtocolKind) {
+    let mut cluster = start_bank_cluster(protocol).await;
     let mut balances = Vec::new();
     for _ in 0..2 {
         let leader = cluster.leader().await.unwrap();
-        let client = cluster.node(other_than(leader)).handle();
+        let client = cluster.node(another_node(leader)).handle();
         balances.push(client.propose(deposit(1)).await.unwrap().output);
-        let in_turn = async || [client.propose(deposit(1)).await, client.propose(deposit(1)).await];
+        let deposit_twice = async || [client.propose(deposit(1)).await, client.propose(deposit(1)).await];
+
         // The leader dies once it has applied some of the deposits, while others are in flight.
         let (_, mut applied) = cluster.node(leader).subscribe(|_| ()).await.unwrap();
         let kill = async {
             applied.next().await;
             cluster.kill(leader).await;
         };
-        let (results, ()) = tokio::join!(join_all((0..40).map(|_| in_turn())), kill);
+        let (results, ()) = tokio::join!(join_all((0..40).map(|_| deposit_twice())), kill);
         balances.extend(results.into_iter().flatten().map(|result| result.unwrap().output));
         cluster.restart(leader).await.unwrap();
     }
+
+    // Continue until every node has taken a snapshot.
     let leader = cluster.node(cluster.leader().await.unwrap());
-    for node in 0..size_of(protocol).into() {
+    for node in 0..cluster_size(protocol).into() {
         while cluster.node(node).status().await.unwrap().snapshot_index == LogIndex::ZERO {
             balances.push(leader.propose(deposit(1)).await.unwrap().output);
         }
@@ -148,35 +154,38 @@ async fn counts_exactly(protocol: ProtocolKind) {
     balances.sort_unstable();
     assert_eq!(balances, Vec::from_iter(1..=deposits));
 
-    for node in 0..size_of(protocol).into() {
+    // The total survives a restart of the whole cluster.
+    for node in 0..cluster_size(protocol).into() {
         cluster.kill(node).await;
     }
-    for node in 0..size_of(protocol).into() {
+    for node in 0..cluster_size(protocol).into() {
         cluster.restart(node).await.unwrap();
     }
     for node in cluster.running() {
-        assert_eq!(node.read(total).await, Ok(deposits), "{}", node.id());
+        assert_eq!(node.read(total_balance).await, Ok(deposits), "{}", node.id());
     }
 }
 
 /// Replaces one voter with a new node, which must then serve requests.
 async fn replaces_voter(protocol: ProtocolKind) {
-    let mut cluster = banks(protocol).await;
+    let mut cluster = start_bank_cluster(protocol).await;
     cluster.node(0).propose(deposit(7)).await.unwrap();
-    let new = cluster.start_new_node().await.unwrap();
-    let old = other_than(cluster.leader().await.unwrap());
-    cluster.change_voters(&[new], &[old]).await.unwrap();
-    cluster.kill(old).await;
-    while !cluster.node(new).status().await.unwrap().voters.contains(&cluster.node(new).id()) {
+    let new_index = cluster.start_new_node().await.unwrap();
+    let old_index = another_node(cluster.leader().await.unwrap());
+    cluster.change_voters(&[new_index], &[old_index]).await.unwrap();
+    cluster.kill(old_index).await;
+
+    while !cluster.node(new_index).status().await.unwrap().voters.contains(&cluster.node(new_index).id()) {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    assert_eq!(cluster.node(new).propose(deposit(1)).await.unwrap().output, 8);
+    assert_eq!(cluster.node(new_index).propose(deposit(1)).await.unwrap().output, 8);
+
     let voters = cluster.node(cluster.leader().await.unwrap()).status().await.unwrap().voters;
     assert!(
-        voters.len() == usize::from(size_of(protocol)) && !voters.contains(&cluster.config(old).node.id),
+        voters.len() == usize::from(cluster_size(protocol)) && !voters.contains(&cluster.config(old_index).node.id),
         "{voters:?}"
     );
-    assert_eq!(cluster.change_voters(&[new], &[old]).await, Ok(()), "repeating a change is safe");
+    assert_eq!(cluster.change_voters(&[new_index], &[old_index]).await, Ok(()), "repeating a change is safe");
 }
 
 macro_rules! under_each_protocol {
@@ -195,39 +204,39 @@ macro_rules! under_each_protocol {
 }
 use under_each_protocol;
 
-under_each_protocol!(counts_exactly, replaces_voter);
+under_each_protocol!(applies_each_deposit_once, replaces_voter);
 
 #[tokio::test]
 async fn read_on_any_node_sees_completed_proposal() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
-        let cluster = banks(protocol).await;
+        let cluster = start_bank_cluster(protocol).await;
         for round in 0..12 {
             let applied = cluster.node(round % 3).propose(deposit(1)).await.unwrap();
             assert!(applied.term > Term(0));
-            assert_eq!(cluster.node((round + 1) % 3).read(total).await, Ok(applied.output), "{protocol}");
+            assert_eq!(cluster.node((round + 1) % 3).read(total_balance).await, Ok(applied.output), "{protocol}");
         }
     }
 }
 
 #[tokio::test]
 async fn request_without_quorum_is_rejected_unless_it_reached_a_log() {
-    let mut cluster = banks(ProtocolKind::Raft).await;
+    let mut cluster = start_bank_cluster(ProtocolKind::Raft).await;
     cluster.node(0).propose(deposit(1)).await.unwrap();
     cluster.kill(1).await;
     cluster.kill(2).await;
-    let lone = cluster.node(0).with_timeout(Duration::from_millis(50));
-    while lone.status().await.unwrap().leader.is_some() {
+    let lone_node = cluster.node(0).with_timeout(Duration::from_millis(50));
+    while lone_node.status().await.unwrap().leader.is_some() {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let lone = lone.with_timeout(Duration::from_secs(1));
-    assert_eq!(lone.propose(deposit(100)).await, Err(Rejection::Unavailable.into()));
-    assert_eq!(lone.read(total).await, Err(Rejection::Unavailable));
-    assert!(lone.read_stale(total).await.is_ok());
+    let lone_node = lone_node.with_timeout(Duration::from_secs(1));
+    assert_eq!(lone_node.propose(deposit(100)).await, Err(Rejection::Unavailable.into()));
+    assert_eq!(lone_node.read(total_balance).await, Err(Rejection::Unavailable));
+    assert!(lone_node.read_stale(total_balance).await.is_ok());
     cluster.restart(1).await.unwrap();
     assert_eq!(cluster.node(0).propose(deposit(1)).await.unwrap().output, 2, "a rejected command is never applied");
 
     // Any replica may have received a Byzantine node's request.
-    let mut cluster = banks(ProtocolKind::Pbft).await;
+    let mut cluster = start_bank_cluster(ProtocolKind::Pbft).await;
     cluster.node(0).propose(deposit(1)).await.unwrap();
     cluster.kill(2).await;
     cluster.kill(3).await;
@@ -237,10 +246,10 @@ async fn request_without_quorum_is_rejected_unless_it_reached_a_log() {
 
 #[tokio::test]
 async fn subscription_continues_from_state_and_ends_at_shutdown() {
-    let mut cluster = banks(ProtocolKind::Raft).await;
+    let mut cluster = start_bank_cluster(ProtocolKind::Raft).await;
     cluster.node(0).propose(deposit(5)).await.unwrap();
-    cluster.node(1).read(total).await.unwrap();
-    let (before, mut updates) = cluster.node(1).subscribe(total).await.unwrap();
+    cluster.node(1).read(total_balance).await.unwrap();
+    let (before, mut updates) = cluster.node(1).subscribe(total_balance).await.unwrap();
     let applied = cluster.node(2).propose(deposit(2)).await.unwrap();
     let Some(Ok(Update::Applied { context, command, output })) = updates.next().await else { panic!("no update") };
     assert_eq!((before, command, output), (5, deposit(2), 7));
@@ -255,23 +264,23 @@ async fn subscription_continues_from_state_and_ends_at_shutdown() {
 /// HotStuff knows a leader in every view, so only the missing reports reveal that the node is alone.
 #[tokio::test]
 async fn subscription_reports_stall_and_continues() {
-    let stalls = async |protocol| {
-        let mut cluster = banks(protocol).await;
-        let others = 1..usize::from(size_of(protocol));
-        for node in others.clone() {
+    let check_stall = async |protocol| {
+        let mut cluster = start_bank_cluster(protocol).await;
+        let other_nodes = 1..usize::from(cluster_size(protocol));
+        for node in other_nodes.clone() {
             cluster.kill(node).await;
         }
         let ((), mut updates) = cluster.node(0).subscribe(|_| ()).await.unwrap();
         let first = tokio::time::timeout(Duration::from_secs(60), updates.next()).await.unwrap();
         assert!(matches!(first, Some(Err(SubscriptionError::Stalled(crate::Stall::NoQuorum)))), "{first:?}");
         assert_eq!(cluster.node(0).status().await.unwrap().stall, Some(crate::Stall::NoQuorum));
-        for node in others {
+        for node in other_nodes {
             cluster.restart(node).await.unwrap();
         }
         cluster.node(0).propose(deposit(2)).await.unwrap();
         while !matches!(updates.next().await.unwrap(), Ok(Update::Applied { output: 2, .. })) {}
     };
-    tokio::join!(stalls(ProtocolKind::Raft), stalls(ProtocolKind::HotStuff));
+    tokio::join!(check_stall(ProtocolKind::Raft), check_stall(ProtocolKind::HotStuff));
 }
 
 #[tokio::test]
@@ -292,9 +301,9 @@ async fn subscriber_that_falls_behind_gets_an_error() {
 
 #[tokio::test]
 async fn node_built_in_code_calls_hooks_and_survives_panic_in_read() {
-    struct Roles(tokio::sync::watch::Sender<Role>);
+    struct RoleReporter(tokio::sync::watch::Sender<Role>);
 
-    impl Hooks for Roles {
+    impl Hooks for RoleReporter {
         fn on_state(&mut self, role: Role, _: Term) {
             self.0.send_replace(role);
         }
@@ -307,7 +316,7 @@ async fn node_built_in_code_calls_hooks_and_survives_panic_in_read() {
     config.node.segment_bytes = Some(1 << 20);
     Node::<Bank>::init(&config).unwrap();
     let (roles, mut role) = tokio::sync::watch::channel(Role::Follower);
-    let node = Node::start_with_hooks(config, Bank::default, Roles(roles)).await.unwrap();
+    let node = Node::start_with_hooks(config, Bank::default, RoleReporter(roles)).await.unwrap();
     role.wait_for(|role| *role == Role::Leader).await.unwrap();
 
     let handle = node.handle();

@@ -87,7 +87,7 @@ impl<P: NativeProtocol> Host for NodeHost<'_, P> {
     }
 
     fn is_disk_tight(&self) -> bool {
-        self.disk.is_tight()
+        self.disk.is_space_tight()
     }
 
     fn is_disk_blocked(&self) -> bool {

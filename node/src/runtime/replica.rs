@@ -336,14 +336,14 @@ impl<P: NativeProtocol> Replica<P> {
 
     fn poll_writes(&mut self, shared: Option<&WriteProgress>) {
         let changed = self.written.has_changed();
-        let mut failure = shared.and_then(|shared| shared.failed.clone());
+        let mut failure = shared.and_then(|shared| shared.error.clone());
         if !matches!(changed, Ok(false)) {
             let progress = self.written.borrow_and_update().clone();
-            self.work.durable_in_store = progress.through;
-            failure = progress.failed.or(failure);
+            self.work.durable_in_store = progress.durable_through;
+            failure = progress.error.or(failure);
         }
 
-        let durable = self.lane.on_written(self.work.durable_in_store, shared.and_then(|shared| shared.through));
+        let durable = self.lane.on_written(self.work.durable_in_store, shared.and_then(|shared| shared.durable_through));
         if durable > self.work.reported_durable
             && let Some(write_id) = durable
         {

@@ -295,7 +295,7 @@ impl<P: NativeProtocol> Replicas<P> {
             }
             replica.start_writes(now, self.shared_log.as_mut());
         }
-        let needed = self.all.iter().filter_map(|replica| replica.lane.needs()).min();
+        let needed = self.all.iter().filter_map(|replica| replica.lane.first_needed_index()).min();
         if let Some(log) = &mut self.shared_log {
             log.end_turn(now, needed);
         }

@@ -28,7 +28,7 @@ pub(super) struct SharedWriter {
 
 impl SharedWriter {
     pub(super) fn start(log: SharedLog, work: Arc<Notify>) -> Result<Self, StartError> {
-        let router = Router::new(log.last, log.round_bytes());
+        let router = Router::new(log.last_index, log.round_bytes());
         let disk = log.store.disk();
         let (writer, reports) = Writer::start(log.store, work).map_err(|error| StartError::Thread(error.kind()))?;
         Ok(Self { router, written: WriteProgress::default(), is_tight: false, writer, reports, disk })
@@ -41,10 +41,10 @@ impl SharedWriter {
     /// Returns the writer's progress, which stays fixed for this turn.
     pub(super) fn begin_turn(&mut self) -> &WriteProgress {
         self.written = self.reports.borrow().clone();
-        if let Some(write_id) = self.written.through {
+        if let Some(write_id) = self.written.durable_through {
             self.writer.on_written(write_id);
         }
-        self.is_tight = self.disk.is_tight() || self.disk.is_stalled();
+        self.is_tight = self.disk.is_space_tight() || self.disk.is_stalled();
         &self.written
     }
 
@@ -55,13 +55,13 @@ impl SharedWriter {
         writes: &mut Vec<Write<HardState>>,
         disk: &Disk,
     ) -> Vec<Write<HardState>> {
-        let mark = if self.is_tight { None } else { disk.mark() };
+        let mark = if self.is_tight { None } else { disk.last_frame_mark() };
         self.router.route(lane, writes, mark)
     }
 
     /// Starts one write for all groups. `needed` is the first entry that any of them needs.
     pub(super) fn end_turn(&mut self, now: MonoTime, needed: Option<LogIndex>) {
-        if let Some(write) = self.router.end_turn(needed, self.written.through, self.is_tight) {
+        if let Some(write) = self.router.end_turn(needed, self.written.durable_through, self.is_tight) {
             self.writer.write(now, &mut vec![write]);
         }
     }

@@ -163,14 +163,14 @@ pub struct MemoryStore<H> {
 #[derive(Debug)]
 struct Contents<H> {
     image: DiskImage<H>,
-    last: Option<WriteId>,
+    last_write_id: Option<WriteId>,
 }
 
 impl<H: Hard> MemoryStore<H> {
     /// A store that holds `image`.
     #[must_use]
     pub fn new(image: DiskImage<H>) -> Self {
-        Self { contents: Arc::new(Mutex::new(Contents { image, last: None })), disk: Disk::default() }
+        Self { contents: Arc::new(Mutex::new(Contents { image, last_write_id: None })), disk: Disk::default() }
     }
 
     /// Creates a freshly bootstrapped store for `node`, with these initial voters.
@@ -188,7 +188,7 @@ impl<H: Hard> MemoryStore<H> {
     /// The ID of the last write.
     #[must_use]
     pub fn last_write_id(&self) -> Option<WriteId> {
-        lock(&self.contents).last
+        lock(&self.contents).last_write_id
     }
 }
 
@@ -200,11 +200,11 @@ impl<H: Hard + Send + 'static> Store<H> for MemoryStore<H> {
     }
 
     fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
-        self.disk.write(|| {
+        self.disk.write_with_faults(|| {
             let mut contents = lock(&self.contents);
             for write in batch {
                 contents.image.apply(write)?;
-                contents.last = Some(write.write_id);
+                contents.last_write_id = Some(write.write_id);
             }
             Ok(())
         })
@@ -222,7 +222,10 @@ mod tests {
     use quorumscope_core::protocols::raft::HardState;
     use quorumscope_core::types::Term;
 
-    fn write(sequence: u64, term: u64) -> Write<HardState> {
+    const CLUSTER: u64 = 9;
+
+    /// A write that only stores `term` in the hard state.
+    fn term_write(sequence: u64, term: u64) -> Write<HardState> {
         Write {
             write_id: WriteId { incarnation: Incarnation(1), sequence },
             hard: Some(HardState { current_term: Term(term), voted_for: None, ..HardState::default() }),
@@ -235,9 +238,9 @@ mod tests {
 
     #[test]
     fn reopen_keeps_writes_and_increments_incarnation() {
-        let mut store = MemoryStore::formatted(9, NodeId(1), &[NodeId(1), NodeId(2)]);
+        let mut store = MemoryStore::formatted(CLUSTER, NodeId(1), &[NodeId(1), NodeId(2)]);
         assert_eq!(store.open().unwrap().incarnation, Incarnation(1));
-        store.write(&[write(1, 4), write(2, 5)]).unwrap();
+        store.write(&[term_write(1, 4), term_write(2, 5)]).unwrap();
         let image = store.clone().open().unwrap();
         assert_eq!((image.incarnation, image.hard.current_term), (Incarnation(2), Term(5)));
         assert_eq!(store.last_write_id().map(|write_id| write_id.sequence), Some(2));
@@ -245,13 +248,14 @@ mod tests {
 
     #[test]
     fn hung_write_completes_when_fault_is_cleared() {
-        let store = MemoryStore::formatted(9, NodeId(1), &[NodeId(1)]);
+        let store = MemoryStore::formatted(CLUSTER, NodeId(1), &[NodeId(1)]);
         let disk = store.disk();
         let mut writer = store.clone();
         disk.set_faults(DiskFaults { hangs: true, full: true, ..DiskFaults::default() });
-        let writer = std::thread::spawn(move || writer.write(&[write(1, 4)]));
+        let writer = std::thread::spawn(move || writer.write(&[term_write(1, 4)]));
         std::thread::sleep(std::time::Duration::from_millis(50));
         assert_eq!((store.last_write_id(), disk.has_free_space()), (None, false));
+
         disk.set_faults(DiskFaults::default());
         assert_eq!(writer.join().unwrap(), Ok(()));
         assert_eq!((disk.usage().syncs, disk.has_free_space()), (1, true));

@@ -23,10 +23,10 @@ use crate::os::lock;
 const IDLE_AFTER: Duration = Duration::from_millis(100);
 
 /// Writes slower than this are logged. The value is close to the minimum election timeout.
-const SLOW_SYNC: Duration = Duration::from_millis(100);
+const SLOW_SYNC_THRESHOLD: Duration = Duration::from_millis(100);
 
 /// A batch is closed once its entries reach this many bytes.
-const BATCH_BYTES: usize = 4 << 20;
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// Retry delay for a snapshot that did not fit on disk. Each attempt takes time proportional to the state size.
 const SNAPSHOT_RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -34,21 +34,28 @@ const SNAPSHOT_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// The writer's progress: the last durable write, and the error that stopped it, if any.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WriteProgress {
-    pub(crate) through: Option<WriteId>,
-    pub(crate) failed: Option<StoreError>,
+    pub(crate) durable_through: Option<WriteId>,
+    pub(crate) error: Option<StoreError>,
 }
 
 /// The event loop's handle to the writer thread. Dropping it discards queued writes and ends the thread.
 #[derive(Debug)]
 pub(crate) struct Writer<H> {
-    shared: Arc<Shared<H>>,
+    shared: Arc<SharedQueue<H>>,
     disk: Disk,
-    /// For each unfinished call to `track`, its last write ID and start time.
-    unwritten: VecDeque<(WriteId, MonoTime)>,
+    /// The writes that are not durable yet, oldest first.
+    pending_writes: VecDeque<PendingWrites>,
+}
+
+/// The writes of one call to `track`.
+#[derive(Debug)]
+struct PendingWrites {
+    last_write_id: WriteId,
+    queued_at: MonoTime,
 }
 
 #[derive(Debug)]
-struct Shared<H> {
+struct SharedQueue<H> {
     queue: Mutex<Queue<H>>,
     changed: Condvar,
 }
@@ -57,7 +64,7 @@ struct Shared<H> {
 struct Queue<H> {
     writes: Vec<Write<H>>,
     format: Option<FormatUpgrade>,
-    closed: bool,
+    is_closed: bool,
 }
 
 impl<H: Send + 'static> Writer<H> {
@@ -67,13 +74,13 @@ impl<H: Send + 'static> Writer<H> {
         store: impl Store<H>,
         wakeup: Arc<Notify>,
     ) -> std::io::Result<(Self, watch::Receiver<WriteProgress>)> {
-        let queue = Mutex::new(Queue { writes: Vec::new(), format: None, closed: false });
-        let shared = Arc::new(Shared { queue, changed: Condvar::new() });
+        let queue = Mutex::new(Queue { writes: Vec::new(), format: None, is_closed: false });
+        let shared = Arc::new(SharedQueue { queue, changed: Condvar::new() });
         let (progress_sender, progress) = watch::channel(WriteProgress::default());
-        let writer = Self { shared: Arc::clone(&shared), disk: store.disk(), unwritten: VecDeque::new() };
+        let writer = Self { shared: Arc::clone(&shared), disk: store.disk(), pending_writes: VecDeque::new() };
         std::thread::Builder::new().name("writer".into()).spawn(move || {
             if let Err(error) = shared.write_batches(store, &progress_sender, &wakeup) {
-                progress_sender.send_modify(|progress| progress.failed = Some(error));
+                progress_sender.send_modify(|progress| progress.error = Some(error));
                 wakeup.notify_one();
             }
         })?;
@@ -91,37 +98,37 @@ impl<H> Writer<H> {
     /// Starts tracking writes as pending, whichever store they are routed to.
     pub(crate) fn track(&mut self, now: MonoTime, writes: &[Write<H>]) {
         if let Some(last) = writes.last() {
-            self.unwritten.push_back((last.write_id, now));
+            self.pending_writes.push_back(PendingWrites { last_write_id: last.write_id, queued_at: now });
         }
     }
 
     /// Queues writes that `track` already tracks.
     pub(crate) fn queue(&self, writes: &mut Vec<Write<H>>) {
         if !writes.is_empty() {
-            self.change(|queue| queue.writes.append(writes));
+            self.update_queue(|queue| queue.writes.append(writes));
         }
     }
 
     /// Marks all writes up to `write_id` as durable.
     pub(crate) fn on_written(&mut self, write_id: WriteId) {
-        while self.unwritten.pop_front_if(|(last, _)| *last <= write_id).is_some() {}
+        while self.pending_writes.pop_front_if(|pending| pending.last_write_id <= write_id).is_some() {}
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.unwritten.is_empty()
+        self.pending_writes.is_empty()
     }
 
     /// How long the oldest unfinished write has waited.
     pub(crate) fn oldest_wait(&self, now: MonoTime) -> Duration {
-        let Some(&(_, queued_at)) = self.unwritten.front() else { return Duration::ZERO };
-        Duration::from_micros((now - queued_at).0)
+        let Some(oldest) = self.pending_writes.front() else { return Duration::ZERO };
+        Duration::from_micros((now - oldest.queued_at).0)
     }
 
     pub(crate) fn set_format(&self, upgrade: FormatUpgrade) {
-        self.change(|queue| queue.format = Some(upgrade));
+        self.update_queue(|queue| queue.format = Some(upgrade));
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Queue<H>) -> T) -> T {
+    fn update_queue<T>(&self, change: impl FnOnce(&mut Queue<H>) -> T) -> T {
         let result = change(&mut lock(&self.shared.queue));
         self.shared.changed.notify_one();
         result
@@ -130,7 +137,7 @@ impl<H> Writer<H> {
 
 impl<H> Drop for Writer<H> {
     fn drop(&mut self) {
-        self.change(|queue| queue.closed = true);
+        self.update_queue(|queue| queue.is_closed = true);
         self.disk.abandon();
     }
 }
@@ -155,7 +162,7 @@ impl FormatUpgrade {
     }
 }
 
-impl<H> Shared<H> {
+impl<H> SharedQueue<H> {
     fn write_batches(
         &self,
         mut store: impl Store<H>,
@@ -164,18 +171,19 @@ impl<H> Shared<H> {
     ) -> Result<(), StoreError> {
         let mut batch = Vec::new();
         loop {
-            let is_empty = |queue: &mut Queue<H>| queue.writes.is_empty() && queue.format.is_none() && !queue.closed;
+            let is_empty = |queue: &mut Queue<H>| queue.writes.is_empty() && queue.format.is_none() && !queue.is_closed;
             let waited = self.changed.wait_timeout_while(lock(&self.queue), IDLE_AFTER, is_empty);
             let (mut queue, _) = waited.unwrap_or_else(PoisonError::into_inner);
-            if queue.closed {
+            if queue.is_closed {
                 drop(queue);
                 return store.idle();
             }
-            let format = queue.format.take();
+
+            let upgrade = queue.format.take();
             let count = batch_length(&queue.writes);
             batch.extend(queue.writes.drain(..count));
             drop(queue);
-            if let Some(upgrade) = format {
+            if let Some(upgrade) = upgrade {
                 upgrade.apply(&mut store)?;
             }
 
@@ -185,10 +193,10 @@ impl<H> Shared<H> {
             };
             let start = Instant::now();
             store.write(&batch)?;
-            if start.elapsed() > SLOW_SYNC {
+            if start.elapsed() > SLOW_SYNC_THRESHOLD {
                 tracing::warn!(took = ?start.elapsed(), "slow sync");
             }
-            progress_sender.send_modify(|progress| progress.through = Some(write_id));
+            progress_sender.send_modify(|progress| progress.durable_through = Some(write_id));
             wakeup.notify_one();
             batch.clear();
         }
@@ -235,7 +243,7 @@ fn batch_length<H>(writes: &[Write<H>]) -> usize {
     let mut bytes = 0;
     for (position, write) in writes.iter().enumerate() {
         bytes += write.append.iter().map(|entry| entry.payload.len()).sum::<usize>();
-        if bytes >= BATCH_BYTES {
+        if bytes >= MAX_BATCH_BYTES {
             return position + 1;
         }
     }

@@ -8,22 +8,22 @@ use quorumscope_node::ProtocolKind::{self, HotStuff, Hybrid, Paxos, Pbft, Raft};
 use quorumscope_node::testing::TestCluster;
 use quorumscope_node::{Handle, Node, NodeId, OnDisk, Update};
 
-use super::ledger::{Contents, Disk, Ledger, MIGRATED, TEMPORARY, ledger};
+use super::ledger::{Contents, EXPIRING_ROW, Ledger, MIGRATION_ROW, SimDisk, ledger};
 
 type Cluster = TestCluster<OnDisk<Ledger>>;
 
-async fn start(protocol: ProtocolKind, nodes: u16) -> Cluster {
+async fn start_cluster(protocol: ProtocolKind, nodes: u16) -> Cluster {
     TestCluster::start(protocol, nodes, ledger).await.unwrap()
 }
 
-async fn append(node: &Handle<OnDisk<Ledger>>, numbers: Range<u64>) {
+async fn append_rows(node: &Handle<OnDisk<Ledger>>, numbers: Range<u64>) {
     try_join_all(numbers.map(|number| node.propose(number))).await.unwrap();
 }
 
 /// Appends 120 rows, and compacts all logs beyond the entries before them.
-async fn append_and_compact(cluster: &Cluster, first: u64, nodes: &[usize]) {
-    for start in (first..first + 120).step_by(40) {
-        append(cluster.node(nodes[0]), start..start + 40).await;
+async fn append_and_compact(cluster: &Cluster, first_row: u64, nodes: &[usize]) {
+    for batch_start in (first_row..first_row + 120).step_by(40) {
+        append_rows(cluster.node(nodes[0]), batch_start..batch_start + 40).await;
         for node in nodes {
             cluster.node(*node).read(|_| ()).await.unwrap();
             cluster.node(*node).take_snapshot().await.unwrap();
@@ -67,8 +67,8 @@ async fn restart_until_stopped(cluster: &mut Cluster) -> String {
 }
 
 /// Starts three nodes, and stops node 2 before 120 rows that only a snapshot can give it.
-async fn with_lagging_node(protocol: ProtocolKind) -> Cluster {
-    let mut cluster = start(protocol, 3).await;
+async fn start_with_lagging_node(protocol: ProtocolKind) -> Cluster {
+    let mut cluster = start_cluster(protocol, 3).await;
     assert_rows(&cluster, 0).await;
     cluster.kill(2).await;
     append_and_compact(&cluster, 0, &[0, 1]).await;
@@ -78,20 +78,21 @@ async fn with_lagging_node(protocol: ProtocolKind) -> Cluster {
 #[tokio::test]
 async fn restart_repeats_only_unsynced_batches() {
     for (protocol, nodes) in [(Raft, &[0][..]), (Raft, &[0, 1, 2]), (Paxos, &[0, 1, 2])] {
-        let mut cluster = start(protocol, nodes.len() as u16).await;
+        let mut cluster = start_cluster(protocol, nodes.len() as u16).await;
         append_and_compact(&cluster, 0, nodes).await;
-        append(cluster.node(0), 120..130).await;
+        append_rows(cluster.node(0), 120..130).await;
         assert_rows(&cluster, 130).await;
-        let disk = Disk::of(cluster.config(0));
-        let applied = disk.calls("apply");
+        let disk = SimDisk::of_node(cluster.config(0));
+        let apply_calls = disk.call_count("apply");
         cluster.restart(0).await.unwrap();
         assert_rows(&cluster, 130).await;
-        assert_eq!(disk.calls("apply"), applied);
+        assert_eq!(disk.call_count("apply"), apply_calls);
 
+        // After a power loss, the nodes repeat the unsynced rows.
         let mut lost_rows = 0;
         for node in nodes {
             cluster.kill(*node).await;
-            lost_rows += Disk::of(cluster.config(*node)).lose_power();
+            lost_rows += SimDisk::of_node(cluster.config(*node)).lose_power();
         }
         assert!(lost_rows >= 10);
         for node in nodes {
@@ -105,58 +106,61 @@ async fn restart_repeats_only_unsynced_batches() {
 #[tokio::test]
 async fn retry_after_restart_is_applied_once() {
     for protocol in [Raft, Paxos] {
-        let mut cluster = start(protocol, 3).await;
+        let mut cluster = start_cluster(protocol, 3).await;
         assert_rows(&cluster, 0).await;
         let leader = cluster.leader().await.unwrap();
         let proposer = cluster.node((leader + 1) % 3).handle();
-        let other = (leader + 2) % 3;
-        let leader_disk = Disk::of(cluster.config(leader));
-        leader_disk.state().blocking = "apply";
+        let third_node = (leader + 2) % 3;
+        let leader_disk = SimDisk::of_node(cluster.config(leader));
+        leader_disk.state().blocking_method = "apply";
+
         let proposal = tokio::spawn(async move { proposer.propose(0).await });
-        wait_until(|| Disk::of(cluster.config(other)).state().committed.rows == [0]).await;
-        cluster.restart(other).await.unwrap();
-        leader_disk.state().failing = "apply";
-        leader_disk.state().blocking = "";
+        wait_until(|| SimDisk::of_node(cluster.config(third_node)).state().committed.rows == [0]).await;
+        cluster.restart(third_node).await.unwrap();
+        leader_disk.state().failing_method = "apply";
+        leader_disk.state().blocking_method = "";
         cluster.kill(leader).await;
         assert_eq!(proposal.await.unwrap().unwrap().output, 1);
-        append(cluster.node((leader + 1) % 3), 1..2).await;
+        append_rows(cluster.node((leader + 1) % 3), 1..2).await;
         assert_rows(&cluster, 2).await;
     }
 }
 
 #[tokio::test]
 async fn error_stops_node_and_loses_nothing() {
-    let mut cluster = start(Raft, 1).await;
-    let disk = Disk::of(cluster.config(0));
+    let mut cluster = start_cluster(Raft, 1).await;
+    let disk = SimDisk::of_node(cluster.config(0));
     for (count, method) in (1..).zip(["begin", "apply", "expire", "commit", "sync"]) {
-        append(cluster.node(0), count - 1..count).await;
-        disk.state().failing = method;
-        assert!(cluster.node(0).propose(TEMPORARY).await.is_err() || method == "sync");
+        append_rows(cluster.node(0), count - 1..count).await;
+        disk.state().failing_method = method;
+        assert!(cluster.node(0).propose(EXPIRING_ROW).await.is_err() || method == "sync");
         assert!(cluster.node(0).take_snapshot().await.is_err());
         assert_mentions(with_timeout(cluster.node(0).stopped()).await, &format!("{method} is broken"));
         cluster.kill(0).await;
         disk.lose_power();
-        disk.state().failing = "";
+        disk.state().failing_method = "";
         cluster.restart(0).await.unwrap();
         assert_rows(&cluster, count).await;
     }
-    disk.state().failing = "open";
+
+    disk.state().failing_method = "open";
     assert_mentions(cluster.restart(0).await.unwrap_err(), "open is broken");
-    disk.state().failing = "";
+    disk.state().failing_method = "";
     disk.state().ignores_positions = true;
     assert_mentions(restart_until_stopped(&mut cluster).await, "`commit` must store");
 }
 
 #[tokio::test]
-async fn wrong_database_is_refused() {
-    let foreign = start(Raft, 1).await;
-    append(foreign.node(0), 0..1).await;
-    let mut cluster = start(Raft, 3).await;
-    let disks = [0, 2].map(|node| Disk::of(cluster.config(node)));
-    let contents = |disk: &Disk| disk.state().committed.clone();
-    append(cluster.node(0), 0..5).await;
+async fn wrong_database_is_rejected() {
+    let foreign_cluster = start_cluster(Raft, 1).await;
+    append_rows(foreign_cluster.node(0), 0..1).await;
+    let mut cluster = start_cluster(Raft, 3).await;
+    let disks = [0, 2].map(|node| SimDisk::of_node(cluster.config(node)));
+    let contents = |disk: &SimDisk| disk.state().committed.clone();
+    append_rows(cluster.node(0), 0..5).await;
     assert_rows(&cluster, 5).await;
 
+    // A database without positions is rejected.
     cluster.kill(2).await;
     let old_contents = contents(&disks[1]);
     disks[1].state().committed.positions.clear();
@@ -166,8 +170,9 @@ async fn wrong_database_is_refused() {
     cluster.restart(2).await.unwrap();
     append_and_compact(&cluster, 5, &[0, 1, 2]).await;
 
+    // Once the log is compacted, only the node's current database is accepted.
     cluster.kill(2).await;
-    append(cluster.node(0), 125..130).await;
+    append_rows(cluster.node(0), 125..130).await;
     assert_rows(&cluster, 130).await;
     let current_contents = contents(&disks[1]);
     let mut corrupt = current_contents.clone();
@@ -176,7 +181,7 @@ async fn wrong_database_is_refused() {
         (Contents::default(), "is missing or empty"),
         (old_contents, "an old copy"),
         (contents(&disks[0]), "but the log ends"),
-        (contents(&Disk::of(foreign.config(0))), "belongs to cluster"),
+        (contents(&SimDisk::of_node(foreign_cluster.config(0))), "belongs to cluster"),
         (corrupt, "corrupt"),
     ] {
         disks[1].state().committed = wrong_contents;
@@ -191,27 +196,31 @@ async fn wrong_database_is_refused() {
 #[tokio::test]
 async fn slow_transfer_needs_one_export() {
     for protocol in [Raft, Paxos] {
-        let mut cluster = with_lagging_node(protocol).await;
-        let disks = [0, 1, 2].map(|node| Disk::of(cluster.config(node)));
-        let exports = || disks[0].calls("export") + disks[1].calls("export");
+        let mut cluster = start_with_lagging_node(protocol).await;
+        let disks = [0, 1, 2].map(|node| SimDisk::of_node(cluster.config(node)));
+        let exports = || disks[0].call_count("export") + disks[1].call_count("export");
         assert_eq!(exports(), 0, "a dead peer needs no export");
         let term = cluster.node(0).status().await.unwrap().term;
+
+        // Compact the logs while the export is blocked.
         for (disk, method) in disks.iter().zip(["export", "export", "install"]) {
-            disk.state().blocking = method;
+            disk.state().blocking_method = method;
         }
         cluster.restart(2).await.unwrap();
         let ((), mut updates) = cluster.node(2).subscribe(|_| ()).await.unwrap();
         wait_until(|| exports() > 0).await;
         append_and_compact(&cluster, 120, &[0, 1]).await;
-        disks[0].state().blocking = "";
-        disks[1].state().blocking = "";
-        wait_until(|| disks[2].calls("install") > 0).await;
+        disks[0].state().blocking_method = "";
+        disks[1].state().blocking_method = "";
+
+        // Compact them again while the installation is blocked.
+        wait_until(|| disks[2].call_count("install") > 0).await;
         append_and_compact(&cluster, 240, &[0, 1]).await;
-        disks[2].state().blocking = "";
+        disks[2].state().blocking_method = "";
         assert_rows(&cluster, 360).await;
         // A new leader has not retained its log.
         if cluster.node(0).status().await.unwrap().term == term {
-            assert_eq!(disks[2].calls("install"), 1, "{protocol}");
+            assert_eq!(disks[2].call_count("install"), 1, "{protocol}");
         }
         while !matches!(with_timeout(updates.next()).await.unwrap(), Ok(Update::Restored)) {}
     }
@@ -220,19 +229,19 @@ async fn slow_transfer_needs_one_export() {
 #[tokio::test]
 async fn interrupted_installation_is_repeated_without_peers() {
     for (protocol, method) in [(Raft, "install"), (Paxos, "sync")] {
-        let mut cluster = with_lagging_node(protocol).await;
-        let disk = Disk::of(cluster.config(2));
-        disk.state().failing = method;
+        let mut cluster = start_with_lagging_node(protocol).await;
+        let disk = SimDisk::of_node(cluster.config(2));
+        disk.state().failing_method = method;
         cluster.restart(2).await.unwrap();
         assert_mentions(with_timeout(cluster.node(2).stopped()).await, "is broken");
         for node in 0..3 {
             cluster.kill(node).await;
         }
-        disk.state().failing = "";
+        disk.state().failing_method = "";
         for _ in 0..2 {
             cluster.restart(2).await.unwrap();
             assert_eq!(cluster.node(2).read_stale(|ledger| ledger.rows.len()).await, Ok(120));
-            assert_eq!(disk.calls("install"), 2);
+            assert_eq!(disk.call_count("install"), 2);
             cluster.kill(2).await;
             disk.lose_power();
         }
@@ -243,8 +252,8 @@ async fn interrupted_installation_is_repeated_without_peers() {
 #[tokio::test]
 async fn lagging_node_completes_quorum() {
     for protocol in [Raft, Paxos] {
-        let mut cluster = with_lagging_node(protocol).await;
-        append(cluster.node(0), 120..130).await;
+        let mut cluster = start_with_lagging_node(protocol).await;
+        append_rows(cluster.node(0), 120..130).await;
         assert_rows(&cluster, 130).await;
         cluster.kill(1).await;
         cluster.restart(0).await.unwrap();
@@ -255,11 +264,11 @@ async fn lagging_node_completes_quorum() {
 
 #[tokio::test]
 async fn edited_database_is_detected() {
-    let mut cluster = start(Paxos, 3).await;
+    let mut cluster = start_cluster(Paxos, 3).await;
     assert_rows(&cluster, 0).await;
     cluster.kill(2).await;
-    Disk::of(cluster.config(2)).state().committed.rows.push(7);
-    append(cluster.node(0), 0..1).await;
+    SimDisk::of_node(cluster.config(2)).state().committed.rows.push(7);
+    append_rows(cluster.node(0), 0..1).await;
     cluster.restart(2).await.unwrap();
     assert_mentions(with_timeout(cluster.node(2).stopped()).await, "has diverged");
     cluster.kill(2).await;
@@ -269,11 +278,11 @@ async fn edited_database_is_detected() {
 /// A single node has only its own earlier results to compare with.
 #[tokio::test]
 async fn differing_replay_stops_every_start() {
-    let mut cluster = start(Raft, 1).await;
+    let mut cluster = start_cluster(Raft, 1).await;
     append_and_compact(&cluster, 0, &[0]).await;
-    append(cluster.node(0), 120..121).await;
+    append_rows(cluster.node(0), 120..121).await;
     cluster.kill(0).await;
-    let disk = Disk::of(cluster.config(0));
+    let disk = SimDisk::of_node(cluster.config(0));
     disk.lose_power();
     disk.state().committed.rows.push(7);
     for _ in 0..2 {
@@ -282,13 +291,13 @@ async fn differing_replay_stops_every_start() {
 }
 
 #[tokio::test]
-async fn upgrade_migrates_once_and_refuses_old_binary() {
-    let mut cluster = start(Raft, 1).await;
-    append(cluster.node(0), 1..2).await;
+async fn upgrade_migrates_once_and_rejects_old_binary() {
+    let mut cluster = start_cluster(Raft, 1).await;
+    append_rows(cluster.node(0), 1..2).await;
     cluster.kill(0).await;
-    let mut expected = vec![1, MIGRATED];
+    let mut expected = vec![1, MIGRATION_ROW];
     for _ in 0..2 {
-        Disk::of(cluster.config(0)).lose_power();
+        SimDisk::of_node(cluster.config(0)).lose_power();
         let node = cluster.restart_as(0, ledger::<2>).await.unwrap();
         node.propose(2).await.unwrap();
         expected.push(4);
@@ -302,19 +311,19 @@ async fn upgrade_migrates_once_and_refuses_old_binary() {
 async fn backup_and_survivor_restore_all_rows() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");
-    let cluster = start(Raft, 1).await;
+    let cluster = start_cluster(Raft, 1).await;
     append_and_compact(&cluster, 0, &[0]).await;
-    Disk::of(cluster.config(0)).state().failing = "export";
+    SimDisk::of_node(cluster.config(0)).state().failing_method = "export";
     assert_mentions(cluster.node(0).backup(&backup).await.unwrap_err(), "export is broken");
-    Disk::of(cluster.config(0)).state().failing = "";
+    SimDisk::of_node(cluster.config(0)).state().failing_method = "";
     cluster.node(0).backup(&backup).await.unwrap();
 
     let mut cluster = Cluster::restore(Paxos, 3, ledger, &backup).await.unwrap();
-    append(cluster.node(0), 120..130).await;
+    append_rows(cluster.node(0), 120..130).await;
     assert_rows(&cluster, 130).await;
     cluster.kill(0).await;
     assert_mentions(Node::restore(cluster.config(0), ledger::<1>, &backup).unwrap_err(), "already contains a store");
-    Disk::of(cluster.config(0)).lose_power();
+    SimDisk::of_node(cluster.config(0)).lose_power();
     let salvaged = dir.path().join("salvaged");
     Node::retire(cluster.config(0), ledger::<1>, &[NodeId(2), NodeId(3)], &salvaged).unwrap();
 

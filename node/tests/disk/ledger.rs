@@ -9,10 +9,10 @@ use std::time::Duration;
 use quorumscope_node::{Config, Context, DiskResult, DiskStateMachine, OnDisk, Position, Previous, WallTime};
 
 /// A row with this number expires at once.
-pub const TEMPORARY: u64 = u64::MAX;
+pub const EXPIRING_ROW: u64 = u64::MAX;
 
 /// The row that the upgrade to version 2 adds.
-pub const MIGRATED: u64 = 2_000_000;
+pub const MIGRATION_ROW: u64 = 2_000_000;
 
 #[derive(Clone, Default)]
 pub struct Contents {
@@ -24,23 +24,24 @@ pub struct Contents {
 pub struct DiskState {
     pub committed: Contents,
     pub synced: Contents,
-    /// The method that fails, and the method that blocks.
-    pub failing: &'static str,
-    pub blocking: &'static str,
+    /// The name of the state machine's method that fails, or "" for none.
+    pub failing_method: &'static str,
+    /// The name of the method that blocks, or "" for none.
+    pub blocking_method: &'static str,
     pub ignores_positions: bool,
     calls: BTreeMap<&'static str, u64>,
 }
 
 #[derive(Clone, Default)]
-pub struct Disk(Arc<Mutex<DiskState>>);
+pub struct SimDisk(Arc<Mutex<DiskState>>);
 
-impl Disk {
-    pub fn of(config: &Config) -> Self {
-        Self::at(&config.node.data.join("state"))
+impl SimDisk {
+    pub fn of_node(config: &Config) -> Self {
+        Self::in_directory(&config.node.data.join("state"))
     }
 
-    fn at(dir: &Path) -> Self {
-        static DISKS: Mutex<BTreeMap<PathBuf, Disk>> = Mutex::new(BTreeMap::new());
+    fn in_directory(dir: &Path) -> Self {
+        static DISKS: Mutex<BTreeMap<PathBuf, SimDisk>> = Mutex::new(BTreeMap::new());
         DISKS.lock().unwrap().entry(dir.into()).or_default().clone()
     }
 
@@ -48,7 +49,7 @@ impl Disk {
         self.0.lock().unwrap()
     }
 
-    pub fn calls(&self, method: &str) -> u64 {
+    pub fn call_count(&self, method: &str) -> u64 {
         self.state().calls.get(method).copied().unwrap_or(0)
     }
 
@@ -59,26 +60,26 @@ impl Disk {
         before.rows.len().saturating_sub(state.synced.rows.len())
     }
 
-    fn enter(&self, method: &'static str) -> DiskResult {
+    fn intercept_call(&self, method: &'static str) -> DiskResult {
         *self.state().calls.entry(method).or_default() += 1;
-        while self.state().blocking == method {
+        while self.state().blocking_method == method {
             std::thread::sleep(Duration::from_millis(5));
         }
-        if self.state().failing == method { Err(format!("{method} is broken").into()) } else { Ok(()) }
+        if self.state().failing_method == method { Err(format!("{method} is broken").into()) } else { Ok(()) }
     }
 }
 
 /// Appends numbers, and returns the number of rows. Version 2 doubles each number.
 pub struct Ledger<const VERSION: u32 = 1> {
-    disk: Disk,
+    disk: SimDisk,
     /// Includes the open transaction.
     pub rows: Vec<u64>,
 }
 
 pub fn ledger<const VERSION: u32>() -> OnDisk<Ledger<VERSION>> {
     OnDisk::new(|dir| {
-        let disk = Disk::at(dir);
-        disk.enter("open")?;
+        let disk = SimDisk::in_directory(dir);
+        disk.intercept_call("open")?;
         let rows = disk.state().committed.rows.clone();
         Ok(Ledger { disk, rows })
     })
@@ -87,7 +88,7 @@ pub fn ledger<const VERSION: u32>() -> OnDisk<Ledger<VERSION>> {
 impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
     type Command = u64;
     type Output = u64;
-    type Snapshot = (Disk, Contents);
+    type Snapshot = (SimDisk, Contents);
 
     const VERSION: u32 = VERSION;
 
@@ -100,17 +101,17 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
     }
 
     fn begin(&mut self) -> DiskResult {
-        self.disk.enter("begin")
+        self.disk.intercept_call("begin")
     }
 
     fn apply(&mut self, number: u64, context: &Context) -> DiskResult<u64> {
-        self.disk.enter("apply")?;
+        self.disk.intercept_call("apply")?;
         self.rows.push(number * u64::from(context.version));
         Ok(self.rows.len() as u64)
     }
 
     fn commit(&mut self, position: Position) -> DiskResult {
-        self.disk.enter("commit")?;
+        self.disk.intercept_call("commit")?;
         let mut state = self.disk.state();
         state.committed.rows.clone_from(&self.rows);
         if !state.ignores_positions {
@@ -120,7 +121,7 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
     }
 
     fn sync(&self) -> DiskResult {
-        self.disk.enter("sync")?;
+        self.disk.intercept_call("sync")?;
         let mut state = self.disk.state();
         state.synced = state.committed.clone();
         Ok(())
@@ -132,7 +133,7 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
 
     /// Includes the positions, as a copy of a database's file would.
     fn export((disk, contents): Self::Snapshot, _: u32, out: &mut dyn Write) -> DiskResult {
-        disk.enter("export")?;
+        disk.intercept_call("export")?;
         Ok(serde_json::to_writer(out, &(contents.rows, contents.positions))?)
     }
 
@@ -140,27 +141,28 @@ impl<const VERSION: u32> DiskStateMachine for Ledger<VERSION> {
     fn install(&mut self, _: u32, input: &mut dyn BufRead) -> DiskResult {
         let (rows, positions) = serde_json::from_reader(input)?;
         self.disk.state().committed = Contents { rows: Vec::new(), positions };
-        self.disk.enter("install")?;
+        self.disk.intercept_call("install")?;
         self.rows = rows;
         self.disk.state().committed.rows.clone_from(&self.rows);
         Ok(())
     }
 
     fn previous() -> Option<Previous<OnDisk<Self>>> {
-        (VERSION == 2).then(Previous::commands_of::<OnDisk<Ledger<1>>>)
+        if VERSION == 2 { Some(Previous::commands_of::<OnDisk<Ledger<1>>>()) } else { None }
     }
 
     fn migrate(&mut self, _: &Context) -> DiskResult {
-        self.rows.push(MIGRATED);
+        self.rows.push(MIGRATION_ROW);
         Ok(())
     }
 
     fn next_expiry(&self) -> DiskResult<Option<WallTime>> {
-        Ok((self.rows.last() == Some(&TEMPORARY)).then_some(WallTime(0)))
+        let has_expiring_row = self.rows.last() == Some(&EXPIRING_ROW);
+        Ok(if has_expiring_row { Some(WallTime(0)) } else { None })
     }
 
     fn on_expiry(&mut self, _: &Context) -> DiskResult<Vec<u64>> {
-        self.disk.enter("expire")?;
+        self.disk.intercept_call("expire")?;
         Ok(self.rows.pop().into_iter().collect())
     }
 }

@@ -12,24 +12,24 @@ use super::*;
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 const REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
-const LAST_REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+const CLOSING_REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
 
 /// Limits whose timeouts never end a connection during a test.
 const LONG_TIMEOUTS: HttpLimits = HttpLimits {
-    websockets: 4,
-    spare: 4,
+    max_websockets: 4,
+    spare_connections: 4,
     read_timeout: Duration::from_secs(600),
     write_timeout: Duration::from_secs(600),
 };
 
-async fn start(limits: HttpLimits) -> (SocketAddr, Arc<SocketCount>, watch::Sender<bool>) {
+async fn start_server(limits: HttpLimits) -> (SocketAddr, Arc<SocketCount>, watch::Sender<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let router = Router::new().route("/", get(async || "ok")).route("/large", get(async || vec![0_u8; 64 << 20]));
-    let sockets = Arc::<SocketCount>::default();
+    let socket_count = Arc::<SocketCount>::default();
     let (stop_sender, stop) = watch::channel(false);
-    tokio::spawn(HttpServer { router, tls: None, limits, sockets: Arc::clone(&sockets), stop }.run(listener));
-    (address, sockets, stop_sender)
+    tokio::spawn(HttpServer { router, tls: None, limits, socket_count: Arc::clone(&socket_count), stop }.run(listener));
+    (address, socket_count, stop_sender)
 }
 
 async fn connect_and_send(address: SocketAddr, text: &str) -> TcpStream {
@@ -47,15 +47,18 @@ async fn read_until_closed(stream: &mut TcpStream) -> String {
 
 #[tokio::test]
 async fn new_connection_evicts_oldest_idle_one() {
-    let (address, sockets, _stop_sender) = start(LONG_TIMEOUTS).await;
-    let mut idle = Vec::new();
+    let (address, socket_count, _stop_sender) = start_server(LONG_TIMEOUTS).await;
+    let mut idle_streams = Vec::new();
     for text in ["", "GET / HT", REQUEST].repeat(10) {
-        idle.push(connect_and_send(address, text).await);
+        idle_streams.push(connect_and_send(address, text).await);
     }
-    let response = read_until_closed(&mut connect_and_send(address, LAST_REQUEST).await).await;
+    let response = read_until_closed(&mut connect_and_send(address, CLOSING_REQUEST).await).await;
     assert!(response.starts_with("HTTP/1.1 200"));
-    assert!((7..=8).contains(&sockets.get()), "{} sockets are open", sockets.get());
-    for stream in &mut idle[..30 - 7] {
+    assert!((7..=8).contains(&socket_count.open_sockets()), "{} sockets are open", socket_count.open_sockets());
+
+    // All but the seven newest idle connections were evicted.
+    let evicted_count = idle_streams.len() - 7;
+    for stream in &mut idle_streams[..evicted_count] {
         read_until_closed(stream).await;
     }
 }
@@ -63,7 +66,7 @@ async fn new_connection_evicts_oldest_idle_one() {
 #[tokio::test]
 async fn silent_partial_and_idle_connections_time_out() {
     let (address, _, _stop_sender) =
-        start(HttpLimits { read_timeout: Duration::from_millis(100), ..LONG_TIMEOUTS }).await;
+        start_server(HttpLimits { read_timeout: Duration::from_millis(100), ..LONG_TIMEOUTS }).await;
     for text in ["", "GET / HT", REQUEST, "GET / HTTP/1.1\r\nContent-Length: 9\r\n\r\n1"] {
         read_until_closed(&mut connect_and_send(address, text).await).await;
     }
@@ -71,12 +74,12 @@ async fn silent_partial_and_idle_connections_time_out() {
 
 #[tokio::test]
 async fn client_that_stops_reading_is_dropped() {
-    let (address, sockets, _stop_sender) =
-        start(HttpLimits { write_timeout: Duration::from_millis(100), ..LONG_TIMEOUTS }).await;
+    let (address, socket_count, _stop_sender) =
+        start_server(HttpLimits { write_timeout: Duration::from_millis(100), ..LONG_TIMEOUTS }).await;
     let mut stalled = connect_and_send(address, "GET /large HTTP/1.1\r\n\r\n").await;
     stalled.read_u8().await.unwrap();
     let all_closed = async {
-        while sockets.get() > 0 {
+        while socket_count.open_sockets() > 0 {
             sleep(Duration::from_millis(10)).await;
         }
     };

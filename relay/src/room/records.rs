@@ -11,14 +11,14 @@ use quorumscope_core::record::{Body, ConditionKind, DropReason, Record, StreamSt
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, Problem, RELAY, RecordBatch, Records, Role};
 
-use super::State;
+use super::RoomState;
 use crate::clock::record_time;
 use crate::reorder::Item;
 
 /// The origin of the host's own records.
-const HOST: NodeId = NodeId(0);
+const HOST_ORIGIN: NodeId = NodeId(0);
 
-impl State {
+impl RoomState {
     /// Validates a member's records and appends them to the stream.
     pub(super) fn publish(&mut self, role: Role, records: Records) -> Result<(), Problem> {
         if !records.records.iter().all(|record| self.may_publish(role, record)) {
@@ -28,14 +28,14 @@ impl State {
         let items = records.records.into_iter().map(|record| Item::Record(Box::new(record)));
         let items = items.chain(records.round.map(Item::Round));
         if let Some(reorder) = &mut self.reorder {
-            let publisher = if let Role::Node(node) = role { node } else { HOST };
+            let publisher = if let Role::Node(node) = role { node } else { HOST_ORIGIN };
             for (origin, item) in reorder.push(publisher, items, Instant::now()) {
-                let origin_role = if origin == HOST { Role::Host } else { Role::Node(origin) };
-                self.append(origin_role, item);
+                let origin_role = if origin == HOST_ORIGIN { Role::Host } else { Role::Node(origin) };
+                self.append_item(origin_role, item);
             }
         } else {
             for item in items {
-                self.append(role, item);
+                self.append_item(role, item);
             }
         }
 
@@ -54,14 +54,14 @@ impl State {
         }
     }
 
-    fn append(&mut self, role: Role, item: Item) {
+    fn append_item(&mut self, role: Role, item: Item) {
         match item {
             Item::Record(mut record) => {
-                let previous = self.stream.last_time();
+                let previous_time = self.stream.last_time();
                 record.at = match self.cluster {
-                    Some(_) => record_time(record.at, previous, self.clock.now()),
+                    Some(_) => record_time(record.at, previous_time, self.clock.now()),
                     // A node may publish before the host has named the cluster, and with it the epoch.
-                    None => record.at.max(previous),
+                    None => record.at.max(previous_time),
                 };
                 self.untrack_message(&record);
                 self.stream.push(&record);
@@ -76,7 +76,7 @@ impl State {
     pub(super) fn on_node_left(&mut self, node: NodeId) {
         let Some(reorder) = &mut self.reorder else { return };
         for (_, item) in reorder.release(node, Instant::now()) {
-            self.append(Role::Node(node), item);
+            self.append_item(Role::Node(node), item);
         }
         if !self.is_observe_only {
             return;

@@ -55,7 +55,7 @@ pub struct Switch {
 #[derive(Clone, Debug)]
 struct PartyHandle {
     /// Increases with each restart of the party. A connection cannot replace one with a higher value.
-    start: u64,
+    start_number: u64,
     queue: mpsc::Sender<Bytes>,
     /// Set when another connection takes over the address.
     replaced: watch::Sender<bool>,
@@ -65,8 +65,8 @@ struct PartyHandle {
 struct Counters {
     frames: Counter,
     bytes: Counter,
-    dropped: Counter,
-    rejected: Counter,
+    dropped_frames: Counter,
+    rejected_connections: Counter,
 }
 
 impl Switch {
@@ -97,9 +97,10 @@ impl Switch {
 
     /// Returns the switch's metrics in the Prometheus text format. `connections` counts all of the relay's sockets.
     pub(crate) fn metrics(&self, connections: usize) -> String {
-        let Counters { frames, bytes, dropped, rejected } = &self.counters;
+        let Counters { frames, bytes, dropped_frames, rejected_connections } = &self.counters;
         let websockets = self.settings.max_connections - self.permits.available_permits();
         let gauge = |value: usize| ConstGauge::new(value as u64);
+
         // The registry appends a full stop to each help text, and `_total` to each counter's name.
         let mut registry = Registry::with_prefix("quorumscope_relay");
         registry.register("connections", "Open connections, including HTTP connections", gauge(connections));
@@ -109,29 +110,30 @@ impl Switch {
             "The limit on WebSockets of participants",
             gauge(self.settings.max_connections),
         );
-        registry.register("rooms", "Rooms with a participant on this relay", gauge(self.rooms().len()));
+        registry.register("rooms", "Rooms with a participant on this relay", gauge(self.read_rooms().len()));
         registry.register("healthy", "0 while NATS is not connected", gauge(self.is_healthy().into()));
         registry.register("frames", "Frames queued for participants", frames.clone());
         registry.register("bytes", "Bytes of those frames", bytes.clone());
         let help = "Frames dropped because a queue was full or NATS was unavailable";
-        registry.register("dropped_frames", help, dropped.clone());
-        registry.register("refused_connections", "Connections closed with an error", rejected.clone());
+        registry.register("dropped_frames", help, dropped_frames.clone());
+        registry.register("refused_connections", "Connections closed with an error", rejected_connections.clone());
+
         let mut text = String::new();
         prometheus_text::encode(&mut text, &registry).expect("writing to a String cannot fail");
         text
     }
 
     /// Ignores lock poisoning: no update panics midway, so the state is always consistent.
-    fn rooms(&self) -> RwLockReadGuard<'_, BTreeMap<String, BTreeMap<Address, PartyHandle>>> {
+    fn read_rooms(&self) -> RwLockReadGuard<'_, BTreeMap<String, BTreeMap<Address, PartyHandle>>> {
         self.rooms.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Assigns an address to a connection, replacing an older holder. A frozen tab may still hold the address and must
     /// not lock out its successor.
-    fn assign(&self, room: &Room, address: Address, handle: PartyHandle) -> Result<(), RelayRejection> {
+    fn assign_address(&self, room: &Room, address: Address, handle: PartyHandle) -> Result<(), RelayRejection> {
         let mut rooms = self.rooms.write().unwrap_or_else(PoisonError::into_inner);
         let parties = rooms.entry(room.to_string()).or_default();
-        if parties.get(&address).is_some_and(|holder| holder.start > handle.start) {
+        if parties.get(&address).is_some_and(|holder| holder.start_number > handle.start_number) {
             return Err(RelayRejection::Replaced);
         }
         if let Some(previous_holder) = parties.insert(address, handle) {
@@ -141,7 +143,7 @@ impl Switch {
     }
 
     /// Releases an address. Returns `false` if another connection has taken it over.
-    fn release(&self, room: &str, address: Address, handle: &PartyHandle) -> bool {
+    fn release_address(&self, room: &str, address: Address, handle: &PartyHandle) -> bool {
         let mut rooms = self.rooms.write().unwrap_or_else(PoisonError::into_inner);
         let Some(parties) = rooms.get_mut(room) else { return false };
         let is_holder = parties.get(&address).is_some_and(|holder| holder.queue.same_channel(&handle.queue));
@@ -159,20 +161,20 @@ impl Switch {
     /// because the party may have reconnected to one of them.
     fn route(&self, room: &str, to: Option<Address>, lane: Lane, frame: &DownFrame) {
         let bytes = frame::encode(frame);
-        self.deliver(room, to, &bytes);
+        self.deliver_locally(room, to, &bytes);
         #[cfg(feature = "nats")]
         if let Some(nats) = &self.nats
             && !nats.publish(room, to, lane, bytes)
         {
-            self.counters.dropped.inc();
+            self.counters.dropped_frames.inc();
         }
         #[cfg(not(feature = "nats"))]
         let _ = lane;
     }
 
     /// Queues a frame for one party on this relay, or for all if `to` is `None`.
-    fn deliver(&self, room: &str, to: Option<Address>, bytes: &Bytes) {
-        let rooms = self.rooms();
+    fn deliver_locally(&self, room: &str, to: Option<Address>, bytes: &Bytes) {
+        let rooms = self.read_rooms();
         let Some(parties) = rooms.get(room) else { return };
         let receivers = match to {
             Some(address) => parties.range(address..=address),
@@ -183,7 +185,7 @@ impl Switch {
                 self.counters.frames.inc();
                 self.counters.bytes.inc_by(bytes.len() as u64);
             } else {
-                self.counters.dropped.inc();
+                self.counters.dropped_frames.inc();
             }
         }
     }

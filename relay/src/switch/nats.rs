@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 
 use super::{Switch, SwitchSettings};
 
-const PREFIX: &str = "quorumscope.relay";
+const SUBJECT_PREFIX: &str = "quorumscope.relay";
 
 /// Queue capacity in frames, for each NATS connection and each subscription.
 const QUEUE_FRAMES: usize = 4_096;
@@ -71,9 +71,9 @@ impl Switch {
         let bulk = connect(server, options()).await?;
         let nats = Nats { control, bulk };
         // All local parties share one broadcast subscription, so NATS sends each broadcast to this relay only once.
-        let broadcasts = nats.control.client.subscribe(subject("*", None, Lane::Control)).await?;
+        let broadcasts = nats.control.client.subscribe(subject_for("*", None, Lane::Control)).await?;
         let switch = Arc::new(Self { nats: Some(nats), ..Self::new(settings) });
-        tokio::spawn(forward(broadcasts, Arc::downgrade(&switch), None));
+        tokio::spawn(forward_to_parties(broadcasts, Arc::downgrade(&switch), None));
         Ok(switch)
     }
 }
@@ -123,7 +123,7 @@ impl Nats {
         if !connection.is_connected() {
             return false;
         }
-        connection.queue.try_send((subject(room, to, lane), frame)).is_ok()
+        connection.queue.try_send((subject_for(room, to, lane), frame)).is_ok()
     }
 }
 
@@ -137,28 +137,28 @@ pub(super) async fn subscribe(switch: &Arc<Switch>, room: &str, address: Address
     let lanes = if matches!(address, Address::Guest(_)) { &[Lane::Control][..] } else { &[Lane::Control, Lane::Bulk] };
     for &lane in lanes {
         let client = &nats.connection(lane).client;
-        if let Ok(subscriber) = client.subscribe(subject(room, Some(address), lane)).await {
-            tasks.spawn(forward(subscriber, Arc::downgrade(switch), Some(address)));
+        if let Ok(subscriber) = client.subscribe(subject_for(room, Some(address), lane)).await {
+            tasks.spawn(forward_to_parties(subscriber, Arc::downgrade(switch), Some(address)));
         }
     }
     tasks
 }
 
-async fn forward(mut subscriber: Subscriber, switch: Weak<Switch>, to: Option<Address>) {
+async fn forward_to_parties(mut subscriber: Subscriber, switch: Weak<Switch>, to: Option<Address>) {
     while let Some(message) = subscriber.next().await
         && let Some(switch) = switch.upgrade()
     {
-        let room = message.subject.split('.').nth(PREFIX.split('.').count()).unwrap_or_default();
-        switch.deliver(room, to, &message.payload);
+        let room = message.subject.split('.').nth(SUBJECT_PREFIX.split('.').count()).unwrap_or_default();
+        switch.deliver_locally(room, to, &message.payload);
     }
 }
 
-fn subject(room: &str, to: Option<Address>, lane: Lane) -> String {
-    let lane = if lane == Lane::Bulk { "bulk" } else { "control" };
+fn subject_for(room: &str, to: Option<Address>, lane: Lane) -> String {
+    let lane_name = if lane == Lane::Bulk { "bulk" } else { "control" };
     match to {
-        None => format!("{PREFIX}.{room}.all.{lane}"),
-        Some(Address::Host) => format!("{PREFIX}.{room}.host.{lane}"),
-        Some(Address::Node(node)) => format!("{PREFIX}.{room}.{node}.{lane}"),
-        Some(Address::Guest(guest)) => format!("{PREFIX}.{room}.g{guest:x}.{lane}"),
+        None => format!("{SUBJECT_PREFIX}.{room}.all.{lane_name}"),
+        Some(Address::Host) => format!("{SUBJECT_PREFIX}.{room}.host.{lane_name}"),
+        Some(Address::Node(node)) => format!("{SUBJECT_PREFIX}.{room}.{node}.{lane_name}"),
+        Some(Address::Guest(guest)) => format!("{SUBJECT_PREFIX}.{room}.g{guest:x}.{lane_name}"),
     }
 }

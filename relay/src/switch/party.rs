@@ -46,7 +46,11 @@ const HOST_LIMITS: PartyLimits = PartyLimits { queue_frames: 8_192, frames_per_s
 const BUFFER_BYTES: usize = 4 << 10;
 
 /// Serves a WebSocket until it ends or the relay stops.
-pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: watch::Receiver<bool>) -> Response {
+pub(crate) fn open_websocket(
+    switch: Arc<Switch>,
+    upgrade: WebSocketUpgrade,
+    mut stop: watch::Receiver<bool>,
+) -> Response {
     let upgrade = upgrade.max_message_size(MAX_FRAME_BYTES).max_frame_size(MAX_FRAME_BYTES);
     upgrade.read_buffer_size(BUFFER_BYTES).write_buffer_size(BUFFER_BYTES).on_upgrade(move |socket| async move {
         let (mut sink, mut source) = socket.split();
@@ -59,7 +63,7 @@ pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: wat
         };
         let send_close = async {
             if let Some(rejection) = close_reason {
-                switch.counters.rejected.inc();
+                switch.counters.rejected_connections.inc();
                 sink.send(Message::Binary(frame::encode(&DownFrame::Rejected(rejection)))).await?;
             }
             sink.close().await
@@ -73,11 +77,13 @@ async fn run_session(switch: &Arc<Switch>, sink: &mut Sink, source: &mut Source)
     let mut challenge = [0; 32];
     getrandom::fill(&mut challenge).ok()?;
     sink.send(Message::Binary(frame::encode(&DownFrame::Challenge(challenge)))).await.ok()?;
+
     let mut registration = match timeout(HELLO_TIMEOUT, first_registration(source)).await {
         Ok(Ok(registration)) => registration,
         Ok(Err(close_reason)) => return close_reason,
         Err(_) => return Some(RelayRejection::TooSlow),
     };
+
     // Each `Registration` costs two signature checks, so they are strictly rate-limited.
     let mut registration_limiter = RateLimiter::new(2 * GUEST_LIMITS.frames_per_second, 1);
     loop {
@@ -115,11 +121,12 @@ async fn serve_party(
     let (replaced, mut is_replaced) = watch::channel(false);
     // This cannot fail, because the queue is empty.
     let _ = queue.try_send(frame::encode(&DownFrame::Entered(address)));
-    let handle = PartyHandle { start: registration.start, queue, replaced };
-    switch.assign(&registration.room, address, handle.clone())?;
+    let handle = PartyHandle { start_number: registration.start, queue, replaced };
+    switch.assign_address(&registration.room, address, handle.clone())?;
     let mut party = Party { switch, room: registration.room.to_string(), address, handle, has_left: true };
     #[cfg(feature = "nats")]
     let _subscription = super::nats::subscribe(switch, &party.room, address).await;
+
     let next_registration = tokio::select! {
         next_registration = party.read_loop(source) => next_registration,
         close_reason = write_loop(sink, &mut outgoing) => Err(close_reason),
@@ -142,7 +149,7 @@ struct Party<'a> {
 
 impl Drop for Party<'_> {
     fn drop(&mut self) {
-        let was_holder = self.switch.release(&self.room, self.address, &self.handle);
+        let was_holder = self.switch.release_address(&self.room, self.address, &self.handle);
         if was_holder && self.has_left && matches!(self.address, Address::Node(_)) {
             self.switch.route(&self.room, Some(Address::Host), Lane::Control, &DownFrame::Gone(self.address));
         }
@@ -152,8 +159,8 @@ impl Drop for Party<'_> {
 impl Party<'_> {
     async fn read_loop(&self, source: &mut Source) -> Result<Box<Registration>, CloseReason> {
         let from = self.address;
-        let per_second = limits_of(from).frames_per_second;
-        let mut limiter = RateLimiter::new(2 * per_second, per_second);
+        let frames_per_second = limits_of(from).frames_per_second;
+        let mut limiter = RateLimiter::new(2 * frames_per_second, frames_per_second);
         loop {
             let frame = match timeout(IDLE_TIMEOUT, next_frame(source)).await {
                 Ok(result) => result?,
@@ -165,7 +172,7 @@ impl Party<'_> {
             match frame {
                 UpFrame::Enter(registration) => return Ok(registration),
                 UpFrame::Ping => drop(self.handle.queue.try_send(frame::encode(&DownFrame::Pong))),
-                UpFrame::Send { to, lane, packet } if may_reach(from, to) => {
+                UpFrame::Send { to, lane, packet } if may_send_to(from, to) => {
                     self.switch.route(&self.room, Some(to), lane, &DownFrame::Deliver { from, packet });
                 }
                 UpFrame::Broadcast(bytes) if from == Address::Host => {
@@ -179,7 +186,7 @@ impl Party<'_> {
     }
 }
 
-fn may_reach(from: Address, to: Address) -> bool {
+fn may_send_to(from: Address, to: Address) -> bool {
     matches!((from, to), (Address::Host, _) | (_, Address::Host) | (Address::Node(_), Address::Node(_)))
 }
 

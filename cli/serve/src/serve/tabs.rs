@@ -10,7 +10,7 @@ use quorumscope_live::policy::Mode;
 use quorumscope_server::config::ProtocolKind;
 use quorumscope_server::{TabSettings, qr_code};
 
-use super::{ServeError, reachable};
+use super::{ServeError, reachable_address};
 use crate::number::integer;
 
 /// The default and maximum of `--max-tabs`.
@@ -23,6 +23,8 @@ struct TabLimits {
 const TAB_LIMITS: TabLimits = TabLimits { default: 8, max: 32 };
 /// The limits in class mode. A phone that is the leader must send to all others.
 const CLASS_TAB_LIMITS: TabLimits = TabLimits { default: 100, max: 200 };
+
+const DEFAULT_INVITATION_TTL: TimeDelta = TimeDelta::from_secs(2 * 60 * 60);
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Browser tabs")]
@@ -40,10 +42,10 @@ pub struct Options {
     #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
     invitation_lasts: Option<TimeDelta>,
     /// URL at which browsers reach the relay [default: the --relay URL, or else this machine's address]
-    #[arg(long, value_name = "URL", value_parser = origin)]
+    #[arg(long, value_name = "URL", value_parser = parse_origin)]
     public_url: Option<String>,
     /// Let tabs join through this `quorumscope relay` instead of this process
-    #[arg(long, value_name = "URL", value_parser = origin)]
+    #[arg(long, value_name = "URL", value_parser = parse_origin)]
     pub relay: Option<String>,
     /// File with the token for --relay. With --watch, the nodes' token is used
     #[arg(long, value_name = "FILE", requires = "relay", conflicts_with = "watch")]
@@ -59,7 +61,7 @@ fn parse_lifetime(text: &str) -> Result<TimeDelta, String> {
 }
 
 /// Parses an HTTP or HTTPS origin (a URL without a path).
-fn origin(text: &str) -> Result<String, &'static str> {
+fn parse_origin(text: &str) -> Result<String, &'static str> {
     // Compare with the input, because the parser silently drops a fragment, user info and an out-of-range port.
     match http_origin_of(text) {
         Some(origin) if origin.eq_ignore_ascii_case(text.trim_end_matches('/')) => Ok(origin),
@@ -84,7 +86,7 @@ impl Options {
     }
 
     /// Whether any option is set that only applies to tabs.
-    pub fn are_set(&self) -> bool {
+    pub fn has_tab_options(&self) -> bool {
         self.max_tabs.is_some() || self.invitation_lasts.is_some() || self.public_url.is_some() || self.relay.is_some()
     }
 
@@ -113,6 +115,7 @@ impl Options {
                 self.seats(protocol)
             )));
         }
+
         let public_relay = match self.public_url.clone().or_else(|| self.relay.clone()) {
             Some(url) => url,
             None => format!("http://{}", self.lan_address(listen_address)?),
@@ -120,8 +123,8 @@ impl Options {
         Ok(TabSettings {
             mode: if self.class { Mode::Class { seats: self.seats(protocol) } } else { Mode::Natives },
             max_tabs,
-            invitation_ttl: self.invitation_lasts.unwrap_or(TimeDelta::from_secs(120 * 60)),
-            relay: self.relay.clone().unwrap_or_else(|| format!("http://{}", reachable(listen_address))),
+            invitation_ttl: self.invitation_lasts.unwrap_or(DEFAULT_INVITATION_TTL),
+            relay: self.relay.clone().unwrap_or_else(|| format!("http://{}", reachable_address(listen_address))),
             public_relay,
             file: self.tabs.clone().or_else(|| data.map(|data| data.join("tabs.json"))),
         })
@@ -130,12 +133,12 @@ impl Options {
     /// Returns the address at which other machines reach the server.
     fn lan_address(&self, listen_address: SocketAddr) -> Result<SocketAddr, ServeError> {
         if !listen_address.ip().is_unspecified() {
-            return Ok(reachable(listen_address));
+            return Ok(reachable_address(listen_address));
         }
         match outbound_address() {
             Some(address) => Ok(SocketAddr::new(address.ip(), listen_address.port())),
             None if self.class => Err(ServeError::NoNetwork),
-            None => Ok(reachable(listen_address)),
+            None => Ok(reachable_address(listen_address)),
         }
     }
 
@@ -193,11 +196,11 @@ mod tests {
 
     #[test]
     fn origin_accepts_only_bare_http_urls() {
-        assert_eq!(origin("https://relay.example.org/").as_deref(), Ok("https://relay.example.org"));
+        assert_eq!(parse_origin("https://relay.example.org/").as_deref(), Ok("https://relay.example.org"));
         for text in
             ["relay.example.org", "ws://a:1", "http://a/tab.html", "http://a?b", "http://a:80#x", "http://a:99999", ""]
         {
-            assert!(origin(text).is_err(), "{text}");
+            assert!(parse_origin(text).is_err(), "{text}");
         }
     }
 
@@ -206,10 +209,11 @@ mod tests {
         let link = "http://192.168.1.7:8080/tab.html#join=abc";
         let rows = qr_code(link);
         let printed = terminal_qr_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", "");
-        let half = |line: &str, dark: char| {
+        let scan_half_row = |line: &str, dark: char| {
             line.chars().map(|cell| if cell == '█' || cell == dark { '1' } else { '0' }).collect()
         };
-        let scanned_rows: Vec<String> = printed.lines().flat_map(|line| [half(line, '▀'), half(line, '▄')]).collect();
+        let scanned_rows: Vec<String> =
+            printed.lines().flat_map(|line| [scan_half_row(line, '▀'), scan_half_row(line, '▄')]).collect();
         assert_eq!(scanned_rows[2..2 + rows.len()], rows.iter().map(|row| format!("00{row}00")).collect::<Vec<_>>());
     }
 }

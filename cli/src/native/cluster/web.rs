@@ -30,7 +30,7 @@ pub struct Options {
     web: bool,
     /// Address of the page; port 0 picks a free port
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8080", requires = "web")]
-    #[arg(value_parser = serve::listen)]
+    #[arg(value_parser = serve::parse_listen_address)]
     listen: SocketAddr,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, value_name = "DIR", requires = "web")]
@@ -78,7 +78,7 @@ impl Server {
         if daemons.iter().any(|daemon| daemon.cluster.shards.is_some() || daemon.cluster.agents.is_some()) {
             return Err(Failure::input(ONE_GROUP));
         }
-        let address = serve::reachable(relay.address());
+        let address = serve::reachable_address(relay.address());
         let url = format!("ws://{address}{PEER_PATH}");
         let file = dir.join(TOKEN_FILE);
         let token_file = write_token(&file, &tokens.node).map_err(|error| Failure::writing(&file, &error))?;

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use super::archive::Archive;
 
 /// The environment variable with a child's [`Settings`].
-pub const SETTINGS: &str = "SQLITE_BENCH_NODE";
+pub const SETTINGS_VARIABLE: &str = "SQLITE_BENCH_NODE";
 
 /// Each document starts with a unique tag of this many digits.
 pub const TAG_DIGITS: usize = 20;
@@ -28,8 +28,16 @@ pub struct Settings {
     pub address: Ipv4Addr,
     pub snapshot_threshold: Option<u64>,
     pub first_tag: u64,
-    /// The process kills itself in this phase, after this many commands or percent of an installation.
-    pub kill_at: Option<(Phase, u64)>,
+    pub kill_at: Option<KillPoint>,
+}
+
+/// The point at which a process kills itself.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub enum KillPoint {
+    /// In a batch, after this many commands.
+    Apply { commands: u64 },
+    /// After this share of an installation.
+    Install { percent: u64 },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -63,10 +71,11 @@ pub enum Phase {
 
 /// If this process is a child, runs its node, and exits when the parent does.
 pub fn run_if_requested() -> DiskResult {
-    let Ok(settings) = std::env::var(SETTINGS) else { return Ok(()) };
+    let Ok(settings) = std::env::var(SETTINGS_VARIABLE) else { return Ok(()) };
     let settings: Settings = serde_json::from_str(&settings)?;
     // A test harness leaves its line unfinished.
     println!();
+
     let mut config = Config::load(&settings.config)?;
     let address_of = |node: NodeId| std::net::SocketAddr::from((settings.address, FIRST_PORT + node.0 as u16));
     for member in &mut config.cluster.members {
@@ -78,10 +87,11 @@ pub fn run_if_requested() -> DiskResult {
 
     let runtime = tokio::runtime::Runtime::new()?;
     let kill_at = settings.kill_at;
-    let state = move || OnDisk::new(move |dir| Ok(Observed { archive: Archive::open(dir)?, kill_at }));
+    let state = move || OnDisk::new(move |dir| Ok(ObservedArchive { archive: Archive::open(dir)?, kill_at }));
     let node = Arc::new(runtime.block_on(Node::start(config, state))?);
     let handle = node.handle();
-    runtime.spawn(async move { fail(handle.stopped().await) });
+    runtime.spawn(async move { exit_with_error(handle.stopped().await) });
+
     let next_tag = Arc::new(AtomicU64::new(settings.first_tag));
     let mut tasks = JoinSet::new();
     for line in std::io::stdin().lines() {
@@ -90,54 +100,54 @@ pub fn run_if_requested() -> DiskResult {
             Request::Write { writers, bytes } => {
                 tasks.abort_all();
                 for _ in 0..writers {
-                    tasks.spawn_on(write(node.handle(), Arc::clone(&next_tag), bytes), runtime.handle());
+                    tasks.spawn_on(write_documents(node.handle(), Arc::clone(&next_tag), bytes), runtime.handle());
                 }
             }
             Request::Read => {
-                runtime.spawn(async move { finish(node.read(|_| ()).await) });
+                runtime.spawn(async move { report_completion(node.read(|_| ()).await) });
             }
             Request::AddVoter(voter) => {
-                runtime.spawn(async move { finish(node.change_voters(&[voter], &[], None).await) });
+                runtime.spawn(async move { report_completion(node.change_voters(&[voter], &[], None).await) });
             }
         }
     }
     std::process::exit(0)
 }
 
-async fn write(node: Handle<OnDisk<Observed>>, next_tag: Arc<AtomicU64>, bytes: usize) {
+async fn write_documents(node: Handle<OnDisk<ObservedArchive>>, next_tag: Arc<AtomicU64>, bytes: usize) {
     let padding = "x".repeat(bytes - TAG_DIGITS);
     loop {
         let tag = next_tag.fetch_add(1, Relaxed);
         match node.propose(format!("{tag:0TAG_DIGITS$}{padding}")).await {
-            Ok(applied) => report(&Event::Acknowledged { tag, id: applied.output }),
-            Err(error) => fail(error),
+            Ok(applied) => print_event(&Event::Acknowledged { tag, id: applied.output }),
+            Err(error) => exit_with_error(error),
         }
     }
 }
 
-fn finish(result: Result<(), impl std::fmt::Display>) {
+fn report_completion(result: Result<(), impl std::fmt::Display>) {
     match result {
-        Ok(()) => report(&Event::Done),
-        Err(error) => fail(error),
+        Ok(()) => print_event(&Event::Done),
+        Err(error) => exit_with_error(error),
     }
 }
 
-fn fail(reason: impl std::fmt::Display) {
+fn exit_with_error(reason: impl std::fmt::Display) {
     eprintln!("{reason}");
     std::process::exit(1);
 }
 
-fn report(event: &Event) {
+fn print_event(event: &Event) {
     println!("{}", serde_json::to_string(event).expect("an event has no maps"));
 }
 
 /// The example's state machine, which also reports its phases.
-pub struct Observed {
+pub struct ObservedArchive {
     archive: Archive,
-    kill_at: Option<(Phase, u64)>,
+    kill_at: Option<KillPoint>,
 }
 
-impl DiskStateMachine for Observed {
+impl DiskStateMachine for ObservedArchive {
     type Command = String;
     type Output = i64;
     type Snapshot = <Archive as DiskStateMachine>::Snapshot;
@@ -152,13 +162,13 @@ impl DiskStateMachine for Observed {
 
     fn begin(&mut self) -> DiskResult {
         self.archive.begin()?;
-        report(&Event::Entered(Phase::Apply));
+        print_event(&Event::Entered(Phase::Apply));
         Ok(())
     }
 
     fn apply(&mut self, text: String, context: &Context) -> DiskResult<i64> {
         let id = self.archive.apply(text, context)?;
-        if let Some((Phase::Apply, commands)) = &mut self.kill_at {
+        if let Some(KillPoint::Apply { commands }) = &mut self.kill_at {
             if *commands == 0 {
                 kill_process(getpid(), Signal::KILL)?;
             }
@@ -169,7 +179,7 @@ impl DiskStateMachine for Observed {
 
     fn commit(&mut self, position: Position) -> DiskResult {
         self.archive.commit(position)?;
-        report(&Event::Entered(Phase::Idle));
+        print_event(&Event::Entered(Phase::Idle));
         Ok(())
     }
 
@@ -186,8 +196,8 @@ impl DiskStateMachine for Observed {
     }
 
     fn install(&mut self, version: u32, input: &mut dyn BufRead) -> DiskResult {
-        report(&Event::Entered(Phase::Install));
-        let Some((Phase::Install, percent)) = self.kill_at else { return self.archive.install(version, input) };
+        print_event(&Event::Entered(Phase::Install));
+        let Some(KillPoint::Install { percent }) = self.kill_at else { return self.archive.install(version, input) };
         let mut bytes = Vec::new();
         input.read_to_end(&mut bytes)?;
         bytes.truncate(bytes.len() * percent as usize / 100);

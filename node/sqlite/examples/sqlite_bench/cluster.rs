@@ -12,7 +12,7 @@ use quorumscope_node::{ClusterPlan, Config, DiskResult, Node, OnDisk, ProtocolKi
 use tempfile::TempDir;
 
 use super::archive::Archive;
-use super::child::{Event, Observed, Phase, Request, SETTINGS, Settings, TAG_DIGITS};
+use super::child::{Event, KillPoint, ObservedArchive, Phase, Request, SETTINGS_VARIABLE, Settings, TAG_DIGITS};
 
 /// A wait that takes this long has failed.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -22,12 +22,12 @@ pub struct Cluster {
     /// The ID of each acknowledged document, by its tag.
     pub acknowledged: BTreeMap<u64, i64>,
     /// The phase of each killed process.
-    pub kills: Vec<Phase>,
+    pub kill_phases: Vec<Phase>,
     pub installations: usize,
     snapshot_threshold: Option<u64>,
     /// Each cluster has a loopback address of its own, so nothing takes the port of a killed node.
     address: Ipv4Addr,
-    starts: u64,
+    start_count: u64,
     /// `None` reports the end of a node's output.
     sender: Sender<(usize, Option<Event>)>,
     events: Receiver<(usize, Option<Event>)>,
@@ -47,11 +47,16 @@ impl Cluster {
         let mut cluster = Self {
             nodes: Vec::new(),
             acknowledged: BTreeMap::new(),
-            kills: Vec::new(),
+            kill_phases: Vec::new(),
             installations: 0,
             snapshot_threshold,
-            address: Ipv4Addr::new(127, 1 + random(250) as u8, random(256) as u8, 1 + random(250) as u8),
-            starts: 0,
+            address: Ipv4Addr::new(
+                127,
+                1 + random_below(250) as u8,
+                random_below(256) as u8,
+                1 + random_below(250) as u8,
+            ),
+            start_count: 0,
             sender,
             events,
             dir: TempDir::new()?,
@@ -67,25 +72,27 @@ impl Cluster {
     }
 
     fn init(&mut self, config: &Config) -> DiskResult {
-        Node::<OnDisk<Observed>>::init(config)?;
+        Node::<OnDisk<ObservedArchive>>::init(config)?;
         self.nodes.push(Member { data: config.node.data.clone(), process: None, phase: Phase::Idle, is_done: false });
         Ok(())
     }
 
-    pub fn start(&mut self, node: usize, kill_at: Option<(Phase, u64)>) -> DiskResult {
-        self.starts += 1;
+    pub fn start(&mut self, node: usize, kill_at: Option<KillPoint>) -> DiskResult {
+        self.start_count += 1;
         let settings = Settings {
             config: self.dir.path().join(format!("n{}/node.toml", node + 1)),
             address: self.address,
             snapshot_threshold: self.snapshot_threshold,
-            first_tag: self.starts << 32,
+            first_tag: self.start_count << 32,
             kill_at,
         };
+
         let mut command = Command::new(std::env::current_exe()?);
         // In a test executable, the arguments select the current test, which then runs the node.
         command.args(std::thread::current().name()).args(["--exact", "--nocapture"]);
-        command.env(SETTINGS, serde_json::to_string(&settings)?).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.env(SETTINGS_VARIABLE, serde_json::to_string(&settings)?).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn()?;
+
         let output = BufReader::new(process.stdout.take().ok_or("the output is not piped")?);
         let sender = self.sender.clone();
         std::thread::spawn(move || {
@@ -109,10 +116,10 @@ impl Cluster {
     }
 
     /// Waits until a request has completed, or its process was killed.
-    pub fn call(&mut self, node: usize, request: &Request) -> DiskResult {
+    pub fn send_and_wait(&mut self, node: usize, request: &Request) -> DiskResult {
         self.nodes[node].is_done = false;
         self.send(node, request)?;
-        self.wait(|cluster| cluster.nodes[node].is_done || cluster.nodes[node].process.is_none())
+        self.wait_until(|cluster| cluster.nodes[node].is_done || cluster.nodes[node].process.is_none())
     }
 
     /// Sends SIGKILL to those of `nodes` that are running.
@@ -122,16 +129,16 @@ impl Cluster {
                 process.kill()?;
             }
         }
-        self.wait(|cluster| nodes.iter().all(|node| cluster.nodes[*node].process.is_none()))
+        self.wait_until(|cluster| nodes.iter().all(|node| cluster.nodes[*node].process.is_none()))
     }
 
     pub fn wait_for_writes(&mut self, count: u64) -> DiskResult {
         let target = self.acknowledged.len() + count as usize;
-        self.wait(|cluster| cluster.acknowledged.len() >= target)
+        self.wait_until(|cluster| cluster.acknowledged.len() >= target)
     }
 
     /// Handles events until `condition` holds. Fails if a process exits for any reason but a signal.
-    pub fn wait(&mut self, condition: impl Fn(&Self) -> bool) -> DiskResult {
+    pub fn wait_until(&mut self, condition: impl Fn(&Self) -> bool) -> DiskResult {
         let start = Instant::now();
         while !condition(self) {
             let remaining = TIMEOUT.checked_sub(start.elapsed()).ok_or("timed out")?;
@@ -152,7 +159,7 @@ impl Cluster {
                         return Err(format!("node {node} exited with status {code}").into());
                     }
                     self.nodes[node].process = None;
-                    self.kills.push(self.nodes[node].phase);
+                    self.kill_phases.push(self.nodes[node].phase);
                 }
             }
         }
@@ -160,22 +167,23 @@ impl Cluster {
     }
 
     /// Reads the number after `label` in one of a process's files in `/proc`.
-    pub fn statistic(&mut self, node: usize, file: &str, label: &str) -> DiskResult<u64> {
+    pub fn read_proc_statistic(&mut self, node: usize, file: &str, label: &str) -> DiskResult<u64> {
         let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.process(node)?.id()))?;
         Ok(text.split_whitespace().skip_while(|word| *word != label).nth(1).ok_or("no such statistic")?.parse()?)
     }
 
     /// Stops the cluster. Checks that every database has each acknowledged document under its ID, and none twice.
     pub fn verify(mut self) -> DiskResult {
-        let all: Vec<_> = (0..self.nodes.len()).collect();
-        for node in &all {
+        let all_nodes: Vec<_> = (0..self.nodes.len()).collect();
+        for node in &all_nodes {
             self.send(*node, &Request::Write { writers: 0, bytes: 0 })?;
         }
         let acknowledged = std::mem::take(&mut self.acknowledged);
-        for node in &all {
-            self.call(*node, &Request::Read)?;
+        for node in &all_nodes {
+            self.send_and_wait(*node, &Request::Read)?;
         }
-        self.kill(&all)?;
+        self.kill(&all_nodes)?;
+
         for (node, member) in self.nodes.iter().enumerate() {
             let archive = Archive::open(&member.data.join("state"))?;
             let mut select = archive.db.prepare(&format!("SELECT substr(text, 1, {TAG_DIGITS}), id FROM documents"))?;
@@ -207,6 +215,6 @@ impl Drop for Member {
     }
 }
 
-pub fn random(limit: u64) -> u64 {
+pub fn random_below(limit: u64) -> u64 {
     getrandom::u64().expect("the system supplies random numbers") % limit
 }

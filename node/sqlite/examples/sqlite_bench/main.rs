@@ -26,9 +26,9 @@ fn main() -> DiskResult {
         _ => return Err(usage.into()),
     };
     match (scenario.as_str(), options) {
-        ("memory", []) => scenarios::memory(protocol, number.parse()?, scenarios::DEFAULT_ROW_BYTES),
-        ("memory", [row_bytes]) => scenarios::memory(protocol, number.parse()?, row_bytes.parse()?),
-        ("kills", []) => scenarios::kills(protocol, number.parse()?),
+        ("memory", []) => scenarios::measure_memory(protocol, number.parse()?, scenarios::DEFAULT_ROW_BYTES),
+        ("memory", [row_bytes]) => scenarios::measure_memory(protocol, number.parse()?, row_bytes.parse()?),
+        ("kills", []) => scenarios::survive_kills(protocol, number.parse()?),
         _ => Err(usage.into()),
     }
 }

@@ -19,19 +19,19 @@ use crate::setup::config::ReplicaConfig;
 use crate::storage::store::StoreError;
 
 /// Holds the [`ReplayRecord`].
-const RECORD: &str = "replay-record";
+const RECORD_FILE: &str = "replay-record";
 
 /// Holds the version and the snapshot of the initial state, until the store has a snapshot.
-const INITIAL_STATE: &str = "initial-state";
+const INITIAL_STATE_FILE: &str = "initial-state";
 
 /// An empty file with which the operator accepts the next replay, whatever its results.
-const ACCEPT_REPLAY: &str = "accept-replay";
+const ACCEPT_REPLAY_FILE: &str = "accept-replay";
 
 /// A node's [`Supervisor`].
 pub(in crate::node) struct NodeSupervisor {
     dir: PathBuf,
     cluster: u64,
-    record: File,
+    record_file: File,
     /// Whether to add new results to the stored record.
     pub(in crate::node) records_results: bool,
     is_failure_reported: bool,
@@ -43,11 +43,13 @@ pub(in crate::node) struct NodeSupervisor {
 impl NodeSupervisor {
     /// The caller must hold the lock on the data directory.
     pub(in crate::node) fn open(config: &ReplicaConfig, version: u32) -> Result<Self, StoreError> {
-        let path = config.node.data.join(RECORD);
+        let path = config.node.data.join(RECORD_FILE);
+        let record_file =
+            open_for_writing(&path).map_err(|error| StoreError::Io(format!("opening {}: {error}", path.display())))?;
         Ok(Self {
             dir: config.node.data.clone(),
             cluster: config.cluster.id,
-            record: create(&path).map_err(|error| StoreError::Io(format!("opening {}: {error}", path.display())))?,
+            record_file,
             records_results: true,
             is_failure_reported: false,
             version,
@@ -57,31 +59,31 @@ impl NodeSupervisor {
 
     /// Gives `machine` the initial state of the node's first run, or stores it in that run.
     pub(in crate::node) fn pin_initial_state(&mut self, machine: &mut UserMachine) {
-        if let Some((version, initial)) = self.read::<(u32, Vec<u8>)>(INITIAL_STATE) {
+        if let Some((version, initial)) = self.read_checksummed::<(u32, Vec<u8>)>(INITIAL_STATE_FILE) {
             machine.reset(version, &initial);
         } else if let Some(initial) = machine.initial_state() {
-            let written = self.store_initial_state(&initial);
-            self.report(written);
+            let write_result = self.store_initial_state(&initial);
+            self.warn_once_on_error(write_result);
         }
     }
 
     /// Syncs the file before the node starts. The kernel would otherwise write a large state back in one burst, seconds
     /// later, and could delay the log's syncs for long enough to replace the leader.
     fn store_initial_state(&self, initial: &(u32, Vec<u8>)) -> io::Result<()> {
-        let file = create(&self.dir.join(INITIAL_STATE))?;
-        self.write(&file, initial)?;
+        let file = open_for_writing(&self.dir.join(INITIAL_STATE_FILE))?;
+        self.write_checksummed(&file, initial)?;
         file.sync_data()
     }
 
     /// Deletes the stored initial state, if there is one.
     pub(in crate::node) fn forget_initial_state(&self) {
-        drop(fs::remove_file(self.dir.join(INITIAL_STATE)));
+        drop(fs::remove_file(self.dir.join(INITIAL_STATE_FILE)));
     }
 
     /// Supervises a machine that has applied nothing yet. `last_index` is the end of the stored log.
     pub(in crate::node) fn attach(mut self, machine: &mut UserMachine, last_index: LogIndex) {
-        let mut record: ReplayRecord = self.read(RECORD).unwrap_or_default();
-        if fs::remove_file(self.dir.join(ACCEPT_REPLAY)).is_ok() {
+        let mut record: ReplayRecord = self.read_checksummed(RECORD_FILE).unwrap_or_default();
+        if fs::remove_file(self.dir.join(ACCEPT_REPLAY_FILE)).is_ok() {
             tracing::warn!(through = last_index.0, "the operator has accepted other results for the stored log");
             record.accept_through(last_index);
             self.store_record(&record);
@@ -90,12 +92,12 @@ impl NodeSupervisor {
     }
 
     fn store_record(&mut self, record: &ReplayRecord) {
-        let written = self.write(&self.record, record);
-        self.report(written);
+        let write_result = self.write_checksummed(&self.record_file, record);
+        self.warn_once_on_error(write_result);
     }
 
     /// Returns `None` if the file is missing, is corrupt or belongs to another cluster.
-    fn read<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+    fn read_checksummed<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
         let bytes = fs::read(self.dir.join(name)).ok()?;
         let (cluster, checksum, contents): (u64, u32, &[u8]) = postcard::from_bytes(&bytes).ok()?;
         if cluster != self.cluster || checksum != crc32c::crc32c(contents) {
@@ -105,15 +107,15 @@ impl NodeSupervisor {
     }
 
     /// Overwrites the start of the file.
-    fn write(&self, file: &File, value: &impl Serialize) -> io::Result<()> {
+    fn write_checksummed(&self, file: &File, value: &impl Serialize) -> io::Result<()> {
         let contents = postcard::to_allocvec(value).map_err(io::Error::other)?;
-        let framed = postcard::to_allocvec(&(self.cluster, crc32c::crc32c(&contents), contents));
-        file.write_all_at(&framed.map_err(io::Error::other)?, 0)
+        let encoded = postcard::to_allocvec(&(self.cluster, crc32c::crc32c(&contents), contents));
+        file.write_all_at(&encoded.map_err(io::Error::other)?, 0)
     }
 
-    /// A full disk must not stop the node.
-    fn report(&mut self, written: io::Result<()>) {
-        if let Err(error) = written
+    /// Logs only the first error, and continues, because a full disk must not stop the node.
+    fn warn_once_on_error(&mut self, write_result: io::Result<()>) {
+        if let Err(error) = write_result
             && !self.is_failure_reported
         {
             self.is_failure_reported = true;
@@ -145,6 +147,6 @@ impl Supervisor for NodeSupervisor {
     }
 }
 
-fn create(path: &Path) -> io::Result<File> {
+fn open_for_writing(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(false).mode(0o600).open(path)
 }

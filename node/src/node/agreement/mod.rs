@@ -34,7 +34,7 @@ const CONTROL_TIMEOUT: Duration = Duration::from_secs(2);
 const BACKOFF: Duration = Duration::from_millis(100);
 
 /// The maximum number of empty commands after an upgrade. It covers several Byzantine checkpoints.
-const MAX_FILLERS: u32 = 512;
+const MAX_EMPTY_COMMANDS: u32 = 512;
 
 /// The keys of a flattened map are shapes too, so their number needs a limit. Beyond it, the node forgets them all.
 const MAX_CONFIRMED_SHAPES: usize = 1 << 16;
@@ -61,17 +61,17 @@ impl Connection {
             tokio::select! {
                 biased;
                 _ = self.replica.failure() => {}
-                () = self.report(announcement) => {}
+                () = self.run_reporter(announcement) => {}
                 _ = self.compact_after_upgrades() => {}
             }
         });
     }
 
     /// Waits until the node may serve a linearizable read of the entries that it has applied.
-    pub(super) async fn verified(&self, deadline: Instant) -> Result<(), Rejection> {
-        let skipped = self.verification.borrow().agreement.skipped();
+    pub(super) async fn wait_until_verified(&self, deadline: Instant) -> Result<(), Rejection> {
+        let skipped_index = self.verification.borrow().agreement.skipped();
         let is_verified = |Verification { agreement, has_started, .. }: &Verification| {
-            *has_started && agreement.disputed().is_none() && agreement.is_confirmed(Scope::Outputs, skipped)
+            *has_started && agreement.disputed().is_none() && agreement.is_confirmed(Scope::Outputs, skipped_index)
         };
         if self.wait_until(deadline, is_verified).await? {
             return Ok(());
@@ -95,16 +95,18 @@ impl Connection {
             // This reports why a node cannot start, for example because it is not a voter.
             self.barrier(deadline).await?;
         }
-        self.verified(deadline).await?;
-        let attempt = |verification: &Verification| admit(&verification.agreement, command);
-        if let Ok(admitted) = attempt(&self.verification.borrow()) {
+        self.wait_until_verified(deadline).await?;
+
+        let try_admit = |verification: &Verification| admit(&verification.agreement, command);
+        if let Ok(admitted) = try_admit(&self.verification.borrow()) {
             return Ok(admitted);
         }
+
         // The last voter may just have been upgraded.
         self.barrier(deadline).await?;
         let upgrade_deadline = deadline.min(Instant::now() + CONTROL_TIMEOUT);
-        self.wait_until(upgrade_deadline, |verification| attempt(verification).is_ok()).await?;
-        attempt(&self.verification.borrow()).map_err(|error| match error {
+        self.wait_until(upgrade_deadline, |verification| try_admit(verification).is_ok()).await?;
+        try_admit(&self.verification.borrow()).map_err(|error| match error {
             AdmissionError::Encoding(error) => Rejection::Encoding(error),
             AdmissionError::NeedsUpgrade(reason) => Rejection::NeedsUpgrade(reason),
         })
@@ -158,9 +160,10 @@ impl Connection {
         if self.wait_until(Instant::now() + CONTROL_TIMEOUT, is_confirmed).await != Ok(true) {
             return;
         }
+
         // A Byzantine replica stores only checkpoints. One is imminent only after an upgrade.
-        let upgraded = self.verification.borrow().agreement.upgraded();
-        let index = if self.config.cluster.protocol.is_byzantine() { upgraded } else { applied };
+        let upgrade_index = self.verification.borrow().agreement.upgraded();
+        let index = if self.config.cluster.protocol.is_byzantine() { upgrade_index } else { applied };
         drop(timeout(STALL_TIMEOUT, self.administrator(None).snapshot_through(index)).await);
     }
 
@@ -179,7 +182,7 @@ impl Connection {
         }
     }
 
-    async fn report(&self, announcement: Announcement) {
+    async fn run_reporter(&self, announcement: Announcement) {
         self.catch_up().await;
         let mut reporter = Reporter::new(self.config.node.id, announcement, *self.replica.applied.borrow());
         let mut changes = self.verification.subscribe();
@@ -216,8 +219,8 @@ impl Connection {
         }
         let Ok(observation) = self.observe().await else { return false };
         let Some(peers) = self.peers.upgrade() else { return false };
-        let connected = peers.list().iter().filter(|peer| peer.connected).count();
-        connected as u32 + 1 >= byzantine_quorum(observation.members.voters.len() as u32)
+        let connected_peers = peers.list().iter().filter(|peer| peer.connected).count();
+        connected_peers as u32 + 1 >= byzantine_quorum(observation.members.voters.len() as u32)
     }
 
     /// Proposes one of the node's own commands, and waits until this replica has applied it. Pauses after a failure.
@@ -231,23 +234,24 @@ impl Connection {
     /// Removes the previous version's entries from the log, because the next version cannot replay them.
     async fn compact_after_upgrades(&self) -> Result<(), Rejection> {
         let mut changes = self.verification.subscribe();
-        let mut upgraded = LogIndex::ZERO;
+        let mut upgrade_index = LogIndex::ZERO;
         loop {
-            let has_new_upgrade =
-                |verification: &Verification| verification.has_started && verification.agreement.upgraded() > upgraded;
+            let has_new_upgrade = |verification: &Verification| {
+                verification.has_started && verification.agreement.upgraded() > upgrade_index
+            };
             drop(changes.wait_for(has_new_upgrade).await);
-            upgraded = changes.borrow().agreement.upgraded();
+            upgrade_index = changes.borrow().agreement.upgraded();
             if self.config.cluster.protocol.is_byzantine() {
-                self.store_checkpoint_after(upgraded).await?;
+                self.store_checkpoint_after(upgrade_index).await?;
             } else {
-                self.compact_through(upgraded).await;
+                self.compact_through(upgrade_index).await;
             }
         }
     }
 
     /// Proposes empty commands until a checkpoint that includes `index` is stored.
     async fn store_checkpoint_after(&self, index: LogIndex) -> Result<(), Rejection> {
-        for _ in 0..MAX_FILLERS {
+        for _ in 0..MAX_EMPTY_COMMANDS {
             if self.observe().await?.snapshot_index >= index {
                 break;
             }

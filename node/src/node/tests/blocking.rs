@@ -10,10 +10,13 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use super::{size_of, under_each_protocol};
+use super::{cluster_size, under_each_protocol};
 use crate::testing::TestCluster;
 use crate::{Context, Handle, Hooks, LogIndex, Node, NodeError, ProtocolKind, Rejection, Stall, StateMachine};
 use crate::{SnapshotError, Snapshotter, WallTime};
+
+/// The limit that `Handle::read_stale` documents.
+const MAX_WAITING_READS: usize = 16_384;
 
 /// The calls that a [`Gate`] can block.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -28,9 +31,9 @@ enum Call {
 #[derive(Default)]
 struct GateState {
     closed_for: Option<Call>,
-    blocked: usize,
+    blocked_calls: usize,
     /// The number of states that were dropped on their own thread.
-    dropped: usize,
+    dropped_states: usize,
 }
 
 /// Blocks one kind of call on all nodes.
@@ -41,27 +44,35 @@ struct Gate {
 }
 
 impl Gate {
-    fn set(&self, closed_for: Option<Call>) {
+    fn close_for(&self, call: Call) {
+        self.set_closed_for(Some(call));
+    }
+
+    fn open(&self) {
+        self.set_closed_for(None);
+    }
+
+    fn set_closed_for(&self, closed_for: Option<Call>) {
         self.state.lock().unwrap().closed_for = closed_for;
         self.changed.notify_all();
     }
 
-    fn pass(&self, call: Call) {
+    fn wait_until_open(&self, call: Call) {
         assert_eq!(is_machine_thread(), call != Call::Hook, "{call:?}");
         let mut state = self.state.lock().unwrap();
-        state.blocked += 1;
+        state.blocked_calls += 1;
         let mut state = self.changed.wait_while(state, |state| state.closed_for == Some(call)).unwrap();
-        state.blocked -= 1;
+        state.blocked_calls -= 1;
     }
 
     async fn wait_for_blocked(&self, count: usize) {
-        wait_until(async || self.state.lock().unwrap().blocked >= count).await;
+        wait_until(async || self.state.lock().unwrap().blocked_calls >= count).await;
     }
 }
 
 impl Hooks for Arc<Gate> {
     fn on_commit(&mut self, _: LogIndex, _: LogIndex) {
-        self.pass(Call::Hook);
+        self.wait_until_open(Call::Hook);
     }
 }
 
@@ -70,29 +81,29 @@ fn is_machine_thread() -> bool {
 }
 
 /// Counts its commands. Each takes the given number of milliseconds.
-struct Gated {
+struct GatedCounter {
     count: u64,
     gate: Arc<Gate>,
 }
 
-impl Gated {
+impl GatedCounter {
     fn new(gate: &Arc<Gate>) -> Self {
         Self { count: 0, gate: Arc::clone(gate) }
     }
 
     fn read(&self) -> u64 {
-        self.gate.pass(Call::Read);
+        self.gate.wait_until_open(Call::Read);
         self.count
     }
 }
 
-impl StateMachine for Gated {
+impl StateMachine for GatedCounter {
     type Command = u64;
     type Output = u64;
 
-    fn apply(&mut self, millis: u64, _: &Context) -> u64 {
-        self.gate.pass(Call::Apply);
-        std::thread::sleep(Duration::from_millis(millis));
+    fn apply(&mut self, duration_ms: u64, _: &Context) -> u64 {
+        self.gate.wait_until_open(Call::Apply);
+        std::thread::sleep(Duration::from_millis(duration_ms));
         self.count += 1;
         self.count
     }
@@ -103,22 +114,22 @@ impl StateMachine for Gated {
     }
 }
 
-impl Snapshotter for Gated {
+impl Snapshotter for GatedCounter {
     fn save(&self) -> Result<Vec<u8>, SnapshotError> {
-        self.gate.pass(Call::Save);
+        self.gate.wait_until_open(Call::Save);
         self.count.save()
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
-        self.gate.pass(Call::Restore);
+        self.gate.wait_until_open(Call::Restore);
         self.count.restore(snapshot)
     }
 }
 
-impl Drop for Gated {
+impl Drop for GatedCounter {
     fn drop(&mut self) {
         if is_machine_thread() {
-            self.gate.state.lock().unwrap().dropped += 1;
+            self.gate.state.lock().unwrap().dropped_states += 1;
         }
     }
 }
@@ -133,19 +144,19 @@ async fn wait_until(mut condition: impl AsyncFnMut() -> bool) {
 }
 
 /// Starts a cluster in which every node has applied one command.
-async fn gated(protocol: ProtocolKind, nodes: u16) -> (TestCluster<Gated>, Arc<Gate>) {
+async fn start_gated_cluster(protocol: ProtocolKind, nodes: u16) -> (TestCluster<GatedCounter>, Arc<Gate>) {
     let gate = Arc::new(Gate::default());
-    let shared = Arc::clone(&gate);
-    let cluster = TestCluster::start(protocol, nodes, move || Gated::new(&shared)).await.unwrap();
+    let shared_gate = Arc::clone(&gate);
+    let cluster = TestCluster::start(protocol, nodes, move || GatedCounter::new(&shared_gate)).await.unwrap();
     cluster.node(0).propose(0).await.unwrap();
     for node in cluster.running() {
-        assert_eq!(node.read(Gated::read).await, Ok(1));
+        assert_eq!(node.read(GatedCounter::read).await, Ok(1));
     }
     (cluster, gate)
 }
 
 /// Waits until `node` has committed another entry. A barrier is never held back for a slow state machine.
-async fn commits(node: &Handle<Gated>) {
+async fn wait_for_next_commit(node: &Handle<GatedCounter>) {
     let before = node.status().await.unwrap().commit_index;
     let barrier = node.connection.replica.execute(crate::runtime::handle::Command::barrier(), None);
     let committed = wait_until(async || node.status().await.unwrap().commit_index > before);
@@ -157,25 +168,25 @@ async fn commits(node: &Handle<Gated>) {
 
 /// All state machines block, first in a command and then in a read. There are more of them than Tokio has workers.
 async fn blocked_machines_keep_committing(protocol: ProtocolKind) {
-    let (cluster, gate) = gated(protocol, size_of(protocol)).await;
+    let (cluster, gate) = start_gated_cluster(protocol, cluster_size(protocol)).await;
     let commit_and_release = async || {
-        gate.wait_for_blocked(size_of(protocol).into()).await;
-        commits(cluster.node(0)).await;
-        gate.set(None);
+        gate.wait_for_blocked(cluster_size(protocol).into()).await;
+        wait_for_next_commit(cluster.node(0)).await;
+        gate.open();
     };
-    gate.set(Some(Call::Apply));
+    gate.close_for(Call::Apply);
     let (applied, ()) = tokio::join!(cluster.node(0).propose(0), commit_and_release());
     assert_eq!(applied.unwrap().output, 2);
 
-    gate.set(Some(Call::Read));
-    let reads = join_all(cluster.running().map(|node| node.read_stale(Gated::read)));
+    gate.close_for(Call::Read);
+    let reads = join_all(cluster.running().map(|node| node.read_stale(GatedCounter::read)));
     let (counts, ()) = tokio::join!(reads, commit_and_release());
     assert!(counts.iter().all(|count| *count == Ok(2)), "{counts:?}");
 }
 
 /// The burst is larger than the window, and each batch ends in the middle of the committed entries.
 async fn slow_burst_is_applied_once(protocol: ProtocolKind) {
-    let (cluster, _) = gated(protocol, size_of(protocol)).await;
+    let (cluster, _) = start_gated_cluster(protocol, cluster_size(protocol)).await;
     let results = join_all((0..150).map(|number| cluster.node(number % 2).propose(5))).await;
     let mut counts: Vec<_> = results.into_iter().map(|result| result.unwrap().output).collect();
     counts.sort_unstable();
@@ -187,64 +198,64 @@ under_each_protocol!(blocked_machines_keep_committing, slow_burst_is_applied_onc
 /// The runtime has a single thread.
 #[tokio::test]
 async fn save_and_restore_do_not_block_runtime() {
-    let (mut cluster, gate) = gated(ProtocolKind::Raft, 1).await;
-    gate.set(Some(Call::Save));
+    let (mut cluster, gate) = start_gated_cluster(ProtocolKind::Raft, 1).await;
+    gate.close_for(Call::Save);
     cluster.node(0).connection.replica.take_snapshot().await;
     gate.wait_for_blocked(1).await;
-    commits(cluster.node(0)).await;
-    gate.set(None);
+    wait_for_next_commit(cluster.node(0)).await;
+    gate.open();
     wait_until(async || cluster.node(0).status().await.unwrap().snapshot_index > LogIndex::ZERO).await;
     cluster.take(0).unwrap().shutdown().await;
 
-    gate.set(Some(Call::Restore));
+    gate.close_for(Call::Restore);
     let release = async {
         gate.wait_for_blocked(1).await;
-        gate.set(None);
+        gate.open();
     };
     let (restarted, ()) = tokio::join!(cluster.restart(0), release);
     restarted.unwrap();
-    assert_eq!(cluster.node(0).read_stale(Gated::read).await, Ok(1));
+    assert_eq!(cluster.node(0).read_stale(GatedCounter::read).await, Ok(1));
 }
 
 #[tokio::test]
 async fn queued_reads_are_bounded_and_cancelled() {
-    let (cluster, gate) = gated(ProtocolKind::Raft, 1).await;
+    let (cluster, gate) = start_gated_cluster(ProtocolKind::Raft, 1).await;
     let node = cluster.node(0);
-    gate.set(Some(Call::Read));
+    gate.close_for(Call::Read);
     let queue_more = async {
         gate.wait_for_blocked(1).await;
-        let captured = Arc::new(());
+        let captured_token = Arc::new(());
         let read = || {
-            let captured = Arc::clone(&captured);
-            move |_: &Gated| drop(captured)
+            let captured_token = Arc::clone(&captured_token);
+            move |_: &GatedCounter| drop(captured_token)
         };
-        let impatient = node.with_timeout(Duration::from_millis(20));
-        assert_eq!(impatient.read_stale(read()).await, Err(Rejection::Busy));
-        assert_eq!(impatient.read(read()).await, Err(Rejection::Busy));
+        let impatient_node = node.with_timeout(Duration::from_millis(20));
+        assert_eq!(impatient_node.read_stale(read()).await, Err(Rejection::Busy));
+        assert_eq!(impatient_node.read(read()).await, Err(Rejection::Busy));
 
-        let mut waiting: Vec<_> = (0..16_384).map(|_| Box::pin(node.read_stale(read()))).collect();
+        let mut waiting: Vec<_> = (0..MAX_WAITING_READS).map(|_| Box::pin(node.read_stale(read()))).collect();
         for read in &mut waiting {
             assert_eq!(read.now_or_never(), None);
         }
         assert_eq!(node.read_stale(read()).await, Err(Rejection::Overloaded));
         drop(waiting);
-        assert_eq!(Arc::strong_count(&captured), 1);
-        gate.set(None);
+        assert_eq!(Arc::strong_count(&captured_token), 1);
+        gate.open();
     };
-    let (count, ()) = tokio::join!(node.read(Gated::read), queue_more);
+    let (count, ()) = tokio::join!(node.read(GatedCounter::read), queue_more);
     assert_eq!(count, Ok(1));
 }
 
 #[tokio::test]
 async fn hung_machine_is_reported_and_blocks_restart() {
-    let (mut cluster, gate) = gated(ProtocolKind::Raft, 1).await;
+    let (mut cluster, gate) = start_gated_cluster(ProtocolKind::Raft, 1).await;
     let node = cluster.node(0).handle();
-    gate.set(Some(Call::Apply));
+    gate.close_for(Call::Apply);
     let stop = async {
         gate.wait_for_blocked(1).await;
         wait_until(async || node.status().await.unwrap().stall == Some(Stall::StateMachine)).await;
         assert!(node.with_timeout(Duration::from_millis(20)).propose(0).await.is_err());
-        let (read, ()) = tokio::join!(node.read_stale(Gated::read), cluster.take(0).unwrap().shutdown());
+        let (read, ()) = tokio::join!(node.read_stale(GatedCounter::read), cluster.take(0).unwrap().shutdown());
         assert!(matches!(read, Err(Rejection::Stopped(_))), "{read:?}");
     };
     let (proposal, ()) = tokio::join!(node.propose(0), stop);
@@ -252,25 +263,29 @@ async fn hung_machine_is_reported_and_blocks_restart() {
 
     let mut config = cluster.config(0).clone();
     config.consensus.request_timeout = Some(Duration::from_millis(20));
-    let started = Node::<Gated>::start(config, || panic!("a second state was created")).await;
+    let started = Node::<GatedCounter>::start(config, || panic!("a second state was created")).await;
     assert!(matches!(started, Err(NodeError::StillRunning(_))), "{started:?}");
 
-    gate.set(None);
+    gate.open();
     cluster.restart(0).await.unwrap();
-    assert_eq!(gate.state.lock().unwrap().dropped, 1);
-    assert_eq!(cluster.node(0).read(Gated::read).await, Ok(2), "the command during the stall never reached the log");
+    assert_eq!(gate.state.lock().unwrap().dropped_states, 1);
+    assert_eq!(
+        cluster.node(0).read(GatedCounter::read).await,
+        Ok(2),
+        "the command during the stall never reached the log"
+    );
 }
 
 #[tokio::test]
 async fn blocked_hook_does_not_block_node() {
-    let (mut cluster, gate) = gated(ProtocolKind::Raft, 1).await;
+    let (mut cluster, gate) = start_gated_cluster(ProtocolKind::Raft, 1).await;
     cluster.kill(0).await;
-    gate.set(Some(Call::Hook));
+    gate.close_for(Call::Hook);
     let config = cluster.config(0).clone();
-    let node = Node::start_with_hooks(config, || Gated::new(&gate), Arc::clone(&gate)).await.unwrap();
+    let node = Node::start_with_hooks(config, || GatedCounter::new(&gate), Arc::clone(&gate)).await.unwrap();
     gate.wait_for_blocked(1).await;
     let applied = node.propose(0).await;
-    gate.set(None);
+    gate.open();
     assert_eq!(applied.unwrap().output, 2);
 }
 
@@ -278,12 +293,12 @@ async fn blocked_hook_does_not_block_node() {
 #[tokio::test]
 async fn failed_save_of_frozen_copy_keeps_log() {
     #[derive(Default)]
-    struct Fragile {
+    struct FailingCopy {
         count: u64,
         is_copy: bool,
     }
 
-    impl StateMachine for Fragile {
+    impl StateMachine for FailingCopy {
         type Command = ();
         type Output = ();
 
@@ -296,7 +311,7 @@ async fn failed_save_of_frozen_copy_keeps_log() {
         }
     }
 
-    impl Snapshotter for Fragile {
+    impl Snapshotter for FailingCopy {
         fn save(&self) -> Result<Vec<u8>, SnapshotError> {
             if self.is_copy && self.count > 0 { Err("a bug in the copy".into()) } else { self.count.save() }
         }
@@ -306,7 +321,7 @@ async fn failed_save_of_frozen_copy_keeps_log() {
         }
     }
 
-    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Fragile::default).await.unwrap();
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, FailingCopy::default).await.unwrap();
     cluster.node(0).propose(()).await.unwrap();
     cluster.node(0).connection.replica.take_snapshot().await;
     assert!(cluster.node(0).stopped().await.contains("a bug in the copy"));

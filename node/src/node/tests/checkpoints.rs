@@ -15,7 +15,7 @@ struct Counter {
     count: u64,
     /// Appears in the snapshots of a non-empty state, like the seed of a hash table.
     seed: u8,
-    save_ms: Arc<AtomicU64>,
+    save_delay_ms: Arc<AtomicU64>,
 }
 
 impl StateMachine for Counter {
@@ -30,7 +30,7 @@ impl StateMachine for Counter {
 
 impl Snapshotter for Counter {
     fn save(&self) -> Result<Vec<u8>, SnapshotError> {
-        std::thread::sleep(Duration::from_millis(self.save_ms.load(Relaxed)));
+        std::thread::sleep(Duration::from_millis(self.save_delay_ms.load(Relaxed)));
         let seed = if self.count == 0 { 0 } else { self.seed };
         Ok([&[seed][..], &self.count.to_le_bytes()].concat())
     }
@@ -43,13 +43,15 @@ impl Snapshotter for Counter {
 
 #[tokio::test]
 async fn differing_snapshots_are_reported_and_corrected() {
-    let step = Arc::new(AtomicU8::new(1));
-    let initial = {
-        let step = Arc::clone(&step);
-        let seeds = AtomicU8::new(0);
-        move || Counter { seed: seeds.fetch_add(step.load(Relaxed), Relaxed), ..Counter::default() }
+    let seed_increment = Arc::new(AtomicU8::new(1));
+    let new_counter = {
+        let seed_increment = Arc::clone(&seed_increment);
+        let next_seed = AtomicU8::new(0);
+        move || Counter { seed: next_seed.fetch_add(seed_increment.load(Relaxed), Relaxed), ..Counter::default() }
     };
-    let mut cluster = super::started(ProtocolKind::Pbft, initial).await;
+    let mut cluster = super::start_confirmed_cluster(ProtocolKind::Pbft, new_counter).await;
+
+    // Each replica has its own seed, so their first checkpoints differ.
     for _ in 0..130 {
         cluster.node(0).propose(()).await.unwrap();
     }
@@ -57,7 +59,8 @@ async fn differing_snapshots_are_reported_and_corrected() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 
-    step.store(0, Relaxed);
+    // Three replicas restart with the same seed, and outvote the fourth.
+    seed_increment.store(0, Relaxed);
     for node in 0..3 {
         cluster.kill(node).await;
         cluster.restart(node).await.unwrap();
@@ -73,20 +76,21 @@ async fn differing_snapshots_are_reported_and_corrected() {
 #[ignore = "takes a minute, and an overloaded machine changes views"]
 async fn slow_checkpoints_keep_view() {
     for protocol in [ProtocolKind::Pbft, ProtocolKind::Hybrid] {
-        let save_ms = Arc::new(AtomicU64::new(0));
-        let shared = Arc::clone(&save_ms);
-        let initial = move || Counter { save_ms: Arc::clone(&shared), ..Counter::default() };
-        let cluster = TestCluster::start(protocol, 4, initial).await.unwrap();
+        let save_delay_ms = Arc::new(AtomicU64::new(0));
+        let shared_save_ms = Arc::clone(&save_delay_ms);
+        let new_counter = move || Counter { save_delay_ms: Arc::clone(&shared_save_ms), ..Counter::default() };
+        let cluster = TestCluster::start(protocol, 4, new_counter).await.unwrap();
         cluster.node(0).propose(()).await.unwrap();
         let term = cluster.node(0).status().await.unwrap().term;
-        save_ms.store(2_000, Relaxed);
+
+        save_delay_ms.store(2_000, Relaxed);
         let propose = async |number: u16| {
             tokio::time::sleep(Duration::from_millis(8) * number.into()).await;
             let node = cluster.node(usize::from(number) % 4).with_timeout(Duration::from_secs(60));
             node.propose(()).await.unwrap();
         };
         join_all((0..1_500).map(propose)).await;
-        save_ms.store(0, Relaxed);
+        save_delay_ms.store(0, Relaxed);
         assert_eq!(cluster.node(0).status().await.unwrap().term, term, "{protocol:?}");
     }
 }

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
-use super::{Bank, Deposit, banks, deposit, size_of, total, under_each_protocol};
+use super::{Bank, Deposit, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol};
 use crate::testing::TestCluster;
 use crate::{LogIndex, Node, NodeError, ProtocolKind};
 
-const BLOCK: usize = 4096;
+const BLOCK_BYTES: usize = 4096;
 
 /// The node whose files are damaged.
 const VICTIM: usize = 0;
@@ -27,7 +27,7 @@ const ACCOUNTS: [&str; 4] = ["first account", "second account", "third account",
 const REPAIR_ROUND: Duration = Duration::from_millis(800);
 
 /// The contents of a data directory.
-type Files = BTreeMap<String, Vec<u8>>;
+type FileContents = BTreeMap<String, Vec<u8>>;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {
@@ -37,7 +37,7 @@ enum Fault {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Expected {
+enum ExpectedOutcome {
     Starts,
     /// The node stops with the remedy, or under Raft waits for the absent node.
     DoesNotVote,
@@ -45,22 +45,22 @@ enum Expected {
 
 impl Fault {
     /// Destroys the byte at `offset`, and others.
-    fn apply(self, files: &mut Files, name: &str, offset: usize) {
+    fn apply(self, files: &mut FileContents, name: &str, offset: usize) {
         let bytes = files.get_mut(name).unwrap();
         match self {
             Self::Truncation => bytes.truncate(offset / 2),
-            Self::ZeroedBlock => bytes.chunks_mut(BLOCK).nth(offset / BLOCK).unwrap_or_default().fill(0),
+            Self::ZeroedBlock => bytes.chunks_mut(BLOCK_BYTES).nth(offset / BLOCK_BYTES).unwrap_or_default().fill(0),
             Self::Deletion => drop(files.remove(name)),
         }
     }
 }
 
-fn read_files(cluster: &TestCluster<Bank>, node: usize) -> Files {
+fn read_files(cluster: &TestCluster<Bank>, node: usize) -> FileContents {
     let files = fs::read_dir(&cluster.config(node).node.data).unwrap().map(Result::unwrap);
     files.map(|file| (file.file_name().into_string().unwrap(), fs::read(file.path()).unwrap())).collect()
 }
 
-fn write_files(cluster: &TestCluster<Bank>, node: usize, files: &Files) {
+fn write_files(cluster: &TestCluster<Bank>, node: usize, files: &FileContents) {
     let dir = &cluster.config(node).node.data;
     fs::remove_dir_all(dir).unwrap();
     fs::create_dir(dir).unwrap();
@@ -70,7 +70,7 @@ fn write_files(cluster: &TestCluster<Bank>, node: usize, files: &Files) {
 }
 
 /// Returns the segment and the offset of the first copy of `text` in the log.
-fn locate(files: &Files, text: &str) -> (String, usize) {
+fn locate_in_log(files: &FileContents, text: &str) -> (String, usize) {
     let mut segments = files.iter().filter(|(name, _)| name.starts_with("log-"));
     let find = |bytes: &[u8]| bytes.windows(text.len()).position(|window| window == text.as_bytes());
     segments.find_map(|(name, bytes)| Some((name.clone(), find(bytes)?))).expect("the log holds the text")
@@ -81,16 +81,16 @@ fn assert_names_remedy(error: &NodeError) {
     assert!(error.to_string().contains("replace n1 with a node under a new ID"), "{error}");
 }
 
-/// A stopped cluster, and the files from which each cell starts.
+/// A stopped cluster, and the files from which each case starts.
 struct CrashedCluster {
     cluster: TestCluster<Bank>,
-    files: Vec<Files>,
-    acknowledged: u64,
+    files: Vec<FileContents>,
+    acknowledged_total: u64,
 }
 
 impl CrashedCluster {
     async fn new(protocol: ProtocolKind) -> Self {
-        let mut cluster = banks(protocol).await;
+        let mut cluster = start_bank_cluster(protocol).await;
         let data = cluster.config(VICTIM).node.data.clone();
         let slots = fs::read(data.join("slots")).unwrap();
         let has_snapshot_file = || {
@@ -100,34 +100,37 @@ impl CrashedCluster {
         while !has_snapshot_file() || cluster.node(VICTIM).status().await.unwrap().snapshot_index == LogIndex::ZERO {
             cluster.node(VICTIM).propose(deposit(1)).await.unwrap();
         }
+
         cluster.kill(LAGGING).await;
         for account in ACCOUNTS {
             cluster.node(VICTIM).propose(Deposit(account.into(), 1)).await.unwrap();
         }
-        let acknowledged = cluster.node(VICTIM).read(total).await.unwrap();
+        let acknowledged_total = cluster.node(VICTIM).read(total_balance).await.unwrap();
+
         let mut files = Vec::new();
-        for node in 0..size_of(protocol).into() {
+        for node in 0..cluster_size(protocol).into() {
             cluster.kill(node).await;
             files.push(read_files(&cluster, node));
         }
         // Unlike a real crash, `kill` lets the writer update the slots.
         files[VICTIM].insert("slots".into(), slots);
-        Self { cluster, files, acknowledged }
+        Self { cluster, files, acknowledged_total }
     }
 
     /// Starts all nodes but the absent one, with `damaged` as the victim's directory.
-    async fn check(&mut self, cell: &str, damaged: &Files, expected: Expected) {
-        println!("{cell}");
+    async fn check_restart(&mut self, case: &str, damaged_files: &FileContents, expected: ExpectedOutcome) {
+        println!("{case}");
         let cluster = &mut self.cluster;
         for (node, files) in self.files.iter().enumerate() {
             cluster.kill(node).await;
-            write_files(cluster, node, if node == VICTIM { damaged } else { files });
+            write_files(cluster, node, if node == VICTIM { damaged_files } else { files });
         }
         for node in LAGGING..self.files.len() {
             cluster.restart(node).await.unwrap();
         }
+
         let config = cluster.config(VICTIM).clone();
-        let mut may_start = expected == Expected::Starts;
+        let mut may_start = expected == ExpectedOutcome::Starts;
         let can_repair = config.cluster.protocol == ProtocolKind::Raft;
         let mut start = Box::pin(Node::start(config, Bank::default));
         let started = tokio::select! {
@@ -140,12 +143,12 @@ impl CrashedCluster {
         };
         match started {
             Ok(victim) => {
-                assert_eq!(victim.read(total).await, Ok(self.acknowledged), "{cell}");
-                assert!(may_start, "{cell}: the node has forgotten votes");
+                assert_eq!(victim.read(total_balance).await, Ok(self.acknowledged_total), "{case}");
+                assert!(may_start, "{case}: the node has forgotten votes");
                 victim.kill().await;
             }
             Err(error) => {
-                assert_eq!(expected, Expected::DoesNotVote, "{cell}: {error}");
+                assert_eq!(expected, ExpectedOutcome::DoesNotVote, "{case}: {error}");
                 assert_names_remedy(&error);
             }
         }
@@ -154,35 +157,37 @@ impl CrashedCluster {
 
 async fn damaged_node_keeps_writes_or_names_remedy(protocol: ProtocolKind) {
     let mut crashed = CrashedCluster::new(protocol).await;
-    let killed = crashed.files[VICTIM].clone();
-    let (segment, offset) = locate(&killed, ACCOUNTS[2]);
+    let files_after_kill = crashed.files[VICTIM].clone();
+    let (segment, offset) = locate_in_log(&files_after_kill, ACCOUNTS[2]);
 
-    let mut zeroed_tail = killed.clone();
-    zeroed_tail.get_mut(&segment).unwrap()[offset - offset % BLOCK..].fill(0);
-    crashed.check("zeroed tail", &zeroed_tail, Expected::DoesNotVote).await;
+    let mut zeroed_tail = files_after_kill.clone();
+    zeroed_tail.get_mut(&segment).unwrap()[offset - offset % BLOCK_BYTES..].fill(0);
+    crashed.check_restart("zeroed tail", &zeroed_tail, ExpectedOutcome::DoesNotVote).await;
 
-    // In the other cells, a power loss has also destroyed the only unsynced file of the store.
-    let mut intact = killed;
-    intact.insert("watermark".into(), vec![0xA5; BLOCK]);
+    // In the other cases, a power loss has also destroyed the only unsynced file of the store.
+    let mut files_after_power_loss = files_after_kill;
+    files_after_power_loss.insert("watermark".into(), vec![0xA5; BLOCK_BYTES]);
     for fault in [Fault::Truncation, Fault::ZeroedBlock, Fault::Deletion] {
         let damage = |is_target: &dyn Fn(&str) -> bool, offset| {
-            let mut files = intact.clone();
-            for name in intact.keys().filter(|name| is_target(name)) {
+            let mut files = files_after_power_loss.clone();
+            for name in files_after_power_loss.keys().filter(|name| is_target(name)) {
                 fault.apply(&mut files, name, offset);
             }
-            assert!(files != intact, "the fault changes a file");
+            assert!(files != files_after_power_loss, "the fault changes a file");
             files
         };
+
         let is_auxiliary = |name: &str| !["log-", "snapshot-", "slots"].iter().any(|kind| name.starts_with(kind));
-        let without_slot = if fault == Fault::ZeroedBlock { Expected::Starts } else { Expected::DoesNotVote };
-        let cells = [
-            ("segment", damage(&|name| name == segment, offset), Expected::DoesNotVote),
-            ("snapshot", damage(&|name| name.starts_with("snapshot-"), 10), Expected::DoesNotVote),
+        let without_slot =
+            if fault == Fault::ZeroedBlock { ExpectedOutcome::Starts } else { ExpectedOutcome::DoesNotVote };
+        let cases = [
+            ("segment", damage(&|name| name == segment, offset), ExpectedOutcome::DoesNotVote),
+            ("snapshot", damage(&|name| name.starts_with("snapshot-"), 10), ExpectedOutcome::DoesNotVote),
             ("slots", damage(&|name| name == "slots", 10), without_slot),
-            ("other files", damage(&is_auxiliary, 10), Expected::Starts),
+            ("other files", damage(&is_auxiliary, 10), ExpectedOutcome::Starts),
         ];
-        for (kind, files, expected) in cells {
-            crashed.check(&format!("{kind}, {fault:?}"), &files, expected).await;
+        for (kind, files, expected) in cases {
+            crashed.check_restart(&format!("{kind}, {fault:?}"), &files, expected).await;
         }
     }
 }
@@ -204,7 +209,7 @@ async fn repair_depends_on_stored_membership() {
         }
         cluster.kill(VICTIM).await;
         let mut files = read_files(&cluster, VICTIM);
-        let (segment, offset) = locate(&files, ACCOUNTS[0]);
+        let (segment, offset) = locate_in_log(&files, ACCOUNTS[0]);
         Fault::ZeroedBlock.apply(&mut files, &segment, offset);
         write_files(&cluster, VICTIM, &files);
 
@@ -212,7 +217,7 @@ async fn repair_depends_on_stored_membership() {
         let started = restart.await.expect("the node starts or stops");
         if has_peer {
             started.unwrap();
-            assert_eq!(cluster.node(VICTIM).read(total).await, Ok(ACCOUNTS.len() as u64));
+            assert_eq!(cluster.node(VICTIM).read(total_balance).await, Ok(ACCOUNTS.len() as u64));
         } else {
             let error = started.unwrap_err();
             assert!(error.to_string().contains("the node has no peer"), "{error}");

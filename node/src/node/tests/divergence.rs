@@ -10,7 +10,7 @@ use quorumscope_core::driver::client_of;
 use quorumscope_core::machine::user::{Announcement, Control, Hashes, Scope, encode_command};
 use serde::{Deserialize, Serialize};
 
-use super::{machine, started, status_when, under_each_protocol};
+use super::{impl_queue_machine, start_confirmed_cluster, under_each_protocol, wait_for_status};
 use crate::ProtocolKind::{self, HotStuff, Hybrid, Pbft, Raft};
 use crate::runtime::handle::Command;
 use crate::testing::TestCluster;
@@ -19,8 +19,8 @@ use crate::{Context, LogIndex, NodeId, Rejection, SnapshotError, Snapshotter, St
 /// Counts the jobs below a limit. No output reveals the limit.
 #[derive(Default, Serialize, Deserialize)]
 struct Queue<const LIMIT: u64>(u64);
-machine!(Queue<1000>, |state, size: u64| -> () { state.0 += u64::from(size < 1000) });
-machine!(Queue<10>, |state, size: u64| -> () { state.0 += u64::from(size < 10) });
+impl_queue_machine!(Queue<1000>, |state, size: u64| -> () { state.0 += u64::from(size < 1000) });
+impl_queue_machine!(Queue<10>, |state, size: u64| -> () { state.0 += u64::from(size < 10) });
 
 #[track_caller]
 fn assert_diverged(reason: &str) {
@@ -28,7 +28,7 @@ fn assert_diverged(reason: &str) {
 }
 
 async fn differing_node_stops_and_recovers(protocol: ProtocolKind) {
-    let mut cluster = started(protocol, Queue::<1000>::default).await;
+    let mut cluster = start_confirmed_cluster(protocol, Queue::<1000>::default).await;
     let divergent = cluster.restart_as(2, Queue::<10>::default).await.unwrap();
     assert_eq!(divergent.read(|queue| queue.0).await, Ok(0));
     // The commands make a snapshot due, which must not replace the log.
@@ -63,9 +63,9 @@ async fn new_rule_serves_no_read_from_old_commands() {
 async fn divergence_names_the_undecodable_command() {
     #[derive(Default, Serialize, Deserialize)]
     struct Flags(u64);
-    machine!(Flags, |state, _flag: bool| -> () { state.0 += 1 });
+    impl_queue_machine!(Flags, |state, _flag: bool| -> () { state.0 += 1 });
 
-    let mut cluster = started(Pbft, Queue::<1000>::default).await;
+    let mut cluster = start_confirmed_cluster(Pbft, Queue::<1000>::default).await;
     let divergent = cluster.restart_as(2, Flags::default).await.unwrap();
     assert_eq!(divergent.read(|flags| flags.0).await, Ok(0));
     cluster.node(0).propose(50).await.unwrap();
@@ -82,9 +82,9 @@ async fn operator_can_accept_other_results() {
     cluster.node(0).propose(50).await.unwrap();
     std::fs::write(cluster.config(0).node.data.join("accept-replay"), []).unwrap();
     for _ in 0..2 {
-        let new = cluster.restart_as(0, Queue::<10>::default).await.unwrap();
-        assert_eq!(new.read(|queue| queue.0).await, Ok(0));
-        new.kill().await;
+        let upgraded = cluster.restart_as(0, Queue::<10>::default).await.unwrap();
+        assert_eq!(upgraded.read(|queue| queue.0).await, Ok(0));
+        upgraded.kill().await;
     }
 }
 
@@ -93,11 +93,11 @@ async fn without_agreeing_quorum_no_node_serves() {
     let mut cluster = TestCluster::start(Raft, 2, Queue::<1000>::default).await.unwrap();
     let divergent = cluster.restart_as(1, Queue::<10>::default).await.unwrap();
     divergent.propose(50).await.unwrap();
-    let status = status_when(&divergent, |status| matches!(status.stall, Some(Stall::Diverged { .. }))).await;
+    let status = wait_for_status(&divergent, |status| matches!(status.stall, Some(Stall::Diverged { .. }))).await;
     let Some(Stall::Diverged { index }) = status.stall else { unreachable!() };
-    let impatient = divergent.with_timeout(Duration::from_millis(200));
-    assert_eq!(impatient.propose(1).await, Err(Rejection::Diverged { index }.into()));
-    assert!(impatient.read(|queue| queue.0).await.is_err());
+    let impatient_node = divergent.with_timeout(Duration::from_millis(200));
+    assert_eq!(impatient_node.propose(1).await, Err(Rejection::Diverged { index }.into()));
+    assert!(impatient_node.read(|queue| queue.0).await.is_err());
     divergent.kill().await;
     cluster.restart(1).await.unwrap();
     assert_eq!(cluster.node(1).read(|queue| queue.0).await, Ok(1));
@@ -117,21 +117,24 @@ async fn observer_with_other_initial_state_stops_and_recovers() {
     assert_eq!(cluster.node(index).read(|queue| queue.0).await, Ok(1));
 }
 
-/// Keeps one byte for each job in a file. Its output is the file's length, plus `self.1`.
-struct InFile(PathBuf, u64);
-machine!(InFile, |state, job: u8| -> u64 {
-    let mut file = std::fs::File::options().append(true).open(&state.0).unwrap();
+/// Keeps one byte for each job in a file. Its output is the file's length, plus `output_offset`.
+struct FileBackedQueue {
+    path: PathBuf,
+    output_offset: u64,
+}
+impl_queue_machine!(FileBackedQueue, |state, job: u8| -> u64 {
+    let mut file = std::fs::File::options().append(true).open(&state.path).unwrap();
     file.write_all(&[job]).unwrap();
-    file.metadata().unwrap().len() + state.1
+    file.metadata().unwrap().len() + state.output_offset
 });
 
-impl Snapshotter for InFile {
+impl Snapshotter for FileBackedQueue {
     fn save(&self) -> Result<Vec<u8>, SnapshotError> {
-        Ok(std::fs::read(&self.0)?)
+        Ok(std::fs::read(&self.path)?)
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
-        Ok(std::fs::write(&self.0, snapshot)?)
+        Ok(std::fs::write(&self.path, snapshot)?)
     }
 }
 
@@ -140,24 +143,34 @@ async fn retire_applies_once_and_rejects_other_results() {
     let dir = tempfile::tempdir().unwrap();
     let backup = dir.path().join("backup");
     let state_dir = dir.path().to_owned();
-    let count = std::sync::atomic::AtomicU32::new(0);
-    let in_new_file = move || {
-        let path = state_dir.join(count.fetch_add(1, std::sync::atomic::Ordering::Relaxed).to_string());
+    let file_count = std::sync::atomic::AtomicU32::new(0);
+    let queue_in_new_file = move || {
+        let path = state_dir.join(file_count.fetch_add(1, std::sync::atomic::Ordering::Relaxed).to_string());
         std::fs::write(&path, []).unwrap();
-        InFile(path, 0)
+        FileBackedQueue { path, output_offset: 0 }
     };
-    let mut cluster = TestCluster::start(Raft, 2, in_new_file).await.unwrap();
+    let mut cluster = TestCluster::start(Raft, 2, queue_in_new_file).await.unwrap();
     cluster.node(0).propose(0).await.unwrap();
-    let file = cluster.node(0).read(|state| state.0.clone()).await.unwrap();
+    let file = cluster.node(0).read(|state| state.path.clone()).await.unwrap();
     cluster.kill(0).await;
-    let retire =
-        |offset| crate::Node::retire(cluster.config(0), || InFile(file.clone(), offset), &[NodeId(2)], &backup);
+
+    let retire = |offset| {
+        crate::Node::retire(
+            cluster.config(0),
+            || FileBackedQueue { path: file.clone(), output_offset: offset },
+            &[NodeId(2)],
+            &backup,
+        )
+    };
     for _ in 0..2 {
         let error = retire(1).unwrap_err().to_string();
         assert!(error.contains("results differ") && !backup.exists(), "{error}");
     }
     retire(0).unwrap();
-    let restored = TestCluster::restore(Raft, 1, move || InFile(file.clone(), 0), &backup).await.unwrap();
+    let restored =
+        TestCluster::restore(Raft, 1, move || FileBackedQueue { path: file.clone(), output_offset: 0 }, &backup)
+            .await
+            .unwrap();
     assert_eq!(restored.node(0).propose(0).await.unwrap().output, 2);
 }
 
@@ -165,11 +178,13 @@ async fn retire_applies_once_and_rejects_other_results() {
 async fn state_in_file_is_applied_once_and_outputs_are_compared() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().to_owned();
-    let mut cluster = TestCluster::start(Raft, 1, move || InFile(path.clone(), 0)).await.unwrap();
+    let mut cluster =
+        TestCluster::start(Raft, 1, move || FileBackedQueue { path: path.clone(), output_offset: 0 }).await.unwrap();
     cluster.node(0).propose(0).await.unwrap();
     cluster.restart(0).await.unwrap();
     assert_eq!(cluster.node(0).propose(0).await.unwrap().output, 2);
-    let divergent = cluster.restart_as(0, || InFile(file.path().into(), 1)).await.unwrap();
+    let divergent =
+        cluster.restart_as(0, || FileBackedQueue { path: file.path().into(), output_offset: 1 }).await.unwrap();
     assert_diverged(&divergent.stopped().await);
 }
 
@@ -188,15 +203,15 @@ async fn byzantine_voter_cannot_stop_the_others() {
     }
 
     for protocol in [Pbft, HotStuff, Hybrid] {
-        let cluster = started(protocol, Queue::<1000>::default).await;
+        let cluster = start_confirmed_cluster(protocol, Queue::<1000>::default).await;
         let attacker = &cluster.node(3).connection.replica;
         let submit_forged =
             |bytes| attacker.execute(Command { timeout: Duration::from_secs(120), ..Command::new(bytes) }, None);
 
         // The reports share a batch with the request, so they arrive before the honest ones.
-        let next = cluster.node(3).propose(1).await.unwrap().index.0 + 1;
+        let next_index = cluster.node(3).propose(1).await.unwrap().index.0 + 1;
         let mut forged_commands = vec![Control::Check { scope: Scope::Format, from: LogIndex(u64::MAX) }.encode()];
-        for check in (next..next + 12).map(LogIndex) {
+        for check in (next_index..next_index + 12).map(LogIndex) {
             forged_commands.push(Control::Report { check, hashes: Some(Hashes::default()) }.encode());
         }
         forged_commands.push(Control::Announce(Announcement::of::<Forged<9>>()).encode());

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
-use super::{machine, size_of, started, status_when, under_each_protocol};
+use super::{cluster_size, impl_queue_machine, start_confirmed_cluster, under_each_protocol, wait_for_status};
 use crate::testing::TestCluster;
 use crate::{Context, LogIndex, Node, NodeError, Previous, ProtocolKind, Rejection, RequestError, StateMachine};
 
@@ -18,7 +18,7 @@ struct Job<Set, Map> {
     delay: Option<Option<u32>>,
     workers: Set,
     #[serde(flatten)]
-    rest: Map,
+    extra_fields: Map,
 }
 
 type HashedJob = Job<HashSet<u32>, HashMap<String, Value>>;
@@ -34,37 +34,45 @@ struct SortedQueue {
     jobs: BTreeMap<usize, SortedJob>,
 }
 
-machine!(HashedQueue, |queue, job: HashedJob| -> HashedJob { queue.jobs.entry(job.id).or_insert(job).clone() });
+impl_queue_machine!(HashedQueue, |queue, job: HashedJob| -> HashedJob {
+    queue.jobs.entry(job.id).or_insert(job).clone()
+});
 
 // A command may hold hash tables under any protocol.
-machine!(SortedQueue, |queue, job: HashedJob| -> SortedJob {
-    let Job { priority, id, delay, workers, rest } = job;
-    let sorted = Job { priority, id, delay, workers: workers.into_iter().collect(), rest: rest.into_iter().collect() };
+impl_queue_machine!(SortedQueue, |queue, job: HashedJob| -> SortedJob {
+    let Job { priority, id, delay, workers, extra_fields } = job;
+    let sorted = Job {
+        priority,
+        id,
+        delay,
+        workers: workers.into_iter().collect(),
+        extra_fields: extra_fields.into_iter().collect(),
+    };
     queue.jobs.entry(id).or_insert(sorted).clone()
 });
 
-fn job<Set: FromIterator<u32>, Map: FromIterator<(String, Value)>>(id: usize) -> Job<Set, Map> {
-    let rest = Map::from_iter([("owner".into(), Value::Null), ("body".into(), json!({ "id": id }))]);
-    Job { priority: None, id, delay: Some(None), workers: (1..4).collect(), rest }
+fn sample_job<Set: FromIterator<u32>, Map: FromIterator<(String, Value)>>(id: usize) -> Job<Set, Map> {
+    let extra_fields = Map::from_iter([("owner".into(), Value::Null), ("body".into(), json!({ "id": id }))]);
+    Job { priority: None, id, delay: Some(None), workers: (1..4).collect(), extra_fields }
 }
 
-async fn jobs_survive_snapshot<S>(
+async fn check_jobs_survive_snapshot<S>(
     protocol: ProtocolKind,
-    expected: fn(usize) -> S::Output,
-    stored: fn(&S) -> BTreeMap<usize, S::Output>,
+    expected_output: fn(usize) -> S::Output,
+    read_jobs: fn(&S) -> BTreeMap<usize, S::Output>,
 ) where
     S: StateMachine<Command = HashedJob, Output: Debug + PartialEq + Send> + Default,
 {
-    let mut cluster = TestCluster::start(protocol, size_of(protocol), S::default).await.unwrap();
+    let mut cluster = TestCluster::start(protocol, cluster_size(protocol), S::default).await.unwrap();
     let mut jobs = BTreeMap::new();
     while jobs.len() < 10 || cluster.node(0).status().await.unwrap().snapshot_index == LogIndex::ZERO {
         let id = jobs.len();
-        assert_eq!(cluster.node(0).propose(job(id)).await.unwrap().output, expected(id));
-        jobs.insert(id, expected(id));
+        assert_eq!(cluster.node(0).propose(sample_job(id)).await.unwrap().output, expected_output(id));
+        jobs.insert(id, expected_output(id));
     }
     cluster.restart(0).await.unwrap();
     for node in cluster.running() {
-        assert_eq!(node.read(stored).await.unwrap(), jobs);
+        assert_eq!(node.read(read_jobs).await.unwrap(), jobs);
     }
 }
 
@@ -73,9 +81,12 @@ async fn serde_types_survive_snapshot(protocol: ProtocolKind) {
     if protocol.is_byzantine() {
         let error = TestCluster::start(protocol, 1, HashedQueue::default).await.unwrap_err().to_string();
         assert!(error.contains("`.jobs`") && error.contains("use a `BTreeMap`"), "{error}");
-        jobs_survive_snapshot::<SortedQueue>(protocol, job, |queue| queue.jobs.clone()).await;
+        check_jobs_survive_snapshot::<SortedQueue>(protocol, sample_job, |queue| queue.jobs.clone()).await;
     } else {
-        jobs_survive_snapshot::<HashedQueue>(protocol, job, |queue| queue.jobs.clone().into_iter().collect()).await;
+        check_jobs_survive_snapshot::<HashedQueue>(protocol, sample_job, |queue| {
+            queue.jobs.clone().into_iter().collect()
+        })
+        .await;
     }
 }
 
@@ -107,10 +118,10 @@ async fn map_written_as_two_columns_survives_restart() {
         }
     }
 
-    machine!(Bank, |bank, account: (String, u64)| -> () { bank.0.extend([account]) });
+    impl_queue_machine!(Bank, |bank, account: (String, u64)| -> () { bank.0.extend([account]) });
 
     for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
-        let mut cluster = started(protocol, Bank::default).await;
+        let mut cluster = start_confirmed_cluster(protocol, Bank::default).await;
         cluster.node(0).propose(("ann".into(), 900)).await.unwrap();
         cluster.node(0).propose(("bob".into(), 5)).await.unwrap();
         for index in 0..3 {
@@ -131,13 +142,13 @@ async fn unordered_output_stops_byzantine_node_until_replaced() {
     #[derive(Default, Serialize, Deserialize)]
     struct Lister<const IS_SORTED: bool>(u64);
 
-    machine!(Lister<false>, |state, id: usize| -> HashedJob {
+    impl_queue_machine!(Lister<false>, |state, id: usize| -> HashedJob {
         state.0 += 1;
-        job(id)
+        sample_job(id)
     });
-    machine!(Lister<true>, |state, id: usize| -> SortedJob {
+    impl_queue_machine!(Lister<true>, |state, id: usize| -> SortedJob {
         state.0 += 1;
-        job(id)
+        sample_job(id)
     });
 
     let mut cluster = TestCluster::start(ProtocolKind::Pbft, 1, Lister::<false>::default).await.unwrap();
@@ -145,7 +156,7 @@ async fn unordered_output_stops_byzantine_node_until_replaced() {
     let reason = cluster.node(0).stopped().await;
     assert!(reason.contains("`.workers`") && reason.contains("`BTreeSet`"), "{reason}");
     let corrected = cluster.restart_as(0, Lister::<true>::default).await.unwrap();
-    assert_eq!(corrected.propose(2).await.unwrap().output, job(2));
+    assert_eq!(corrected.propose(2).await.unwrap().output, sample_job(2));
 }
 
 #[tokio::test]
@@ -162,8 +173,8 @@ async fn reordered_fields_need_new_version_under_byzantine_protocol() {
         jobs: u64,
     }
 
-    machine!(Old, |state, jobs: u64| -> () { state.jobs += jobs });
-    machine!(New, |state, jobs: u64| -> () { state.jobs += jobs });
+    impl_queue_machine!(Old, |state, jobs: u64| -> () { state.jobs += jobs });
+    impl_queue_machine!(New, |state, jobs: u64| -> () { state.jobs += jobs });
 
     let mut cluster = TestCluster::start(ProtocolKind::Pbft, 1, Old::default).await.unwrap();
     cluster.node(0).propose(1).await.unwrap();
@@ -198,7 +209,7 @@ async fn upgrade_renames_field_of_many_distinct_records() {
         BTreeMap::from([(format!("label-{name}"), 1)])
     }
 
-    machine!(Old, |state, count: u64| -> () {
+    impl_queue_machine!(Old, |state, count: u64| -> () {
         state.0.extend((0..count).map(|name| OldItem { name, labels: labels(name) }));
     });
 
@@ -209,8 +220,8 @@ async fn upgrade_renames_field_of_many_distinct_records() {
         const VERSION: u32 = 2;
 
         fn previous() -> Option<Previous<Self>> {
-            Some(Previous::converting(|new: &Self| {
-                Old(new.0.iter().map(|item| OldItem { name: item.title, labels: item.labels.clone() }).collect())
+            Some(Previous::converting(|upgraded: &Self| {
+                Old(upgraded.0.iter().map(|item| OldItem { name: item.title, labels: item.labels.clone() }).collect())
             }))
         }
 
@@ -222,9 +233,9 @@ async fn upgrade_renames_field_of_many_distinct_records() {
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Old::default).await.unwrap();
     cluster.node(0).propose(200).await.unwrap();
     cluster.node(0).take_snapshot().await.unwrap();
-    let new = cluster.restart_as(0, Queue::default).await.unwrap();
-    status_when(&new, |status| status.version == Some(2)).await;
-    assert_eq!(new.read(|queue| queue.0[199].title).await, Ok(199));
+    let upgraded = cluster.restart_as(0, Queue::default).await.unwrap();
+    wait_for_status(&upgraded, |status| status.version == Some(2)).await;
+    assert_eq!(upgraded.read(|queue| queue.0[199].title).await, Ok(199));
 }
 
 #[tokio::test]
@@ -239,7 +250,7 @@ async fn ambiguous_command_and_output_are_errors() {
     #[derive(Default, Serialize, Deserialize)]
     struct Grants(u64);
 
-    machine!(Grants, |grants, _target: Target| -> Target {
+    impl_queue_machine!(Grants, |grants, _target: Target| -> Target {
         grants.0 += 1;
         Target::Group(1)
     });
@@ -257,10 +268,10 @@ struct Counter {
     jobs: u64,
 }
 
-machine!(Counter, |counter, _job: u64| -> () { counter.jobs += 1 });
+impl_queue_machine!(Counter, |counter, _job: u64| -> () { counter.jobs += 1 });
 
 /// Pushes 150 jobs under `Counter`, and then starts `S` on its snapshot.
-async fn restart_as<S: StateMachine + Default>() -> (TestCluster<Counter>, Result<Node<S>, NodeError>) {
+async fn restart_counter_as<S: StateMachine + Default>() -> (TestCluster<Counter>, Result<Node<S>, NodeError>) {
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Counter::default).await.unwrap();
     for job in 0..150 {
         cluster.node(0).propose(job).await.unwrap();
@@ -279,9 +290,9 @@ async fn state_gains_default_field() {
         jobs: u64,
     }
 
-    machine!(Pausable, |counter, _job: u64| -> () { counter.jobs += 1 });
+    impl_queue_machine!(Pausable, |counter, _job: u64| -> () { counter.jobs += 1 });
 
-    let (_cluster, node) = restart_as::<Pausable>().await;
+    let (_cluster, node) = restart_counter_as::<Pausable>().await;
     assert_eq!(node.unwrap().read(|counter| counter.jobs).await, Ok(150));
 }
 
@@ -293,9 +304,9 @@ async fn renamed_field_fails_start() {
         count: u64,
     }
 
-    machine!(Renamed, |counter, _job: u64| -> () { counter.count += 1 });
+    impl_queue_machine!(Renamed, |counter, _job: u64| -> () { counter.count += 1 });
 
-    let (mut cluster, node) = restart_as::<Renamed>().await;
+    let (mut cluster, node) = restart_counter_as::<Renamed>().await;
     let error = node.unwrap_err().to_string();
     assert!(error.contains("jobs"), "{error}");
     cluster.restart(0).await.unwrap();

@@ -5,12 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Bank, Deposit, banks, deposit, size_of, total, under_each_protocol};
+use super::{Bank, Deposit, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol};
 use crate::testing::TestCluster;
 use crate::{Config, Context, MAX_COMMAND_BYTES, Node, NodeError, ProtocolKind, Rejection, RequestError, StateMachine};
 use crate::{SnapshotError, Snapshotter, StoreError, UnknownOutcome};
 
-/// A counter whose `apply` panics halfway through a step of 13, until the bug is fixed.
+const UNLUCKY_STEP: u64 = 13;
+
+/// A counter whose `apply` panics halfway through [`UNLUCKY_STEP`], until the bug is fixed.
 struct Counter {
     count: u64,
     is_fixed: bool,
@@ -22,7 +24,7 @@ impl StateMachine for Counter {
 
     fn apply(&mut self, step: u64, _: &Context) -> u64 {
         self.count += step;
-        assert!(self.is_fixed || step != 13, "an unlucky step");
+        assert!(self.is_fixed || step != UNLUCKY_STEP, "an unlucky step");
         self.count
     }
 }
@@ -39,13 +41,14 @@ impl Snapshotter for Counter {
 
 async fn panic_stops_node_and_loses_nothing(protocol: ProtocolKind) {
     let is_fixed = Arc::new(AtomicBool::new(false));
-    let version = Arc::clone(&is_fixed);
-    let counter = move || Counter { count: 0, is_fixed: version.load(Relaxed) };
-    let mut cluster = TestCluster::start(protocol, size_of(protocol), counter).await.unwrap();
+    let shared_is_fixed = Arc::clone(&is_fixed);
+    let new_counter = move || Counter { count: 0, is_fixed: shared_is_fixed.load(Relaxed) };
+    let mut cluster = TestCluster::start(protocol, cluster_size(protocol), new_counter).await.unwrap();
     cluster.node(0).propose(1).await.unwrap();
     let node = cluster.node(cluster.leader().await.unwrap()).handle();
     let ((), mut updates) = node.subscribe(|_| ()).await.unwrap();
-    let Err(RequestError::OutcomeUnknown(UnknownOutcome::Stopped(reason))) = node.propose(13).await else {
+
+    let Err(RequestError::OutcomeUnknown(UnknownOutcome::Stopped(reason))) = node.propose(UNLUCKY_STEP).await else {
         panic!("the node must stop");
     };
     assert!(reason.contains("panicked while applying entry") && reason.contains("an unlucky step"), "{reason}");
@@ -55,7 +58,7 @@ async fn panic_stops_node_and_loses_nothing(protocol: ProtocolKind) {
     assert_eq!(node.propose(1).await, Err(Rejection::Stopped(reason).into()));
 
     is_fixed.store(true, Relaxed);
-    for index in 0..size_of(protocol).into() {
+    for index in 0..cluster_size(protocol).into() {
         cluster.restart(index).await.unwrap();
     }
     assert_eq!(cluster.node(0).propose(100).await.unwrap().output, 114);
@@ -102,36 +105,37 @@ async fn old_version_stops_at_new_command_and_continues_after_upgrade() {
     cluster.node(2).propose(CommandV2::Set(21)).await.unwrap();
     cluster.kill(2).await;
     cluster.node(0).propose(CommandV2::Double).await.unwrap();
-    let old = Node::start(cluster.config(2).clone(), Register::<1>::default).await.unwrap();
-    let reason = old.stopped().await;
+    let old_node = Node::start(cluster.config(2).clone(), Register::<1>::default).await.unwrap();
+    let reason = old_node.stopped().await;
     assert!(reason.starts_with("this version of Register cannot decode the command in entry"), "{reason}");
-    old.shutdown().await;
+    old_node.shutdown().await;
     cluster.restart(2).await.unwrap();
     assert_eq!(cluster.node(2).read(|register| register.0).await, Ok(42));
 }
 
 #[tokio::test]
 async fn oversized_command_is_rejected_and_largest_is_applied() {
-    let cluster = banks(ProtocolKind::Raft).await;
-    let of_size = |bytes: usize| Deposit("x".repeat(bytes - 11), 1);
+    let cluster = start_bank_cluster(ProtocolKind::Raft).await;
+    let encoding_overhead = 11;
+    let deposit_of_size = |bytes: usize| Deposit("x".repeat(bytes - encoding_overhead), 1);
     let bytes = MAX_COMMAND_BYTES as u64 + 1;
     let limit = MAX_COMMAND_BYTES as u64;
     for node in cluster.running() {
         assert_eq!(
-            node.propose(of_size(MAX_COMMAND_BYTES + 1)).await,
+            node.propose(deposit_of_size(MAX_COMMAND_BYTES + 1)).await,
             Err(Rejection::TooLarge { bytes, limit }.into())
         );
-        node.propose(of_size(MAX_COMMAND_BYTES)).await.unwrap();
+        node.propose(deposit_of_size(MAX_COMMAND_BYTES)).await.unwrap();
     }
-    assert_eq!(cluster.node(0).read(total).await, Ok(3));
+    assert_eq!(cluster.node(0).read(total_balance).await, Ok(3));
 }
 
 #[tokio::test]
 async fn oversized_output_is_reported_on_every_node() {
     #[derive(Default, Serialize, Deserialize)]
-    struct Filler;
+    struct LargeOutput;
 
-    impl StateMachine for Filler {
+    impl StateMachine for LargeOutput {
         type Command = usize;
         type Output = String;
 
@@ -140,7 +144,7 @@ async fn oversized_output_is_reported_on_every_node() {
         }
     }
 
-    let cluster = TestCluster::start(ProtocolKind::Raft, 3, Filler::default).await.unwrap();
+    let cluster = TestCluster::start(ProtocolKind::Raft, 3, LargeOutput::default).await.unwrap();
     for node in cluster.running() {
         let error = node.propose(9 << 20).await.unwrap_err();
         assert!(matches!(error, RequestError::InvalidOutput { .. }) && error.to_string().contains("4 MiB"), "{error}");
@@ -149,22 +153,22 @@ async fn oversized_output_is_reported_on_every_node() {
 
 #[tokio::test]
 async fn membership_change_without_quorum_is_not_reported_as_done() {
-    let mut cluster = banks(ProtocolKind::Raft).await;
+    let mut cluster = start_bank_cluster(ProtocolKind::Raft).await;
     cluster.kill(1).await;
     cluster.kill(2).await;
     cluster.kill(0).await;
     let mut config = cluster.config(0).clone();
     config.consensus.request_timeout = Some(std::time::Duration::from_millis(200));
-    // For all that this node knows, the others have added n4.
-    let lone = Node::start(config, Bank::default).await.unwrap();
-    assert_eq!(lone.change_voters(&[], &[crate::NodeId(4)], None).await, Err(Rejection::Unavailable.into()));
+    // This node cannot know whether the others have added n4.
+    let lone_node = Node::start(config, Bank::default).await.unwrap();
+    assert_eq!(lone_node.change_voters(&[], &[crate::NodeId(4)], None).await, Err(Rejection::Unavailable.into()));
 }
 
 #[tokio::test]
 async fn panic_in_hook_is_reported() {
-    struct Buggy;
+    struct PanickingHooks;
 
-    impl crate::Hooks for Buggy {
+    impl crate::Hooks for PanickingHooks {
         fn on_leader(&mut self, _: Option<crate::NodeId>, _: crate::Term) {
             panic!("a bug");
         }
@@ -172,7 +176,7 @@ async fn panic_in_hook_is_reported() {
 
     let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Bank::default).await.unwrap();
     cluster.kill(0).await;
-    let node = Node::start_with_hooks(cluster.config(0).clone(), Bank::default, Buggy).await.unwrap();
+    let node = Node::start_with_hooks(cluster.config(0).clone(), Bank::default, PanickingHooks).await.unwrap();
     assert!(node.stopped().await.contains("panicked"));
 }
 
@@ -186,7 +190,7 @@ async fn data_directory_of_another_state_machine_is_rejected() {
     assert!(error.contains("raft `Bank`") && error.contains("raft `Register`"), "{error}");
     assert!(matches!(Node::<Register<1>>::init(&config), Err(NodeError::Store(StoreError::Formatted))));
     cluster.restart(0).await.unwrap();
-    assert_eq!(cluster.node(0).read(total).await, Ok(5));
+    assert_eq!(cluster.node(0).read(total_balance).await, Ok(5));
 }
 
 #[tokio::test]
@@ -216,11 +220,11 @@ async fn unreadable_snapshot_fails_start() {
 async fn start_rejects_missing_store_and_invalid_settings() {
     let dir = tempfile::tempdir().unwrap();
     let config = Config::generate(dir.path(), &Default::default()).unwrap().remove(0);
-    let error = async |change: fn(&mut Config)| {
+    let start_error = async |change: fn(&mut Config)| {
         let mut config = config.clone();
         change(&mut config);
         Node::start(config, Bank::default).await.unwrap_err().to_string()
     };
-    assert!(error(|_| ()).await.contains("call `Node::init`"));
-    assert!(error(|config| config.consensus.snapshot_threshold = Some(0)).await.contains("is zero"));
+    assert!(start_error(|_| ()).await.contains("call `Node::init`"));
+    assert!(start_error(|config| config.consensus.snapshot_threshold = Some(0)).await.contains("is zero"));
 }

@@ -3,17 +3,24 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use super::{Bank, deposit, size_of};
+use super::{Bank, cluster_size, deposit};
 use crate::runtime::hooks::NoHooks;
 use crate::{Authority, Config, Credentials, Member, Node, NodeId, ProtocolKind, Rejection, RequestError};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// One node's credentials as PEM text.
+struct PemCredentials {
+    ca: String,
+    certificate: String,
+    key: String,
+}
+
 /// A deployment whose keys and certificates exist only as text, as in a secret store.
 struct Deployment {
     protocol: ProtocolKind,
-    authority: String,
-    secrets: Vec<[String; 3]>,
+    authority_pem: String,
+    secrets: Vec<PemCredentials>,
     members: Vec<Member>,
     listeners: Vec<TcpListener>,
     dir: tempfile::TempDir,
@@ -23,36 +30,40 @@ impl Deployment {
     fn new(protocol: ProtocolKind, voters: u16) -> Self {
         let mut deployment = Self {
             protocol,
-            authority: Authority::generate().unwrap().key_pem(),
+            authority_pem: Authority::generate().unwrap().key_pem(),
             secrets: Vec::new(),
             members: Vec::new(),
             listeners: Vec::new(),
             dir: tempfile::tempdir().unwrap(),
         };
         for _ in 0..voters {
-            let index = deployment.add(Member::voter);
+            let index = deployment.add_member(Member::voter);
             if protocol.is_byzantine() {
-                let [_, certificate, _] = &deployment.secrets[index];
+                let certificate = &deployment.secrets[index].certificate;
                 deployment.members[index] = deployment.members[index].clone().with_certificate(certificate).unwrap();
             }
         }
         deployment
     }
 
-    fn add(&mut self, new_member: fn(NodeId, String) -> Member) -> usize {
+    fn add_member(&mut self, new_member: fn(NodeId, String) -> Member) -> usize {
         let index = self.members.len();
         let id = NodeId(index as u32 + 1);
-        let issued = Authority::from_pem(&self.authority).unwrap().issue(id).unwrap();
-        self.secrets.push([issued.ca_pem(), issued.certificate_pem(), issued.key_pem()]);
+        let issued = Authority::from_pem(&self.authority_pem).unwrap().issue(id).unwrap();
+        self.secrets.push(PemCredentials {
+            ca: issued.ca_pem(),
+            certificate: issued.certificate_pem(),
+            key: issued.key_pem(),
+        });
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         self.members.push(new_member(id, listener.local_addr().unwrap().to_string()));
         self.listeners.push(listener);
         index
     }
 
-    async fn start(&self, index: usize) -> Node<Bank> {
+    async fn start_node(&self, index: usize) -> Node<Bank> {
         let id = self.members[index].id;
-        let [ca, certificate, key] = &self.secrets[index];
+        let PemCredentials { ca, certificate, key } = &self.secrets[index];
         let credentials = Credentials::from_pem(ca, certificate, key).unwrap();
         let data = self.dir.path().join(id.to_string());
         let mut config = Config::new(id, &data, self.protocol, self.members.clone(), credentials).unwrap();
@@ -76,28 +87,28 @@ async fn wait_until(condition: impl AsyncFn() -> bool) {
 }
 
 /// No configuration has the new node's key. In the end every quorum needs that node, and it has restarted.
-async fn grows_and_restarts(protocol: ProtocolKind) {
-    let mut deployment = Deployment::new(protocol, size_of(protocol));
+async fn check_growth_and_restart(protocol: ProtocolKind) {
+    let mut deployment = Deployment::new(protocol, cluster_size(protocol));
     let mut nodes = Vec::new();
     for index in 0..deployment.members.len() {
-        nodes.push(deployment.start(index).await);
+        nodes.push(deployment.start_node(index).await);
     }
     nodes[0].propose(deposit(5)).await.unwrap();
 
-    let index = deployment.add(Member::joining);
-    let joined = deployment.start(index).await;
-    let authority = Authority::from_pem(&deployment.authority).unwrap();
+    let index = deployment.add_member(Member::joining);
+    let joined_node = deployment.start_node(index).await;
+    let authority = Authority::from_pem(&deployment.authority_pem).unwrap();
     for node in nodes.iter().cycle() {
-        match node.change_voters(&[joined.id()], &[], Some(authority.key())).await {
+        match node.change_voters(&[joined_node.id()], &[], Some(authority.key())).await {
             Ok(()) => break,
             Err(RequestError::Rejected(Rejection::NotLeader(_))) => {}
             Err(error) => panic!("{protocol}: {error}"),
         }
     }
-    wait_until(async || joined.status().await.unwrap().voters.contains(&joined.id())).await;
+    wait_until(async || joined_node.status().await.unwrap().voters.contains(&joined_node.id())).await;
 
-    joined.kill().await;
-    let _restarted = deployment.start(index).await;
+    joined_node.kill().await;
+    let _restarted = deployment.start_node(index).await;
     nodes.pop().unwrap().kill().await;
     assert_eq!(nodes[0].propose(deposit(1)).await.unwrap().output, 6, "{protocol}");
 }
@@ -105,7 +116,7 @@ async fn grows_and_restarts(protocol: ProtocolKind) {
 #[tokio::test]
 async fn cluster_from_pem_grows_and_restarts() {
     for protocol in ProtocolKind::ALL {
-        grows_and_restarts(protocol).await;
+        check_growth_and_restart(protocol).await;
     }
 }
 
@@ -113,16 +124,16 @@ async fn cluster_from_pem_grows_and_restarts() {
 async fn only_initial_observer_may_list_itself_as_one() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
         let mut deployment = Deployment::new(protocol, 1);
-        let index = deployment.add(Member::observer);
-        let voter = deployment.start(0).await;
-        let observer = deployment.start(index).await;
+        let index = deployment.add_member(Member::observer);
+        let voter = deployment.start_node(0).await;
+        let observer = deployment.start_node(index).await;
         let applied = voter.propose(deposit(5)).await.unwrap();
         wait_until(async || observer.status().await.unwrap().applied_index >= applied.index).await;
 
-        let index = deployment.add(Member::observer);
-        let late = deployment.start(index).await;
+        let index = deployment.add_member(Member::observer);
+        let late_observer = deployment.start_node(index).await;
         wait_until(async || {
-            let rejected = late.status().await.unwrap().rejected_peers;
+            let rejected = late_observer.status().await.unwrap().rejected_peers;
             rejected.iter().any(|(_, reason)| reason.contains("list a later node as joining"))
         })
         .await;

@@ -10,7 +10,9 @@ use tracing::instrument::WithSubscriber as _;
 use tracing::span::{Attributes, Id};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
-use super::{Bank, banks, deposit, other_than, size_of, status_when, total, under_each_protocol};
+use super::{
+    Bank, another_node, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol, wait_for_status,
+};
 use crate::ProtocolKind::{Paxos, Raft};
 use crate::testing::TestCluster;
 use crate::{LogIndex, NodeId, ProtocolKind, Rejection, RequestError, Stall, Status};
@@ -23,72 +25,78 @@ fn is_unsupported<T>(result: &Result<T, RequestError>) -> bool {
 
 /// The restarted node lacks a command. It must not be ready while it is alone, nor before it has that command.
 async fn ready_only_after_catching_up(protocol: ProtocolKind) {
-    let mut cluster = banks(protocol).await;
-    let last = usize::from(size_of(protocol)) - 1;
-    cluster.node(last).propose(deposit(1)).await.unwrap();
-    cluster.kill(last).await;
-    let missed = cluster.node(0).propose(deposit(2)).await.unwrap().index;
+    let mut cluster = start_bank_cluster(protocol).await;
+    let last_node = usize::from(cluster_size(protocol)) - 1;
+    cluster.node(last_node).propose(deposit(1)).await.unwrap();
+    cluster.kill(last_node).await;
+    let missed_index = cluster.node(0).propose(deposit(2)).await.unwrap().index;
     for node in cluster.running() {
-        node.wait_for_index(missed).await.unwrap();
-        assert_eq!(node.read_stale(total).await, Ok(3));
+        node.wait_for_index(missed_index).await.unwrap();
+        assert_eq!(node.read_stale(total_balance).await, Ok(3));
     }
 
+    // The status shows which peers have the command.
     let leader = if protocol.is_byzantine() { 0 } else { cluster.leader().await.unwrap() };
     let shows_progress = |status: &Status| {
         let (dead, live) = status.peers.split_last().unwrap();
-        assert!(dead.match_index < Some(missed));
-        !dead.is_connected && live.iter().all(|peer| peer.is_connected && peer.match_index >= Some(missed))
+        assert!(dead.match_index < Some(missed_index));
+        !dead.is_connected && live.iter().all(|peer| peer.is_connected && peer.match_index >= Some(missed_index))
     };
     // Any other node may have become the leader meanwhile.
-    let other = other_than(leader);
+    let other_node = another_node(leader);
     tokio::select! {
-        _ = status_when(cluster.node(leader), shows_progress) => {}
-        _ = status_when(cluster.node(other), shows_progress) => {}
+        _ = wait_for_status(cluster.node(leader), shows_progress) => {}
+        _ = wait_for_status(cluster.node(other_node), shows_progress) => {}
     }
 
-    for node in 0..last {
+    // The node is not ready while it is alone.
+    for node in 0..last_node {
         cluster.kill(node).await;
     }
-    cluster.restart(last).await.unwrap();
-    let alone = cluster.node(last).with_timeout(SHORT_TIMEOUT);
-    assert!(matches!(alone.wait_until_ready().await, Err(Rejection::NotReady(_))));
-    assert_eq!(alone.wait_for_leader().await, Err(Rejection::Unavailable));
-    assert_eq!(alone.wait_for_index(missed).await, Err(Rejection::NotApplied(missed)));
-    for node in 0..last {
+    cluster.restart(last_node).await.unwrap();
+    let lone_node = cluster.node(last_node).with_timeout(SHORT_TIMEOUT);
+    assert!(matches!(lone_node.wait_until_ready().await, Err(Rejection::NotReady(_))));
+    assert_eq!(lone_node.wait_for_leader().await, Err(Rejection::Unavailable));
+    assert_eq!(lone_node.wait_for_index(missed_index).await, Err(Rejection::NotApplied(missed_index)));
+
+    // The node catches up once its peers return.
+    for node in 0..last_node {
         cluster.restart(node).await.unwrap();
     }
-    cluster.node(last).wait_until_ready().await.unwrap();
-    assert_eq!(cluster.node(last).read_stale(total).await, Ok(3));
+    cluster.node(last_node).wait_until_ready().await.unwrap();
+    assert_eq!(cluster.node(last_node).read_stale(total_balance).await, Ok(3));
 
-    let waiting = cluster.node(last).handle();
-    let waiting = tokio::spawn(async move { waiting.wait_for_index(LogIndex::MAX).await });
-    cluster.kill(last).await;
+    // A pending wait ends when the node stops.
+    let handle = cluster.node(last_node).handle();
+    let waiting = tokio::spawn(async move { handle.wait_for_index(LogIndex::MAX).await });
+    cluster.kill(last_node).await;
     let result = waiting.await.unwrap();
     assert!(matches!(result, Err(Rejection::Stopped(_))), "{result:?}");
 }
 
 /// A follower adds a voter, and then removes itself.
 async fn follower_changes_voters(protocol: ProtocolKind) {
-    let mut cluster = banks(protocol).await;
-    let new = cluster.start_new_node().await.unwrap();
-    let new = cluster.node(new);
-    assert!(matches!(new.status().await.unwrap().stall, Some(Stall::NotAMember | Stall::NoQuorum)));
-    let follower = cluster.node(other_than(cluster.leader().await.unwrap()));
+    let mut cluster = start_bank_cluster(protocol).await;
+    let new_index = cluster.start_new_node().await.unwrap();
+    let new_node = cluster.node(new_index);
+    assert!(matches!(new_node.status().await.unwrap().stall, Some(Stall::NotAMember | Stall::NoQuorum)));
+
+    let follower = cluster.node(another_node(cluster.leader().await.unwrap()));
     let authority = Some(cluster.authority().key());
-    follower.change_voters(&[new.id()], &[], authority).await.unwrap();
-    new.wait_until_ready().await.unwrap();
+    follower.change_voters(&[new_node.id()], &[], authority).await.unwrap();
+    new_node.wait_until_ready().await.unwrap();
     follower.change_voters(&[], &[follower.id()], authority).await.unwrap();
 
-    let applied = new.propose(deposit(1)).await.unwrap();
-    let status = status_when(new, |status| !status.voters.contains(&follower.id())).await;
-    assert_eq!(status.voters.len(), usize::from(size_of(protocol)));
+    let applied = new_node.propose(deposit(1)).await.unwrap();
+    let status = wait_for_status(new_node, |status| !status.voters.contains(&follower.id())).await;
+    assert_eq!(status.voters.len(), usize::from(cluster_size(protocol)));
     for (epoch, term) in [(status.epoch, status.term), (applied.epoch, applied.term)] {
         assert!(term.0 < 100_000, "{term}");
         assert!(if protocol.is_byzantine() { epoch >= 2 } else { epoch == 0 }, "{epoch}");
     }
 }
 
-async fn single_node_operates_or_rejects(protocol: ProtocolKind) {
+async fn single_node_runs_supported_operations(protocol: ProtocolKind) {
     let cluster = TestCluster::start(protocol, 1, Bank::default).await.unwrap();
     let node = cluster.node(0);
     assert_eq!(node.wait_for_leader().await, Ok(node.id()));
@@ -104,15 +112,15 @@ async fn single_node_operates_or_rejects(protocol: ProtocolKind) {
     }
 }
 
-under_each_protocol!(ready_only_after_catching_up, follower_changes_voters, single_node_operates_or_rejects);
+under_each_protocol!(ready_only_after_catching_up, follower_changes_voters, single_node_runs_supported_operations);
 
 #[tokio::test]
 async fn follower_adds_and_removes_observer() {
     for protocol in [Raft, Paxos] {
-        let mut cluster = banks(protocol).await;
+        let mut cluster = start_bank_cluster(protocol).await;
         let observer = cluster.start_new_node().await.unwrap();
         let observer = cluster.node(observer);
-        let follower = cluster.node(other_than(cluster.leader().await.unwrap()));
+        let follower = cluster.node(another_node(cluster.leader().await.unwrap()));
         follower.propose(deposit(1)).await.unwrap();
         for _ in 0..2 {
             follower.add_observer(observer.id()).await.unwrap();
@@ -121,13 +129,13 @@ async fn follower_adds_and_removes_observer() {
         assert_eq!((status.observers, status.voters.len(), status.peers.len()), (vec![observer.id()], 3, 3));
         observer.wait_until_ready().await.unwrap();
         assert_eq!(observer.propose(deposit(2)).await.unwrap().output, 3);
-        assert_eq!(observer.read(total).await, Ok(3));
+        assert_eq!(observer.read(total_balance).await, Ok(3));
 
         for result in [follower.add_observer(follower.id()).await, follower.remove_observer(follower.id()).await] {
             assert!(matches!(result, Err(RequestError::Rejected(Rejection::Membership(_)))), "{result:?}");
         }
         follower.remove_observer(observer.id()).await.unwrap();
-        status_when(follower, |status| status.observers.is_empty()).await;
+        wait_for_status(follower, |status| status.observers.is_empty()).await;
     }
 }
 
@@ -137,9 +145,9 @@ async fn removed_voter_may_stop_at_once() {
     for protocol in [Raft, Paxos] {
         let mut cluster = TestCluster::start(protocol, 2, Bank::default).await.unwrap();
         let leader = cluster.leader().await.unwrap();
-        let removed = cluster.node(other_than(leader)).handle();
+        let removed = cluster.node(another_node(leader)).handle();
         tokio::spawn(async move { removed.change_voters(&[], &[removed.id()], None).await }).await.unwrap().unwrap();
-        cluster.kill(other_than(leader)).await;
+        cluster.kill(another_node(leader)).await;
         assert_eq!(cluster.node(leader).propose(deposit(1)).await.unwrap().output, 1);
     }
 }
@@ -175,22 +183,22 @@ async fn leader_rejects_administration_by_non_voters() {
 /// The node sees nothing from the leader once it is removed, so only a follower can confirm the outcome.
 #[tokio::test]
 async fn removed_node_learns_outcome_without_leader() {
-    let cluster = banks(Raft).await;
+    let cluster = start_bank_cluster(Raft).await;
     let leader = cluster.leader().await.unwrap();
-    let removed = cluster.node(other_than(leader));
+    let removed = cluster.node(another_node(leader));
     let leader = cluster.node(leader);
-    let ids = [removed.id()];
-    let cut = async {
+    let removed_ids = [removed.id()];
+    let cut_off_after_removal = async {
         while leader.status().await.unwrap().voters.contains(&removed.id()) {}
-        leader.connection.peers.upgrade().unwrap().set_cut(&ids);
+        leader.connection.peers.upgrade().unwrap().set_cut(&removed_ids);
     };
-    let (result, ()) = tokio::join!(removed.change_voters(&[], &ids, None), cut);
+    let (result, ()) = tokio::join!(removed.change_voters(&[], &removed_ids, None), cut_off_after_removal);
     assert_eq!(result, Ok(()));
 }
 
 #[tokio::test]
 async fn follower_transfers_leadership_under_load() {
-    let cluster = banks(Raft).await;
+    let cluster = start_bank_cluster(Raft).await;
     let leader = cluster.leader().await.unwrap();
     let follower = cluster.node((leader + 1) % 3);
     let target = cluster.node((leader + 2) % 3);
@@ -211,7 +219,7 @@ async fn follower_transfers_leadership_under_load() {
 #[tokio::test]
 async fn view_changes_count_as_elections() {
     for protocol in [ProtocolKind::Pbft, ProtocolKind::HotStuff, ProtocolKind::Hybrid] {
-        let mut cluster = banks(protocol).await;
+        let mut cluster = start_bank_cluster(protocol).await;
         let leader = cluster.leader().await.unwrap();
         cluster.kill(leader).await;
         let survivor = cluster.node((leader + 1) % 4);
@@ -232,6 +240,7 @@ async fn metrics_follow_node_until_it_stops() {
         text::encode(&mut page, &registry).unwrap();
         page
     };
+
     let page = scrape();
     assert!(page.contains("consensus_voters{app=\"bank\"} 1\n"), "{page}");
     assert!(page.contains("le=\"+Inf\"") && page.contains("consensus_snapshots_total{app=\"bank\"} 0\n"), "{page}");
@@ -240,28 +249,29 @@ async fn metrics_follow_node_until_it_stops() {
     while scrape().contains("consensus_snapshots_total{app=\"bank\"} 0\n") {
         tokio::time::sleep(SHORT_TIMEOUT).await;
     }
+
     cluster.kill(0).await;
     assert_eq!(scrape(), "# EOF\n");
 }
 
 #[tokio::test]
 async fn requests_open_spans() {
-    struct Names(Arc<Mutex<Vec<&'static str>>>);
+    struct SpanNames(Arc<Mutex<Vec<&'static str>>>);
 
-    impl<S: tracing::Subscriber> Layer<S> for Names {
+    impl<S: tracing::Subscriber> Layer<S> for SpanNames {
         fn on_new_span(&self, span: &Attributes<'_>, _: &Id, _: Context<'_, S>) {
             self.0.lock().unwrap().push(span.metadata().name());
         }
     }
 
     // With only one subscriber, `tracing` lets the first thread that reaches a call site decide whether it is enabled.
-    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    let _second_subscriber = tracing::Dispatch::new(tracing_subscriber::registry());
     let names = Arc::new(Mutex::new(Vec::new()));
     let requests = async {
         let cluster = TestCluster::start(Raft, 1, Bank::default).await.unwrap();
         cluster.node(0).propose(deposit(1)).await.unwrap();
-        cluster.node(0).read(total).await.unwrap();
+        cluster.node(0).read(total_balance).await.unwrap();
     };
-    requests.with_subscriber(tracing_subscriber::registry().with(Names(Arc::clone(&names)))).await;
+    requests.with_subscriber(tracing_subscriber::registry().with(SpanNames(Arc::clone(&names)))).await;
     assert_eq!(*names.lock().unwrap(), ["consensus.node", "consensus.propose", "consensus.read"]);
 }

@@ -10,9 +10,9 @@ use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::Term;
 use quorumscope_testing::entries::entry;
 
-use super::{Bank, Deposit, banks, deposit, size_of, total, under_each_protocol};
+use super::{Bank, Deposit, cluster_size, deposit, start_bank_cluster, total_balance, under_each_protocol};
 use crate::ProtocolKind::{Paxos, Pbft, Raft};
-use crate::node::for_machine;
+use crate::node::config_for_machine;
 use crate::runtime::{offline, settings};
 use crate::storage::disk::DiskStore;
 use crate::testing::TestCluster;
@@ -27,50 +27,55 @@ fn assert_fails<T: Debug>(result: Result<T, impl ToString>, reason: &str) {
 /// Recovers twice: from a running follower, and then from a killed node that joined the recovered cluster.
 async fn one_survivor_recovers_cluster(protocol: ProtocolKind) {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("first");
-    let mut old = banks(protocol).await;
-    let survivor = (old.leader().await.unwrap() + 1) % usize::from(size_of(protocol));
-    try_join_all((0..120).map(|_| old.node(survivor).propose(deposit(1)))).await.unwrap();
-    let last = old.node(survivor).propose(deposit(1)).await.unwrap();
-    old.node(survivor).wait_for_index(last.index).await.unwrap();
+    let backup_path = dir.path().join("first");
+    let mut old_cluster = start_bank_cluster(protocol).await;
+    let survivor = (old_cluster.leader().await.unwrap() + 1) % usize::from(cluster_size(protocol));
+    try_join_all((0..120).map(|_| old_cluster.node(survivor).propose(deposit(1)))).await.unwrap();
+    let last_applied = old_cluster.node(survivor).propose(deposit(1)).await.unwrap();
+    old_cluster.node(survivor).wait_for_index(last_applied.index).await.unwrap();
     let mut lost = Vec::new();
-    for node in (0..size_of(protocol).into()).filter(|node| *node != survivor) {
-        old.kill(node).await;
-        lost.push(old.config(node).node.id);
+    for node in (0..cluster_size(protocol).into()).filter(|node| *node != survivor) {
+        old_cluster.kill(node).await;
+        lost.push(old_cluster.config(node).node.id);
     }
 
-    let config = old.config(survivor).clone();
-    assert_fails(Node::retire(&config, Bank::default, &lost, &file), "shut it down first");
-    old.take(survivor).unwrap().shutdown().await;
-    assert_fails(Node::retire(&config, Bank::default, &lost[..1], &file), "a quorum survives");
-    let retired = Node::retire(&config, Bank::default, &lost, &file).unwrap();
+    // Retire the survivor.
+    let config = old_cluster.config(survivor).clone();
+    assert_fails(Node::retire(&config, Bank::default, &lost, &backup_path), "shut it down first");
+    old_cluster.take(survivor).unwrap().shutdown().await;
+    assert_fails(Node::retire(&config, Bank::default, &lost[..1], &backup_path), "a quorum survives");
+    let retired = Node::retire(&config, Bank::default, &lost, &backup_path).unwrap();
     assert_eq!(retired.survivors, []);
-    assert!(matches!(old.restart(survivor).await, Err(NodeError::Store(StoreError::Retired))));
+    assert!(matches!(old_cluster.restart(survivor).await, Err(NodeError::Store(StoreError::Retired))));
     assert_eq!(Node::retire(&config, Bank::default, &lost, dir.path().join("again")).unwrap(), retired);
 
-    let mut new = TestCluster::restore(protocol, size_of(protocol), Bank::default, &file).await.unwrap();
-    let next = new.node(0).propose(deposit(1)).await.unwrap();
-    assert!(next.output == 122 && next.index > last.index, "{next:?}");
-    let joined = new.start_new_node().await.unwrap();
-    new.change_voters(&[joined], &[]).await.unwrap();
-    new.node(joined).wait_until_ready().await.unwrap();
-    new.node(joined).propose(deposit(1)).await.unwrap();
-    assert_eq!(new.node(joined).read(total).await, Ok(123));
+    // Restore a new cluster, and add a node to it.
+    let mut new_cluster =
+        TestCluster::restore(protocol, cluster_size(protocol), Bank::default, &backup_path).await.unwrap();
+    let next_applied = new_cluster.node(0).propose(deposit(1)).await.unwrap();
+    assert!(next_applied.output == 122 && next_applied.index > last_applied.index, "{next_applied:?}");
+    let joined = new_cluster.start_new_node().await.unwrap();
+    new_cluster.change_voters(&[joined], &[]).await.unwrap();
+    new_cluster.node(joined).wait_until_ready().await.unwrap();
+    new_cluster.node(joined).propose(deposit(1)).await.unwrap();
+    assert_eq!(new_cluster.node(joined).read(total_balance).await, Ok(123));
 
+    // Recover again, from the node that joined.
     for node in 0..=joined {
-        new.kill(node).await;
+        new_cluster.kill(node).await;
     }
-    let file = dir.path().join("second");
-    let retired = Node::retire(new.config(joined), Bank::default, &[NodeId(1), NodeId(2)], &file).unwrap();
+    let backup_path = dir.path().join("second");
+    let retired =
+        Node::retire(new_cluster.config(joined), Bank::default, &[NodeId(1), NodeId(2)], &backup_path).unwrap();
     assert!(retired.survivors.contains(&NodeId(3)));
-    let single = TestCluster::restore(protocol, 1, Bank::default, &file).await.unwrap();
-    assert_eq!(single.node(0).propose(deposit(1)).await.unwrap().output, 124);
+    let single_node_cluster = TestCluster::restore(protocol, 1, Bank::default, &backup_path).await.unwrap();
+    assert_eq!(single_node_cluster.node(0).propose(deposit(1)).await.unwrap().output, 124);
 }
 
 /// The state is larger than one part of the file, and the new cluster has another protocol.
 async fn backup_under_load_has_completed_commands(protocol: ProtocolKind) {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("backup");
+    let backup_path = dir.path().join("backup");
     let cluster = TestCluster::start(protocol, 2, Bank::default).await.unwrap();
     for name in ["x", "y"] {
         cluster.node(0).propose(Deposit(name.repeat(600_000), 5)).await.unwrap();
@@ -78,47 +83,50 @@ async fn backup_under_load_has_completed_commands(protocol: ProtocolKind) {
     let load = async { while cluster.node(0).propose(deposit(0)).await.is_ok() {} };
     let backup = tokio::select! {
         () = load => panic!("a proposal failed"),
-        backup = cluster.node(1).backup(&file) => backup.unwrap(),
+        backup = cluster.node(1).backup(&backup_path) => backup.unwrap(),
     };
-    assert_fails(cluster.node(1).backup(&file).await, "the file exists");
-    assert_eq!(Backup::verify(&file).unwrap(), backup);
-    let other = if protocol == Raft { Pbft } else { Raft };
-    let restored = TestCluster::restore(other, 1, Bank::default, &file).await.unwrap();
-    assert_eq!(restored.node(0).read(total).await, Ok(10));
+    assert_fails(cluster.node(1).backup(&backup_path).await, "the file exists");
+    assert_eq!(Backup::verify(&backup_path).unwrap(), backup);
+    let other_protocol = if protocol == Raft { Pbft } else { Raft };
+    let restored = TestCluster::restore(other_protocol, 1, Bank::default, &backup_path).await.unwrap();
+    assert_eq!(restored.node(0).read(total_balance).await, Ok(10));
 }
 
 /// The lagging survivor has missed a deposit.
 async fn survivor_adds_votes_of_another(protocol: ProtocolKind) {
     let dir = tempfile::tempdir().unwrap();
-    let file = |name: &str| dir.path().join(name);
-    let mut old = TestCluster::start(protocol, 4, Bank::default).await.unwrap();
-    let current = old.leader().await.unwrap();
-    let lagging = (current + 3) % 4;
-    let lost = [1, 2].map(|offset| old.config((current + offset) % 4).node.id);
-    for (node, amount) in [(lagging, 1), (current, 10)] {
-        let response = old.node(node).propose(deposit(amount)).await.unwrap();
-        old.node(node).wait_for_index(response.index).await.unwrap();
-        old.take(node).unwrap().shutdown().await;
+    let backup_path = |name: &str| dir.path().join(name);
+    let mut old_cluster = TestCluster::start(protocol, 4, Bank::default).await.unwrap();
+    let up_to_date = old_cluster.leader().await.unwrap();
+    let lagging = (up_to_date + 3) % 4;
+    let lost = [1, 2].map(|offset| old_cluster.config((up_to_date + offset) % 4).node.id);
+    for (node, amount) in [(lagging, 1), (up_to_date, 10)] {
+        let response = old_cluster.node(node).propose(deposit(amount)).await.unwrap();
+        old_cluster.node(node).wait_for_index(response.index).await.unwrap();
+        old_cluster.take(node).unwrap().shutdown().await;
     }
+
     let retire = |node, votes: &[u8], name| {
-        Node::retire_with_votes(old.config(node), Bank::default, &lost, &[votes.to_vec()], file(name))
+        Node::retire_with_votes(old_cluster.config(node), Bank::default, &lost, &[votes.to_vec()], backup_path(name))
     };
-    let behind = Node::retire(old.config(lagging), Bank::default, &lost, file("behind")).unwrap();
-    assert_fails(retire(current, b"no votes", "best"), "`votes[0]` is corrupt");
-    let best = retire(current, &behind.votes, "best").unwrap();
-    let mut backup = file("best");
+    let lagging_retired =
+        Node::retire(old_cluster.config(lagging), Bank::default, &lost, backup_path("behind")).unwrap();
+    assert_fails(retire(up_to_date, b"no votes", "best"), "`votes[0]` is corrupt");
+    let up_to_date_retired = retire(up_to_date, &lagging_retired.votes, "best").unwrap();
+    let mut backup = backup_path("best");
     if protocol.is_byzantine() {
-        assert_fails(retire(lagging, &best.votes, "combined"), "has a higher rank");
+        assert_fails(retire(lagging, &up_to_date_retired.votes, "combined"), "has a higher rank");
         // Only a crash at the right moment leaves a later batch with a lower rank, so overwrite the rank.
-        let ((cluster, node, _), rest): ((u64, NodeId, [u64; 2]), _) = postcard::take_from_bytes(&best.votes).unwrap();
+        let ((cluster, node, _), after_rank): ((u64, NodeId, [u64; 2]), _) =
+            postcard::take_from_bytes(&up_to_date_retired.votes).unwrap();
         let mut votes = postcard::to_allocvec(&(cluster, node, [0_u64; 2])).unwrap();
-        votes.extend(&rest[..rest.len() - 4]);
+        votes.extend(&after_rank[..after_rank.len() - 4]);
         votes.extend(crc32c::crc32c(&votes).to_le_bytes());
         retire(lagging, &votes, "combined").unwrap();
-        backup = file("combined");
+        backup = backup_path("combined");
     }
     let restored = TestCluster::restore(protocol, 1, Bank::default, &backup).await.unwrap();
-    assert_eq!(restored.node(0).read(total).await, Ok(11));
+    assert_eq!(restored.node(0).read(total_balance).await, Ok(11));
 }
 
 under_each_protocol!(
@@ -135,7 +143,7 @@ fn paxos_survivors_combine_stored_votes() {
     Config::generate(dir.path(), &plan).unwrap();
     let [mut first, second, third] = [1, 2, 3].map(|round| {
         let config = Config::load(dir.path().join(format!("n{round}/node.toml"))).unwrap();
-        let config = for_machine::<Bank>(config).unwrap();
+        let config = config_for_machine::<Bank>(config).unwrap();
         let members = settings::initial_members(&config);
         let mut image = DiskImage::<paxos::HardState>::formatted(config.cluster.id, config.node.id, members);
         let ballot = paxos::Ballot { round: Term(round), node: config.node.id };
@@ -145,6 +153,7 @@ fn paxos_survivors_combine_stored_votes() {
     });
     let lost = [4, 5, 6].map(NodeId);
     let votes = [second, third].map(|config| offline::retire(&config, &lost, &[]).unwrap().votes);
+
     let mut salvaged_round = |is_on_disk, votes: &[Vec<u8>]| {
         first.is_on_disk = is_on_disk;
         let salvage = offline::retire(&first, &lost, votes)?.salvage;
@@ -165,31 +174,31 @@ fn paxos_survivors_combine_stored_votes() {
 #[tokio::test]
 async fn old_member_cannot_reach_restored_cluster() {
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("backup");
-    let mut old = banks(Raft).await;
-    old.node(0).backup(&file).await.unwrap();
-    old.node(2).propose(deposit(100)).await.unwrap();
+    let backup_path = dir.path().join("backup");
+    let mut old_cluster = start_bank_cluster(Raft).await;
+    old_cluster.node(0).backup(&backup_path).await.unwrap();
+    old_cluster.node(2).propose(deposit(100)).await.unwrap();
     for node in 0..3 {
-        old.kill(node).await;
+        old_cluster.kill(node).await;
     }
-    let mut new = TestCluster::restore(Raft, 3, Bank::default, &file).await.unwrap();
-    new.kill(2).await;
-    let mut config = old.config(2).clone();
-    for (member, successor) in config.cluster.members.iter_mut().zip(&new.config(0).cluster.members) {
+    let mut new_cluster = TestCluster::restore(Raft, 3, Bank::default, &backup_path).await.unwrap();
+    new_cluster.kill(2).await;
+    let mut config = old_cluster.config(2).clone();
+    for (member, successor) in config.cluster.members.iter_mut().zip(&new_cluster.config(0).cluster.members) {
         member.peer.clone_from(&successor.peer);
     }
     let returned = Node::start(config, Bank::default).await.unwrap();
     assert!(returned.with_timeout(Duration::from_secs(2)).propose(deposit(100)).await.is_err());
     assert!(returned.status().await.unwrap().peers.iter().all(|peer| !peer.is_connected));
-    assert_eq!(new.node(0).propose(deposit(1)).await.unwrap().output, 1);
+    assert_eq!(new_cluster.node(0).propose(deposit(1)).await.unwrap().output, 1);
 }
 
 #[tokio::test]
-async fn restore_rejects_mistakes() {
+async fn restore_rejects_wrong_config_and_damaged_backup() {
     #[derive(serde::Serialize, serde::Deserialize)]
-    struct Other;
+    struct OtherMachine;
 
-    impl StateMachine for Other {
+    impl StateMachine for OtherMachine {
         type Command = ();
         type Output = ();
 
@@ -197,33 +206,38 @@ async fn restore_rejects_mistakes() {
     }
 
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("backup");
-    let old = TestCluster::start(Raft, 1, Bank::default).await.unwrap();
-    let backup = old.node(0).backup(&file).await.unwrap();
+    let backup_path = dir.path().join("backup");
+    let old_cluster = TestCluster::start(Raft, 1, Bank::default).await.unwrap();
+    let backup = old_cluster.node(0).backup(&backup_path).await.unwrap();
     let plan = ClusterPlan { backup: Some(backup.name), ..ClusterPlan::default() };
     let mut config = Config::generate(dir.path(), &plan).unwrap().remove(0);
     config.node.segment_bytes = Some(1 << 20);
-    let mut forgetful = config.clone();
-    forgetful.cluster.backup = None;
+    let mut config_without_backup = config.clone();
+    config_without_backup.cluster.backup = None;
 
     assert_fails(Node::<Bank>::init(&config), "`Node::restore`");
-    assert_fails(Node::restore(old.config(0), Bank::default, &file), "into a new cluster");
-    assert_fails(Node::restore(&forgetful, Bank::default, &file), "set `cluster.backup`");
-    assert_fails(Node::restore(&config, || Other, &file), "holds a `Bank`");
-    assert_fails(Node::restore(&Config::add_node(dir.path(), None).unwrap(), Bank::default, &file), "`Node::init`");
-    Node::restore(&config, Bank::default, &file).unwrap();
-    assert_fails(Node::restore(&config, Bank::default, &file), "already contains a store");
-    assert_fails(Node::start(forgetful, Bank::default).await, "cluster.backup");
+    assert_fails(Node::restore(old_cluster.config(0), Bank::default, &backup_path), "into a new cluster");
+    assert_fails(Node::restore(&config_without_backup, Bank::default, &backup_path), "set `cluster.backup`");
+    assert_fails(Node::restore(&config, || OtherMachine, &backup_path), "holds a `Bank`");
+    assert_fails(
+        Node::restore(&Config::add_node(dir.path(), None).unwrap(), Bank::default, &backup_path),
+        "`Node::init`",
+    );
+    Node::restore(&config, Bank::default, &backup_path).unwrap();
+    assert_fails(Node::restore(&config, Bank::default, &backup_path), "already contains a store");
+    assert_fails(Node::start(config_without_backup, Bank::default).await, "cluster.backup");
 
-    let bytes = std::fs::read(&file).unwrap();
+    let bytes = std::fs::read(&backup_path).unwrap();
     assert_fails(crate::setup::backup::kind(&bytes), "`Node::restore`");
     assert_fails(crate::setup::config::NodeConfig::load(dir.path().join("n1/node.toml")), "`Node::retire`");
+
+    // Every flipped bit and every truncation is detected.
     for position in 0..bytes.len() {
         let mut flipped = bytes.clone();
         flipped[position] ^= 1;
         for damaged in [&flipped[..], &bytes[..position]] {
-            std::fs::write(&file, damaged).unwrap();
-            assert!(Backup::verify(&file).is_err(), "at byte {position}");
+            std::fs::write(&backup_path, damaged).unwrap();
+            assert!(Backup::verify(&backup_path).is_err(), "at byte {position}");
         }
     }
 }
@@ -240,9 +254,9 @@ async fn guide_recovers_from_one_survivor() -> Result<(), Box<dyn std::error::Er
     let file = dir.path().join("backup");
     let new_dir = dir.path().join("new");
     let plan = ClusterPlan { nodes: 1, ..ClusterPlan::default() };
-    let mut old = banks(Raft).await;
+    let mut old = start_bank_cluster(Raft).await;
     old.node(1).propose(deposit(5)).await?;
-    old.node(0).read(total).await?;
+    old.node(0).read(total_balance).await?;
     old.kill(0).await;
     let old_config = old.config(0).clone();
 
@@ -257,6 +271,6 @@ async fn guide_recovers_from_one_survivor() -> Result<(), Box<dyn std::error::Er
     let mut config = config;
     config.node.listen_peer.set_port(0);
     config.consensus.request_timeout = old_config.consensus.request_timeout;
-    assert_eq!(Node::start(config, Bank::default).await?.read(total).await, Ok(5));
+    assert_eq!(Node::start(config, Bank::default).await?.read(total_balance).await, Ok(5));
     Ok(())
 }

@@ -13,35 +13,35 @@ use crate::ProtocolKind::Raft;
 use crate::setup::backup::application::OpenBackup;
 use crate::testing::TestCluster;
 
-const ADVICE: &str = "a stored format has changed; see \"Change a stored format\" in CONTRIBUTING.md";
+const FORMAT_CHANGED_HINT: &str = "a stored format has changed; see \"Change a stored format\" in CONTRIBUTING.md";
 
 #[tokio::test]
 async fn application_reads_its_backup() {
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
-    let path = fixture.join("backup");
+    let fixture_dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures");
+    let backup_path = fixture_dir.join("backup");
     let balances = BTreeMap::from([("ann".to_owned(), 900), ("bob".to_owned(), 5)]);
-    let bless = env::var("BLESS").ok();
-    if bless.as_ref().is_some_and(|scope| scope != "values") {
+    let bless_scope = env::var("BLESS").ok();
+    if bless_scope.as_ref().is_some_and(|scope| scope != "values") {
         let cluster = TestCluster::start(Raft, 1, Bank::default).await.unwrap();
         for (name, balance) in balances.clone() {
             cluster.node(0).propose(Deposit(name, balance)).await.unwrap();
         }
-        fs::create_dir_all(&fixture).unwrap();
-        drop(fs::remove_file(&path));
-        cluster.node(0).backup(&path).await.unwrap();
+        fs::create_dir_all(&fixture_dir).unwrap();
+        drop(fs::remove_file(&backup_path));
+        cluster.node(0).backup(&backup_path).await.unwrap();
     }
 
     // A restore discards most of the agreement, which a restart on the same snapshot would need.
-    let snapshot = OpenBackup::open(&path).expect(ADVICE).snapshot;
+    let snapshot = OpenBackup::open(&backup_path).expect(FORMAT_CHANGED_HINT).snapshot;
     let mut sessions = Sessions::of(UserMachine::new(Bank::default()));
-    sessions.install(&snapshot).expect(ADVICE);
+    sessions.install(&snapshot).expect(FORMAT_CHANGED_HINT);
     let values = format!("{:#?}\n", sessions.machine().agreement());
-    if bless.is_some() {
-        fs::write(fixture.join("values.txt"), &values).unwrap();
+    if bless_scope.is_some() {
+        fs::write(fixture_dir.join("values.txt"), &values).unwrap();
     }
-    assert_eq!(values, fs::read_to_string(fixture.join("values.txt")).unwrap(), "{ADVICE}");
+    assert_eq!(values, fs::read_to_string(fixture_dir.join("values.txt")).unwrap(), "{FORMAT_CHANGED_HINT}");
 
-    let cluster = TestCluster::restore(Raft, 1, Bank::default, &path).await.expect(ADVICE);
+    let cluster = TestCluster::restore(Raft, 1, Bank::default, &backup_path).await.expect(FORMAT_CHANGED_HINT);
     assert_eq!(cluster.node(0).read(|bank| bank.0.lock().unwrap().clone()).await, Ok(balances));
 }
 

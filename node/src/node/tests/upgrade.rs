@@ -5,14 +5,14 @@ mod queue;
 
 use serde::{Deserialize, Serialize};
 
-use super::{machine, started, status_when};
+use super::{impl_queue_machine, start_confirmed_cluster, wait_for_status};
 use crate::ProtocolKind::{Pbft, Raft};
 use crate::testing::TestCluster;
 use crate::{Context, LogIndex, NodeId, Previous, SnapshotError, Snapshotter, StateMachine};
 use crate::{Update, WallTime};
 use queue::{Command, Queue, v1};
 
-fn push(job: &str) -> v1::Command {
+fn push_command(job: &str) -> v1::Command {
     v1::Command::Push { job: job.into() }
 }
 
@@ -28,7 +28,7 @@ impl<const FORMAT: u8, const VERSION: u32> StateMachine for Versioned<FORMAT, VE
 
     fn previous() -> Option<Previous<Self>> {
         match VERSION {
-            2 => Some(Previous::converting(|new: &Self| Versioned::<1, 1>(new.0))),
+            2 => Some(Previous::converting(|state: &Self| Versioned::<1, 1>(state.0))),
             3 => Some(Previous::same_formats()),
             _ => None,
         }
@@ -53,39 +53,39 @@ impl<const FORMAT: u8, const VERSION: u32> Snapshotter for Versioned<FORMAT, VER
 
 #[tokio::test]
 async fn byzantine_snapshot_format_changes_only_with_version() {
-    let mut cluster = started(Pbft, Versioned::<1, 1>::default).await;
+    let mut cluster = start_confirmed_cluster(Pbft, Versioned::<1, 1>::default).await;
     let error = cluster.restart_as(3, Versioned::<2, 1>::default).await.unwrap_err().to_string();
     assert!(error.contains("raise `StateMachine::VERSION`"), "{error}");
 
     // No quorum runs one binary, so old and new nodes must sign the same checkpoint.
-    let mut new = Vec::new();
+    let mut upgraded_nodes = Vec::new();
     for index in [3, 2] {
-        new.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
+        upgraded_nodes.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
     }
     let mut count = 0;
     while cluster.node(1).status().await.unwrap().snapshot_index == LogIndex::ZERO {
-        count = new[0].propose(()).await.unwrap().output;
+        count = upgraded_nodes[0].propose(()).await.unwrap().output;
     }
     cluster.take(1).unwrap().shutdown().await;
     assert_eq!(cluster.restart_as(1, Versioned::<2, 1>::default).await.unwrap_err().to_string(), error);
 
     for index in [1, 0] {
-        new.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
+        upgraded_nodes.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
     }
-    status_when(&new[0], |status| status.version == Some(2)).await;
-    let upgraded = new[0].connection.verification.borrow().agreement.upgraded();
-    status_when(&new[0], |status| status.snapshot_index >= upgraded).await;
-    new.remove(0).shutdown().await;
-    let third = cluster.restart_as(3, Versioned::<2, 3>::default).await.unwrap();
-    assert_eq!(third.read(|state| state.0).await, Ok(count));
+    wait_for_status(&upgraded_nodes[0], |status| status.version == Some(2)).await;
+    let upgrade_index = upgraded_nodes[0].connection.verification.borrow().agreement.upgraded();
+    wait_for_status(&upgraded_nodes[0], |status| status.snapshot_index >= upgrade_index).await;
+    upgraded_nodes.remove(0).shutdown().await;
+    let third_release = cluster.restart_as(3, Versioned::<2, 3>::default).await.unwrap();
+    assert_eq!(third_release.read(|state| state.0).await, Ok(count));
 }
 
 #[tokio::test]
 async fn raft_snapshot_format_may_differ_between_nodes() {
-    let mut cluster = started(Raft, Versioned::<1, 1>::default).await;
+    let mut cluster = start_confirmed_cluster(Raft, Versioned::<1, 1>::default).await;
     cluster.node(0).propose(()).await.unwrap();
-    let new = cluster.restart_as(2, Versioned::<2, 1>::default).await.unwrap();
-    assert_eq!(new.propose(()).await.unwrap().output, 2);
+    let upgraded = cluster.restart_as(2, Versioned::<2, 1>::default).await.unwrap();
+    assert_eq!(upgraded.propose(()).await.unwrap().output, 2);
 }
 
 /// The old cluster's second voter never runs version 2, and must not delay it in the new cluster.
@@ -93,29 +93,30 @@ async fn raft_snapshot_format_may_differ_between_nodes() {
 async fn restore_keeps_version_and_forgets_voters() {
     for protocol in [Raft, Pbft] {
         let dir = tempfile::tempdir().unwrap();
-        let before = dir.path().join("before");
-        let after = dir.path().join("after");
-        let old = TestCluster::start(protocol, 2, Versioned::<1, 1>::default).await.unwrap();
-        old.node(0).propose(()).await.unwrap();
-        old.node(0).backup(&before).await.unwrap();
+        let old_backup = dir.path().join("before");
+        let new_backup = dir.path().join("after");
+        let old_cluster = TestCluster::start(protocol, 2, Versioned::<1, 1>::default).await.unwrap();
+        old_cluster.node(0).propose(()).await.unwrap();
+        old_cluster.node(0).backup(&old_backup).await.unwrap();
 
-        let new = TestCluster::restore(protocol, 1, Versioned::<2, 2>::default, &before).await.unwrap();
-        status_when(new.node(0), |status| status.version == Some(2)).await;
-        assert_eq!(new.node(0).propose(()).await.unwrap().output, 2);
-        new.node(0).backup(&after).await.unwrap();
-        let older = TestCluster::restore(protocol, 1, Versioned::<1, 1>::default, &after).await.unwrap_err();
-        assert!(older.to_string().contains("cannot be rolled back"), "{older}");
+        let upgraded = TestCluster::restore(protocol, 1, Versioned::<2, 2>::default, &old_backup).await.unwrap();
+        wait_for_status(upgraded.node(0), |status| status.version == Some(2)).await;
+        assert_eq!(upgraded.node(0).propose(()).await.unwrap().output, 2);
+        upgraded.node(0).backup(&new_backup).await.unwrap();
+        let rollback_error =
+            TestCluster::restore(protocol, 1, Versioned::<1, 1>::default, &new_backup).await.unwrap_err();
+        assert!(rollback_error.to_string().contains("cannot be rolled back"), "{rollback_error}");
     }
 }
 
 #[tokio::test]
-async fn state_gains_default_field_and_shutdown_spares_replay() {
+async fn snapshot_at_shutdown_avoids_replay_after_upgrade() {
     #[derive(Default, Serialize, Deserialize)]
     struct Rejecting(Queue);
-    machine!(Rejecting, |_state, _command: Command| -> bool { false });
+    impl_queue_machine!(Rejecting, |_state, _command: Command| -> bool { false });
 
     let mut cluster = TestCluster::start(Raft, 1, v1::Queue::default).await.unwrap();
-    let index = cluster.node(0).propose(push("a")).await.unwrap().index;
+    let index = cluster.node(0).propose(push_command("a")).await.unwrap().index;
     // An overloaded node gives up on its last snapshot.
     for _ in 0..10 {
         cluster.node(0).wait_until_ready().await.unwrap();
@@ -125,39 +126,39 @@ async fn state_gains_default_field_and_shutdown_spares_replay() {
             break;
         }
     }
-    let new = cluster.restart_as(0, Rejecting::default).await.unwrap();
-    assert_eq!(new.read(|state| state.0.jobs.len()).await, Ok(1));
+    let upgraded = cluster.restart_as(0, Rejecting::default).await.unwrap();
+    assert_eq!(upgraded.read(|state| state.0.jobs.len()).await, Ok(1));
 }
 
 #[tokio::test]
-async fn start_refuses_unsupported_versions() {
+async fn start_rejects_unsupported_versions() {
     let mut cluster = TestCluster::start(Raft, 1, Versioned::<1, 1>::default).await.unwrap();
     cluster.node(0).propose(()).await.unwrap();
-    let skipped = cluster.restart_as(0, Versioned::<2, 3>::default).await.unwrap_err().to_string();
-    assert!(skipped.contains("upgrades only from version 2"), "{skipped}");
-    let undescribed = cluster.restart_as(0, Versioned::<2, 4>::default).await.unwrap_err().to_string();
-    assert!(undescribed.contains("`StateMachine::previous`"), "{undescribed}");
+    let skipped_version_error = cluster.restart_as(0, Versioned::<2, 3>::default).await.unwrap_err().to_string();
+    assert!(skipped_version_error.contains("upgrades only from version 2"), "{skipped_version_error}");
+    let no_previous_error = cluster.restart_as(0, Versioned::<2, 4>::default).await.unwrap_err().to_string();
+    assert!(no_previous_error.contains("`StateMachine::previous`"), "{no_previous_error}");
 
-    let new = cluster.restart_as(0, Versioned::<2, 2>::default).await.unwrap();
-    assert_eq!(new.propose(()).await.unwrap().output, 2);
-    new.kill().await;
-    let older = cluster.restart(0).await.unwrap_err().to_string();
-    assert!(older.contains("cannot be rolled back"), "{older}");
+    let upgraded = cluster.restart_as(0, Versioned::<2, 2>::default).await.unwrap();
+    assert_eq!(upgraded.propose(()).await.unwrap().output, 2);
+    upgraded.kill().await;
+    let rollback_error = cluster.restart(0).await.unwrap_err().to_string();
+    assert!(rollback_error.contains("cannot be rolled back"), "{rollback_error}");
 }
 
 #[tokio::test]
 async fn new_member_replays_old_rules_until_old_voter_leaves() {
     for protocol in [Raft, Pbft] {
         let mut cluster = TestCluster::start(protocol, 1, v1::Queue::default).await.unwrap();
-        cluster.node(0).propose(push("a job that is too long for version 2")).await.unwrap();
+        cluster.node(0).propose(push_command("a job that is too long for version 2")).await.unwrap();
         let index = cluster.start_new_node().await.unwrap();
-        let new = cluster.restart_as(index, Queue::default).await.unwrap();
+        let upgraded = cluster.restart_as(index, Queue::default).await.unwrap();
         cluster.change_voters(&[index], &[]).await.unwrap();
-        status_when(&new, |status| status.upgrade_waits_for == [NodeId(1)]).await;
+        wait_for_status(&upgraded, |status| status.upgrade_waits_for == [NodeId(1)]).await;
         let authority = Some(cluster.authority().key());
-        new.change_voters(&[], &[NodeId(1)], authority).await.unwrap();
-        status_when(&new, |status| status.version == Some(2)).await;
-        assert_eq!(new.read(|queue| queue.jobs.len()).await, Ok(1), "{protocol}");
+        upgraded.change_voters(&[], &[NodeId(1)], authority).await.unwrap();
+        wait_for_status(&upgraded, |status| status.version == Some(2)).await;
+        assert_eq!(upgraded.read(|queue| queue.jobs.len()).await, Ok(1), "{protocol}");
     }
 }
 
@@ -165,21 +166,21 @@ async fn new_member_replays_old_rules_until_old_voter_leaves() {
 async fn addition_without_new_version_stops_old_voter_until_upgraded() {
     #[derive(Default, Serialize, Deserialize)]
     struct Unversioned(Queue);
-    machine!(Unversioned, |state, command: Command| -> bool { state.0.apply(command, &Context::default()) });
+    impl_queue_machine!(Unversioned, |state, command: Command| -> bool { state.0.apply(command, &Context::default()) });
 
-    let mut cluster = started(Raft, v1::Queue::default).await;
-    cluster.node(0).propose(push("a")).await.unwrap();
+    let mut cluster = start_confirmed_cluster(Raft, v1::Queue::default).await;
+    cluster.node(0).propose(push_command("a")).await.unwrap();
     cluster.take(2).unwrap().shutdown().await;
-    let new = cluster.restart_as(2, Unversioned::default).await.unwrap();
-    new.propose(Command::Push { job: "b".into(), urgent: false }).await.unwrap();
+    let upgraded = cluster.restart_as(2, Unversioned::default).await.unwrap();
+    upgraded.propose(Command::Push { job: "b".into(), urgent: false }).await.unwrap();
     assert_eq!(cluster.node(0).read(|queue| queue.jobs.concat()).await.unwrap(), "ab");
 
-    let second = cluster.restart_as(1, Unversioned::default).await.unwrap();
-    second.propose(Command::Cancel("a".into())).await.unwrap();
+    let second_upgraded = cluster.restart_as(1, Unversioned::default).await.unwrap();
+    second_upgraded.propose(Command::Cancel("a".into())).await.unwrap();
     let reason = cluster.node(0).stopped().await;
     assert!(reason.contains("unknown variant `Cancel`"), "{reason}");
-    let last = cluster.restart_as(0, Unversioned::default).await.unwrap();
-    assert_eq!(last.read(|state| state.0.jobs.concat()).await.unwrap(), "b");
+    let last_upgraded = cluster.restart_as(0, Unversioned::default).await.unwrap();
+    assert_eq!(last_upgraded.read(|state| state.0.jobs.concat()).await.unwrap(), "b");
 }
 
 #[tokio::test]
@@ -190,8 +191,8 @@ async fn reordered_variants_keep_their_meaning() {
         Push { job: String },
     }
     #[derive(Default, Serialize, Deserialize)]
-    struct New(v1::Queue);
-    machine!(New, |state, command: Reordered| -> bool {
+    struct ReorderedQueue(v1::Queue);
+    impl_queue_machine!(ReorderedQueue, |state, command: Reordered| -> bool {
         match command {
             Reordered::Cancel { job } => state.0.jobs.retain(|other| *other != job),
             Reordered::Push { job } => state.0.jobs.push(job),
@@ -200,9 +201,9 @@ async fn reordered_variants_keep_their_meaning() {
     });
 
     let mut cluster = TestCluster::start(Raft, 1, v1::Queue::default).await.unwrap();
-    cluster.node(0).propose(push("a")).await.unwrap();
-    let new = cluster.restart_as(0, New::default).await.unwrap();
-    assert_eq!(new.read(|state| state.0.jobs.len()).await, Ok(1));
+    cluster.node(0).propose(push_command("a")).await.unwrap();
+    let upgraded = cluster.restart_as(0, ReorderedQueue::default).await.unwrap();
+    assert_eq!(upgraded.read(|state| state.0.jobs.len()).await, Ok(1));
 }
 
 #[tokio::test]
@@ -254,13 +255,13 @@ async fn command_that_quorum_skips_is_not_acknowledged() {
     }
     #[derive(Default, Serialize, Deserialize)]
     struct Counter<const RELEASE: u8>(u64);
-    machine!(Counter<1>, |state, _command: OldCommand| -> () { state.0 += 1 });
-    machine!(Counter<2>, |state, _command: NewCommand| -> () { state.0 += 1 });
+    impl_queue_machine!(Counter<1>, |state, _command: OldCommand| -> () { state.0 += 1 });
+    impl_queue_machine!(Counter<2>, |state, _command: NewCommand| -> () { state.0 += 1 });
 
-    let mut cluster = started(Pbft, Counter::<1>::default).await;
-    let new = cluster.restart_as(3, Counter::<2>::default).await.unwrap();
-    new.propose(NewCommand::Push { jobs: 1, delay: None }).await.unwrap();
-    let result = new.propose(NewCommand::Push { jobs: 1, delay: Some(5) }).await;
+    let mut cluster = start_confirmed_cluster(Pbft, Counter::<1>::default).await;
+    let upgraded = cluster.restart_as(3, Counter::<2>::default).await.unwrap();
+    upgraded.propose(NewCommand::Push { jobs: 1, delay: None }).await.unwrap();
+    let result = upgraded.propose(NewCommand::Push { jobs: 1, delay: Some(5) }).await;
     assert!(matches!(result, Err(crate::RequestError::OutcomeUnknown(_))), "{result:?}");
     assert_eq!(cluster.node(0).read(|state| state.0).await, Ok(1));
 }

@@ -1,7 +1,7 @@
 //! Disk space accounting, without I/O.
 //!
 //! All stores on one file system share an account. Their *budget* is the free space plus the size of their files, so
-//! only other programs can change it. Each store *claims* (reserves) space for its live files and its next snapshot.
+//! only other programs can change it. Each store *reserves* space for its live files and its next snapshot.
 //! The account also keeps a *margin* for deletes and in-flight requests. The remainder is the *slack*. `volume`
 //! supplies the measurements.
 
@@ -12,22 +12,29 @@ const MIN_MARGIN_BYTES: u64 = 8 << 20;
 const MAX_MARGIN_BYTES: u64 = 64 << 20;
 
 /// Worst-case space amplification of a command: two copies in the log and two in the next snapshot. Including the space
-/// reserved for further copies, its claim can be twice that.
+/// reserved for further copies, its reservation can be twice that.
 const AMPLIFICATION: u64 = 4;
 
 /// The space reserved for one store, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Reservation {
     /// The segments and snapshot needed for recovery, plus the space that a restart needs.
-    pub(super) files: u64,
-    /// The part of the claim that a snapshot would free, mostly the used part of the segments.
-    pub(super) log: u64,
+    pub(super) live_bytes: u64,
+    /// The part of the reservation that a snapshot would free, mostly the used part of the segments.
+    pub(super) compactable_bytes: u64,
     /// The estimated size of the next snapshot file, plus the data that the log rewrites until then.
-    pub(super) next: u64,
-    /// The size of a snapshot that did not fit. Used as a lower bound for `next`.
-    pub(super) rejected: u64,
+    pub(super) next_snapshot_bytes: u64,
+    /// The size of a snapshot that did not fit. Used as a lower bound for `next_snapshot_bytes`.
+    pub(super) rejected_snapshot_bytes: u64,
     /// Commands that were admitted but are not in the log yet.
-    pub(super) admitted: u64,
+    pub(super) admitted_bytes: u64,
+}
+
+impl Reservation {
+    /// The space that the next snapshot needs.
+    fn snapshot_estimate(&self) -> u64 {
+        self.next_snapshot_bytes.max(self.rejected_snapshot_bytes)
+    }
 }
 
 /// A file system's total and free space, in bytes.
@@ -37,120 +44,127 @@ pub(super) struct Space {
     pub(super) free: u64,
 }
 
+/// One measurement of a file system, and the budget derived from it.
+#[derive(Clone, Copy, Debug)]
+struct Measurement {
+    space: Space,
+    budget: u64,
+}
+
 /// Space accounting for all stores on one file system. Assumes enough space until the first measurement.
 #[derive(Debug, Default)]
 pub(super) struct SpaceAccount {
-    /// The last measurement and the budget derived from it.
-    measured: Option<(Space, u64)>,
+    last_measurement: Option<Measurement>,
     reservations: BTreeMap<u64, Reservation>,
-    /// The sum of all reservations. Each store contributes the larger of `next` and `rejected` to `next`.
+    /// The sum of all reservations. Each store adds its `snapshot_estimate` to `next_snapshot_bytes`.
     total: Reservation,
-    low: bool,
+    is_low: bool,
 }
 
 impl SpaceAccount {
     /// Records a measurement. `store_bytes` is the total size of the stores' files.
     pub(super) fn on_measured(&mut self, space: Space, store_bytes: u64) {
-        self.measured = Some((space, space.free.saturating_add(store_bytes)));
-        self.update_low();
+        self.last_measurement = Some(Measurement { space, budget: space.free.saturating_add(store_bytes) });
+        self.update_is_low();
     }
 
-    /// Updates a store's claim.
-    pub(super) fn set_reservation(&mut self, store: u64, change: impl FnOnce(&mut Reservation)) {
-        let reservation = self.reservations.entry(store).or_default();
+    /// Updates a store's reservation.
+    pub(super) fn set_reservation(&mut self, store_id: u64, change: impl FnOnce(&mut Reservation)) {
+        let reservation = self.reservations.entry(store_id).or_default();
         let old = *reservation;
         change(reservation);
         let new = *reservation;
 
         let total = &mut self.total;
-        total.files = total.files - old.files + new.files;
-        total.log = total.log - old.log + new.log;
-        total.next = total.next - old.next.max(old.rejected) + new.next.max(new.rejected);
-        total.admitted = total.admitted - old.admitted + new.admitted;
-        self.update_low();
+        total.live_bytes = total.live_bytes - old.live_bytes + new.live_bytes;
+        total.compactable_bytes = total.compactable_bytes - old.compactable_bytes + new.compactable_bytes;
+        total.next_snapshot_bytes = total.next_snapshot_bytes - old.snapshot_estimate() + new.snapshot_estimate();
+        total.admitted_bytes = total.admitted_bytes - old.admitted_bytes + new.admitted_bytes;
+        self.update_is_low();
     }
 
     /// Removes a closed store. From the next measurement on, its files count as another program's.
-    pub(super) fn close(&mut self, store: u64) {
-        self.set_reservation(store, |reservation| *reservation = Reservation::default());
-        self.reservations.remove(&store);
+    pub(super) fn close(&mut self, store_id: u64) {
+        self.set_reservation(store_id, |reservation| *reservation = Reservation::default());
+        self.reservations.remove(&store_id);
     }
 
     /// Returns whether a command that adds `bytes` may be proposed, and reserves the space if so.
-    pub(super) fn admit(&mut self, store: u64, bytes: u64) -> bool {
-        let cost = (2 * self.total.admitted).saturating_add(bytes).saturating_mul(AMPLIFICATION);
-        let fits = !self.low && cost <= self.slack().saturating_add(self.margin() / 2);
+    pub(super) fn admit(&mut self, store_id: u64, bytes: u64) -> bool {
+        let cost = (2 * self.total.admitted_bytes).saturating_add(bytes).saturating_mul(AMPLIFICATION);
+        let fits = !self.is_low && cost <= self.slack().saturating_add(self.margin() / 2);
         if fits {
-            self.set_reservation(store, |reservation| reservation.admitted += bytes);
+            self.set_reservation(store_id, |reservation| reservation.admitted_bytes += bytes);
         }
         fits
     }
 
     /// Whether the node must reject all commands that add data.
     pub(super) fn is_low(&self) -> bool {
-        self.low
+        self.is_low
     }
 
     /// Whether a snapshot should compact the log now. Becomes true before writes are rejected, which often avoids that.
-    pub(super) fn is_tight(&self) -> bool {
-        self.low || self.slack() < self.total.log
+    pub(super) fn is_space_tight(&self) -> bool {
+        self.is_low || self.slack() < self.total.compactable_bytes
     }
 
     /// Whether a snapshot of this size fits next to the stores' live files and leaves some space for the log.
     pub(super) fn fits(&self, bytes: u64) -> bool {
-        self.budget().saturating_sub(self.total.files) >= bytes.saturating_add(self.margin() / 8)
+        self.budget().saturating_sub(self.total.live_bytes) >= bytes.saturating_add(self.margin() / 8)
     }
 
     /// How much non-essential space one store may hold, as a spare segment or an oversized reserve.
-    pub(super) fn allowance(&self) -> u64 {
-        self.slack() / 4 / self.stores()
+    pub(super) fn spare_allowance(&self) -> u64 {
+        self.slack() / 4 / self.store_count()
     }
 
     /// The part of the margin that one store preallocates, so that other programs cannot take it.
-    pub(super) fn share(&self) -> u64 {
-        self.margin() / 2 / self.stores()
+    pub(super) fn margin_share(&self) -> u64 {
+        self.margin() / 2 / self.store_count()
     }
 
     /// The space that a store needs for its next snapshot.
-    pub(super) fn next(&self, store: u64) -> u64 {
-        self.reservations.get(&store).map_or(0, |reservation| reservation.next.max(reservation.rejected))
+    pub(super) fn next_snapshot_bytes(&self, store_id: u64) -> u64 {
+        self.reservations.get(&store_id).map_or(0, Reservation::snapshot_estimate)
     }
 
     /// How many more bytes the stores may use before the node rejects new data.
     pub(super) fn slack(&self) -> u64 {
-        self.budget().saturating_sub(self.reserved())
+        self.budget().saturating_sub(self.reserved_bytes())
     }
 
     pub(super) fn margin(&self) -> u64 {
-        let size = self.measured.map_or(0, |(space, _)| space.size);
+        let size = self.last_measurement.map_or(0, |measurement| measurement.space.size);
         (size / 16).clamp(MIN_MARGIN_BYTES, MAX_MARGIN_BYTES).min(size / 4)
     }
 
-    pub(super) fn free(&self) -> u64 {
-        self.measured.map_or(0, |(space, _)| space.free)
+    pub(super) fn free_bytes(&self) -> u64 {
+        self.last_measurement.map_or(0, |measurement| measurement.space.free)
     }
 
     fn budget(&self) -> u64 {
-        self.measured.map_or(u64::MAX, |(_, budget)| budget)
+        self.last_measurement.map_or(u64::MAX, |measurement| measurement.budget)
     }
 
-    fn reserved(&self) -> u64 {
-        self.total.files.saturating_add(self.total.next).saturating_add(self.margin())
+    fn reserved_bytes(&self) -> u64 {
+        self.total.live_bytes.saturating_add(self.total.next_snapshot_bytes).saturating_add(self.margin())
     }
 
-    fn stores(&self) -> u64 {
+    fn store_count(&self) -> u64 {
         self.reservations.len().max(1) as u64
     }
 
-    /// Updates `low`, with hysteresis so that the state does not flap.
+    /// Updates `is_low`, with hysteresis so that the state does not flap.
     ///
     /// The stores never use the last free bytes while they have slack. Very little free space therefore means that
     /// another program is filling the disk, and the stores keep their spare files for deletes.
-    fn update_low(&mut self) {
+    fn update_is_low(&mut self) {
         let margin = self.margin();
-        let required_slack = if self.low { margin / 4 } else { 0 };
-        let required_free = if self.low { margin / 4 } else { margin / 8 };
-        self.low = self.budget() < self.reserved().saturating_add(required_slack) || self.free() < required_free;
+        let required_slack = if self.is_low { margin / 4 } else { 0 };
+        let required_free = if self.is_low { margin / 4 } else { margin / 8 };
+        self.is_low =
+            self.budget() < self.reserved_bytes().saturating_add(required_slack) || self.free_bytes() < required_free;
     }
 }
 
@@ -161,25 +175,25 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     /// An empty 100 MiB disk, which has a margin of 8 MiB.
-    fn account() -> SpaceAccount {
+    fn empty_account() -> SpaceAccount {
         let mut account = SpaceAccount::default();
         account.on_measured(Space { size: 100 * MIB, free: 100 * MIB }, 0);
         account
     }
 
-    fn hold(account: &mut SpaceAccount, store: u64, mib: u64) {
-        account.set_reservation(store, |reservation| {
-            reservation.files = mib * MIB;
-            reservation.next = mib * MIB;
+    fn reserve_mib(account: &mut SpaceAccount, store_id: u64, mib: u64) {
+        account.set_reservation(store_id, |reservation| {
+            reservation.live_bytes = mib * MIB;
+            reservation.next_snapshot_bytes = mib * MIB;
         });
     }
 
     #[test]
     fn stores_on_one_disk_share_free_space() {
-        let mut account = account();
-        hold(&mut account, 1, 24);
+        let mut account = empty_account();
+        reserve_mib(&mut account, 1, 24);
         assert!(!account.is_low());
-        hold(&mut account, 2, 24);
+        reserve_mib(&mut account, 2, 24);
         assert!(account.is_low() && !account.admit(1, 1));
         account.close(2);
         assert!(account.admit(1, 1));
@@ -187,7 +201,7 @@ mod tests {
 
     #[test]
     fn admission_counts_unwritten_commands() {
-        let mut account = account();
+        let mut account = empty_account();
         let mut admitted = 0;
         for _ in 0..100 {
             if account.admit(1, MIB) {
@@ -195,32 +209,32 @@ mod tests {
             }
         }
         assert_eq!(admitted, 12);
-        account.set_reservation(1, |reservation| reservation.admitted = 0);
+        account.set_reservation(1, |reservation| reservation.admitted_bytes = 0);
         assert!(account.admit(1, MIB));
     }
 
     #[test]
     fn low_space_state_has_hysteresis() {
-        let mut account = account();
-        let lows = [46, 47, 46, 45].map(|mib| {
-            hold(&mut account, 1, mib);
+        let mut account = empty_account();
+        let low_states = [46, 47, 46, 45].map(|mib| {
+            reserve_mib(&mut account, 1, mib);
             account.is_low()
         });
-        assert_eq!(lows, [false, true, true, false]);
+        assert_eq!(low_states, [false, true, true, false]);
     }
 
     #[test]
     fn rejected_snapshot_raises_size_estimate() {
-        let mut account = account();
-        hold(&mut account, 1, 20);
+        let mut account = empty_account();
+        reserve_mib(&mut account, 1, 20);
         assert!(account.fits(79 * MIB) && !account.fits(80 * MIB));
-        account.set_reservation(1, |reservation| reservation.rejected = 80 * MIB);
+        account.set_reservation(1, |reservation| reservation.rejected_snapshot_bytes = 80 * MIB);
         assert!(account.is_low());
     }
 
     #[test]
     fn zero_free_space_is_low_despite_slack() {
-        let mut account = account();
+        let mut account = empty_account();
         account.on_measured(Space { size: 100 * MIB, free: 0 }, 50 * MIB);
         assert!(account.is_low() && account.slack() > 0);
     }

@@ -17,7 +17,7 @@ use super::volume::Volume;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The unit of writing, in bytes. A power loss may keep, lose or corrupt each unsynced block.
-pub(super) const BLOCK: usize = 4096;
+pub(super) const BLOCK_BYTES: usize = 4096;
 
 /// A guard for the exclusive lock on a directory.
 pub(super) type Lock = Box<dyn Send>;
@@ -39,12 +39,12 @@ pub(super) trait Directory: Send + Sync {
     /// The directory's file system. Directories on the same file system return the same `Volume`.
     fn volume(&self) -> io::Result<Arc<Volume>>;
     /// Sleeps briefly while waiting for disk space.
-    fn pause(&self) -> io::Result<()>;
+    fn wait_for_space(&self) -> io::Result<()>;
 }
 
 /// An open file. Its contents and length are durable only after [`File::sync`].
 pub(super) trait File: Send {
-    /// Fills the whole buffer. Reads are faster with a buffer from [`aligned`].
+    /// Fills the whole buffer. Reads are faster with a buffer from [`aligned_slice`].
     fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Allocates space for `length` bytes without writing them.
@@ -55,23 +55,25 @@ pub(super) trait File: Send {
 }
 
 /// A directory on the real file system.
-pub(super) struct RealDirectory(pub(super) PathBuf);
+pub(super) struct RealDirectory {
+    pub(super) path: PathBuf,
+}
 
 impl Directory for RealDirectory {
     fn create(&self) -> io::Result<()> {
-        let path = std::path::absolute(&self.0)?;
-        let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
+        let path = std::path::absolute(&self.path)?;
+        let missing_dirs = path.ancestors().take_while(|dir| !dir.exists()).count();
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
-        for parent in path.ancestors().skip(1).take(missing.max(1)) {
+        for parent in path.ancestors().skip(1).take(missing_dirs.max(1)) {
             fs::File::open(parent)?.sync_all()?;
         }
         Ok(())
     }
 
     fn lock(&self) -> io::Result<Option<Lock>> {
-        let dir = fs::File::open(&self.0)?;
+        let dir = fs::File::open(&self.path)?;
         match dir.try_lock() {
-            Ok(()) => Ok(Some(Box::new(LockGuard(dir)))),
+            Ok(()) => Ok(Some(Box::new(LockGuard { locked_dir: dir }))),
             Err(TryLockError::WouldBlock) => Ok(None),
             Err(TryLockError::Error(error)) => Err(error),
         }
@@ -79,7 +81,7 @@ impl Directory for RealDirectory {
 
     fn list(&self) -> io::Result<Vec<(String, u64)>> {
         let mut files = Vec::new();
-        for file in fs::read_dir(&self.0)? {
+        for file in fs::read_dir(&self.path)? {
             let file = file?;
             match file.metadata() {
                 // A snapshot thread may have removed its temporary file.
@@ -92,61 +94,63 @@ impl Directory for RealDirectory {
 
     fn open(&self, name: &str, create: bool) -> io::Result<Box<dyn File>> {
         let mut options = fs::File::options();
-        let path = self.0.join(name);
+        let path = self.path.join(name);
         let file = options.read(true).write(true).create(create).mode(0o600).open(&path)?;
-        let direct = if name.starts_with(super::LOG) { open_direct(&path) } else { None };
+        let direct = if name.starts_with(super::SEGMENT_PREFIX) { open_direct(&path) } else { None };
         Ok(Box::new(RealFile { file, direct, buffer: RefCell::default() }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.0.join(from), self.0.join(to))
+        fs::rename(self.path.join(from), self.path.join(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.0.join(name))
+        fs::remove_file(self.path.join(name))
     }
 
     fn sync(&self) -> io::Result<()> {
-        fs::File::open(&self.0)?.sync_all()
+        fs::File::open(&self.path)?.sync_all()
     }
 
     fn space(&self) -> io::Result<Space> {
-        let space = rustix::fs::statvfs(&self.0)?;
-        let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
-        Ok(Space { size: bytes(space.f_blocks), free: bytes(space.f_bavail) })
+        let space = rustix::fs::statvfs(&self.path)?;
+        let to_bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
+        Ok(Space { size: to_bytes(space.f_blocks), free: to_bytes(space.f_bavail) })
     }
 
     fn volume(&self) -> io::Result<Arc<Volume>> {
-        Ok(Volume::of(fs::metadata(&self.0)?.dev()))
+        Ok(Volume::for_device(fs::metadata(&self.path)?.dev()))
     }
 
-    fn pause(&self) -> io::Result<()> {
+    fn wait_for_space(&self) -> io::Result<()> {
         std::thread::sleep(RETRY_INTERVAL);
         Ok(())
     }
 }
 
 /// Unlocks explicitly on drop, because a child process shares the descriptor between fork and exec.
-struct LockGuard(fs::File);
+struct LockGuard {
+    locked_dir: fs::File,
+}
 
 impl Drop for LockGuard {
     fn drop(&mut self) {
-        let _ = self.0.unlock();
+        let _ = self.locked_dir.unlock();
     }
 }
 
 /// Returns a block-aligned slice of `length` bytes from `buffer`, for direct I/O. Reallocates
 /// `buffer` if it is too short.
-pub(super) fn aligned(buffer: &mut Vec<u8>, length: usize) -> &mut [u8] {
-    if buffer.len() < length + BLOCK {
-        *buffer = vec![0; length + BLOCK];
+pub(super) fn aligned_slice(buffer: &mut Vec<u8>, length: usize) -> &mut [u8] {
+    if buffer.len() < length + BLOCK_BYTES {
+        *buffer = vec![0; length + BLOCK_BYTES];
     }
-    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK;
+    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
     &mut buffer[start..start + length]
 }
 
 /// Maximum size of a single direct write, which bounds the copy buffer.
-const DIRECT_BYTES: usize = 1 << 20;
+const MAX_DIRECT_WRITE_BYTES: usize = 1 << 20;
 
 struct RealFile {
     file: fs::File,
@@ -158,8 +162,8 @@ struct RealFile {
 
 #[cfg(target_os = "linux")]
 fn open_direct(path: &Path) -> Option<fs::File> {
-    let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
-    fs::File::options().read(true).write(true).custom_flags(direct).open(path).ok()
+    let direct_flag = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+    fs::File::options().read(true).write(true).custom_flags(direct_flag).open(path).ok()
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -170,8 +174,8 @@ fn open_direct(_: &Path) -> Option<fs::File> {
 impl RealFile {
     fn write_direct(&self, direct: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut buffer = self.buffer.borrow_mut();
-        for (chunk, offset) in bytes.chunks(DIRECT_BYTES).zip((offset..).step_by(DIRECT_BYTES)) {
-            let copy = aligned(&mut buffer, chunk.len());
+        for (chunk, offset) in bytes.chunks(MAX_DIRECT_WRITE_BYTES).zip((offset..).step_by(MAX_DIRECT_WRITE_BYTES)) {
+            let copy = aligned_slice(&mut buffer, chunk.len());
             copy.copy_from_slice(chunk);
             direct.write_all_at(copy, offset)?;
         }

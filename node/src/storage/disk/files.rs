@@ -1,8 +1,8 @@
 //! Manages spare segments and snapshot files.
 //!
-//! The writer, the snapshot thread and the keeper (the background maintenance thread) share this state. The keeper does
-//! all slow work so that writes never wait for it: it zeroes and recycles segments, deletes files, maintains the
-//! reserve file and updates the slots.
+//! The writer, the snapshot thread and the maintenance thread share this state. The maintenance thread does all slow
+//! work so that writes never wait for it: it zeroes and recycles segments, deletes files, maintains the reserve file
+//! and updates the slots.
 
 use std::collections::VecDeque;
 use std::io;
@@ -13,42 +13,55 @@ use quorumscope_core::machine::stream::{Sink, collect, length_of};
 use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::types::{Digest, LogIndex};
 
-use super::directory::{BLOCK, Directory};
+use super::directory::{BLOCK_BYTES, Directory};
 use super::frame::{SegmentFile, SnapshotFile};
 use super::gauges::Gauges;
 use super::slots::Slots;
 use super::stored::{PartChecksums, StoredSnapshot};
-use super::volume::{RESERVE, Volume};
-use super::{DiskSettings, IoContext, io_error, is_full};
+use super::volume::{RESERVE_FILE, Volume};
+use super::{DiskSettings, IoContext, io_error, is_disk_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
 /// The first format whose snapshots may be compressed.
 const COMPRESSED_FORMAT: u8 = 17;
 
-pub(super) const LOG: &str = "log-";
-pub(super) const SNAPSHOT: &str = "snapshot-";
+pub(super) const SEGMENT_PREFIX: &str = "log-";
+pub(super) const SNAPSHOT_PREFIX: &str = "snapshot-";
 
 /// Large files are synced after each piece of this size, so a log sync waits for at most one piece.
 const SYNC_CHUNK_BYTES: usize = 512 << 10;
-/// Maximum number of segments kept for reuse. The keeper deletes the rest.
+/// Maximum number of segments kept for reuse. The maintenance thread deletes the rest.
 const MAX_SPARES: usize = 4;
 /// Initial segment size on a disk without slack. These segments grow as they are written.
-const SMALL_SEGMENT: u64 = 64 << 10;
+const SMALL_SEGMENT_BYTES: u64 = 64 << 10;
 /// Maximum number of staged snapshot files, which no log frame references yet.
 const MAX_STAGED: usize = 4;
 /// A large snapshot is left uncompressed if the slack is at least this multiple of its size.
 const AMPLE_SLACK_FACTOR: u64 = 4;
 
 /// The file name of a segment or snapshot.
-pub(super) fn name(kind: &str, number: u64) -> String {
-    format!("{kind}{number:010}")
+pub(super) fn file_name(prefix: &str, number: u64) -> String {
+    format!("{prefix}{number:010}")
 }
 
-/// Returns the number and length of each file of one kind, sorted by number.
-pub(super) fn numbered(listing: &[(String, u64)], kind: &str) -> Vec<(u64, u64)> {
-    let parse = |(name, length): &(String, u64)| Some((name.strip_prefix(kind)?.parse().ok()?, *length));
-    let mut files: Vec<_> = listing.iter().filter_map(parse).collect();
+/// A segment or snapshot file in a directory listing.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NumberedFile {
+    pub(super) number: u64,
+    pub(super) length: u64,
+}
+
+/// Returns the files whose names are `prefix` and a number, sorted by that number.
+pub(super) fn numbered_files(listing: &[(String, u64)], prefix: &str) -> Vec<NumberedFile> {
+    let mut files = Vec::new();
+    for (name, length) in listing {
+        if let Some(digits) = name.strip_prefix(prefix)
+            && let Ok(number) = digits.parse()
+        {
+            files.push(NumberedFile { number, length: *length });
+        }
+    }
     files.sort_unstable();
     files
 }
@@ -57,7 +70,7 @@ pub(super) fn numbered(listing: &[(String, u64)], kind: &str) -> Vec<(u64, u64)>
 type ChunkSink<'a> = &'a mut dyn FnMut(&[u8]) -> io::Result<()>;
 
 /// Forwards the output of `write` to `out` in pieces of [`SYNC_CHUNK_BYTES`] bytes, stopping at the first error.
-fn in_chunks(write: &dyn Fn(Sink<'_>), out: ChunkSink<'_>) -> io::Result<()> {
+fn write_in_chunks(write: &dyn Fn(Sink<'_>), out: ChunkSink<'_>) -> io::Result<()> {
     let mut chunk = Vec::new();
     let mut result = Ok(());
     write(&mut |mut bytes| {
@@ -82,7 +95,7 @@ pub(super) struct Segment {
     pub(super) number: u64,
     pub(super) length: u64,
     /// The highest entry index in the segment. The segment is obsolete once the log's base reaches it.
-    pub(super) highest: LogIndex,
+    pub(super) highest_index: LogIndex,
 }
 
 impl Segment {
@@ -111,7 +124,7 @@ pub(super) struct Inventory {
     pub(super) last_snapshot: u64,
     staged: Vec<StagedSnapshot>,
     /// Total size of the snapshots currently being written.
-    staging: u64,
+    staging_bytes: u64,
     /// The first error. The store rejects all writes after it.
     failure: Option<StoreError>,
 }
@@ -119,83 +132,83 @@ pub(super) struct Inventory {
 impl Inventory {
     /// Total size of the snapshots that occupy disk space but that the log does not reference yet.
     pub(super) fn staged_bytes(&self) -> u64 {
-        self.staging + self.staged.iter().map(|staged| staged.file.stored).sum::<u64>()
+        self.staging_bytes + self.staged.iter().map(|staged| staged.file.stored_bytes).sum::<u64>()
     }
 
     /// Takes the first spare after segment `current`, once the spares are limited to twice the `allowance`.
     pub(super) fn take_spare(&mut self, current: u64, allowance: u64) -> Option<Segment> {
         self.limit_spares(allowance.saturating_mul(2));
-        // The keeper may have finished preparing a segment after the log moved past its number.
+        // The maintenance thread may have finished preparing a segment after the log moved past its number.
         while let Some(stale) = self.spares.pop_front_if(|spare| spare.number < current) {
-            self.trash.push(name(LOG, stale.number));
+            self.trash.push(file_name(SEGMENT_PREFIX, stale.number));
         }
         self.spares.pop_front()
     }
 
-    /// Moves spare segments to the trash until their total size is at most `bytes`, or `SMALL_SEGMENT` if larger.
+    /// Moves spare segments to the trash until their total size is at most `bytes`, or `SMALL_SEGMENT_BYTES` if larger.
     fn limit_spares(&mut self, bytes: u64) {
-        while self.spares.iter().map(|spare| spare.length).sum::<u64>() > bytes.max(SMALL_SEGMENT) {
+        while self.spares.iter().map(|spare| spare.length).sum::<u64>() > bytes.max(SMALL_SEGMENT_BYTES) {
             if let Some(spare) = self.spares.pop_back() {
-                self.trash.push(name(LOG, spare.number));
+                self.trash.push(file_name(SEGMENT_PREFIX, spare.number));
             }
         }
     }
 }
 
 /// An open data directory.
-pub(super) struct Files {
+pub(super) struct StoreFiles {
     pub(super) dir: Arc<dyn Directory>,
     pub(super) volume: Arc<Volume>,
     /// The store's ID in the volume's account.
-    pub(super) number: u64,
+    pub(super) store_id: u64,
     pub(super) gauges: Arc<Gauges>,
     pub(super) segment_bytes: u64,
     /// Snapshots of at least this size are kept only on disk, not in memory.
-    large_bytes: u64,
+    large_snapshot_bytes: u64,
     pub(super) inventory: Mutex<Inventory>,
     pub(super) slots: Mutex<Slots>,
     /// The number of the last synced frame.
-    pub(super) synced: AtomicU64,
+    pub(super) synced_frame: AtomicU64,
     /// The store's secret, which identifies it in the shared log. `None` if it does not use a shared log.
     pub(super) shared_id: Option<u64>,
-    pub(super) closed: AtomicBool,
+    pub(super) is_closed: AtomicBool,
     /// Whether startup has completed.
     pub(super) is_started: AtomicBool,
     /// The size of the reserve file.
-    pub(super) reserve: Mutex<u64>,
+    pub(super) reserve_bytes: Mutex<u64>,
 }
 
-impl Files {
+impl StoreFiles {
     pub(super) fn new(
         dir: Arc<dyn Directory>,
         volume: Arc<Volume>,
-        number: u64,
+        store_id: u64,
         gauges: Arc<Gauges>,
         slots: Slots,
         settings: &DiskSettings,
     ) -> Self {
-        gauges.format.store(slots.label.format, Relaxed);
+        gauges.format.store(slots.superblock.format, Relaxed);
         let listing = dir.list().unwrap_or_default();
-        let reserve = listing.iter().find(|(name, _)| name == RESERVE).map_or(0, |(_, length)| *length);
+        let reserve_bytes = listing.iter().find(|(name, _)| name == RESERVE_FILE).map_or(0, |(_, length)| *length);
         Self {
             dir,
             volume,
-            number,
+            store_id,
             gauges,
-            segment_bytes: settings.segment_bytes.max(1).next_multiple_of(BLOCK as u64),
-            large_bytes: settings.large_snapshot_bytes,
+            segment_bytes: settings.segment_bytes.max(1).next_multiple_of(BLOCK_BYTES as u64),
+            large_snapshot_bytes: settings.large_snapshot_bytes,
             inventory: Mutex::default(),
-            synced: AtomicU64::new(slots.label.synced),
-            shared_id: slots.label.shares.then_some(slots.label.secret),
+            synced_frame: AtomicU64::new(slots.superblock.synced_frame),
+            shared_id: slots.superblock.uses_shared_log.then_some(slots.superblock.secret),
             slots: Mutex::new(slots),
-            closed: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
             is_started: AtomicBool::new(false),
-            reserve: Mutex::new(reserve),
+            reserve_bytes: Mutex::new(reserve_bytes),
         }
     }
 
     /// Runs `work` unless the store has already failed, and records any error, so a failed sync is never retried.
-    pub(super) fn guarded<T>(&self, work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(super) fn run_unless_failed<T>(&self, work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
         let failure = lock(&self.inventory).failure.clone();
         if let Some(error) = failure {
             return Err(error);
@@ -219,15 +232,15 @@ impl Files {
         is_essential: bool,
         fill: impl FnOnce(ChunkSink<'_>) -> io::Result<()>,
     ) -> io::Result<()> {
-        let temporary = format!("{name}.tmp");
-        let file = self.dir.open(&temporary, true)?;
+        let temporary_name = format!("{name}.tmp");
+        let file = self.dir.open(&temporary_name, true)?;
         let mut offset = 0;
         let written = fill(&mut |piece| {
-            if self.closed.load(Relaxed) {
+            if self.is_closed.load(Relaxed) {
                 return Err(io::Error::other("the store is closed"));
             }
             if is_essential {
-                self.write(&*file, offset, piece)?;
+                self.write_reclaiming(&*file, offset, piece)?;
             } else {
                 file.write(offset, piece)?;
             }
@@ -236,9 +249,9 @@ impl Files {
         });
         drop(file);
 
-        let renamed = written.and_then(|()| self.volume.with_space_lock(|| self.dir.rename(&temporary, name)));
+        let renamed = written.and_then(|()| self.volume.with_space_lock(|| self.dir.rename(&temporary_name, name)));
         if let Err(error) = renamed {
-            let _ = self.remove(&temporary);
+            let _ = self.remove(&temporary_name);
             return Err(error);
         }
         if let Err(error) = self.dir.sync() {
@@ -256,7 +269,7 @@ impl Files {
         write: &dyn Fn(Sink<'_>),
     ) -> Result<Blob, StoreError> {
         let length = length_of(write);
-        if self.streams(length) {
+        if self.should_stream(length) {
             return self.stage_stream(index, digest, length, write);
         }
         let data = collect(write);
@@ -273,28 +286,28 @@ impl Files {
         write: &dyn Fn(Sink<'_>),
     ) -> Result<Blob, StoreError> {
         let (file, checksums) = self.write_snapshot(length, write, false)?;
-        let stored = StoredSnapshot::open(self, name(SNAPSHOT, file.number), checksums);
+        let stored = StoredSnapshot::open(self, file_name(SNAPSHOT_PREFIX, file.number), checksums);
         self.add_staged(index, digest, file);
         Ok(Blob::of(length as usize, stored?))
     }
 
-    /// Stages a snapshot from memory, compressed if the format allows it. While the file does not fit, calls `wait`,
-    /// which returns whether to keep waiting.
+    /// Stages a snapshot from memory, compressed if the format allows it. While the file does not fit, calls
+    /// `keep_waiting`, and gives up if that returns `false`.
     pub(super) fn stage_when_fits(
         &self,
         index: LogIndex,
         digest: Digest,
         data: Vec<u8>,
-        wait: &dyn Fn() -> bool,
+        keep_waiting: &dyn Fn() -> bool,
     ) -> Result<Blob, StoreError> {
         let compressed = self.compress(&data);
-        let stored = compressed.as_ref().map_or(data.len(), Vec::len) as u64;
-        let write = || self.write_compressed(&data, compressed.as_deref(), false);
-        let mut written = write();
-        while matches!(written, Err(StoreError::Full(_))) && !self.closed.load(Relaxed) && wait() {
+        let stored_bytes = compressed.as_ref().map_or(data.len(), Vec::len) as u64;
+        let try_write = || self.write_compressed(&data, compressed.as_deref(), false);
+        let mut written = try_write();
+        while matches!(written, Err(StoreError::Full(_))) && !self.is_closed.load(Relaxed) && keep_waiting() {
             // A failed attempt discards all staged snapshots, including one that would compact this node's log.
-            if self.account(|account| account.fits(stored)) {
-                written = write();
+            if self.with_account(|account| account.fits(stored_bytes)) {
+                written = try_write();
             }
         }
         self.add_staged(index, digest, written?);
@@ -306,19 +319,19 @@ impl Files {
         inventory.staged.push(StagedSnapshot { index, digest, file });
         if inventory.staged.len() > MAX_STAGED {
             let oldest = inventory.staged.remove(0);
-            inventory.trash.push(name(SNAPSHOT, oldest.file.number));
+            inventory.trash.push(file_name(SNAPSHOT_PREFIX, oldest.file.number));
         }
     }
 
     /// Returns a durable file for the snapshot: the staged one if it exists, otherwise a newly written one.
-    pub(super) fn file_of(&self, snapshot: &Snapshot) -> Result<SnapshotFile, StoreError> {
+    pub(super) fn durable_file_for(&self, snapshot: &Snapshot) -> Result<SnapshotFile, StoreError> {
         if let Some(file) = self.take_staged(snapshot) {
             return Ok(file);
         }
 
         let data = &snapshot.data;
         let length = data.len() as u64;
-        if !self.streams(length) {
+        if !self.should_stream(length) {
             let mut bytes = data.in_memory();
             if bytes.is_none() && data.as_tree().is_some() {
                 bytes = data.load().ok();
@@ -342,7 +355,7 @@ impl Files {
             if matches && matching_file.is_none() {
                 matching_file = Some(staged.file);
             } else if staged.index <= meta.index {
-                inventory.trash.push(name(SNAPSHOT, staged.file.number));
+                inventory.trash.push(file_name(SNAPSHOT_PREFIX, staged.file.number));
             } else {
                 inventory.staged.push(staged);
             }
@@ -352,7 +365,7 @@ impl Files {
 
     /// Backs a large snapshot's data with its file instead of memory, if their checksums match.
     pub(super) fn back_with_file(self: &Arc<Self>, file: &SnapshotFile, data: &Blob) -> Result<(), StoreError> {
-        let is_large = !file.compressed && file.length >= self.large_bytes;
+        let is_large = !file.is_compressed && file.length >= self.large_snapshot_bytes;
         if !is_large {
             return Ok(());
         }
@@ -360,14 +373,15 @@ impl Files {
         let mut checksums = PartChecksums::default();
         checksums.add(&bytes);
         if checksums.checksum == file.checksum {
-            data.set_stored_copy(StoredSnapshot::open(self, name(SNAPSHOT, file.number), checksums)?);
+            data.set_stored_copy(StoredSnapshot::open(self, file_name(SNAPSHOT_PREFIX, file.number), checksums)?);
         }
         Ok(())
     }
 
     /// Whether to stream a snapshot to disk uncompressed. Compression saves space but needs all data in memory.
-    pub(super) fn streams(&self, length: u64) -> bool {
-        length >= self.large_bytes && self.account(|account| account.slack()) / AMPLE_SLACK_FACTOR >= length
+    pub(super) fn should_stream(&self, length: u64) -> bool {
+        length >= self.large_snapshot_bytes
+            && self.with_account(|account| account.slack()) / AMPLE_SLACK_FACTOR >= length
     }
 
     /// Writes a snapshot from memory, compressed if the format allows it.
@@ -391,7 +405,7 @@ impl Files {
     ) -> Result<SnapshotFile, StoreError> {
         let bytes = compressed.unwrap_or(data);
         let (file, _) = self.write_snapshot(bytes.len() as u64, &|out| out(bytes), waits_for_space)?;
-        Ok(SnapshotFile { length: data.len() as u64, compressed: compressed.is_some(), ..file })
+        Ok(SnapshotFile { length: data.len() as u64, is_compressed: compressed.is_some(), ..file })
     }
 
     /// Writes a snapshot file. If `waits_for_space` is set, blocks until there is space: the log cannot proceed without
@@ -407,33 +421,35 @@ impl Files {
             inventory.last_snapshot += 1;
             inventory.last_snapshot
         };
-        let name = name(SNAPSHOT, number);
-        let try_write = || self.write_reserved(&name, length, write).context("writing", &name);
+        let name = file_name(SNAPSHOT_PREFIX, number);
+        let try_write = || self.write_into_reserve(&name, length, write).context("writing", &name);
         let checksums = if waits_for_space { self.retry_while_full(try_write)? } else { try_write()? };
-        let file = SnapshotFile { number, stored: length, length, checksum: checksums.checksum, compressed: false };
+        let file =
+            SnapshotFile { number, stored_bytes: length, length, checksum: checksums.checksum, is_compressed: false };
         Ok((file, checksums))
     }
 
     /// Writes a snapshot using the reserved space. Fails up front if it cannot fit, because a full disk blocks the log.
-    fn write_reserved(&self, file: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<PartChecksums> {
-        lock(&self.inventory).staging += length;
-        let result = self.write_if_fits(file, length, write);
-        let is_rejected = result.as_ref().is_err_and(is_full);
-        self.set_reservation(|reservation| reservation.rejected = if is_rejected { length } else { 0 });
+    fn write_into_reserve(&self, name: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<PartChecksums> {
+        lock(&self.inventory).staging_bytes += length;
+        let result = self.write_if_fits(name, length, write);
+        let is_rejected = result.as_ref().is_err_and(is_disk_full);
+        let rejected_bytes = if is_rejected { length } else { 0 };
+        self.set_reservation(|reservation| reservation.rejected_snapshot_bytes = rejected_bytes);
 
         let mut inventory = lock(&self.inventory);
-        inventory.staging -= length;
+        inventory.staging_bytes -= length;
         if is_rejected {
             // Staged snapshots may never be referenced, so free them. A write that needs one recreates its file.
             for staged in std::mem::take(&mut inventory.staged) {
-                inventory.trash.push(name(SNAPSHOT, staged.file.number));
+                inventory.trash.push(file_name(SNAPSHOT_PREFIX, staged.file.number));
             }
         }
         result
     }
 
-    fn write_if_fits(&self, file: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<PartChecksums> {
-        let fits = || self.account(|account| account.fits(length));
+    fn write_if_fits(&self, name: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<PartChecksums> {
+        let fits = || self.with_account(|account| account.fits(length));
         if !fits() {
             // The last measurement may be out of date.
             self.measure()?;
@@ -441,13 +457,13 @@ impl Files {
                 return Err(io::ErrorKind::StorageFull.into());
             }
         }
-        if self.dir.space()?.free < length + self.account(|account| account.margin()) {
-            self.release(length)?;
+        if self.dir.space()?.free < length + self.with_account(|account| account.margin()) {
+            self.shrink_reserve(length)?;
         }
 
         let mut checksums = PartChecksums::default();
-        self.write_atomic(file, true, |write_chunk| {
-            in_chunks(write, &mut |chunk| {
+        self.write_atomic(name, true, |write_chunk| {
+            write_in_chunks(write, &mut |chunk| {
                 checksums.add(chunk);
                 write_chunk(chunk)
             })?;
@@ -460,42 +476,42 @@ impl Files {
     /// Records the last synced frame in the slots, if it has changed.
     pub(super) fn record_synced(&self) -> Result<(), StoreError> {
         let mut slots = lock(&self.slots);
-        self.guarded(|| {
-            let synced = self.synced.load(Relaxed);
-            let recorded = std::mem::replace(&mut slots.label.synced, synced);
+        self.run_unless_failed(|| {
+            let synced = self.synced_frame.load(Relaxed);
+            let recorded = std::mem::replace(&mut slots.superblock.synced_frame, synced);
             if recorded == synced {
                 return Ok(());
             }
             match slots.write() {
                 // A copy-on-write file system needs free space even for an overwrite. The next round retries.
-                Err(StoreError::Full(_)) => slots.label.synced = recorded,
+                Err(StoreError::Full(_)) => slots.superblock.synced_frame = recorded,
                 result => result?,
             }
             Ok(())
         })
     }
 
-    /// Runs one round of the keeper's maintenance. A full disk postpones the work; any other error fails the store.
+    /// Runs one round of maintenance. A full disk postpones the work; any other error fails the store.
     pub(super) fn maintain(&self) -> Result<(), StoreError> {
         self.record_synced()?;
-        self.guarded(|| match self.maintain_files() {
-            Err(error) if !is_full(&error) => Err(io_error("preparing", "the next segment", &error)),
+        self.run_unless_failed(|| match self.maintain_files() {
+            Err(error) if !is_disk_full(&error) => Err(io_error("preparing", "the next segment", &error)),
             Ok(()) | Err(_) => Ok(()),
         })
     }
 
     fn maintain_files(&self) -> io::Result<()> {
         self.clean_up()?;
-        if self.is_measurer() {
+        if self.measures_volume() {
             self.measure()?;
         }
-        self.hold_reserve()?;
+        self.maintain_reserve()?;
         self.ensure_spare()
     }
 
     /// Deletes the trash, and recycles or deletes obsolete segments.
     pub(super) fn clean_up(&self) -> io::Result<()> {
-        let allowance = self.account(|account| account.allowance());
+        let allowance = self.with_account(|account| account.spare_allowance());
         lock(&self.inventory).limit_spares(allowance.saturating_mul(2));
         let trash = std::mem::take(&mut lock(&self.inventory).trash);
         for file in &trash {
@@ -504,20 +520,24 @@ impl Files {
 
         let obsolete = std::mem::take(&mut lock(&self.inventory).obsolete);
         for segment in obsolete {
-            let old_name = name(LOG, segment.number);
-            let spares = lock(&self.inventory).spares.len();
-            let is_affordable = segment.length.saturating_mul(spares as u64 + 1) <= allowance;
-            if spares >= MAX_SPARES || segment.length < self.segment_bytes || !is_affordable {
+            let old_name = file_name(SEGMENT_PREFIX, segment.number);
+            let spare_count = lock(&self.inventory).spares.len();
+            let is_affordable = segment.length.saturating_mul(spare_count as u64 + 1) <= allowance;
+            if spare_count >= MAX_SPARES || segment.length < self.segment_bytes || !is_affordable {
                 self.remove(&old_name)?;
                 continue;
             }
-            let number = self.next_segment();
-            match self.volume.with_space_lock(|| self.dir.rename(&old_name, &name(LOG, number))) {
-                Err(error) if is_full(&error) => self.remove(&old_name)?,
+            let number = self.next_segment_number();
+            match self.volume.with_space_lock(|| self.dir.rename(&old_name, &file_name(SEGMENT_PREFIX, number))) {
+                Err(error) if is_disk_full(&error) => self.remove(&old_name)?,
                 renamed => {
                     renamed?;
                     self.dir.sync()?;
-                    lock(&self.inventory).spares.push_back(Segment { number, highest: LogIndex::ZERO, ..segment });
+                    lock(&self.inventory).spares.push_back(Segment {
+                        number,
+                        highest_index: LogIndex::ZERO,
+                        ..segment
+                    });
                 }
             }
         }
@@ -535,40 +555,40 @@ impl Files {
         }
 
         // Each segment is four times as large as the previous one, up to the configured size.
-        let growth_limit = SMALL_SEGMENT << (2 * (last_segment + 1).min(16));
+        let growth_limit = SMALL_SEGMENT_BYTES << (2 * (last_segment + 1).min(16));
         let mut length = self.segment_bytes.min(growth_limit);
         if last_segment > 0 {
             // Leave space for the snapshot that would compact the log. Without a spare, the current segment grows.
-            let (allowance, margin) = self.account(|account| (account.allowance(), account.margin()));
-            let affordable = SMALL_SEGMENT.max(allowance - allowance % SMALL_SEGMENT);
+            let (allowance, margin) = self.with_account(|account| (account.spare_allowance(), account.margin()));
+            let affordable = SMALL_SEGMENT_BYTES.max(allowance - allowance % SMALL_SEGMENT_BYTES);
             length = length.min(affordable);
             if self.dir.space()?.free < length + margin / 2 {
                 return Ok(());
             }
         }
 
-        let number = self.next_segment();
+        let number = self.next_segment_number();
         let zeros = vec![0; SYNC_CHUNK_BYTES.min(length as usize)];
-        self.write_atomic(&name(LOG, number), false, |write_chunk| {
+        self.write_atomic(&file_name(SEGMENT_PREFIX, number), false, |write_chunk| {
             for offset in (0..length).step_by(SYNC_CHUNK_BYTES) {
                 let chunk_bytes = SYNC_CHUNK_BYTES.min((length - offset) as usize);
                 write_chunk(&zeros[..chunk_bytes])?;
             }
             Ok(())
         })?;
-        lock(&self.inventory).spares.push_back(Segment { number, length, highest: LogIndex::ZERO });
+        lock(&self.inventory).spares.push_back(Segment { number, length, highest_index: LogIndex::ZERO });
         Ok(())
     }
 
     /// Creates a zero-length segment, for when the log must switch segments and has no spare.
-    pub(super) fn empty_segment(&self) -> io::Result<Segment> {
-        let number = self.next_segment();
-        self.dir.open(&name(LOG, number), true)?.sync()?;
+    pub(super) fn create_empty_segment(&self) -> io::Result<Segment> {
+        let number = self.next_segment_number();
+        self.dir.open(&file_name(SEGMENT_PREFIX, number), true)?.sync()?;
         self.dir.sync()?;
-        Ok(Segment { number, length: 0, highest: LogIndex::ZERO })
+        Ok(Segment { number, length: 0, highest_index: LogIndex::ZERO })
     }
 
-    fn next_segment(&self) -> u64 {
+    fn next_segment_number(&self) -> u64 {
         let mut inventory = lock(&self.inventory);
         inventory.last_segment += 1;
         inventory.last_segment

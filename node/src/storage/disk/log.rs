@@ -10,23 +10,23 @@ use quorumscope_core::entry::{Entries, EntryKind};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::{DiskImage, LogGap, Write};
-use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::directory::File;
-use super::files::{Files, LOG, SNAPSHOT, Segment, name};
-use super::frame::{Frame, Position, Seed};
+use super::files::{SEGMENT_PREFIX, SNAPSHOT_PREFIX, Segment, StoreFiles, file_name};
+use super::frame::{ChecksumSeed, Frame, Position};
 use super::payloads::{REFERENCES_FORMAT, WrittenPayloads};
 use super::repair::as_raft;
-use super::watermark::{WATERMARK, Watermark};
-use super::{IoContext, SYNCING, StorableState, is_full};
+use super::watermark::{WATERMARK_FILE, Watermark};
+use super::{IoContext, SYNCING, StorableState, is_disk_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
 /// Write buffers larger than this are freed after use.
-const BUFFER_BYTES: usize = 4 << 20;
+const MAX_BUFFER_BYTES: usize = 4 << 20;
 
 /// The estimated state size that an entry adds on top of its payload.
-const ENTRY_BYTES: u64 = 64;
+const ENTRY_OVERHEAD_BYTES: u64 = 64;
 
 /// The state may hold a second copy of this many bytes of recent changes, for watchers.
 const HISTORY_BYTES: u64 = 4 << 20;
@@ -39,7 +39,7 @@ const HARD_STATE_COPIES: u64 = 3;
 /// The end of the log, where the next frame is written.
 pub(super) struct LogEnd {
     /// Earlier segments that may still be needed, in order.
-    pub(super) earlier: Vec<Segment>,
+    pub(super) earlier_segments: Vec<Segment>,
     pub(super) segment: Segment,
     pub(super) offset: u64,
     /// The empty segment that the last frame names for the next one. Unlike a spare, it must not be deleted.
@@ -49,8 +49,8 @@ pub(super) struct LogEnd {
 }
 
 pub(super) struct Log<H> {
-    pub(super) files: Arc<Files>,
-    /// Whether the keeper has new work.
+    pub(super) files: Arc<StoreFiles>,
+    /// Whether the maintenance thread has new work.
     pub(super) needs_maintenance: bool,
     file: Box<dyn File>,
     watermark: Watermark,
@@ -62,7 +62,7 @@ pub(super) struct Log<H> {
     end: LogEnd,
     hard: H,
     /// The first entry of each term after the base.
-    terms: Vec<LogBase>,
+    term_starts: Vec<LogBase>,
     buffer: Vec<u8>,
     /// For each frame since the snapshot, its last index and entry bytes.
     unsaved_frames: VecDeque<(LogIndex, u64)>,
@@ -74,31 +74,31 @@ pub(super) struct Log<H> {
 }
 
 impl<H: StorableState> Log<H> {
-    /// Writes a start frame, after which the log equals `image`. The frame contains the entries from index `from`
-    /// onward and depends on the frames up to `follows`.
+    /// Writes a start frame, after which the log equals `image`. The frame contains the entries from index
+    /// `rewrite_from` onward and depends on the frames up to `depends_on`.
     pub(super) fn start(
-        files: Arc<Files>,
+        files: Arc<StoreFiles>,
         end: LogEnd,
         image: &DiskImage<H>,
-        from: LogIndex,
-        follows: u64,
+        rewrite_from: LogIndex,
+        depends_on: u64,
     ) -> Result<Self, StoreError> {
-        let label = lock(&files.slots).label.clone();
-        let watermark = Watermark::open(&*files.dir, label.secret).context("opening", WATERMARK)?;
-        let name = name(LOG, end.segment.number);
+        let superblock = lock(&files.slots).superblock.clone();
+        let watermark = Watermark::open(&*files.dir, superblock.secret).context("opening", WATERMARK_FILE)?;
+        let name = file_name(SEGMENT_PREFIX, end.segment.number);
         let file = files.dir.open(&name, false).context("opening", &name)?;
         let mut log = Self {
             files,
             needs_maintenance: false,
             file,
             watermark,
-            secret: label.secret,
-            node: label.identity.node,
-            initial_members: label.members,
+            secret: superblock.secret,
+            node: superblock.identity.node,
+            initial_members: superblock.members,
             memberships: Vec::new(),
             end,
             hard: image.hard.clone(),
-            terms: Vec::new(),
+            term_starts: Vec::new(),
             buffer: Vec::new(),
             unsaved_frames: VecDeque::new(),
             unsaved_bytes: 0,
@@ -110,7 +110,7 @@ impl<H: StorableState> Log<H> {
         position.incarnation = image.incarnation;
         position.base = image.base;
         position.last = image.base;
-        log.extend(&image.log.iter().cloned().collect())?;
+        log.track_entries(&image.log.iter().cloned().collect())?;
         if let Some(snapshot) = &image.snapshot {
             if let Some((_, file)) = log.end.position.snapshot.as_deref() {
                 log.files.back_with_file(file, &snapshot.data)?;
@@ -123,12 +123,12 @@ impl<H: StorableState> Log<H> {
         }
 
         // A Byzantine hard state contains whole batches. Avoid rewriting it, or a restart could fail on a full disk.
-        let rewrites_frames = from < LogIndex::MAX || follows < log.end.position.number;
+        let rewrites_frames = rewrite_from < LogIndex::MAX || depends_on < log.end.position.frame_number;
         let needs_full_hard_state = rewrites_frames || as_raft(&log.hard).is_some();
         let changes = if needs_full_hard_state { None } else { Some(Vec::new()) };
-        let entries = image.log.iter().filter(|entry| entry.index >= from).cloned().collect();
+        let entries = image.log.iter().filter(|entry| entry.index >= rewrite_from).cloned().collect();
         log.roll_segment(false)?;
-        log.append(follows, changes, entries)?;
+        log.append(depends_on, changes, entries)?;
         Ok(log)
     }
 
@@ -138,8 +138,8 @@ impl<H: StorableState> Log<H> {
         let mut replaced_files = Vec::new();
         let mut entries = Entries::new();
         for write in batch {
-            self.trim(write)?;
-            self.extend(&write.append)?;
+            self.compact_and_truncate(write)?;
+            self.track_entries(&write.append)?;
             entries.append(write.append.clone());
             if let Some(hard) = &write.hard {
                 self.hard.merge(hard.clone());
@@ -156,7 +156,7 @@ impl<H: StorableState> Log<H> {
 
         // Raft's term and vote are in every frame, so they can be recovered from the frames after a hole.
         let changes = if as_raft(&self.hard).is_some() { None } else { Some(changes) };
-        self.append(self.end.position.number, changes, entries)?;
+        self.append(self.end.position.frame_number, changes, entries)?;
 
         if !replaced_files.is_empty() {
             lock(&self.files.inventory).trash.extend(replaced_files);
@@ -167,7 +167,7 @@ impl<H: StorableState> Log<H> {
 
     /// Adds entries to the size estimate of the next snapshot. Truncated entries count until a snapshot covers them.
     fn count_unsaved(&mut self, entries: &Entries) {
-        let bytes: u64 = entries.iter().map(|entry| entry.payload.len() as u64 + ENTRY_BYTES).sum();
+        let bytes: u64 = entries.iter().map(|entry| entry.payload.len() as u64 + ENTRY_OVERHEAD_BYTES).sum();
         if let Some(last) = entries.last() {
             self.unsaved_frames.push_back((last.index, bytes));
         }
@@ -185,19 +185,19 @@ impl<H: StorableState> Log<H> {
             return Ok(None);
         }
 
-        let file = self.files.file_of(snapshot)?;
+        let file = self.files.durable_file_for(snapshot)?;
         self.files.back_with_file(&file, &snapshot.data)?;
         let replaced = current.replace(Arc::new((snapshot.meta.clone(), file)));
-        Ok(replaced.as_deref().map(|(_, old_file)| name(SNAPSHOT, old_file.number)))
+        Ok(replaced.as_deref().map(|(_, old_file)| file_name(SNAPSHOT_PREFIX, old_file.number)))
     }
 
     /// Writes and syncs one frame. If `changes` is `None`, the frame contains the full hard state.
-    fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Entries) -> Result<(), StoreError> {
+    fn append(&mut self, depends_on: u64, changes: Option<Vec<H>>, entries: Entries) -> Result<(), StoreError> {
         self.end.position.has_peers = self.membership().members().any(|member| member != self.node);
         let LogEnd { segment, offset, position, .. } = &mut self.end;
-        position.number += 1;
-        position.next = segment.file();
-        segment.highest = entries.iter().map(|entry| entry.index).fold(segment.highest, Ord::max);
+        position.frame_number += 1;
+        position.next_segment = segment.file();
+        segment.highest_index = entries.iter().map(|entry| entry.index).fold(segment.highest_index, Ord::max);
 
         // The first frame of a segment always has the full hard state.
         let (hard, changes) = match changes {
@@ -205,30 +205,38 @@ impl<H: StorableState> Log<H> {
             _ => (Some(self.hard.clone()), Vec::new()),
         };
         let payload_bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
-        let mut frame = Frame { follows, position: position.clone(), hard, changes, entries };
+        let mut frame = Frame { depends_on, position: position.clone(), hard, changes, entries };
         let allows_references = self.files.gauges.format.load(Relaxed) >= REFERENCES_FORMAT;
         let references = if allows_references { self.payloads.deduplicate(&mut frame) } else { Vec::new() };
 
-        let seed = Seed::new(self.secret, segment.number);
-        let seal = |frame: &Frame<H>, buffer| {
-            if references.is_empty() { seed.seal(frame, buffer) } else { seed.seal(&(frame, &references), buffer) }
+        let seed = ChecksumSeed::new(self.secret, segment.number);
+        let encode = |frame: &Frame<H>, buffer| {
+            if references.is_empty() {
+                seed.encode_frame(frame, buffer)
+            } else {
+                seed.encode_frame(&(frame, &references), buffer)
+            }
         };
-        let mut bytes = seal(&frame, std::mem::take(&mut self.buffer))?;
+        let mut bytes = encode(&frame, std::mem::take(&mut self.buffer))?;
         self.end.successor = self.choose_successor(self.end.offset + bytes.len() as u64)?;
         if let Some(successor) = self.end.successor {
-            frame.position.next = successor.file();
-            bytes = seal(&frame, bytes)?;
+            frame.position.next_segment = successor.file();
+            bytes = encode(&frame, bytes)?;
         }
 
         let LogEnd { segment, offset, position, .. } = &mut self.end;
-        let segment_error = |operation, error| super::io_error(operation, &name(LOG, segment.number), &error);
-        let write = || self.files.write(&*self.file, *offset, &bytes).map_err(|error| segment_error("writing", error));
+        let segment_error =
+            |operation, error| super::io_error(operation, &file_name(SEGMENT_PREFIX, segment.number), &error);
+        let write = || {
+            self.files.write_reclaiming(&*self.file, *offset, &bytes).map_err(|error| segment_error("writing", error))
+        };
         self.files.retry_while_full(write)?;
         self.file.sync().map_err(|error| segment_error(SYNCING, error))?;
-        self.watermark.advance(position.number)?;
-        self.files.synced.store(position.number, Relaxed);
+
+        self.watermark.advance(position.frame_number)?;
+        self.files.synced_frame.store(position.frame_number, Relaxed);
         *offset += bytes.len() as u64;
-        if bytes.capacity() <= BUFFER_BYTES {
+        if bytes.capacity() <= MAX_BUFFER_BYTES {
             self.buffer = bytes;
         }
         self.release_obsolete(payload_bytes);
@@ -249,26 +257,26 @@ impl<H: StorableState> Log<H> {
     /// Releases obsolete segments and updates the store's reservation. `payload_bytes` is the payload size of the last
     /// frame's entries.
     fn release_obsolete(&mut self, payload_bytes: u64) {
-        let LogEnd { earlier, segment, offset, successor, position } = &mut self.end;
+        let LogEnd { earlier_segments, segment, offset, successor, position } = &mut self.end;
         let files = &self.files;
         let (snapshot_index, snapshot_file_bytes, state_bytes) = match position.snapshot.as_deref() {
-            Some((meta, file)) => (meta.index, file.stored, file.length),
+            Some((meta, file)) => (meta.index, file.stored_bytes, file.length),
             None => (LogIndex::ZERO, 0, 0),
         };
 
         // Entries covered by a snapshot are only kept for slow followers, and they are still in memory.
-        let is_tight = files.account(|account| account.is_tight());
+        let is_tight = files.with_account(|account| account.is_space_tight());
         let obsolete_through = if is_tight { snapshot_index.max(position.base.index) } else { position.base.index };
-        let obsolete_count = earlier.iter().take_while(|old| old.highest <= obsolete_through).count();
+        let obsolete_count = earlier_segments.iter().take_while(|old| old.highest_index <= obsolete_through).count();
         if obsolete_count > 0 {
-            lock(&files.inventory).obsolete.extend(earlier.drain(..obsolete_count));
+            lock(&files.inventory).obsolete.extend(earlier_segments.drain(..obsolete_count));
             self.needs_maintenance = true;
         }
         while let Some((_, bytes)) = self.unsaved_frames.pop_front_if(|(last, _)| *last <= snapshot_index) {
             self.unsaved_bytes -= bytes;
         }
 
-        let earlier_bytes: u64 = earlier.iter().map(|old| old.length).sum();
+        let earlier_bytes: u64 = earlier_segments.iter().map(|old| old.length).sum();
         let log_bytes = earlier_bytes + *offset;
         files.gauges.log_bytes.store(log_bytes, Relaxed);
         files.gauges.snapshot_bytes.store(snapshot_file_bytes, Relaxed);
@@ -279,28 +287,29 @@ impl<H: StorableState> Log<H> {
         let measured_growth = files.gauges.checkpoint_bytes.load(Relaxed).saturating_sub(state_bytes);
         let estimated_growth = self.unsaved_bytes + self.unsaved_bytes.min(HISTORY_BYTES);
         files.set_reservation(|reservation| {
-            reservation.files = all_segment_bytes + snapshot_file_bytes + files.start_bytes();
-            reservation.log = log_bytes + hard_state_bytes;
-            reservation.next = snapshot_file_bytes + measured_growth.max(estimated_growth) + hard_state_bytes;
-            reservation.admitted = reservation.admitted.saturating_sub(payload_bytes);
+            reservation.live_bytes = all_segment_bytes + snapshot_file_bytes + files.startup_reserve_bytes();
+            reservation.compactable_bytes = log_bytes + hard_state_bytes;
+            reservation.next_snapshot_bytes =
+                snapshot_file_bytes + measured_growth.max(estimated_growth) + hard_state_bytes;
+            reservation.admitted_bytes = reservation.admitted_bytes.saturating_sub(payload_bytes);
         });
     }
 
-    /// Takes a spare if a frame that ends at offset `end` fills the segment. Without one, the segment grows instead.
-    fn choose_successor(&self, end: u64) -> Result<Option<Segment>, StoreError> {
+    /// Takes a spare if a frame that ends at `frame_end` fills the segment. Without one, the segment grows instead.
+    fn choose_successor(&self, frame_end: u64) -> Result<Option<Segment>, StoreError> {
         let LogEnd { segment, offset, .. } = &self.end;
         let files = &self.files;
         // Each segment starts with the full hard state. Do not let a large one fill segment after segment by itself.
-        let is_filled = end >= segment.length.min(files.segment_bytes).max(2 * self.first_hard_state_bytes);
+        let is_filled = frame_end >= segment.length.min(files.segment_bytes).max(2 * self.first_hard_state_bytes);
         if !is_filled || lock(&files.inventory).spares.is_empty() {
             return Ok(None);
         }
-        let (is_tight, allowance) = files.account(|account| (account.is_tight(), account.allowance()));
+        let (is_tight, allowance) = files.with_account(|account| (account.is_space_tight(), account.spare_allowance()));
         if is_tight && as_raft(&self.hard).is_none() {
             return Ok(None);
         }
         // A successor must never be deleted, but this frame may need the space of the spares.
-        let growth = end.saturating_sub(segment.length.max(*offset));
+        let growth = frame_end.saturating_sub(segment.length.max(*offset));
         if growth > files.dir.space().context("measuring", "free space")?.free {
             return Ok(None);
         }
@@ -312,28 +321,29 @@ impl<H: StorableState> Log<H> {
     /// If space is tight, a frame that references a new snapshot also starts a segment, because only whole segments can
     /// be freed. No earlier frame names that segment, so only the watermark and the slots reveal its loss.
     fn roll_segment(&mut self, names_snapshot: bool) -> Result<(), StoreError> {
-        let LogEnd { earlier, segment, offset, successor, .. } = &mut self.end;
+        let LogEnd { earlier_segments, segment, offset, successor, .. } = &mut self.end;
         let files = &self.files;
-        let spare = if let Some(successor) = successor.take() {
+        let new_segment = if let Some(successor) = successor.take() {
             successor
-        } else if names_snapshot && files.account(|account| account.is_tight()) {
-            let allowance = files.account(|account| account.allowance());
+        } else if names_snapshot && files.with_account(|account| account.is_space_tight()) {
+            let allowance = files.with_account(|account| account.spare_allowance());
             let spare = lock(&files.inventory).take_spare(segment.number, allowance);
             let next_segment = match spare {
                 Some(spare) => Ok(spare),
-                None => files.empty_segment(),
+                None => files.create_empty_segment(),
             };
             match next_segment {
-                Err(error) if is_full(&error) => return Ok(()),
+                Err(error) if is_disk_full(&error) => return Ok(()),
                 result => result.context("creating", "a segment")?,
             }
         } else {
             return Ok(());
         };
-        let name = name(LOG, spare.number);
+
+        let name = file_name(SEGMENT_PREFIX, new_segment.number);
         self.file = files.dir.open(&name, false).context("opening", &name)?;
-        earlier.push(Segment { length: segment.length.max(*offset), ..*segment });
-        *segment = spare;
+        earlier_segments.push(Segment { length: segment.length.max(*offset), ..*segment });
+        *segment = new_segment;
         *offset = 0;
         self.needs_maintenance = true;
         self.first_hard_state_bytes = postcard::experimental::serialized_size(&self.hard).unwrap_or_default() as u64;
@@ -341,10 +351,8 @@ impl<H: StorableState> Log<H> {
     }
 
     /// Compacts and truncates as [`DiskImage::apply`] does.
-    fn trim(&mut self, write: &Write<H>) -> Result<(), LogGap> {
+    fn compact_and_truncate(&mut self, write: &Write<H>) -> Result<(), LogGap> {
         let Position { base, last, .. } = &mut self.end.position;
-        let term_at =
-            |terms: &[LogBase], index| terms.iter().rfind(|first| first.index <= index).map(|first| first.term);
         if let Some(compact) = write.compact
             && compact != *base
         {
@@ -352,32 +360,34 @@ impl<H: StorableState> Log<H> {
                 return Err(LogGap { expected: LogIndex::MAX, found: compact.index });
             }
             let is_inside_log = base.index < compact.index && compact.index <= last.index;
-            if is_inside_log && term_at(&self.terms, compact.index) == Some(compact.term) {
-                self.terms.drain(..self.terms.partition_point(|first| first.index <= compact.index) - 1);
+            if is_inside_log && term_at(&self.term_starts, compact.index) == Some(compact.term) {
+                let started_terms = self.term_starts.partition_point(|term_start| term_start.index <= compact.index);
+                self.term_starts.drain(..started_terms - 1);
             } else {
-                self.terms.clear();
+                self.term_starts.clear();
                 *last = compact;
             }
             *base = compact;
         }
         if let Some(from) = write.truncate {
             let index = from.previous().min(last.index).max(base.index);
-            self.terms.truncate(self.terms.partition_point(|first| first.index <= index));
-            *last = LogBase { index, term: term_at(&self.terms, index).unwrap_or(base.term) };
+            self.term_starts.truncate(self.term_starts.partition_point(|term_start| term_start.index <= index));
+            *last = LogBase { index, term: term_at(&self.term_starts, index).unwrap_or(base.term) };
         }
         self.memberships.retain(|(index, _)| base.index < *index && *index <= last.index);
         Ok(())
     }
 
-    fn extend(&mut self, entries: &Entries) -> Result<(), LogGap> {
+    /// Advances the end of the log over `entries`, and records their terms and memberships.
+    fn track_entries(&mut self, entries: &Entries) -> Result<(), LogGap> {
         let last = &mut self.end.position.last;
         for entry in entries.iter() {
             if entry.index != last.index.next() {
                 return Err(LogGap { expected: last.index.next(), found: entry.index });
             }
             *last = LogBase { index: entry.index, term: entry.term };
-            if self.terms.last().is_none_or(|first| first.term != entry.term) {
-                self.terms.push(*last);
+            if self.term_starts.last().is_none_or(|term_start| term_start.term != entry.term) {
+                self.term_starts.push(*last);
             }
             if entry.kind == EntryKind::Configuration
                 && as_raft(&self.hard).is_some()
@@ -388,4 +398,10 @@ impl<H: StorableState> Log<H> {
         }
         Ok(())
     }
+}
+
+/// The term of the entry at `index`, given the first entry of each term.
+fn term_at(term_starts: &[LogBase], index: LogIndex) -> Option<Term> {
+    let term_start = term_starts.iter().rfind(|term_start| term_start.index <= index)?;
+    Some(term_start.term)
 }

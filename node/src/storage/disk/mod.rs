@@ -6,7 +6,7 @@
 //! - `payloads` avoids writing a command both in the hard state and in its entry.
 //! - `slots` holds the store's identity and the last frame known to be synced.
 //! - `watermark` records each synced frame at once, but not durably.
-//! - `files` prepares segments and writes snapshots. Its background thread is called the keeper.
+//! - `files` prepares segments and writes snapshots. It has a background thread for maintenance.
 //! - `spool` writes a snapshot that a peer is sending, and `stored` reads a large snapshot in parts.
 //! - `account` tracks free space. `volume` maintains the reserve and waits for space.
 //! - `gauges` is the handle for other threads.
@@ -51,7 +51,7 @@ use serde::{Deserialize, Serialize};
 
 pub use gauges::{Disk, DiskFaults, DiskUsage};
 pub use repair::{Damage, RepairRejection, repair};
-pub(crate) use shared::{FrameMark, Record, append};
+pub(crate) use shared::{FrameMark, Record, append_only_write};
 pub use shared::{OpenError, OpenedStore, SharedLog};
 pub use transfers::StateDirs;
 pub(crate) use transfers::{ExportError, Transfers};
@@ -59,10 +59,10 @@ pub(crate) use transfers::{ExportError, Transfers};
 use crate::os::lock;
 use crate::storage::store::{Store, StoreError};
 use directory::{Directory, Lock, RealDirectory};
-use files::{Files, LOG, SNAPSHOT, name, numbered};
+use files::{SEGMENT_PREFIX, SNAPSHOT_PREFIX, StoreFiles, file_name, numbered_files};
 use log::{Log, LogEnd};
 use recover::Recovered;
-use slots::{SLOTS, SlotData, Slots, UNFINISHED};
+use slots::{SLOTS_FILE, Slots, Superblock, UNFINISHED_SLOTS_FILE};
 
 /// The oldest on-disk format that this release reads. Formats 1 to 15 were used only before the first release.
 pub const OLDEST_FORMAT: u8 = 16;
@@ -72,7 +72,7 @@ pub const NEWEST_FORMAT: u8 = 17;
 
 const SYNCING: &str = "syncing";
 
-/// Interval at which the keeper updates the slots and measures free space.
+/// Interval at which the maintenance thread updates the slots and measures free space.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A hard state that a [`DiskStore`] can persist. Implemented by the hard state of every protocol.
@@ -95,14 +95,13 @@ pub struct Identity {
 
 impl Identity {
     /// Describes how this identity differs from `expected`, for an error message.
-    fn mismatch(&self, expected: &Self) -> String {
+    fn describe_mismatch(&self, expected: &Self) -> String {
         let describe = |identity: &Self| {
             format!("{} of the {} cluster {:016x}", identity.node, identity.protocol, identity.cluster)
         };
-        match (describe(self), describe(expected)) {
-            (found, expected) if found == expected => format!("{found} with another key"),
-            (found, expected) => format!("{found}, not to {expected}"),
-        }
+        let found = describe(self);
+        let expected = describe(expected);
+        if found == expected { format!("{found} with another key") } else { format!("{found}, not to {expected}") }
     }
 }
 
@@ -134,7 +133,7 @@ impl DiskSettings {
         }
     }
 
-    fn newest(&self) -> u8 {
+    fn newest_format(&self) -> u8 {
         self.max_format.clamp(OLDEST_FORMAT, NEWEST_FORMAT)
     }
 }
@@ -159,7 +158,7 @@ impl<H: StorableState> DiskStore<H> {
     /// Creates a store. Does not access the directory until [`Store::open`].
     #[must_use]
     pub fn new(settings: DiskSettings) -> Self {
-        let dir = Arc::new(RealDirectory(settings.dir.clone()));
+        let dir = Arc::new(RealDirectory { path: settings.dir.clone() });
         Self { dir, settings, disk: Disk::default(), open: None, is_shared: false }
     }
 
@@ -184,12 +183,13 @@ impl<H: StorableState> DiskStore<H> {
     #[must_use]
     pub fn id(&self) -> u32 {
         let Some(open) = &self.open else { return 0 };
-        let secret = lock(&open.log.files.slots).label.secret;
+        let secret = lock(&open.log.files.slots).superblock.secret;
         let Hash256(digest) = Hash256::of(&secret.to_le_bytes());
         u32::from_le_bytes([digest[0], digest[1], digest[2], digest[3]])
     }
 
-    fn lock(&self) -> Result<(Lock, Vec<(String, u64)>), StoreError> {
+    /// Locks the directory, and lists the name and length of each file.
+    fn lock_and_list(&self) -> Result<(Lock, Vec<(String, u64)>), StoreError> {
         let lock = match self.dir.lock() {
             Err(error) if error.kind() == ErrorKind::NotFound => return Err(StoreError::NotFormatted),
             lock => lock.context("locking", "the data directory")?.ok_or(StoreError::Locked)?,
@@ -199,11 +199,11 @@ impl<H: StorableState> DiskStore<H> {
         Ok((lock, self.dir.list().context("listing", "the data directory")?))
     }
 
-    fn files(&self, slots: Slots) -> Result<Arc<Files>, StoreError> {
+    fn register_files(&self, slots: Slots) -> Result<Arc<StoreFiles>, StoreError> {
         let volume = self.dir.volume().context("finding", "the data directory's file system")?;
         let dir = self.dir.clone();
-        let gauges = self.disk.0.clone();
-        Ok(volume.join(|number| Files::new(dir, volume.clone(), number, gauges, slots, &self.settings)))
+        let gauges = self.disk.gauges.clone();
+        Ok(volume.register(|store_id| StoreFiles::new(dir, volume.clone(), store_id, gauges, slots, &self.settings)))
     }
 
     fn format(&self, image: &DiskImage<H>, secret: u64) -> Result<(), StoreError> {
@@ -211,50 +211,64 @@ impl<H: StorableState> DiskStore<H> {
         image.belongs_to(identity.cluster, identity.node)?;
         let members = image.initial_members().ok_or(StoreError::NotFormatted)?.clone();
         self.dir.create().context("creating", "the data directory")?;
-        let (_lock, listing) = self.lock()?;
+        let (_lock, listing) = self.lock_and_list()?;
         if contains_store(&listing) {
             return Err(StoreError::Formatted);
         }
-        for (name, _) in listing.iter().filter(|(name, _)| is_data(name)) {
+        for (name, _) in listing.iter().filter(|(name, _)| is_data_file(name)) {
             self.dir.remove(name).context("removing", name)?;
         }
 
-        let format = self.settings.newest();
-        let label = SlotData { format, count: 0, synced: 1, retired: false, secret, identity, members, shares: false };
-        let files = self.files(Slots::create(&*self.dir, label)?)?;
+        let format = self.settings.newest_format();
+        let superblock = Superblock {
+            format,
+            generation: 0,
+            synced_frame: 1,
+            is_retired: false,
+            secret,
+            identity,
+            members,
+            uses_shared_log: false,
+        };
+        let files = self.register_files(Slots::create(&*self.dir, superblock)?)?;
         self.dir.sync().context(SYNCING, "the data directory")?;
         files.ensure_spare().context("writing", "the first segment")?;
-        let segment = lock(&files.inventory).spares.pop_front().ok_or_else(closed)?;
-        let end =
-            LogEnd { earlier: Vec::new(), segment, offset: 0, successor: None, position: frame::Position::default() };
+        let segment = lock(&files.inventory).spares.pop_front().ok_or_else(not_open_error)?;
+        let end = LogEnd {
+            earlier_segments: Vec::new(),
+            segment,
+            offset: 0,
+            successor: None,
+            position: frame::Position::default(),
+        };
         Log::start(files, end, image, LogIndex::ZERO, 0)?;
 
         // The rename commits the new store.
-        self.dir.rename(UNFINISHED, SLOTS).context("naming", SLOTS)?;
-        self.dir.sync().context("naming", SLOTS)
+        self.dir.rename(UNFINISHED_SLOTS_FILE, SLOTS_FILE).context("naming", SLOTS_FILE)?;
+        self.dir.sync().context("naming", SLOTS_FILE)
     }
 
-    fn slots(&self, listing: &[(String, u64)]) -> Result<Slots, StoreError> {
-        if listing.iter().any(|(name, _)| name == SLOTS) {
+    fn read_slots(&self, listing: &[(String, u64)]) -> Result<Slots, StoreError> {
+        if listing.iter().any(|(name, _)| name == SLOTS_FILE) {
             let slots = Slots::read(&*self.dir, &self.settings)?;
             // Writing a frame without first replaying the shared log would invalidate the entries there.
-            if slots.label.shares && !self.is_shared {
+            if slots.superblock.uses_shared_log && !self.is_shared {
                 return Err(StoreError::Foreign("a node of many groups".into()));
             }
             Ok(slots)
         } else if contains_store(listing) {
-            Err(StoreError::Unusable(format!("the file `{SLOTS}` is missing")))
+            Err(StoreError::Unusable(format!("the file `{SLOTS_FILE}` is missing")))
         } else {
             Err(StoreError::NotFormatted)
         }
     }
 
     fn mark_retired(&self) -> Result<DiskImage<H>, StoreError> {
-        let (_lock, listing) = self.lock()?;
-        let mut slots = self.slots(&listing)?;
-        slots.label.retired = true;
+        let (_lock, listing) = self.lock_and_list()?;
+        let mut slots = self.read_slots(&listing)?;
+        slots.superblock.is_retired = true;
         slots.write_both()?;
-        recover::recover(&*self.dir, &listing, &slots.label, self.settings.large_snapshot_bytes)?.image
+        recover::recover(&*self.dir, &listing, &slots.superblock, self.settings.large_snapshot_bytes)?.image
     }
 
     /// Recovers the store, lets `amend` modify the result, and persists it under the next incarnation.
@@ -263,20 +277,22 @@ impl<H: StorableState> DiskStore<H> {
         amend: impl FnOnce(&mut Recovered<H>) -> Result<(), StoreError>,
     ) -> Result<DiskImage<H>, StoreError> {
         self.open = None;
-        let (dir_lock, listing) = self.lock()?;
-        let mut slots = self.slots(&listing)?;
-        if slots.label.retired {
+        let (dir_lock, listing) = self.lock_and_list()?;
+        let mut slots = self.read_slots(&listing)?;
+        if slots.superblock.is_retired {
             return Err(StoreError::Retired);
         }
-        slots.label.shares = self.is_shared;
-        let mut recovered = recover::recover(&*self.dir, &listing, &slots.label, self.settings.large_snapshot_bytes)?;
+        slots.superblock.uses_shared_log = self.is_shared;
+        let mut recovered =
+            recover::recover(&*self.dir, &listing, &slots.superblock, self.settings.large_snapshot_bytes)?;
         let last_referenced = recovered.end.position.snapshot_number().unwrap_or(0);
         amend(&mut recovered)?;
-        let Recovered { image, end, spares, rewrite_from, follows, stored } = recovered;
+        let Recovered { image, end, spares, rewrite_from, depends_on, stored_snapshot } = recovered;
         let mut image = image?;
         image.incarnation.0 = end.position.incarnation.0.saturating_add(1);
 
-        for (name, _) in listing.iter().filter(|(name, _)| is_data(name) && name.ends_with(".tmp")) {
+        // Remove the files that a crash left unfinished.
+        for (name, _) in listing.iter().filter(|(name, _)| is_data_file(name) && name.ends_with(".tmp")) {
             match self.dir.remove(name) {
                 // After a restart within one process, the previous snapshot thread may remove its own file first.
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
@@ -285,46 +301,50 @@ impl<H: StorableState> DiskStore<H> {
         }
         // Frames will record the lengths of these segments, and a killed process may have left a length unsynced.
         for segment in spares.iter().chain(&end.successor).chain([&end.segment]) {
-            let name = name(LOG, segment.number);
+            let name = file_name(SEGMENT_PREFIX, segment.number);
             self.dir.open(&name, false).and_then(|file| file.sync()).context(SYNCING, &name)?;
         }
 
-        let files = self.files(slots)?;
-        if let Some(stored) = stored {
-            stored.attach(&files);
+        let files = self.register_files(slots)?;
+        if let Some(stored_snapshot) = stored_snapshot {
+            stored_snapshot.attach(&files);
         }
-        let snapshots = numbered(&listing, SNAPSHOT);
+
+        // Continue the numbering of files, and discard the snapshots that the log does not reference.
+        let snapshots = numbered_files(&listing, SNAPSHOT_PREFIX);
         let current_snapshot = end.position.snapshot_number();
         let mut inventory = lock(&files.inventory);
-        inventory.last_segment = numbered(&listing, LOG).last().map_or(0, |(number, _)| *number);
-        inventory.last_snapshot = snapshots.last().map_or(0, |(number, _)| *number).max(last_referenced);
+        inventory.last_segment = numbered_files(&listing, SEGMENT_PREFIX).last().map_or(0, |file| file.number);
+        inventory.last_snapshot = snapshots.last().map_or(0, |file| file.number).max(last_referenced);
         inventory.spares = spares;
-        for &(number, _) in &snapshots {
-            if Some(number) != current_snapshot {
-                inventory.trash.push(name(SNAPSHOT, number));
+        for snapshot in &snapshots {
+            if Some(snapshot.number) != current_snapshot {
+                inventory.trash.push(file_name(SNAPSHOT_PREFIX, snapshot.number));
             }
         }
         drop(inventory);
 
+        // Persist the new incarnation.
         files.measure().context("measuring", "free space")?;
-        let log = Log::start(files.clone(), end, &image, rewrite_from, follows)?;
+        let log = Log::start(files.clone(), end, &image, rewrite_from, depends_on)?;
         let mut slots = lock(&files.slots);
-        slots.label.synced = files.synced.load(Relaxed);
+        slots.superblock.synced_frame = files.synced_frame.load(Relaxed);
         slots.write_both()?;
+
         files.is_started.store(true, Relaxed);
-        self.disk.0.abandoned.store(false, Relaxed);
-        files.hold_reserve().context("holding", "the reserve")?;
-        *lock(&self.disk.0.files) = Some(Arc::downgrade(&files));
+        self.disk.gauges.is_abandoned.store(false, Relaxed);
+        files.maintain_reserve().context("holding", "the reserve")?;
+        *lock(&self.disk.gauges.files) = Some(Arc::downgrade(&files));
         self.open = Some(OpenLog { log, maintenance: None, _lock: dir_lock });
         Ok(image)
     }
 
     fn start_maintenance(&mut self) -> Result<(), StoreError> {
-        let open = self.opened()?;
+        let open = self.open_log()?;
         let files = open.log.files.clone();
-        // If the keeper fails, the next write reports the error.
+        // If the maintenance thread fails, the next write reports the error.
         let maintain = move || {
-            while !files.closed.load(Relaxed) && files.maintain().is_ok() {
+            while !files.is_closed.load(Relaxed) && files.maintain().is_ok() {
                 thread::park_timeout(MAINTENANCE_INTERVAL);
             }
         };
@@ -333,8 +353,8 @@ impl<H: StorableState> DiskStore<H> {
         Ok(())
     }
 
-    fn opened(&mut self) -> Result<&mut OpenLog<H>, StoreError> {
-        self.open.as_mut().ok_or_else(closed)
+    fn open_log(&mut self) -> Result<&mut OpenLog<H>, StoreError> {
+        self.open.as_mut().ok_or_else(not_open_error)
     }
 }
 
@@ -373,35 +393,35 @@ impl<H: StorableState> Store<H> for DiskStore<H> {
     }
 
     fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
-        let OpenLog { log, maintenance: keeper, .. } = self.open.as_mut().ok_or_else(closed)?;
+        let OpenLog { log, maintenance, .. } = self.open.as_mut().ok_or_else(not_open_error)?;
         let files = log.files.clone();
-        self.disk.write(|| files.guarded(|| log.write(batch)))?;
-        if let Some(keeper) = keeper
+        self.disk.write_with_faults(|| files.run_unless_failed(|| log.write(batch)))?;
+        if let Some(maintenance) = maintenance
             && log.needs_maintenance
         {
             log.needs_maintenance = false;
-            keeper.thread().unpark();
+            maintenance.thread().unpark();
         }
         Ok(())
     }
 
     fn idle(&mut self) -> Result<(), StoreError> {
-        let files = &self.opened()?.log.files;
+        let files = &self.open_log()?.log.files;
         // Any admitted command that has not been written by now was rejected later on.
-        files.set_reservation(|reservation| reservation.admitted = 0);
+        files.set_reservation(|reservation| reservation.admitted_bytes = 0);
         files.record_synced()
     }
 
     fn set_format(&mut self, level: u8) -> Result<(), StoreError> {
-        let known = self.settings.newest();
+        let known = self.settings.newest_format();
         if level > known {
             return Err(StoreError::NewerFormat { found: level, known });
         }
-        let files = &self.opened()?.log.files;
+        let files = &self.open_log()?.log.files;
         let mut slots = lock(&files.slots);
-        files.guarded(|| {
-            if level > slots.label.format {
-                slots.label.format = level;
+        files.run_unless_failed(|| {
+            if level > slots.superblock.format {
+                slots.superblock.format = level;
                 files.retry_while_full(|| slots.write_both())?;
                 files.gauges.format.store(level, Relaxed);
             }
@@ -416,30 +436,31 @@ impl<H: StorableState> Store<H> for DiskStore<H> {
 
 impl<H> Drop for OpenLog<H> {
     fn drop(&mut self) {
-        self.log.files.closed.store(true, Relaxed);
-        self.log.files.account(|account| account.close(self.log.files.number));
-        if let Some(keeper) = self.maintenance.take() {
-            keeper.thread().unpark();
-            let _ = keeper.join();
+        self.log.files.is_closed.store(true, Relaxed);
+        self.log.files.with_account(|account| account.close(self.log.files.store_id));
+        if let Some(maintenance) = self.maintenance.take() {
+            maintenance.thread().unpark();
+            let _ = maintenance.join();
         }
     }
 }
 
 /// Whether `dir` exists and contains a store.
 pub(crate) fn holds_store(dir: &std::path::Path) -> bool {
-    RealDirectory(dir.into()).list().is_ok_and(|listing| contains_store(&listing))
+    let directory = RealDirectory { path: dir.into() };
+    directory.list().is_ok_and(|listing| contains_store(&listing))
 }
 
-fn is_data(name: &str) -> bool {
-    name.starts_with(LOG) || name.starts_with(SNAPSHOT)
+fn is_data_file(name: &str) -> bool {
+    name.starts_with(SEGMENT_PREFIX) || name.starts_with(SNAPSHOT_PREFIX)
 }
 
 /// Whether the directory contains a store. Data files without slots count as a corrupt store, unless an interrupted
 /// `init` left them.
 fn contains_store(listing: &[(String, u64)]) -> bool {
-    let has_slots = listing.iter().any(|(name, _)| name == SLOTS);
-    let has_data = listing.iter().any(|(name, _)| is_data(name));
-    let is_unfinished = listing.iter().any(|(name, _)| name == UNFINISHED);
+    let has_slots = listing.iter().any(|(name, _)| name == SLOTS_FILE);
+    let has_data = listing.iter().any(|(name, _)| is_data_file(name));
+    let is_unfinished = listing.iter().any(|(name, _)| name == UNFINISHED_SLOTS_FILE);
     has_slots || (has_data && !is_unfinished)
 }
 
@@ -447,17 +468,17 @@ fn generate_secret() -> Result<u64, StoreError> {
     getrandom::u64().map_err(|error| StoreError::Io(format!("generating a secret: {error}")))
 }
 
-fn closed() -> StoreError {
+fn not_open_error() -> StoreError {
     StoreError::Io("the store is not open".into())
 }
 
 /// Classifies an I/O error. A failed sync is never `Full`, because it leaves the file's contents unknown.
 fn io_error(operation: &str, target: &str, error: &io::Error) -> StoreError {
     let text = format!("{operation} {target}: {error}");
-    if is_full(error) && operation != SYNCING { StoreError::Full(text) } else { StoreError::Io(text) }
+    if is_disk_full(error) && operation != SYNCING { StoreError::Full(text) } else { StoreError::Io(text) }
 }
 
-fn is_full(error: &io::Error) -> bool {
+fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 

@@ -29,14 +29,14 @@ const MAX_REMEMBERED_BYTES: usize = 32 << 20;
 struct Location {
     frame: u64,
     /// The position among the frame's large payloads.
-    payload: u64,
+    payload_position: u64,
 }
 
 /// Supplies the payload of one entry.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Reference {
     /// The position among the frame's entries.
-    entry: u64,
+    entry_position: u64,
     location: Location,
 }
 
@@ -46,7 +46,7 @@ fn large_payloads<H: Hard>(frame: &Frame<H>) -> Vec<(Location, Bytes)> {
     for hard in frame.hard.iter().chain(&frame.changes) {
         hard.visit_payloads(&mut |payload| {
             if payload.len() >= MIN_PAYLOAD_BYTES {
-                let location = Location { frame: frame.position.number, payload: payloads.len() as u64 };
+                let location = Location { frame: frame.position.frame_number, payload_position: payloads.len() as u64 };
                 payloads.push((location, payload.clone()));
             }
         });
@@ -57,8 +57,8 @@ fn large_payloads<H: Hard>(frame: &Frame<H>) -> Vec<(Location, Bytes)> {
 /// The written payloads whose entries are still to come, oldest first.
 #[derive(Default)]
 pub(super) struct WrittenPayloads {
-    queue: VecDeque<(Location, Bytes)>,
-    bytes: usize,
+    payloads: VecDeque<(Location, Bytes)>,
+    total_bytes: usize,
 }
 
 impl WrittenPayloads {
@@ -69,62 +69,67 @@ impl WrittenPayloads {
             *self = Self::default();
         }
         for (location, payload) in large_payloads(frame) {
-            self.bytes += payload.len();
-            self.queue.push_back((location, payload));
+            self.total_bytes += payload.len();
+            self.payloads.push_back((location, payload));
         }
+
         let mut references = Vec::new();
-        if self.queue.is_empty() {
+        if self.payloads.is_empty() {
             return references;
         }
-        for (position, entry) in (0..).zip(std::mem::take(&mut frame.entries).shared()) {
-            if let Some(location) = self.take(&entry.payload) {
-                references.push(Reference { entry: position, location });
+        let entries = std::mem::take(&mut frame.entries);
+        for (entry_position, entry) in (0..).zip(entries.shared()) {
+            if let Some(location) = self.take_location(&entry.payload) {
+                references.push(Reference { entry_position, location });
                 frame.entries.push(Arc::new(Entry { payload: Bytes::new(), ..Entry::clone(&entry) }));
             } else {
                 frame.entries.push(entry);
             }
         }
-        while self.bytes > MAX_REMEMBERED_BYTES {
-            self.pop();
+
+        while self.total_bytes > MAX_REMEMBERED_BYTES {
+            self.pop_oldest();
         }
         references
     }
 
     /// Finds a payload, and forgets it with all older ones, which have committed or have been abandoned. An entry shares
     /// its payload's memory with the hard state, so comparing addresses suffices.
-    fn take(&mut self, payload: &[u8]) -> Option<Location> {
+    fn take_location(&mut self, payload: &[u8]) -> Option<Location> {
         if payload.len() < MIN_PAYLOAD_BYTES {
             return None;
         }
-        let older = self.queue.iter().position(|(_, written)| std::ptr::eq(&**written, payload))?;
-        for _ in 0..older {
-            self.pop();
+        let older_count = self.payloads.iter().position(|(_, written)| std::ptr::eq(&**written, payload))?;
+        for _ in 0..older_count {
+            self.pop_oldest();
         }
-        self.pop()
+        self.pop_oldest()
     }
 
-    fn pop(&mut self) -> Option<Location> {
-        let (location, payload) = self.queue.pop_front()?;
-        self.bytes -= payload.len();
+    fn pop_oldest(&mut self) -> Option<Location> {
+        let (location, payload) = self.payloads.pop_front()?;
+        self.total_bytes -= payload.len();
         Some(location)
     }
 }
 
 /// The large payloads that recovery has read in one segment.
 #[derive(Default)]
-pub(super) struct RecoveredPayloads(BTreeMap<Location, Bytes>);
+pub(super) struct RecoveredPayloads {
+    by_location: BTreeMap<Location, Bytes>,
+}
 
 impl RecoveredPayloads {
     /// Restores the payloads of the entries in `frame`. Returns false if one was in a frame that is lost.
     pub(super) fn resolve<H: Hard>(&mut self, frame: &mut Frame<H>, references: &[Reference]) -> bool {
-        self.0.extend(large_payloads(frame));
+        self.by_location.extend(large_payloads(frame));
         if references.is_empty() {
             return true;
         }
         let mut entries: Vec<_> = frame.entries.shared().collect();
         for reference in references {
-            let Some(entry) = entries.get_mut(reference.entry as usize) else { return false };
-            let Some(payload) = self.0.get(&reference.location) else { return false };
+            let Some(entry) = entries.get_mut(reference.entry_position as usize) else { return false };
+            let Some(payload) = self.by_location.get(&reference.location) else { return false };
             Arc::make_mut(entry).payload = payload.clone();
         }
         frame.entries = entries.into_iter().collect();

@@ -10,7 +10,7 @@ use bytes::Bytes;
 /// The number of parts to prefetch after the requested one.
 const PREFETCH_PARTS: usize = 3;
 /// Maximum number of cached parts. Further transfers wait until one finishes.
-const MAX_CACHED: usize = 32;
+const MAX_CACHED_PARTS: usize = 32;
 /// How long a part stays cached after a transfer last needed it.
 const CACHE_TTL: Duration = Duration::from_secs(5);
 
@@ -40,16 +40,16 @@ impl ReadAhead {
         for number in (requested..part_count).take(PREFETCH_PARTS + 1) {
             let is_requested = number == requested;
             let new_part = Part { number, bytes: None, is_requested, last_needed: now };
-            if let Some(part) = self.find(number) {
+            if let Some(part) = self.cached_part(number) {
                 part.is_requested |= is_requested;
                 part.last_needed = now;
-            } else if self.parts.len() < MAX_CACHED {
+            } else if self.parts.len() < MAX_CACHED_PARTS {
                 self.parts.push(new_part);
             } else if is_requested && let Some(prefetched) = self.parts.iter_mut().rfind(|part| !part.is_requested) {
                 *prefetched = new_part;
             }
         }
-        self.find(requested)?.bytes.clone()
+        self.cached_part(requested)?.bytes.clone()
     }
 
     /// The part to read next. Requested parts come before prefetched ones.
@@ -62,12 +62,12 @@ impl ReadAhead {
     pub(super) fn on_read(&mut self, number: usize, bytes: Option<Bytes>) {
         if bytes.is_none() {
             self.parts.retain(|part| part.number != number);
-        } else if let Some(part) = self.find(number) {
+        } else if let Some(part) = self.cached_part(number) {
             part.bytes = bytes;
         }
     }
 
-    fn find(&mut self, number: usize) -> Option<&mut Part> {
+    fn cached_part(&mut self, number: usize) -> Option<&mut Part> {
         self.parts.iter_mut().find(|part| part.number == number)
     }
 }
@@ -76,7 +76,7 @@ impl ReadAhead {
 mod tests {
     use super::*;
 
-    const PARTS: usize = 200;
+    const PART_COUNT: usize = 200;
 
     /// Runs the transfers to completion. In each heartbeat, every transfer makes one request and the disk then reads
     /// all pending parts. Returns the number of heartbeats and reads.
@@ -85,17 +85,17 @@ mod tests {
         let mut reads = 0;
         while !transfers.is_empty() && heartbeats < 10_000 {
             let now = start + heartbeats * Duration::from_millis(100);
-            for next in &mut transfers {
-                if cache.request(now, *next, PARTS).is_some() {
-                    *next += 1;
+            for next_part in &mut transfers {
+                if cache.request(now, *next_part, PART_COUNT).is_some() {
+                    *next_part += 1;
                 }
             }
-            transfers.retain(|next| *next < PARTS);
+            transfers.retain(|next_part| *next_part < PART_COUNT);
             while let Some(number) = cache.next_unread() {
                 cache.on_read(number, Some(Bytes::new()));
                 reads += 1;
             }
-            assert!(cache.parts.len() <= MAX_CACHED);
+            assert!(cache.parts.len() <= MAX_CACHED_PARTS);
             heartbeats += 1;
         }
         (heartbeats, reads)
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn single_transfer_reads_each_part_once() {
         let mut cache = ReadAhead::default();
-        assert_eq!(run_transfers(&mut cache, Instant::now(), vec![0]), (201, PARTS));
+        assert_eq!(run_transfers(&mut cache, Instant::now(), vec![0]), (PART_COUNT as u32 + 1, PART_COUNT));
         assert_eq!(cache.parts.len(), 1);
     }
 
@@ -125,10 +125,11 @@ mod tests {
     fn parts_of_abandoned_transfers_expire() {
         let mut cache = ReadAhead::default();
         let start = Instant::now();
-        for transfer in 0..MAX_CACHED {
-            cache.request(start, 100 + 2 * transfer, PARTS);
+        for transfer in 0..MAX_CACHED_PARTS {
+            cache.request(start, 100 + 2 * transfer, PART_COUNT);
         }
         let (heartbeats, _) = run_transfers(&mut cache, start, vec![0]);
-        assert_eq!(heartbeats, 50 + 201);
+        let heartbeats_until_expiry = 50;
+        assert_eq!(heartbeats, heartbeats_until_expiry + PART_COUNT as u32 + 1);
     }
 }

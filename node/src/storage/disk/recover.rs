@@ -17,13 +17,13 @@ use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::storage::{DiskImage, StoreIdentity};
 use quorumscope_core::types::LogIndex;
 
-use super::directory::{BLOCK, Directory, File, aligned};
-use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
-use super::frame::{Frame, Position, Seed, SegmentFile, SnapshotFile};
+use super::directory::{BLOCK_BYTES, Directory, File, aligned_slice};
+use super::files::{NumberedFile, SEGMENT_PREFIX, SNAPSHOT_PREFIX, Segment, file_name, numbered_files};
+use super::frame::{ChecksumSeed, Frame, Position, SegmentFile, SnapshotFile};
 use super::log::LogEnd;
 use super::payloads::{RecoveredPayloads, Reference};
 use super::repair::{Damage, as_raft};
-use super::slots::SlotData;
+use super::slots::Superblock;
 use super::stored::StoredSnapshot;
 use super::watermark::Watermark;
 use super::{IoContext, StorableState, io_error};
@@ -39,13 +39,19 @@ pub(super) struct Recovered<H> {
     /// The first index that the start frame rewrites, or [`LogIndex::MAX`] if there is none.
     pub(super) rewrite_from: LogIndex,
     /// The last frame that the start frame depends on.
-    pub(super) follows: u64,
+    pub(super) depends_on: u64,
     /// The file that backs the image's snapshot, if the snapshot is too large to load.
-    pub(super) stored: Option<Arc<StoredSnapshot>>,
+    pub(super) stored_snapshot: Option<Arc<StoredSnapshot>>,
 }
 
 /// A snapshot's data, and its file if the data was not loaded.
 type SnapshotData = (Blob, Option<Arc<StoredSnapshot>>);
+
+#[derive(Clone, Copy)]
+struct FrameEnd {
+    segment_number: u64,
+    offset: u64,
+}
 
 /// The state after the frames read so far.
 #[derive(Default)]
@@ -55,73 +61,77 @@ struct Replay<H> {
     hard: Option<H>,
     /// Consecutive entries up to `position.last`.
     log: VecDeque<Arc<Entry>>,
-    /// The last frame's `follows`.
-    follows: u64,
+    /// The last frame's `depends_on`.
+    depends_on: u64,
     /// The lowest index of the last frame's entries.
-    lowest: Option<LogIndex>,
-    /// The last frame's segment number and end offset.
-    end: Option<(u64, u64)>,
+    lowest_index: Option<LogIndex>,
+    /// Where the last frame ends.
+    end: Option<FrameEnd>,
     /// A description of the last hole.
     hole: Option<String>,
     /// A read error with no valid frame after it.
-    unreadable: Option<StoreError>,
+    read_error: Option<StoreError>,
 }
 
-/// Replays all segments and verifies the snapshot. An uncompressed snapshot of at least `large_bytes` stays on disk.
+/// Replays all segments and verifies the snapshot. An uncompressed snapshot of at least `large_snapshot_bytes` stays on
+/// disk.
 pub(super) fn recover<H: StorableState>(
     dir: &dyn Directory,
     listing: &[(String, u64)],
-    label: &SlotData,
-    large_bytes: u64,
+    superblock: &Superblock,
+    large_snapshot_bytes: u64,
 ) -> Result<Recovered<H>, StoreError> {
     let mut replay = Replay::<H>::default();
     let mut segments = Vec::new();
     let mut buffer = Vec::new();
-    for (number, length) in numbered(listing, LOG) {
-        let highest = replay.replay_segment(dir, label.secret, number, length, &mut buffer)?;
-        segments.push(Segment { number, length, highest });
+    for NumberedFile { number, length } in numbered_files(listing, SEGMENT_PREFIX) {
+        let highest_index = replay.replay_segment(dir, superblock.secret, number, length, &mut buffer)?;
+        segments.push(Segment { number, length, highest_index });
     }
     drop(buffer);
-    if let Some(error) = replay.unreadable {
+    if let Some(error) = replay.read_error {
         return Err(error);
     }
 
-    let synced = label.synced.max(Watermark::read(dir, label.secret).unwrap_or(0));
-    let lost_tail = StoreError::LostTail { found: replay.position.number, synced };
-    let (current, offset) = match replay.end {
-        Some(end) if replay.position.number >= synced => end,
+    let synced_frame = superblock.synced_frame.max(Watermark::read(dir, superblock.secret).unwrap_or(0));
+    let lost_tail = StoreError::LostTail { found: replay.position.frame_number, synced: synced_frame };
+    let FrameEnd { segment_number: last_segment_number, offset } = match replay.end {
+        Some(end) if replay.position.frame_number >= synced_frame => end,
         _ => return Err(lost_tail),
     };
 
-    let next = find_intact(&segments, replay.position.next)?;
-    let successor = if next.number == current { None } else { Some(next) };
-    let first_spare = segments.partition_point(|segment| segment.number <= current);
+    let next_segment = find_intact_segment(&segments, replay.position.next_segment)?;
+    let successor = if next_segment.number == last_segment_number { None } else { Some(next_segment) };
+    let first_spare = segments.partition_point(|segment| segment.number <= last_segment_number);
     let mut spares = VecDeque::from(segments.split_off(first_spare));
-    spares.retain(|spare| spare.number != next.number);
+    spares.retain(|spare| spare.number != next_segment.number);
     let segment = segments.pop().ok_or(lost_tail)?;
 
     // After a kill or a failed sync, the last frame may exist only in the page cache. Syncing again
     // may not persist it, so rewrite it.
-    let (rewrite_from, follows) = if replay.position.number > synced {
-        (replay.lowest.unwrap_or(LogIndex::MAX), replay.follows)
+    let (rewrite_from, depends_on) = if replay.position.frame_number > synced_frame {
+        (replay.lowest_index.unwrap_or(LogIndex::MAX), replay.depends_on)
     } else {
-        (LogIndex::MAX, replay.position.number)
+        (LogIndex::MAX, replay.position.frame_number)
     };
-    let end = LogEnd { earlier: segments, segment, offset, successor, position: replay.position.clone() };
-    let mut stored = None;
-    let image = replay.finish(dir, label, large_bytes, &mut stored);
-    Ok(Recovered { image, end, spares, rewrite_from, follows, stored })
+    let end = LogEnd { earlier_segments: segments, segment, offset, successor, position: replay.position.clone() };
+    let mut stored_snapshot = None;
+    let image = replay.finish(dir, superblock, large_snapshot_bytes, &mut stored_snapshot);
+    Ok(Recovered { image, end, spares, rewrite_from, depends_on, stored_snapshot })
 }
 
 /// Returns the segment that the last frame names, unless it was deleted or truncated. The lost frames may have held
 /// votes, which no peer can restore.
-fn find_intact(segments: &[Segment], expected: SegmentFile) -> Result<Segment, StoreError> {
+fn find_intact_segment(segments: &[Segment], expected: SegmentFile) -> Result<Segment, StoreError> {
     let problem = match segments.iter().find(|segment| segment.number == expected.number) {
         Some(segment) if segment.length >= expected.length => return Ok(*segment),
         Some(segment) => format!("was truncated from {} to {} bytes", expected.length, segment.length),
         None => "is missing".into(),
     };
-    Err(StoreError::Unusable(format!("{} {problem}, so the end of the log may be lost", name(LOG, expected.number))))
+    Err(StoreError::Unusable(format!(
+        "{} {problem}, so the end of the log may be lost",
+        file_name(SEGMENT_PREFIX, expected.number)
+    )))
 }
 
 impl<H: StorableState> Replay<H> {
@@ -134,38 +144,40 @@ impl<H: StorableState> Replay<H> {
         length: u64,
         buffer: &mut Vec<u8>,
     ) -> Result<LogIndex, StoreError> {
-        let name = name(LOG, number);
-        let seed = Seed::new(secret, number);
+        let name = file_name(SEGMENT_PREFIX, number);
+        let seed = ChecksumSeed::new(secret, number);
         let file = dir.open(&name, false).context("opening", &name)?;
-        let bytes = aligned(buffer, length as usize);
-        let mut unreadable = None;
+        let bytes = aligned_slice(buffer, length as usize);
+        let mut read_error = None;
+
+        // If the segment cannot be read at once, read it block by block, with zeros for the bad blocks.
         if file.read(0, bytes).is_err() {
-            for (block, offset) in bytes.chunks_mut(BLOCK).zip((0..).step_by(BLOCK)) {
+            for (block, offset) in bytes.chunks_mut(BLOCK_BYTES).zip((0..).step_by(BLOCK_BYTES)) {
                 if let Err(error) = file.read(offset as u64, block) {
                     block.fill(0);
-                    unreadable = Some((offset, io_error("reading", &name, &error)));
+                    read_error = Some((offset, io_error("reading", &name, &error)));
                 }
             }
         }
 
         let mut offset = 0;
         let mut last_frame_end = 0;
-        let mut highest = LogIndex::ZERO;
+        let mut highest_index = LogIndex::ZERO;
         let mut payloads = RecoveredPayloads::default();
         while offset < bytes.len() {
-            let Some((body, frame_bytes)) = seed.unseal(&bytes[offset..]) else {
-                offset += BLOCK;
+            let Some((body, frame_bytes)) = seed.decode_frame(&bytes[offset..]) else {
+                offset += BLOCK_BYTES;
                 continue;
             };
-            let (mut frame, references) = decode::<H>(body).map_err(|_| {
+            let (mut frame, references) = decode_body::<H>(body).map_err(|_| {
                 StoreError::Unusable(format!("{name} contains a frame of an unknown kind at byte {offset}"))
             })?;
-            if frame.follows > self.position.number {
+            if frame.depends_on > self.position.frame_number {
                 self.hole = Some(format!("frames are missing or damaged before byte {offset} of {name}"));
                 self.hard = None;
                 self.log.clear();
             }
-            highest = frame.entries.iter().map(|entry| entry.index).fold(highest, Ord::max);
+            highest_index = frame.entries.iter().map(|entry| entry.index).fold(highest_index, Ord::max);
             if !payloads.resolve(&mut frame, &references) {
                 // A payload was in a hole, so these entries are lost too.
                 frame.entries = Entries::new();
@@ -174,22 +186,22 @@ impl<H: StorableState> Replay<H> {
             self.apply(frame);
             offset += frame_bytes;
             last_frame_end = offset;
-            self.end = Some((number, offset as u64));
-            self.unreadable = None;
+            self.end = Some(FrameEnd { segment_number: number, offset: offset as u64 });
+            self.read_error = None;
         }
 
         // An unreadable block before a valid frame is just a bad block. At the tail it may hide an acknowledged frame.
-        if let Some((block_offset, error)) = unreadable
+        if let Some((block_offset, error)) = read_error
             && block_offset >= last_frame_end
         {
-            self.unreadable = Some(error);
+            self.read_error = Some(error);
         }
-        Ok(highest)
+        Ok(highest_index)
     }
 
     fn apply(&mut self, frame: Frame<H>) {
-        self.follows = frame.follows;
-        self.lowest = frame.entries.iter().map(|entry| entry.index).min();
+        self.depends_on = frame.depends_on;
+        self.lowest_index = frame.entries.iter().map(|entry| entry.index).min();
         self.position = frame.position;
         if frame.hard.is_some() {
             self.hard = frame.hard;
@@ -223,22 +235,22 @@ impl<H: StorableState> Replay<H> {
     fn finish(
         mut self,
         dir: &dyn Directory,
-        label: &SlotData,
-        large_bytes: u64,
-        stored: &mut Option<Arc<StoredSnapshot>>,
+        superblock: &Superblock,
+        large_snapshot_bytes: u64,
+        stored_snapshot: &mut Option<Arc<StoredSnapshot>>,
     ) -> Result<DiskImage<H>, StoreError> {
         let Position { incarnation, mut base, last, snapshot: snapshot_file, has_peers, .. } = self.position.clone();
-        let cluster = label.identity.cluster;
-        let node = label.identity.node;
-        let raft = self.hard.as_ref().and_then(as_raft).cloned();
-        let damaged = |detail: String| match &raft {
-            Some(raft) => StoreError::Damaged(Damage {
+        let cluster = superblock.identity.cluster;
+        let node = superblock.identity.node;
+        let raft_state = self.hard.as_ref().and_then(as_raft).cloned();
+        let damage_error = |detail: String| match &raft_state {
+            Some(raft_state) => StoreError::Damaged(Damage {
                 detail,
                 cluster,
                 node,
-                term: raft.current_term,
-                vote: raft.voted_for,
-                promise: raft.promise,
+                term: raft_state.current_term,
+                vote: raft_state.voted_for,
+                promise: raft_state.promise,
                 last,
                 has_peers,
             }),
@@ -247,8 +259,8 @@ impl<H: StorableState> Replay<H> {
 
         let snapshot = match snapshot_file.as_deref() {
             Some((meta, file)) => {
-                let (data, backing_file) = read_snapshot(dir, file, large_bytes)?.map_err(damaged)?;
-                *stored = backing_file;
+                let (data, backing_file) = read_snapshot(dir, file, large_snapshot_bytes)?.map_err(damage_error)?;
+                *stored_snapshot = backing_file;
                 Some(Arc::new(Snapshot { meta: meta.clone(), data }))
             }
             None => None,
@@ -266,17 +278,17 @@ impl<H: StorableState> Replay<H> {
 
         let hard = match self.hard {
             Some(hard) if last_missing <= base.index => hard,
-            _ => return Err(damaged(self.hole.unwrap_or_else(|| "entries are missing".into()))),
+            _ => return Err(damage_error(self.hole.unwrap_or_else(|| "entries are missing".into()))),
         };
-        let format = Some(Arc::new(StoreIdentity { cluster, node, members: label.members.clone() }));
+        let format = Some(Arc::new(StoreIdentity { cluster, node, members: superblock.members.clone() }));
         Ok(DiskImage { format, incarnation, hard, log: self.log.into(), base, snapshot })
     }
 }
 
 /// Decodes a frame, and the references after it if there are any.
-fn decode<H: StorableState>(body: &[u8]) -> postcard::Result<(Frame<H>, Vec<Reference>)> {
-    let (frame, rest) = postcard::take_from_bytes(body)?;
-    let references = if rest.is_empty() { Vec::new() } else { postcard::from_bytes(rest)? };
+fn decode_body<H: StorableState>(body: &[u8]) -> postcard::Result<(Frame<H>, Vec<Reference>)> {
+    let (frame, after_frame) = postcard::take_from_bytes(body)?;
+    let references = if after_frame.is_empty() { Vec::new() } else { postcard::from_bytes(after_frame)? };
     Ok((frame, references))
 }
 
@@ -284,14 +296,14 @@ fn decode<H: StorableState>(body: &[u8]) -> postcard::Result<(Frame<H>, Vec<Refe
 fn read_snapshot(
     dir: &dyn Directory,
     expected: &SnapshotFile,
-    large_bytes: u64,
+    large_snapshot_bytes: u64,
 ) -> Result<Result<SnapshotData, String>, StoreError> {
-    let name = name(SNAPSHOT, expected.number);
+    let name = file_name(SNAPSHOT_PREFIX, expected.number);
     let file = match dir.open(&name, false) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Err(format!("{name} is missing"))),
         file => file.context("opening", &name)?,
     };
-    Ok(match verify_snapshot(file, &name, expected, large_bytes) {
+    Ok(match verify_snapshot(file, &name, expected, large_snapshot_bytes) {
         Ok(Some(data)) => Ok(data),
         Ok(None) => Err(format!("{name} does not match its checksum")),
         Err(error) => Err(format!("{name} cannot be read ({error})")),
@@ -303,24 +315,28 @@ fn verify_snapshot(
     file: Box<dyn File>,
     name: &str,
     expected: &SnapshotFile,
-    large_bytes: u64,
+    large_snapshot_bytes: u64,
 ) -> io::Result<Option<SnapshotData>> {
-    let length = expected.stored as usize;
-    if !expected.compressed && expected.stored >= large_bytes {
-        let Some(stored) = StoredSnapshot::verify(file, name.to_owned(), length, expected.checksum)? else {
+    let length = expected.stored_bytes as usize;
+    if !expected.is_compressed && expected.stored_bytes >= large_snapshot_bytes {
+        let Some(stored_snapshot) = StoredSnapshot::verify(file, name.to_owned(), length, expected.checksum)? else {
             return Ok(None);
         };
-        return Ok(Some((Blob::of(length, stored.clone()), Some(stored))));
+        return Ok(Some((Blob::of(length, stored_snapshot.clone()), Some(stored_snapshot))));
     }
     let mut bytes = vec![0; length];
     file.read(0, &mut bytes)?;
-    Ok(unpack(bytes, expected).map(|data| (data.into(), None)))
+    Ok(verify_and_decompress(bytes, expected).map(|data| (data.into(), None)))
 }
 
 /// Verifies a file's bytes, and decompresses them if necessary.
-fn unpack(bytes: Vec<u8>, expected: &SnapshotFile) -> Option<Vec<u8>> {
+fn verify_and_decompress(bytes: Vec<u8>, expected: &SnapshotFile) -> Option<Vec<u8>> {
     if crc32c::crc32c(&bytes) != expected.checksum {
         return None;
     }
-    if expected.compressed { lz4_flex::block::decompress(&bytes, expected.length as usize).ok() } else { Some(bytes) }
+    if expected.is_compressed {
+        lz4_flex::block::decompress(&bytes, expected.length as usize).ok()
+    } else {
+        Some(bytes)
+    }
 }

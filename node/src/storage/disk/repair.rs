@@ -65,9 +65,9 @@ pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<H
         return Err(RepairRejection::Incomplete);
     }
 
-    let last = peer.log.last().map_or(peer.base, |entry| LogBase { index: entry.index, term: entry.term });
-    if (last.term, last.index) < (damage.last.term, damage.last.index) {
-        return Err(RepairRejection::Behind(last));
+    let peer_last = peer.log.last().map_or(peer.base, |entry| LogBase { index: entry.index, term: entry.term });
+    if (peer_last.term, peer_last.index) < (damage.last.term, damage.last.index) {
+        return Err(RepairRejection::Behind(peer_last));
     }
 
     let current_term = damage.term.max(peer.hard.current_term);

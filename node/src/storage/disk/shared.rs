@@ -19,16 +19,16 @@ use super::{DiskSettings, DiskStore, Identity};
 use crate::storage::store::StoreError;
 
 /// The shared log's directory, a sibling of the groups' directories.
-const DIR: &str = "shared";
+const SHARED_DIR: &str = "shared";
 
 /// Groups copy their entries out of the shared log after each segment. Small segments keep that pause short.
-const SEGMENT_BYTES: u64 = 4 << 20;
+const MAX_SEGMENT_BYTES: u64 = 4 << 20;
 
 /// The last frame of a group's own store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FrameMark {
     /// The store's secret. It changes with each formatting, which invalidates the records of a previous store.
-    pub(crate) store: u64,
+    pub(crate) store_secret: u64,
     pub(crate) frame: u64,
 }
 
@@ -61,7 +61,7 @@ impl From<StoreError> for OpenError {
 pub struct SharedLog {
     pub(crate) store: DiskStore<HardState>,
     /// The last index at startup. No group needs any entry up to this index.
-    pub(crate) last: LogIndex,
+    pub(crate) last_index: LogIndex,
 }
 
 impl SharedLog {
@@ -75,7 +75,7 @@ impl SharedLog {
     /// [`StoreError::NotFormatted`] if `groups` is empty.
     pub fn open(groups: &[DiskSettings]) -> Result<(Self, Vec<OpenedStore>), OpenError> {
         let stores = groups.iter().cloned().map(DiskStore::new).collect();
-        let (mut log, mut groups) = Self::start(log_store(groups)?, stores, super::generate_secret()?)?;
+        let (mut log, mut groups) = Self::start(new_log_store(groups)?, stores, super::generate_secret()?)?;
         log.store.start_maintenance()?;
         for (store, _) in &mut groups {
             store.start_maintenance()?;
@@ -92,7 +92,7 @@ impl SharedLog {
     /// [`StoreError::RepairRejected`] if the image is not safe to use. Otherwise as for [`Self::open`].
     pub fn repair(groups: &[DiskSettings], position: usize, peer: DiskImage<HardState>) -> Result<(), StoreError> {
         let store = DiskStore::new(groups.get(position).ok_or(StoreError::NotFormatted)?.clone());
-        Self::repair_store(log_store(groups)?, store, peer)
+        Self::repair_store(new_log_store(groups)?, store, peer)
     }
 
     /// The group may have acknowledged entries that are only in the shared log, so the image must cover those too.
@@ -103,17 +103,17 @@ impl SharedLog {
     ) -> Result<(), StoreError> {
         store.is_shared = true;
         let secret = {
-            let (_lock, listing) = store.lock()?;
-            store.slots(&listing)?.label.secret
+            let (_lock, listing) = store.lock_and_list()?;
+            store.read_slots(&listing)?.superblock.secret
         };
-        let records = records(&log.start(|_| Ok(()))?)?;
-        let group_records = records.iter().filter(|record| record.after.store == secret);
+        let records = decode_records(&log.start(|_| Ok(()))?)?;
+        let group_records = records.iter().filter(|record| record.after.store_secret == secret);
 
         store.start(|recovered| {
             let Err(StoreError::Damaged(damage)) = &mut recovered.image else {
                 return merge_records(recovered, group_records);
             };
-            let last_frame = recovered.end.position.number;
+            let last_frame = recovered.end.position.frame_number;
             for Record { after, entries } in group_records {
                 if after.frame > last_frame {
                     return Err(StoreError::LostTail { found: last_frame, synced: after.frame });
@@ -141,17 +141,18 @@ impl SharedLog {
         secret: u64,
     ) -> Result<(Self, Vec<OpenedStore>), OpenError> {
         let mut secrets = Vec::new();
-        let mut is_needed = false;
+        let mut must_exist = false;
         for store in &mut stores {
             store.is_shared = true;
-            let (_lock, listing) = store.lock()?;
-            let label = store.slots(&listing)?.label;
-            is_needed |= label.shares;
-            secrets.push(label.secret);
+            let (_lock, listing) = store.lock_and_list()?;
+            let superblock = store.read_slots(&listing)?.superblock;
+            must_exist |= superblock.uses_shared_log;
+            secrets.push(superblock.secret);
         }
+
         let image = match log.start(|_| Ok(())) {
-            Err(StoreError::NotFormatted) if is_needed => {
-                return Err(StoreError::Unusable(format!("the directory `{DIR}` is missing or empty")).into());
+            Err(StoreError::NotFormatted) if must_exist => {
+                return Err(StoreError::Unusable(format!("the directory `{SHARED_DIR}` is missing or empty")).into());
             }
             Err(StoreError::NotFormatted) => {
                 let Identity { cluster, node, .. } = log.settings.identity;
@@ -161,37 +162,39 @@ impl SharedLog {
             image => image?,
         };
 
-        let records = records(&image)?;
+        let records = decode_records(&image)?;
         let mut groups = Vec::new();
         for (position, (mut store, secret)) in stores.into_iter().zip(secrets).enumerate() {
-            let group_records = records.iter().filter(|record| record.after.store == secret);
+            let group_records = records.iter().filter(|record| record.after.store_secret == secret);
             match store.start(|recovered| merge_records(recovered, group_records)) {
                 Ok(group_image) => groups.push((store, group_image)),
                 Err(error) => return Err(OpenError { group: Some(position), error }),
             }
         }
-        Ok((Self { store: log, last: image.last_index() }, groups))
+        Ok((Self { store: log, last_index: image.last_index() }, groups))
     }
 }
 
 /// Creates the shared log's store, beside the first group's.
-fn log_store(groups: &[DiskSettings]) -> Result<DiskStore<HardState>, StoreError> {
+fn new_log_store(groups: &[DiskSettings]) -> Result<DiskStore<HardState>, StoreError> {
     let first = groups.first().ok_or(StoreError::NotFormatted)?;
     Ok(DiskStore::new(DiskSettings {
-        dir: first.dir.with_file_name(DIR),
+        dir: first.dir.with_file_name(SHARED_DIR),
         identity: Identity { protocol: "shared log".into(), ..first.identity.clone() },
-        segment_bytes: first.segment_bytes.min(SEGMENT_BYTES),
+        segment_bytes: first.segment_bytes.min(MAX_SEGMENT_BYTES),
         // The shared log needs no newer format, so it opens under any `max_format`.
         max_format: super::OLDEST_FORMAT,
         ..*first
     }))
 }
 
-fn records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {
+fn decode_records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {
     let mut records = Vec::new();
     for entry in &image.log {
         let Ok(entry_records) = postcard::from_bytes::<Vec<Record>>(&entry.payload) else {
-            return Err(StoreError::Unusable(format!("the directory `{DIR}` contains a record of an unknown kind")));
+            return Err(StoreError::Unusable(format!(
+                "the directory `{SHARED_DIR}` contains a record of an unknown kind"
+            )));
         };
         records.extend(entry_records);
     }
@@ -204,7 +207,7 @@ fn merge_records<'a>(
     records: impl Iterator<Item = &'a Record>,
 ) -> Result<(), StoreError> {
     let Ok(image) = &mut recovered.image else { return Ok(()) };
-    let last_frame = recovered.end.position.number;
+    let last_frame = recovered.end.position.frame_number;
     for Record { after, entries } in records {
         if after.frame > last_frame {
             return Err(StoreError::LostTail { found: last_frame, synced: after.frame });
@@ -214,13 +217,13 @@ fn merge_records<'a>(
         {
             recovered.rewrite_from = recovered.rewrite_from.min(first.index);
             let write_id = WriteId { incarnation: Incarnation(0), sequence: 0 };
-            storage::change_log(&mut image.base, &mut image.log, &append(write_id, entries.clone()))?;
+            storage::change_log(&mut image.base, &mut image.log, &append_only_write(write_id, entries.clone()))?;
         }
     }
     Ok(())
 }
 
 /// Builds a write that only appends entries.
-pub(crate) fn append(write_id: WriteId, append: Entries) -> Write<HardState> {
-    Write { write_id, hard: None, truncate: None, append, snapshot: None, compact: None }
+pub(crate) fn append_only_write(write_id: WriteId, entries: Entries) -> Write<HardState> {
+    Write { write_id, hard: None, truncate: None, append: entries, snapshot: None, compact: None }
 }

@@ -21,7 +21,7 @@ use crate::os::lock;
 const SPACE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Maximum number of chunks that wait for the disk. After a full queue, the transfer resumes with the next heartbeat.
-const QUEUED_CHUNKS: usize = 16;
+const MAX_QUEUED_CHUNKS: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct IncomingFile {
@@ -31,24 +31,25 @@ pub(super) struct IncomingFile {
 
 impl Spool for Disk {
     /// Declines a snapshot that is not streamed and fits with space to spare. The writer stores that one from memory.
-    fn create(&self, meta: &SnapshotMeta, total: u64) -> Option<Arc<dyn SpoolFile>> {
+    fn create(&self, meta: &SnapshotMeta, total_bytes: u64) -> Option<Arc<dyn SpoolFile>> {
         let files = self.files()?;
-        let streams = files.streams(total);
-        if !streams && files.account(|account| account.fits(total.saturating_mul(2))) {
+        let should_stream = files.should_stream(total_bytes);
+        if !should_stream && files.with_account(|account| account.fits(total_bytes.saturating_mul(2))) {
             return None;
         }
-        let (chunks, queue) = sync_channel(QUEUED_CHUNKS);
+
+        let (chunks, queue) = sync_channel(MAX_QUEUED_CHUNKS);
         let status = Arc::new(Mutex::new(SpoolStatus::Writing));
         let index = meta.index;
         let digest = meta.digest;
         let thread_status = Arc::clone(&status);
-        let write = move || {
-            let staged = if streams {
-                files.stage_stream(index, digest, total, &|out| forward(&queue, total, out))
+        let write_file = move || {
+            let staged = if should_stream {
+                files.stage_stream(index, digest, total_bytes, &|out| forward_chunks(&queue, total_bytes, out))
             } else {
                 let mut data = Vec::new();
-                forward(&queue, total, &mut |chunk| data.extend_from_slice(chunk));
-                if data.len() as u64 != total {
+                forward_chunks(&queue, total_bytes, &mut |chunk| data.extend_from_slice(chunk));
+                if data.len() as u64 != total_bytes {
                     return;
                 }
                 files.stage_when_fits(index, digest, data, &|| wait_for_space(&queue, &thread_status))
@@ -62,18 +63,18 @@ impl Spool for Disk {
             };
             *lock(&thread_status) = outcome;
         };
-        std::thread::Builder::new().name("spool".into()).spawn(write).ok()?;
+        std::thread::Builder::new().name("spool".into()).spawn(write_file).ok()?;
         Some(Arc::new(IncomingFile { chunks, status }))
     }
 }
 
-/// Passes `total` bytes from `queue` to `out`, or fewer if the transfer is abandoned.
-fn forward(queue: &Receiver<Bytes>, total: u64, out: Sink<'_>) {
-    let mut written = 0;
-    while written < total
+/// Passes `total_bytes` from `queue` to `out`, or fewer if the transfer is abandoned.
+fn forward_chunks(queue: &Receiver<Bytes>, total_bytes: u64, out: Sink<'_>) {
+    let mut forwarded_bytes = 0;
+    while forwarded_bytes < total_bytes
         && let Ok(chunk) = queue.recv()
     {
-        written += chunk.len() as u64;
+        forwarded_bytes += chunk.len() as u64;
         out(&chunk);
     }
 }

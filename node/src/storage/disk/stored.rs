@@ -12,7 +12,7 @@ use quorumscope_core::snapshot::Source;
 
 use super::IoContext;
 use super::directory::File;
-use super::files::Files;
+use super::files::StoreFiles;
 use super::read_ahead::ReadAhead;
 use crate::os::lock;
 use crate::storage::store::StoreError;
@@ -29,40 +29,40 @@ pub(super) struct PartChecksums {
     pub(super) length: usize,
     /// CRC32C of the file.
     pub(super) checksum: u32,
-    parts: Vec<u32>,
+    part_checksums: Vec<u32>,
     /// The first part, kept in memory so that a transfer can start immediately.
-    first: Vec<u8>,
+    first_part: Vec<u8>,
 }
 
 impl PartChecksums {
     pub(super) fn add(&mut self, mut bytes: &[u8]) {
         self.checksum = crc32c::crc32c_append(self.checksum, bytes);
         while !bytes.is_empty() {
-            let number = self.length / PART_BYTES;
+            let part_number = self.length / PART_BYTES;
             let remaining_in_part = PART_BYTES - self.length % PART_BYTES;
-            let (piece, rest) = bytes.split_at(bytes.len().min(remaining_in_part));
-            bytes = rest;
-            self.parts.resize(number + 1, 0);
-            self.parts[number] = crc32c::crc32c_append(self.parts[number], piece);
-            if number == 0 {
-                self.first.extend_from_slice(piece);
+            let (piece, remaining) = bytes.split_at(bytes.len().min(remaining_in_part));
+            bytes = remaining;
+            self.part_checksums.resize(part_number + 1, 0);
+            self.part_checksums[part_number] = crc32c::crc32c_append(self.part_checksums[part_number], piece);
+            if part_number == 0 {
+                self.first_part.extend_from_slice(piece);
             }
             self.length += piece.len();
         }
     }
 }
 
-/// An uncompressed snapshot file. Stays readable after the keeper has unlinked it.
+/// An uncompressed snapshot file. Stays readable after the maintenance thread has unlinked it.
 pub(super) struct StoredSnapshot {
     name: String,
     /// `None` only during the drop.
     file: Mutex<Option<Box<dyn File>>>,
     length: usize,
-    checksums: Vec<u32>,
-    first: Bytes,
+    part_checksums: Vec<u32>,
+    first_part: Bytes,
     cache: Mutex<PartCache>,
     /// The store to fail if a part is corrupt. Unset while the store is being recovered.
-    files: OnceLock<Weak<Files>>,
+    files: OnceLock<Weak<StoreFiles>>,
 }
 
 #[derive(Default)]
@@ -73,8 +73,13 @@ struct PartCache {
 }
 
 impl StoredSnapshot {
-    pub(super) fn open(files: &Arc<Files>, name: String, checksums: PartChecksums) -> Result<Arc<Self>, StoreError> {
-        let stored = Self::new(files.dir.open(&name, false).context("opening", &name)?, name, checksums);
+    pub(super) fn open(
+        files: &Arc<StoreFiles>,
+        name: String,
+        checksums: PartChecksums,
+    ) -> Result<Arc<Self>, StoreError> {
+        let file = files.dir.open(&name, false).context("opening", &name)?;
+        let stored = Self::new(file, name, checksums);
         stored.attach(files);
         Ok(stored)
     }
@@ -100,22 +105,31 @@ impl StoredSnapshot {
     }
 
     pub(super) fn new(file: Box<dyn File>, name: String, checksums: PartChecksums) -> Arc<Self> {
-        let PartChecksums { length, parts: checksums, first, .. } = checksums;
+        let PartChecksums { length, part_checksums, first_part, .. } = checksums;
         let file = Mutex::new(Some(file));
-        let first = first.into();
-        Arc::new(Self { name, file, length, checksums, first, cache: Mutex::default(), files: OnceLock::new() })
+        let first_part = first_part.into();
+        Arc::new(Self {
+            name,
+            file,
+            length,
+            part_checksums,
+            first_part,
+            cache: Mutex::default(),
+            files: OnceLock::new(),
+        })
     }
 
     /// Sets the store that fails if a part is corrupt.
-    pub(super) fn attach(&self, files: &Arc<Files>) {
+    pub(super) fn attach(&self, files: &Arc<StoreFiles>) {
         self.files.get_or_init(|| Arc::downgrade(files));
     }
 
-    fn read_part(&self, number: usize) -> Option<Bytes> {
-        let checksum = *self.checksums.get(number)?;
-        let start = number * PART_BYTES;
+    fn read_part(&self, part_number: usize) -> Option<Bytes> {
+        let checksum = *self.part_checksums.get(part_number)?;
+        let start = part_number * PART_BYTES;
         let mut bytes = vec![0; PART_BYTES.min(self.length - start)];
-        let error = match lock(&self.file).as_ref()?.read(start as u64, &mut bytes).context("reading", &self.name) {
+        let read_result = lock(&self.file).as_ref()?.read(start as u64, &mut bytes);
+        let error = match read_result.context("reading", &self.name) {
             Ok(()) if crc32c::crc32c(&bytes) == checksum => return Some(bytes.into()),
             Ok(()) => StoreError::Io(format!("{} does not match its checksum", self.name)),
             Err(error) => error,
@@ -123,7 +137,7 @@ impl StoredSnapshot {
 
         // Fail the store, so that the node stops.
         let files = self.files.get()?.upgrade()?;
-        let _ = files.guarded::<()>(|| Err(error));
+        let _ = files.run_unless_failed::<()>(|| Err(error));
         None
     }
 
@@ -131,15 +145,15 @@ impl StoredSnapshot {
         let mut last_read = None;
         loop {
             let mut cache = lock(&self.cache);
-            if let Some((number, bytes)) = last_read {
-                cache.parts.on_read(number, bytes);
+            if let Some((part_number, bytes)) = last_read {
+                cache.parts.on_read(part_number, bytes);
             }
-            let Some(number) = cache.parts.next_unread() else {
+            let Some(part_number) = cache.parts.next_unread() else {
                 cache.is_reading = false;
                 return;
             };
             drop(cache);
-            last_read = Some((number, self.read_part(number)));
+            last_read = Some((part_number, self.read_part(part_number)));
         }
     }
 }
@@ -161,9 +175,9 @@ impl Source for StoredSnapshot {
     }
 
     fn try_read(self: Arc<Self>, offset: usize) -> Option<Bytes> {
-        let number = offset / PART_BYTES;
+        let part_number = offset / PART_BYTES;
         let mut cache = lock(&self.cache);
-        let cached_part = cache.parts.request(Instant::now(), number, self.checksums.len());
+        let cached_part = cache.parts.request(Instant::now(), part_number, self.part_checksums.len());
         if !cache.is_reading && cache.parts.next_unread().is_some() {
             let reader = Arc::clone(&self);
             let thread = std::thread::Builder::new().name("reader".into());
@@ -173,7 +187,7 @@ impl Source for StoredSnapshot {
 
         let part = match cached_part {
             Some(part) => part,
-            None if number == 0 => self.first.clone(),
+            None if part_number == 0 => self.first_part.clone(),
             None => return None,
         };
         Some(part.slice(offset % PART_BYTES..))

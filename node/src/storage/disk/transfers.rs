@@ -29,7 +29,7 @@ const PIECE_BYTES: usize = 1 << 20;
 const MIN_FREE_BYTES: u64 = 128 << 20;
 
 /// The number of received chunks that may wait for the disk.
-const QUEUED_CHUNKS: usize = 8;
+const MAX_QUEUED_CHUNKS: usize = 8;
 
 /// The subdirectories of a data directory whose state is on disk.
 #[derive(Clone, Debug)]
@@ -44,14 +44,16 @@ impl StateDirs {
     pub fn prepare(data: &Path, marker: Option<&SnapshotMeta>) -> Result<Self, StoreError> {
         let dirs = Self { database: data.join("state"), transfers: data.join("transfers") };
         for dir in [&dirs.database, &dirs.transfers] {
-            RealDirectory(dir.clone()).create().context("creating", &dir.to_string_lossy())?;
+            let directory = RealDirectory { path: dir.clone() };
+            directory.create().context("creating", &dir.to_string_lossy())?;
         }
-        let needed = marker.map(file_name);
-        dirs.remove(|name| Some(name) != needed.as_deref()).context("removing", "unfinished transfers")?;
+        let needed_file = marker.map(transfer_file_name);
+        dirs.remove_transfers(|name| Some(name) != needed_file.as_deref())
+            .context("removing", "unfinished transfers")?;
         Ok(dirs)
     }
 
-    fn remove(&self, is_obsolete: impl Fn(&str) -> bool) -> io::Result<()> {
+    fn remove_transfers(&self, is_obsolete: impl Fn(&str) -> bool) -> io::Result<()> {
         for file in fs::read_dir(&self.transfers)? {
             let file = file?;
             if is_obsolete(&file.file_name().to_string_lossy())
@@ -64,28 +66,30 @@ impl StateDirs {
         File::open(&self.transfers)?.sync_all()
     }
 
-    /// Stores `total` bytes from `chunks` durably. Leaves no file if the transfer is abandoned.
-    fn receive(&self, meta: &SnapshotMeta, total: u64, chunks: &Receiver<Bytes>) -> io::Result<SpoolStatus> {
-        let free = RealDirectory(self.transfers.clone()).space()?.free;
-        if free < total {
+    /// Stores `total_bytes` from `chunks` durably. Leaves no file if the transfer is abandoned.
+    fn receive(&self, meta: &SnapshotMeta, total_bytes: u64, chunks: &Receiver<Bytes>) -> io::Result<SpoolStatus> {
+        let free_bytes = RealDirectory { path: self.transfers.clone() }.space()?.free;
+        if free_bytes < total_bytes {
             return Err(io::Error::other(format!(
-                "it has {total} bytes, but only {free} are free; free up disk space and restart the node"
+                "it has {total_bytes} bytes, but only {free_bytes} are free; free up disk space and restart the node"
             )));
         }
+
         let mut file = NamedTempFile::new_in(&self.transfers)?;
-        let mut written = 0;
+        let mut written_bytes = 0;
         let mut checksum = 0;
-        while written < total {
+        while written_bytes < total_bytes {
             let Ok(chunk) = chunks.recv() else { return Ok(SpoolStatus::Writing) };
             file.write_all(&chunk)?;
             file.as_file().sync_data()?;
-            written += chunk.len() as u64;
+            written_bytes += chunk.len() as u64;
             checksum = crc32c::crc32c_append(checksum, &chunk);
         }
         if Digest(checksum.into()) != meta.digest {
             return Err(io::Error::other("it does not match its checksum"));
         }
-        file.persist(self.transfers.join(file_name(meta)))?;
+
+        file.persist(self.transfers.join(transfer_file_name(meta)))?;
         File::open(&self.transfers)?.sync_all()?;
         Ok(SpoolStatus::Complete(Blob::default()))
     }
@@ -93,7 +97,7 @@ impl StateDirs {
 
 impl Imports for StateDirs {
     fn open(&self, marker: &SnapshotMeta) -> io::Result<Option<Box<dyn BufRead>>> {
-        let path = self.transfers.join(file_name(marker));
+        let path = self.transfers.join(transfer_file_name(marker));
         let mut file = match File::open(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             file => BufReader::with_capacity(PIECE_BYTES, file?),
@@ -108,15 +112,15 @@ impl Imports for StateDirs {
     }
 
     fn remove_through(&self, index: LogIndex) -> io::Result<()> {
-        self.remove(|name| index_in_name(name).is_some_and(|file_index| file_index <= index))
+        self.remove_transfers(|name| index_in_name(name).is_some_and(|file_index| file_index <= index))
     }
 }
 
-fn file_name(meta: &SnapshotMeta) -> String {
+fn transfer_file_name(meta: &SnapshotMeta) -> String {
     format!("{}-{:08x}", meta.index.0, meta.digest.0)
 }
 
-/// The index in a name from [`file_name`].
+/// The index in a name from [`transfer_file_name`].
 fn index_in_name(name: &str) -> Option<LogIndex> {
     let (index, _digest) = name.split_once('-')?;
     index.parse().ok().map(LogIndex)
@@ -129,7 +133,7 @@ pub(crate) struct Transfers {
     disk: Disk,
     pub(crate) offer: Mutex<Offer>,
     /// Held during an incoming transfer, so that an abandoned one frees its space before the next begins.
-    receiving: Arc<Mutex<()>>,
+    receive_lock: Arc<Mutex<()>>,
     /// The error that ended an incoming transfer. It stops the node.
     pub(crate) failure: Arc<OnceLock<StoreError>>,
 }
@@ -153,24 +157,27 @@ pub(crate) enum ExportError {
 
 impl Transfers {
     pub(crate) fn new(dirs: StateDirs, disk: Disk) -> Self {
-        Self { dirs, disk, offer: Mutex::default(), receiving: Arc::default(), failure: Arc::default() }
+        Self { dirs, disk, offer: Mutex::default(), receive_lock: Arc::default(), failure: Arc::default() }
     }
 
     /// Writes `state` to a file, and returns it as a snapshot. Blocks for a time proportional to its size.
     pub(crate) fn write_export(&self, meta: SnapshotMeta, state: PinnedState) -> Result<Snapshot, ExportError> {
-        let dir = RealDirectory(self.dirs.transfers.clone());
-        let temporary = NamedTempFile::new_in(&dir.0)?;
-        let reader = dir.open(&temporary.path().file_name().unwrap_or_default().to_string_lossy(), false)?;
+        let dir = RealDirectory { path: self.dirs.transfers.clone() };
+        let temporary = NamedTempFile::new_in(&dir.path)?;
+        let temporary_name = temporary.path().file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let reader = dir.open(&temporary_name, false)?;
+
         let checksums = PartChecksums::default();
-        let mut out = ExportFile { file: temporary.into_file(), dir, disk: &self.disk, checksums, error: None };
-        let exported = state.export(&mut BufWriter::with_capacity(PIECE_BYTES, &mut out));
-        if let Some(error) = out.error {
+        let mut export_file = ExportFile { file: temporary.into_file(), dir, disk: &self.disk, checksums, error: None };
+        let exported = state.export(&mut BufWriter::with_capacity(PIECE_BYTES, &mut export_file));
+        if let Some(error) = export_file.error {
             return Err(error.into());
         }
         exported.map_err(ExportError::Application)?;
-        let meta = SnapshotMeta { digest: Digest(out.checksums.checksum.into()), ..meta };
-        let length = out.checksums.length;
-        let stored = StoredSnapshot::new(reader, "an exported snapshot".into(), out.checksums);
+
+        let meta = SnapshotMeta { digest: Digest(export_file.checksums.checksum.into()), ..meta };
+        let length = export_file.checksums.length;
+        let stored = StoredSnapshot::new(reader, "an exported snapshot".into(), export_file.checksums);
         if let Some(files) = self.disk.files() {
             stored.attach(&files);
         }
@@ -180,24 +187,23 @@ impl Transfers {
 
 impl Spool for Transfers {
     /// The file never reports [`SpoolStatus::Failed`], because the protocol would then receive the state in memory.
-    fn create(&self, meta: &SnapshotMeta, total: u64) -> Option<Arc<dyn SpoolFile>> {
-        let (chunks, queue) = sync_channel(QUEUED_CHUNKS);
+    fn create(&self, meta: &SnapshotMeta, total_bytes: u64) -> Option<Arc<dyn SpoolFile>> {
+        let (chunks, queue) = sync_channel(MAX_QUEUED_CHUNKS);
         let status = Arc::new(Mutex::new(SpoolStatus::Writing));
         let file = IncomingFile { chunks, status: Arc::clone(&status) };
         let dirs = self.dirs.clone();
         let meta = meta.clone();
         let failure = Arc::clone(&self.failure);
-        let receiving = Arc::clone(&self.receiving);
+        let receive_lock = Arc::clone(&self.receive_lock);
         let receive = move || {
-            let _receiving = lock(&receiving);
-            match dirs.receive(&meta, total, &queue).context("writing", "a received snapshot") {
+            let _guard = lock(&receive_lock);
+            match dirs.receive(&meta, total_bytes, &queue).context("writing", "a received snapshot") {
                 Ok(received) => *lock(&status) = received,
                 Err(error) => drop(failure.set(error)),
             }
         };
-        if let Err(error) =
-            std::thread::Builder::new().name("spool".into()).spawn(receive).context("starting", "a thread")
-        {
+        let spawned = std::thread::Builder::new().name("spool".into()).spawn(receive);
+        if let Err(error) = spawned.context("starting", "a thread") {
             self.failure.get_or_init(|| error);
         }
         Some(Arc::new(file))
@@ -277,11 +283,11 @@ mod tests {
             digest: Digest(0),
             subscription: None,
         };
-        for (total, expected) in [(u64::MAX, "free up disk space"), (3, "checksum"), (4, "Ok(Writing)")] {
+        for (total_bytes, expected) in [(u64::MAX, "free up disk space"), (3, "checksum"), (4, "Ok(Writing)")] {
             let (sender, chunks) = sync_channel(1);
             sender.send(Bytes::from_static(b"abc")).unwrap();
             drop(sender);
-            let result = format!("{:?}", dirs.receive(&meta, total, &chunks));
+            let result = format!("{:?}", dirs.receive(&meta, total_bytes, &chunks));
             assert!(result.contains(expected), "{result}");
             assert_eq!(fs::read_dir(&dirs.transfers).unwrap().count(), 0);
         }

@@ -6,46 +6,47 @@
 
 use std::io;
 
-use super::directory::{BLOCK, Directory, File};
-use super::frame::Seed;
-use super::{IoContext, is_full};
+use super::directory::{BLOCK_BYTES, Directory, File};
+use super::frame::ChecksumSeed;
+use super::{IoContext, is_disk_full};
 use crate::storage::store::StoreError;
 
-pub(super) const WATERMARK: &str = "watermark";
+pub(super) const WATERMARK_FILE: &str = "watermark";
 
 /// The open `watermark` file.
 pub(super) struct Watermark {
     file: Box<dyn File>,
-    seed: Seed,
+    seed: ChecksumSeed,
     buffer: Vec<u8>,
 }
 
 impl Watermark {
     /// Opens the file, and creates it if it is missing.
     pub(super) fn open(dir: &dyn Directory, secret: u64) -> io::Result<Self> {
-        Ok(Self { file: dir.open(WATERMARK, true)?, seed: seed(secret), buffer: Vec::new() })
+        Ok(Self { file: dir.open(WATERMARK_FILE, true)?, seed: watermark_seed(secret), buffer: Vec::new() })
     }
 
     /// Returns the recorded frame number, or `None` if the file is missing, is corrupt or belongs to another store.
     pub(super) fn read(dir: &dyn Directory, secret: u64) -> Option<u64> {
-        let mut block = [0; BLOCK];
-        dir.open(WATERMARK, false).ok()?.read(0, &mut block).ok()?;
-        let (body, _) = seed(secret).unseal(&block)?;
+        let mut block = [0; BLOCK_BYTES];
+        let file = dir.open(WATERMARK_FILE, false).ok()?;
+        file.read(0, &mut block).ok()?;
+        let (body, _) = watermark_seed(secret).decode_frame(&block)?;
         postcard::from_bytes(body).ok()
     }
 
     /// Records a frame that has been synced.
-    pub(super) fn advance(&mut self, frame: u64) -> Result<(), StoreError> {
-        self.buffer = self.seed.seal(&frame, std::mem::take(&mut self.buffer))?;
+    pub(super) fn advance(&mut self, frame_number: u64) -> Result<(), StoreError> {
+        self.buffer = self.seed.encode_frame(&frame_number, std::mem::take(&mut self.buffer))?;
         match self.file.write(0, &self.buffer) {
             // A copy-on-write file system needs free space even for an overwrite, and a full disk must not stop a node.
-            Err(error) if is_full(&error) => Ok(()),
-            written => written.context("writing", WATERMARK),
+            Err(error) if is_disk_full(&error) => Ok(()),
+            written => written.context("writing", WATERMARK_FILE),
         }
     }
 }
 
 /// Segments are numbered from 1, so no frame has this seed.
-fn seed(secret: u64) -> Seed {
-    Seed::new(secret, 0)
+fn watermark_seed(secret: u64) -> ChecksumSeed {
+    ChecksumSeed::new(secret, 0)
 }

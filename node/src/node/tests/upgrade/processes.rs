@@ -16,15 +16,15 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::queue::{Command, Queue, v1};
-use crate::node::tests::{size_of, under_each_protocol};
+use crate::node::tests::{cluster_size, under_each_protocol};
 use crate::runtime::hooks::NoHooks;
 use crate::{ClusterPlan, Config, Handle, Node, ProtocolKind, Rejection, RequestError, StateMachine};
 
 /// The environment variable that holds a node's `Launch`.
-const LAUNCH: &str = "UPGRADE_TEST_NODE";
+const LAUNCH_VARIABLE: &str = "UPGRADE_TEST_NODE";
 
 /// The pause between a client's commands.
-const PAUSE: Duration = Duration::from_millis(30);
+const COMMAND_INTERVAL: Duration = Duration::from_millis(30);
 
 #[derive(Serialize, Deserialize)]
 struct Launch {
@@ -62,10 +62,10 @@ impl Launch {
     }
 
     /// Forwards the node's lines to `lines`, and then `None` if the node has failed.
-    fn spawn(&self, listener: &TcpListener, lines: mpsc::UnboundedSender<Option<(Outcome, String)>>) -> Process {
+    fn spawn(&self, listener: &TcpListener, lines: mpsc::UnboundedSender<Option<(Outcome, String)>>) -> KillOnDrop {
         let mut child = process::Command::new(std::env::current_exe().unwrap())
             .args(["upgrade::processes::node", "--ignored", "--nocapture", "--quiet"])
-            .env(LAUNCH, serde_json::to_string(self).unwrap())
+            .env(LAUNCH_VARIABLE, serde_json::to_string(self).unwrap())
             .stdin(OwnedFd::from(listener.try_clone().unwrap()))
             .stdout(Stdio::piped())
             .spawn()
@@ -79,30 +79,31 @@ impl Launch {
                 }
             }
         });
-        Process(child)
+        KillOnDrop(child)
     }
 }
 
-struct Process(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Process {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         drop(self.0.kill());
         drop(self.0.wait());
     }
 }
 
-fn print(outcome: Outcome, job: &str) {
+fn print_outcome(outcome: Outcome, job: &str) {
     println!("{}", serde_json::json!([outcome, job]));
 }
 
 /// Every second job is too long for version 2.
 async fn push_jobs<S: StateMachine<Output = bool>>(node: &Handle<S>, push: fn(String) -> S::Command) {
     for number in 0..usize::MAX {
-        let job = format!("{}v{}-{number}{}", node.id(), S::VERSION, "!".repeat(number % 2 * 20));
+        let padding = if number % 2 == 1 { "!".repeat(20) } else { String::new() };
+        let job = format!("{}v{}-{number}{padding}", node.id(), S::VERSION);
         let is_queued = node.propose(push(job.clone())).await.unwrap().output;
-        print(if is_queued { Outcome::Queued } else { Outcome::TooLong }, &job);
-        sleep(PAUSE).await;
+        print_outcome(if is_queued { Outcome::Queued } else { Outcome::TooLong }, &job);
+        sleep(COMMAND_INTERVAL).await;
     }
 }
 
@@ -110,29 +111,29 @@ async fn use_new_commands(node: &Handle<Queue>) {
     for number in 0..usize::MAX {
         let job = format!("{}v2+{number}", node.id());
         match node.propose(Command::Push { job: job.clone(), urgent: true }).await {
-            Err(RequestError::Rejected(Rejection::NeedsUpgrade(_))) => print(Outcome::TooNew, &job),
+            Err(RequestError::Rejected(Rejection::NeedsUpgrade(_))) => print_outcome(Outcome::TooNew, &job),
             result => {
                 assert!(result.unwrap().output);
-                print(Outcome::Urgent, &job);
+                print_outcome(Outcome::Urgent, &job);
                 node.propose(Command::Push { job: job.clone(), urgent: false }).await.unwrap();
                 node.propose(Command::Cancel(job.clone())).await.unwrap();
-                print(Outcome::Cancelled, &job);
+                print_outcome(Outcome::Cancelled, &job);
             }
         }
-        sleep(PAUSE).await;
+        sleep(COMMAND_INTERVAL).await;
     }
 }
 
 async fn wait_for_file(path: &Path) {
     while !path.exists() {
-        sleep(PAUSE).await;
+        sleep(COMMAND_INTERVAL).await;
     }
 }
 
 #[tokio::test]
 #[ignore = "runs as a child process of `rolling_upgrade_keeps_commands`"]
 async fn node() {
-    let Ok(launch) = std::env::var(LAUNCH) else { return };
+    let Ok(launch) = std::env::var(LAUNCH_VARIABLE) else { return };
     let launch: Launch = serde_json::from_str(&launch).unwrap();
     let listener = TcpListener::from(std::io::stdin().as_fd().try_clone_to_owned().unwrap());
     if launch.version == 1 {
@@ -158,14 +159,13 @@ impl History {
     /// Waits until `count` jobs of this node and version have had `outcome`.
     async fn wait_for(&mut self, index: usize, version: u32, outcome: Outcome, count: usize) {
         let prefix = format!("n{}v{version}", index + 1);
-        while self.acknowledged.iter().filter(|(actual, job)| *actual == outcome && job.starts_with(&prefix)).count()
-            < count
-        {
+        let is_match = |(actual, job): &&(Outcome, String)| *actual == outcome && job.starts_with(&prefix);
+        while self.acknowledged.iter().filter(is_match).count() < count {
             self.acknowledged.push(self.lines.recv().await.flatten().expect("a node has failed"));
         }
     }
 
-    fn check(&self, jobs: &[String], urgent: &[String]) {
+    fn assert_consistent_with(&self, jobs: &[String], urgent: &[String]) {
         assert_eq!(BTreeSet::from_iter(jobs).len(), jobs.len(), "a job was applied twice");
         for (outcome, job) in &self.acknowledged {
             let is_consistent = match outcome {
@@ -181,7 +181,7 @@ impl History {
 
 async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
     let dir = tempfile::tempdir().unwrap();
-    let plan = ClusterPlan { protocol, nodes: size_of(protocol), ..ClusterPlan::default() };
+    let plan = ClusterPlan { protocol, nodes: cluster_size(protocol), ..ClusterPlan::default() };
     let nodes = 0..Config::generate(&dir, &plan).unwrap().len();
     let listeners: Vec<_> = nodes.clone().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let launch = |index: usize, version| Launch {
@@ -189,6 +189,8 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
         addresses: listeners.iter().map(|listener| listener.local_addr().unwrap().to_string()).collect(),
         version,
     };
+
+    // Start all nodes at version 1.
     let (sender, lines) = mpsc::unbounded_channel();
     let mut history = History { lines, acknowledged: Vec::new() };
     let mut processes = Vec::new();
@@ -197,6 +199,7 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
         processes.push(launch(index, 1).spawn(&listeners[index], sender.clone()));
     }
 
+    // Upgrade one node at a time, after a kill or a shutdown in turn.
     for index in nodes.clone() {
         history.wait_for(index, 1, Outcome::Queued, 10).await;
         if index == nodes.end - 1 {
@@ -211,16 +214,19 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
             std::fs::write(launch(index, 1).dir.join("shut-down"), []).unwrap();
         }
         while processes[index].0.try_wait().unwrap().is_none() {
-            sleep(PAUSE).await;
+            sleep(COMMAND_INTERVAL).await;
         }
         processes[index] = launch(index, 2).spawn(&listeners[index], sender.clone());
         history.wait_for(index, 2, Outcome::Queued, 5).await;
     }
+
+    // Every node follows the rules of version 2.
     for index in nodes.clone() {
         history.wait_for(index, 2, Outcome::TooLong, 1).await;
         history.wait_for(index, 2, Outcome::Cancelled, 1).await;
     }
 
+    // After a restart, every node's state matches all acknowledgements.
     drop((processes, sender));
     while let Some(line) = history.lines.recv().await {
         history.acknowledged.push(line.expect("a node has failed"));
@@ -231,7 +237,7 @@ async fn rolling_upgrade_keeps_commands(protocol: ProtocolKind) {
     }
     for node in &restarted {
         let (jobs, urgent) = node.read(|queue| (queue.jobs.clone(), queue.urgent.clone())).await.unwrap();
-        history.check(&jobs, &urgent);
+        history.assert_consistent_with(&jobs, &urgent);
     }
 }
 

@@ -5,55 +5,55 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, Term};
 
-use super::world::World;
-use super::{BLOCK, Generate, entry, formatted, nothing};
+use super::world::{CrashDepth, StoreHarness};
+use super::{BLOCK_BYTES, RandomHardState, command_entry, empty_write, formatted_image};
 use crate::storage::store::Store;
 
-impl Generate for HardState {
+impl RandomHardState for HardState {
     fn generate(round: Term, _: &mut Rng) -> Self {
         Self { promised: Ballot { round, ..Ballot::default() }, ..Self::default() }
     }
 }
 
-fn open_world() -> World<HardState> {
-    let mut world = World::new(1);
-    world.init(&formatted(1)).unwrap();
-    world.open().unwrap();
-    world
+fn open_new_store() -> StoreHarness<HardState> {
+    let mut harness = StoreHarness::new(1);
+    harness.init(&formatted_image(1)).unwrap();
+    harness.open().unwrap();
+    harness
 }
 
-/// Writes a vote for a command of `bytes`, and then its entry in another frame.
-fn vote_and_commit(world: &mut World<HardState>, index: u64, bytes: usize) {
-    let value = entry(index, Term(1), vec![index as u8; bytes]);
+/// Writes a vote for a command of `payload_bytes`, and then its entry in another frame.
+fn vote_and_commit(harness: &mut StoreHarness<HardState>, index: u64, payload_bytes: usize) {
+    let value = command_entry(index, Term(1), vec![index as u8; payload_bytes]);
     let accepted = vec![Vote { ballot: Ballot::default(), value: value.clone() }];
     let voted = HardState { chosen: LogIndex(index - 1), accepted, ..HardState::default() };
-    world.write(&[Write { hard: Some(voted), ..nothing() }]).unwrap();
+    harness.write(&[Write { hard: Some(voted), ..empty_write() }]).unwrap();
     let chosen = HardState { chosen: LogIndex(index), ..HardState::default() };
-    world.write(&[Write { hard: Some(chosen), append: value.into(), ..nothing() }]).unwrap();
+    harness.write(&[Write { hard: Some(chosen), append: value.into(), ..empty_write() }]).unwrap();
 }
 
 #[test]
 fn payload_is_written_once_if_format_allows() {
-    const BYTES: usize = 20 * BLOCK;
+    const PAYLOAD_BYTES: usize = 20 * BLOCK_BYTES;
     for (is_upgraded, copies) in [(false, 2), (true, 1)] {
-        let mut world = open_world();
+        let mut harness = open_new_store();
         if is_upgraded {
-            world.upgrade_format().unwrap();
+            harness.upgrade_format().unwrap();
         }
-        vote_and_commit(&mut world, 1, BYTES);
-        assert_eq!(world.store.disk().usage().log_bytes / BYTES as u64, copies);
-        world.open().unwrap();
+        vote_and_commit(&mut harness, 1, PAYLOAD_BYTES);
+        assert_eq!(harness.store.disk().usage().log_bytes / PAYLOAD_BYTES as u64, copies);
+        harness.open().unwrap();
     }
 }
 
 #[test]
 fn references_survive_crashes_and_new_segments() {
-    let mut world = open_world();
-    world.upgrade_format().unwrap();
-    let mut world = world.recorded();
-    for (index, bytes) in (1..).zip([BLOCK / 2, BLOCK, BLOCK, BLOCK / 2]) {
-        world.maintain().unwrap();
-        vote_and_commit(&mut world, index, bytes);
+    let mut harness = open_new_store();
+    harness.upgrade_format().unwrap();
+    let mut harness = harness.with_recording();
+    for (index, payload_bytes) in (1..).zip([BLOCK_BYTES / 2, BLOCK_BYTES, BLOCK_BYTES, BLOCK_BYTES / 2]) {
+        harness.maintain().unwrap();
+        vote_and_commit(&mut harness, index, payload_bytes);
     }
-    assert!(world.crash_everywhere(false) > 0);
+    assert!(harness.check_crash_points(CrashDepth::Single) > 0);
 }

@@ -1,4 +1,4 @@
-//! Tests of the store on the real file system, with its keeper thread.
+//! Tests of the store on the real file system, with its maintenance thread.
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
@@ -6,26 +6,29 @@ use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, Term};
 
-use super::{Generate, IncrementalState, append, compact, content, formatted, last, nothing, random_batch, settings};
+use super::{
+    IncrementalState, RandomHardState, append_write, empty_write, formatted_image, last_position, random_batch,
+    snapshot_write, test_settings, without_incarnation,
+};
 use crate::storage::disk::{DiskSettings, DiskStore, NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::storage::store::{Store, StoreError};
 
-type Raft = DiskStore<HardState>;
+type RaftStore = DiskStore<HardState>;
 
-fn open(settings: &DiskSettings) -> Result<DiskImage<HardState>, StoreError> {
-    Raft::new(settings.clone()).open()
+fn open_image(settings: &DiskSettings) -> Result<DiskImage<HardState>, StoreError> {
+    RaftStore::new(settings.clone()).open()
 }
 
-fn restarts_find_what_was_written<H: Generate>() {
+fn check_restarts_recover_writes<H: RandomHardState>() {
     let dir = tempfile::tempdir().unwrap();
-    let settings = settings(dir.path().join("new/data"));
-    let mut image = formatted::<H>(1);
+    let settings = test_settings(dir.path().join("new/data"));
+    let mut image = formatted_image::<H>(1);
     let mut rng = Rng::new(1, 0);
     DiskStore::init(&settings, &image).unwrap();
-    for start in 1..=4 {
+    for incarnation in 1..=4 {
         let mut store = DiskStore::<H>::new(settings.clone());
         let disk = store.disk();
-        assert_eq!(store.open(), Ok(DiskImage { incarnation: Incarnation(start), ..image.clone() }));
+        assert_eq!(store.open(), Ok(DiskImage { incarnation: Incarnation(incarnation), ..image.clone() }));
         for _ in 0..20 {
             let batch = random_batch(&mut image, &mut rng);
             if let Some(snapshot) = &batch[0].snapshot {
@@ -40,26 +43,28 @@ fn restarts_find_what_was_written<H: Generate>() {
 
 #[test]
 fn reopen_recovers_full_and_incremental_hard_state() {
-    restarts_find_what_was_written::<HardState>();
-    restarts_find_what_was_written::<IncrementalState>();
+    check_restarts_recover_writes::<HardState>();
+    check_restarts_recover_writes::<IncrementalState>();
 }
 
 #[test]
 fn open_requires_lock_and_matching_identity() {
     let dir = tempfile::tempdir().unwrap();
-    let owner = settings(dir.path());
-    assert_eq!(open(&owner), Err(StoreError::NotFormatted));
-    assert_eq!(open(&settings(dir.path().join("missing"))), Err(StoreError::NotFormatted));
-    assert!(matches!(Raft::init(&owner, &formatted(2)), Err(StoreError::Foreign(_))));
+    let owner = test_settings(dir.path());
+    assert_eq!(open_image(&owner), Err(StoreError::NotFormatted));
+    assert_eq!(open_image(&test_settings(dir.path().join("missing"))), Err(StoreError::NotFormatted));
+    assert!(matches!(RaftStore::init(&owner, &formatted_image(2)), Err(StoreError::Foreign(_))));
     assert_eq!(dir.path().read_dir().unwrap().count(), 0, "only a successful init writes");
-    Raft::init(&owner, &formatted(1)).unwrap();
-    assert_eq!(Raft::init(&owner, &formatted(1)), Err(StoreError::Formatted));
+    RaftStore::init(&owner, &formatted_image(1)).unwrap();
+    assert_eq!(RaftStore::init(&owner, &formatted_image(1)), Err(StoreError::Formatted));
 
-    let mut running = Raft::new(owner.clone());
+    // A running store holds the lock.
+    let mut running = RaftStore::new(owner.clone());
     running.open().unwrap();
-    assert_eq!((open(&owner), Raft::retire(&owner)), (Err(StoreError::Locked), Err(StoreError::Locked)));
+    assert_eq!((open_image(&owner), RaftStore::retire(&owner)), (Err(StoreError::Locked), Err(StoreError::Locked)));
     drop(running);
 
+    // Each part of the identity must match.
     let changes: [fn(&mut crate::storage::disk::Identity); 4] = [
         |identity| identity.cluster = 8,
         |identity| identity.node = NodeId(2),
@@ -67,32 +72,34 @@ fn open_requires_lock_and_matching_identity() {
         |identity| identity.protocol = "pbft".into(),
     ];
     for change in changes {
-        let mut other = owner.clone();
-        change(&mut other.identity);
-        assert!(matches!(open(&other), Err(StoreError::Foreign(_))));
-        assert!(matches!(Raft::retire(&other), Err(StoreError::Foreign(_))));
+        let mut other_owner = owner.clone();
+        change(&mut other_owner.identity);
+        assert!(matches!(open_image(&other_owner), Err(StoreError::Foreign(_))));
+        assert!(matches!(RaftStore::retire(&other_owner), Err(StoreError::Foreign(_))));
     }
 
-    let image = open(&owner).unwrap();
-    assert_eq!((Raft::retire(&owner), Raft::retire(&owner)), (Ok(image.clone()), Ok(image)));
-    assert_eq!(open(&owner), Err(StoreError::Retired));
+    // Retiring is idempotent and final.
+    let image = open_image(&owner).unwrap();
+    assert_eq!((RaftStore::retire(&owner), RaftStore::retire(&owner)), (Ok(image.clone()), Ok(image)));
+    assert_eq!(open_image(&owner), Err(StoreError::Retired));
 
+    // A store without slots is damaged, and must not be formatted again.
     std::fs::remove_file(dir.path().join("slots")).unwrap();
-    assert!(matches!(open(&owner), Err(StoreError::Unusable(_))));
-    assert_eq!(Raft::init(&owner, &formatted(1)), Err(StoreError::Formatted));
+    assert!(matches!(open_image(&owner), Err(StoreError::Unusable(_))));
+    assert_eq!(RaftStore::init(&owner, &formatted_image(1)), Err(StoreError::Formatted));
 }
 
 #[test]
 fn open_store_retains_no_entries_or_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    let mut image = formatted(1);
+    let mut image = formatted_image(1);
     for write in fixture_writes() {
         image.apply(&write).unwrap();
     }
-    Raft::init(&settings(dir.path()), &image).unwrap();
-    let mut store = Raft::new(settings(dir.path()));
+    RaftStore::init(&test_settings(dir.path()), &image).unwrap();
+    let mut store = RaftStore::new(test_settings(dir.path()));
     let opened = store.open().unwrap();
-    let write = append(&opened, vec![1]);
+    let write = append_write(&opened, vec![1]);
     store.write(std::slice::from_ref(&write)).unwrap();
     assert!(opened.log.iter().all(|entry| std::sync::Arc::strong_count(entry) == 1));
     assert!(
@@ -106,44 +113,45 @@ fn open_store_retains_no_entries_or_snapshot() {
 fn fixture_writes() -> Vec<Write<HardState>> {
     let base = LogBase { index: LogIndex(5), term: Term(2) };
     let hard = Some(HardState { current_term: Term(3), voted_for: Some(NodeId(2)), ..HardState::default() });
-    let entries = append(&DiskImage { base, ..formatted(1) }, b"six".to_vec());
-    vec![compact(base, base, b"state ".repeat(50)), entries, Write { hard, ..nothing() }]
+    let entries = append_write(&DiskImage { base, ..formatted_image(1) }, b"six".to_vec());
+    vec![snapshot_write(base, base, b"state ".repeat(50)), entries, Write { hard, ..empty_write() }]
 }
 
 /// A store with a lower `max_format` stands in for the previous release.
 #[test]
 fn directory_keeps_format_until_upgraded() {
     let dir = tempfile::tempdir().unwrap();
-    let new = settings(dir.path());
-    let mut image = formatted(1);
-    let old = DiskSettings { max_format: OLDEST_FORMAT, ..new.clone() };
+    let new_release = test_settings(dir.path());
+    let mut image = formatted_image(1);
+    let old_release = DiskSettings { max_format: OLDEST_FORMAT, ..new_release.clone() };
     for write in fixture_writes() {
         image.apply(&write).unwrap();
     }
-    Raft::init(&old, &image).unwrap();
+    RaftStore::init(&old_release, &image).unwrap();
     let too_new = StoreError::NewerFormat { found: NEWEST_FORMAT, known: OLDEST_FORMAT };
-    let snapshot = |store: &mut Raft, image: &mut DiskImage<HardState>, byte| {
-        let write = compact(last(image), last(image), vec![byte; 1000]);
+    // Returns the store's format, and whether the snapshot was compressed.
+    let write_snapshot = |store: &mut RaftStore, image: &mut DiskImage<HardState>, byte| {
+        let write = snapshot_write(last_position(image), last_position(image), vec![byte; 1000]);
         image.apply(&write).unwrap();
         store.write(&[write]).unwrap();
         (store.disk().usage().format, store.disk().usage().snapshot_bytes < 1000)
     };
 
-    let mut store = Raft::new(new.clone());
-    assert_eq!(content(&store.open().unwrap()), image);
-    assert_eq!(snapshot(&mut store, &mut image, 1), (OLDEST_FORMAT, false));
+    let mut store = RaftStore::new(new_release.clone());
+    assert_eq!(without_incarnation(&store.open().unwrap()), image);
+    assert_eq!(write_snapshot(&mut store, &mut image, 1), (OLDEST_FORMAT, false));
     drop(store);
-    let mut store = Raft::new(old.clone());
-    assert_eq!(content(&store.open().unwrap()), image, "the old release reads what the new one wrote");
+    let mut store = RaftStore::new(old_release.clone());
+    assert_eq!(without_incarnation(&store.open().unwrap()), image, "the old release reads what the new one wrote");
     assert_eq!(store.set_format(NEWEST_FORMAT), Err(too_new.clone()));
 
-    store = Raft::new(new.clone());
+    store = RaftStore::new(new_release.clone());
     store.open().unwrap();
     for level in [NEWEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT] {
         store.set_format(level).unwrap();
     }
-    assert_eq!(snapshot(&mut store, &mut image, 2), (NEWEST_FORMAT, true));
+    assert_eq!(write_snapshot(&mut store, &mut image, 2), (NEWEST_FORMAT, true));
     drop(store);
-    assert_eq!(open(&old), Err(too_new));
-    assert_eq!(content(&open(&new).unwrap()), image);
+    assert_eq!(open_image(&old_release), Err(too_new));
+    assert_eq!(without_incarnation(&open_image(&new_release).unwrap()), image);
 }

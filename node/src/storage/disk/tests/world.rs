@@ -1,6 +1,6 @@
 //! Runs the store on a simulated directory and tracks which recovery results are valid at each point.
 //!
-//! Tests run the keeper's rounds explicitly, so the seed determines the whole run.
+//! Tests run the maintenance thread's rounds explicitly, so the seed determines the whole run.
 
 use std::sync::Arc;
 
@@ -9,11 +9,19 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Write};
 
 use super::simulated::{SimDirectory, SimDisk, WriteOutcome};
-use super::{Generate, append, content, nothing, random_batch, settings};
-use crate::storage::disk::watermark::WATERMARK;
+use super::{RandomHardState, append_write, empty_write, random_batch, test_settings, without_incarnation};
+use crate::storage::disk::watermark::WATERMARK_FILE;
 use crate::storage::disk::{Disk, DiskSettings, DiskStore};
 use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::storage::store::{Store, StoreError};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum CrashDepth {
+    /// The restart after a crash runs undisturbed.
+    Single,
+    /// The restart after a kill also crashes, at each of its operations.
+    Nested,
+}
 
 /// The valid results of a restart.
 #[derive(Clone)]
@@ -35,110 +43,113 @@ impl<H> ValidOutcomes<H> {
     }
 }
 
-pub(super) struct World<H> {
+pub(super) struct StoreHarness<H> {
     pub(super) dir: SimDirectory,
     pub(super) store: DiskStore<H>,
-    pub(super) allowed: ValidOutcomes<H>,
+    pub(super) valid_outcomes: ValidOutcomes<H>,
     pub(super) rng: Rng,
-    /// The machine after each recorded operation, with the valid results of restarting from it.
+    /// The disk after each recorded operation, with the valid results of restarting from it.
     history: Vec<(SimDisk, ValidOutcomes<H>)>,
 }
 
-impl<H: Generate> World<H> {
+impl<H: RandomHardState> StoreHarness<H> {
     /// Starts with an empty directory.
     pub(super) fn new(seed: u64) -> Self {
         let errors: Vec<fn(&StoreError) -> bool> = vec![|error| *error == StoreError::NotFormatted];
-        Self::on(
+        Self::on_disk(
             SimDisk::new(),
             ValidOutcomes { images: Vec::new(), errors, incarnation: 0, format: OLDEST_FORMAT, retired: false },
             seed,
         )
     }
 
-    /// Starts a new process on `machine`.
-    pub(super) fn on(machine: SimDisk, allowed: ValidOutcomes<H>, seed: u64) -> Self {
-        let dir = SimDirectory::new(machine, seed);
-        Self { store: store(&dir, NEWEST_FORMAT), dir, allowed, rng: Rng::new(seed, 0), history: Vec::new() }
+    /// Starts a new process on `sim_disk`.
+    pub(super) fn on_disk(sim_disk: SimDisk, valid_outcomes: ValidOutcomes<H>, seed: u64) -> Self {
+        let dir = SimDirectory::new(sim_disk, seed);
+        Self { store: new_store(&dir, NEWEST_FORMAT), dir, valid_outcomes, rng: Rng::new(seed, 0), history: Vec::new() }
     }
 
-    pub(super) fn recorded(self) -> Self {
-        self.dir.get().trace = Some(Vec::new());
+    pub(super) fn with_recording(self) -> Self {
+        self.dir.process().trace = Some(Vec::new());
         self
     }
 
-    pub(super) fn machine(&self) -> SimDisk {
-        self.dir.get().machine.clone()
+    pub(super) fn sim_disk(&self) -> SimDisk {
+        self.dir.process().sim_disk.clone()
     }
 
     pub(super) fn image(&self) -> &DiskImage<H> {
-        &self.allowed.images[0]
+        &self.valid_outcomes.images[0]
     }
 
     /// Pairs the operations since the last call with the currently valid results.
-    fn mark(&mut self) {
-        let operations = self.dir.get().trace.as_mut().map(std::mem::take).unwrap_or_default();
-        self.history.extend(operations.into_iter().map(|machine| (machine, self.allowed.clone())));
+    fn flush_trace(&mut self) {
+        let operations = self.dir.process().trace.as_mut().map(std::mem::take).unwrap_or_default();
+        self.history.extend(operations.into_iter().map(|sim_disk| (sim_disk, self.valid_outcomes.clone())));
     }
 
     /// Records that an operation has returned. `change` applies its guarantees to the valid results.
     fn on_completed(&mut self, change: impl FnOnce(&mut ValidOutcomes<H>)) {
-        self.mark();
-        change(&mut self.allowed);
-        let process = self.dir.get();
+        self.flush_trace();
+        change(&mut self.valid_outcomes);
+        let process = self.dir.process();
         if process.trace.is_some() {
-            self.history.push((process.machine.clone(), self.allowed.clone()));
+            self.history.push((process.sim_disk.clone(), self.valid_outcomes.clone()));
         }
     }
 
     /// Runs an operation that atomically changes the store's contents to `image`.
-    fn change(
+    fn change_contents(
         &mut self,
         image: DiskImage<H>,
         operation: impl FnOnce(&mut Self) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
-        self.mark();
-        self.allowed.images.push(image.clone());
+        self.flush_trace();
+        self.valid_outcomes.images.push(image.clone());
         operation(self)?;
-        self.on_completed(|allowed| {
-            allowed.images = vec![image];
-            allowed.errors.clear();
+        self.on_completed(|valid_outcomes| {
+            valid_outcomes.images = vec![image];
+            valid_outcomes.errors.clear();
         });
         Ok(())
     }
 
-    /// Initializes the store with format 1.
+    /// Initializes the store in the oldest format.
     pub(super) fn init(&mut self, image: &DiskImage<H>) -> Result<(), StoreError> {
-        self.change(image.clone(), |world| store(&world.dir, OLDEST_FORMAT).format(image, world.rng.bits()))
+        self.change_contents(image.clone(), |harness| {
+            new_store(&harness.dir, OLDEST_FORMAT).format(image, harness.rng.bits())
+        })
     }
 
     /// Starts the store and checks what it recovers.
     pub(super) fn open(&mut self) -> Result<(), StoreError> {
-        self.store = store(&self.dir, NEWEST_FORMAT);
+        self.store = new_store(&self.dir, NEWEST_FORMAT);
         let image = self.store.start(|_| Ok(()))?;
-        let recovered = content(&image);
-        let ValidOutcomes { images, incarnation, format, retired, .. } = &self.allowed;
+        let recovered = without_incarnation(&image);
+        let ValidOutcomes { images, incarnation, format, retired, .. } = &self.valid_outcomes;
         // If disk space is low, the store drops entries that the snapshot covers.
         let is_shortened = |image: &DiskImage<H>| {
             let compact = image.snapshot.as_ref().map(|snapshot| snapshot.meta.base());
             let mut shortened = image.clone();
-            shortened.apply(&Write { compact, ..nothing() }).is_ok() && shortened == recovered
+            shortened.apply(&Write { compact, ..empty_write() }).is_ok() && shortened == recovered
         };
-        let has_small_disk = self.dir.get().machine.capacity < SimDisk::new().capacity;
+        let has_small_disk = self.dir.process().sim_disk.capacity < SimDisk::new().capacity;
         assert!(
             images.contains(&recovered) || (has_small_disk && images.iter().any(is_shortened)),
             "found {}, not {:?}",
-            brief(&recovered),
-            images.iter().map(brief).collect::<Vec<_>>()
+            summarize(&recovered),
+            images.iter().map(summarize).collect::<Vec<_>>()
         );
+
         assert!(image.incarnation.0 > *incarnation, "each start has a higher incarnation");
         assert!(!retired, "a retired store never starts");
         let level = self.store.disk().usage().format;
         assert!(level >= *format, "the format version never decreases");
-        self.on_completed(|allowed| {
-            allowed.images = vec![recovered];
-            allowed.errors = Vec::new();
-            allowed.incarnation = image.incarnation.0;
-            allowed.format = level;
+        self.on_completed(|valid_outcomes| {
+            valid_outcomes.images = vec![recovered];
+            valid_outcomes.errors = Vec::new();
+            valid_outcomes.incarnation = image.incarnation.0;
+            valid_outcomes.format = level;
         });
         Ok(())
     }
@@ -148,25 +159,25 @@ impl<H: Generate> World<H> {
         for write in batch {
             image.apply(write).unwrap();
         }
-        self.change(image, |world| world.store.write(batch))
+        self.change_contents(image, |harness| harness.store.write(batch))
     }
 
-    /// One round of the keeper.
+    /// One round of the maintenance thread.
     pub(super) fn maintain(&mut self) -> Result<(), StoreError> {
-        self.store.opened()?.log.files.maintain()
+        self.store.open_log()?.log.files.maintain()
     }
 
     pub(super) fn upgrade_format(&mut self) -> Result<(), StoreError> {
         self.store.set_format(NEWEST_FORMAT)?;
-        self.on_completed(|allowed| allowed.format = NEWEST_FORMAT);
+        self.on_completed(|valid_outcomes| valid_outcomes.format = NEWEST_FORMAT);
         Ok(())
     }
 
     pub(super) fn retire(&mut self) {
-        self.mark();
-        self.allowed.errors.push(|error| *error == StoreError::Retired);
-        assert_eq!(&content(&store(&self.dir, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
-        self.on_completed(|allowed| allowed.retired = true);
+        self.flush_trace();
+        self.valid_outcomes.errors.push(|error| *error == StoreError::Retired);
+        assert_eq!(&without_incarnation(&new_store(&self.dir, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
+        self.on_completed(|valid_outcomes| valid_outcomes.retired = true);
     }
 
     /// Performs one random operation of a running node.
@@ -189,96 +200,100 @@ impl<H: Generate> World<H> {
         }
     }
 
-    /// Ends the process. `crash` computes the machine state that the next process sees.
+    /// Ends the process. `crash` computes the disk state that the next process sees.
     pub(super) fn crash(&mut self, crash: impl FnOnce(SimDisk, &mut Rng) -> SimDisk) {
-        self.mark();
-        let machine = self.machine();
-        let trace = self.dir.get().trace.take();
-        self.dir = SimDirectory::new(crash(machine, &mut self.rng), self.rng.bits());
-        self.dir.get().trace = trace;
+        self.flush_trace();
+        let sim_disk = self.sim_disk();
+        let trace = self.dir.process().trace.take();
+        self.dir = SimDirectory::new(crash(sim_disk, &mut self.rng), self.rng.bits());
+        self.dir.process().trace = trace;
     }
 
     /// Restarts without faults and asserts that any error is acceptable. Returns whether the store started.
     pub(super) fn restart(&mut self) -> bool {
         let Err(error) = self.open() else { return true };
-        assert!(self.allowed.permits(&error), "a crash prevents the start: {error}");
+        assert!(self.valid_outcomes.permits(&error), "a crash prevents the start: {error}");
         if error == StoreError::Retired {
-            assert_eq!(&content(&store(&self.dir, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
+            assert_eq!(
+                &without_incarnation(&new_store(&self.dir, NEWEST_FORMAT).mark_retired().unwrap()),
+                self.image()
+            );
         } else if error == StoreError::NotFormatted {
-            self.init(&super::formatted(1)).unwrap();
+            self.init(&super::formatted_image(1)).unwrap();
             return self.restart();
         }
         false
     }
 
-    /// Simulates every kind of crash after each recorded operation and checks the restart. If `crashes_restarts` is
-    /// set, also crashes each restart that follows a kill. Returns the number of restarts checked.
-    pub(super) fn crash_everywhere(mut self, crashes_restarts: bool) -> usize {
-        self.mark();
-        let mut checked = 0;
-        for (machine, allowed) in std::mem::take(&mut self.history).into_iter().step_by(crate::sweep::stride()) {
-            for (position, machine) in crash_states(machine, &mut self.rng).into_iter().enumerate() {
-                let mut world = Self::on(machine, allowed.clone(), self.rng.bits());
-                if crashes_restarts && position == 0 {
-                    world = world.recorded();
+    /// Simulates every kind of crash after each recorded operation and checks the restart. Returns the number of
+    /// restarts checked.
+    pub(super) fn check_crash_points(mut self, depth: CrashDepth) -> usize {
+        self.flush_trace();
+        let mut restart_count = 0;
+        for (sim_disk, valid_outcomes) in std::mem::take(&mut self.history).into_iter().step_by(crate::sweep::stride())
+        {
+            for (position, sim_disk) in crash_states(sim_disk, &mut self.rng).into_iter().enumerate() {
+                let mut harness = Self::on_disk(sim_disk, valid_outcomes.clone(), self.rng.bits());
+                if depth == CrashDepth::Nested && position == 0 {
+                    harness = harness.with_recording();
                 }
-                if world.restart() {
+                if harness.restart() {
                     // The recovered contents must be durable, and the log must accept writes.
-                    let write = append(world.image(), vec![1]);
-                    if world.rng.below(2) == 0 {
-                        world.write(&[write]).unwrap();
+                    let write = append_write(harness.image(), vec![1]);
+                    if harness.rng.below(2) == 0 {
+                        harness.write(&[write]).unwrap();
                     }
-                    let machine = world.machine().power_loss(|| WriteOutcome::Lost);
-                    let allowed = world.allowed.clone();
-                    assert!(Self::on(machine, allowed, 0).restart());
+                    let sim_disk = harness.sim_disk().power_loss(|| WriteOutcome::Lost);
+                    let valid_outcomes = harness.valid_outcomes.clone();
+                    assert!(Self::on_disk(sim_disk, valid_outcomes, 0).restart());
                 }
-                checked += 1 + world.crash_everywhere(false);
+                restart_count += 1 + harness.check_crash_points(CrashDepth::Single);
             }
         }
-        checked
+        restart_count
     }
 }
 
-impl World<HardState> {
+impl StoreHarness<HardState> {
     /// Repairs a corrupt store and expects it to contain `repaired`.
     pub(super) fn repair(&mut self, peer: DiskImage<HardState>, repaired: DiskImage<HardState>) {
-        self.allowed.images.clear();
-        self.allowed.errors.push(|error| matches!(error, StoreError::Damaged(_)));
-        self.change(repaired, |world| store(&world.dir, NEWEST_FORMAT).repair_from(peer)).unwrap();
+        self.valid_outcomes.images.clear();
+        self.valid_outcomes.errors.push(|error| matches!(error, StoreError::Damaged(_)));
+        self.change_contents(repaired, |harness| new_store(&harness.dir, NEWEST_FORMAT).repair_from(peer)).unwrap();
     }
 }
 
-pub(super) fn store<H: Generate>(dir: &SimDirectory, max_format: u8) -> DiskStore<H> {
-    let settings = DiskSettings { max_format, ..settings("") };
+pub(super) fn new_store<H: RandomHardState>(dir: &SimDirectory, max_format: u8) -> DiskStore<H> {
+    let settings = DiskSettings { max_format, ..test_settings("") };
     DiskStore { settings, dir: Arc::new(dir.clone()), disk: Disk::default(), open: None, is_shared: false }
 }
 
-/// The machine after a kill, and after power losses that keep each subset of up to four unsynced changes, garble every
+/// The disk after a kill, and after power losses that keep each subset of up to four unsynced changes, garble every
 /// block, or mix these randomly.
-fn crash_states(machine: SimDisk, rng: &mut Rng) -> Vec<SimDisk> {
-    let mut states = vec![machine.clone()];
+fn crash_states(sim_disk: SimDisk, rng: &mut Rng) -> Vec<SimDisk> {
+    let mut states = vec![sim_disk.clone()];
     // The watermark is always unsynced. One random outcome for it avoids doubling the number of subsets.
-    let machine = machine.write_back(WATERMARK, WriteOutcome::generate(rng));
-    let mut unsynced = 0;
-    machine.clone().power_loss(|| {
-        unsynced += 1;
+    let sim_disk = sim_disk.write_back(WATERMARK_FILE, WriteOutcome::generate(rng));
+    let mut unsynced_changes = 0;
+    sim_disk.clone().power_loss(|| {
+        unsynced_changes += 1;
         WriteOutcome::Kept
     });
-    for number in 0..1 << unsynced.min(4) {
-        let mut subset = if unsynced > 4 && number > 0 { rng.bits() } else { number };
-        states.push(machine.clone().power_loss(|| {
+    for number in 0..1 << unsynced_changes.min(4) {
+        let mut subset = if unsynced_changes > 4 && number > 0 { rng.bits() } else { number };
+        states.push(sim_disk.clone().power_loss(|| {
             subset = subset.rotate_right(1);
             if subset >> 63 == 1 { WriteOutcome::Kept } else { WriteOutcome::Lost }
         }));
     }
-    if unsynced > 0 {
-        states.push(machine.clone().power_loss(|| WriteOutcome::Torn(0)));
-        states.push(machine.power_loss(|| WriteOutcome::generate(rng)));
+    if unsynced_changes > 0 {
+        states.push(sim_disk.clone().power_loss(|| WriteOutcome::Torn(0)));
+        states.push(sim_disk.power_loss(|| WriteOutcome::generate(rng)));
     }
     states
 }
 
-fn brief<H: Generate>(image: &DiskImage<H>) -> String {
+fn summarize<H: RandomHardState>(image: &DiskImage<H>) -> String {
     let log: Vec<_> = image.log.iter().map(|entry| (entry.index.0, entry.term.0)).collect();
     let snapshot = image.snapshot.as_ref().map(|snapshot| snapshot.meta.index.0);
     format!("{:?}, snapshot {snapshot:?}, base {}, log {log:?}", image.hard, image.base.index.0)
