@@ -348,14 +348,14 @@ impl<P: NativeProtocol> Replica<P> {
 
     fn poll_writes(&mut self, shared_log: Option<&WriteProgress>) {
         let has_changed = self.write_progress.has_changed();
-        let mut failure = shared_log.and_then(|progress| progress.failed.clone());
+        let mut failure = shared_log.and_then(|progress| progress.error.clone());
         if !matches!(has_changed, Ok(false)) {
             let progress = self.write_progress.borrow_and_update().clone();
-            self.state.durable_in_store = progress.through;
-            failure = progress.failed.or(failure);
+            self.state.durable_in_store = progress.durable_through;
+            failure = progress.error.or(failure);
         }
 
-        let durable_in_shared_log = shared_log.and_then(|progress| progress.through);
+        let durable_in_shared_log = shared_log.and_then(|progress| progress.durable_through);
         let durable = self.lane.on_written(self.state.durable_in_store, durable_in_shared_log);
         if durable > self.state.reported_durable
             && let Some(write_id) = durable

@@ -306,7 +306,7 @@ impl<P: NativeProtocol> Replicas<P> {
             }
             replica.start_writes(now, self.shared_log.as_mut());
         }
-        let first_needed = self.replicas.iter().filter_map(|replica| replica.lane.needs()).min();
+        let first_needed = self.replicas.iter().filter_map(|replica| replica.lane.first_needed_index()).min();
         if let Some(log) = &mut self.shared_log {
             log.end_turn(now, first_needed);
         }

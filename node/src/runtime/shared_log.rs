@@ -30,7 +30,7 @@ pub(super) struct SharedWriter {
 
 impl SharedWriter {
     pub(super) fn start(log: SharedLog, wakeup: Arc<Notify>) -> Result<Self, StartError> {
-        let router = Router::new(log.last, log.round_bytes());
+        let router = Router::new(log.last_index, log.round_bytes());
         let disk = log.store.disk();
         let (writer, progress) = Writer::start(log.store, wakeup).map_err(|error| StartError::Thread(error.kind()))?;
         Ok(Self { router, turn_progress: WriteProgress::default(), is_space_low: false, writer, progress, disk })
@@ -43,10 +43,10 @@ impl SharedWriter {
     /// Returns the writer's progress, which stays fixed for this turn.
     pub(super) fn begin_turn(&mut self) -> &WriteProgress {
         self.turn_progress = self.progress.borrow().clone();
-        if let Some(write_id) = self.turn_progress.through {
+        if let Some(write_id) = self.turn_progress.durable_through {
             self.writer.on_written(write_id);
         }
-        self.is_space_low = self.disk.is_tight() || self.disk.is_stalled();
+        self.is_space_low = self.disk.is_space_tight() || self.disk.is_stalled();
         &self.turn_progress
     }
 
@@ -57,13 +57,13 @@ impl SharedWriter {
         writes: &mut Vec<Write<HardState>>,
         disk: &Disk,
     ) -> Vec<Write<HardState>> {
-        let mark = if self.is_space_low { None } else { disk.mark() };
+        let mark = if self.is_space_low { None } else { disk.last_frame_mark() };
         self.router.route(lane, writes, mark)
     }
 
     /// Starts one write for all groups. `first_needed` is the first entry that any of them needs.
     pub(super) fn end_turn(&mut self, now: MonoTime, first_needed: Option<LogIndex>) {
-        if let Some(write) = self.router.end_turn(first_needed, self.turn_progress.through, self.is_space_low) {
+        if let Some(write) = self.router.end_turn(first_needed, self.turn_progress.durable_through, self.is_space_low) {
             self.writer.write(now, &mut vec![write]);
         }
     }
