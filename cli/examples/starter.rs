@@ -65,8 +65,8 @@ impl Node {
     }
 
     /// Replaces the timer.
-    fn set_timer(&mut self, after: Duration) {
-        self.deadline = Some(Instant::now() + after);
+    fn set_timer(&mut self, delay: Duration) {
+        self.deadline = Some(Instant::now() + delay);
     }
 
     fn send(&self, dest: &str, body: Value) {
@@ -85,12 +85,12 @@ fn random_millis(min: u64, max: u64) -> Duration {
 }
 
 /// Returns a channel that yields the sender and body of each message on stdin.
-fn messages() -> mpsc::Receiver<(String, Value)> {
+fn spawn_stdin_reader() -> mpsc::Receiver<(String, Value)> {
     let (sender, receiver) = mpsc::channel(64);
     thread::spawn(move || {
         for line in io::stdin().lines().map_while(Result::ok) {
             let mut message: Value = serde_json::from_str(&line).expect("each line is JSON");
-            if sender.blocking_send((text(&message["src"]), message["body"].take())).is_err() {
+            if sender.blocking_send((to_name(&message["src"]), message["body"].take())).is_err() {
                 return;
             }
         }
@@ -98,18 +98,19 @@ fn messages() -> mpsc::Receiver<(String, Value)> {
     receiver
 }
 
-fn text(value: &Value) -> String {
+fn to_name(value: &Value) -> String {
     value.as_str().expect("a name is a string").to_owned()
 }
 
 #[tokio::main]
 async fn main() {
-    let mut messages = messages();
+    let mut messages = spawn_stdin_reader();
     let Some((client, init)) = messages.recv().await else { return };
     let node_ids = init["node_ids"].as_array().expect("the first message is init");
-    let peers = node_ids.iter().filter(|id| **id != init["node_id"]).map(text).collect();
-    let mut node = Node::new(text(&init["node_id"]), peers);
+    let peers = node_ids.iter().filter(|id| **id != init["node_id"]).map(to_name).collect();
+    let mut node = Node::new(to_name(&init["node_id"]), peers);
     node.respond(&client, &init, json!({ "type": "init_ok" }));
+
     loop {
         tokio::select! {
             () = sleep_until(node.deadline.unwrap_or_else(Instant::now)), if node.deadline.is_some() => {

@@ -45,7 +45,8 @@ enum Command {
         /// A challenge file, or the name of a built-in challenge
         challenge: String,
         /// Base URL of the page for the printed link
-        #[arg(long, value_name = "URL", default_value = report::DEFAULT_BASE_URL, value_parser = report::page)]
+        #[arg(long, value_name = "URL", default_value = report::DEFAULT_BASE_URL)]
+        #[arg(value_parser = report::parse_base_url)]
         base_url: String,
     },
     /// Replay the moves in a link, and report whether they solve the challenge
@@ -62,13 +63,13 @@ enum Command {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     match &arguments.command {
-        Command::List => list(arguments.format),
-        Command::Check { challenge, base_url } => check(challenge, base_url, arguments.format),
-        Command::Verify { link, challenge } => verify(link, challenge.as_deref(), arguments.format),
+        Command::List => list_challenges(arguments.format),
+        Command::Check { challenge, base_url } => check_challenge(challenge, base_url, arguments.format),
+        Command::Verify { link, challenge } => verify_solution(link, challenge.as_deref(), arguments.format),
     }
 }
 
-fn list(format: Format) -> Result<ExitCode, Failure> {
+fn list_challenges(format: Format) -> Result<ExitCode, Failure> {
     let mut text = String::new();
     for challenge in challenges::all() {
         let id = challenge.id().unwrap_or_default();
@@ -89,20 +90,20 @@ fn list(format: Format) -> Result<ExitCode, Failure> {
 }
 
 /// Loads a built-in challenge, or a file if `name` looks like a path or names an existing file.
-fn load(name: &str) -> Result<Arc<Challenge>, Failure> {
+fn load_challenge(name: &str) -> Result<Arc<Challenge>, Failure> {
     let path = Path::new(name);
     if !name.contains(['.', '/']) && !path.is_file() {
         return challenges::by_id(name).map_err(Failure::input);
     }
-    Challenge::read(&read_text(path)?).map(Arc::new).map_err(|error| Failure::input(located(name, &error)))
+    Challenge::read(&read_text(path)?).map(Arc::new).map_err(|error| Failure::input(format_with_location(name, &error)))
 }
 
-fn located(file: &str, error: &Error) -> String {
+fn format_with_location(file: &str, error: &Error) -> String {
     format!("{file}:{}: {}", error.line, error.message)
 }
 
-fn check(name: &str, base_url: &str, format: Format) -> Result<ExitCode, Failure> {
-    let challenge = load(name)?;
+fn check_challenge(name: &str, base_url: &str, format: Format) -> Result<ExitCode, Failure> {
+    let challenge = load_challenge(name)?;
     let base_url = base_url.trim_end_matches('#');
     let mut text = format!("{}\n", challenge.file.name);
     let mut attempts = Vec::new();
@@ -124,30 +125,35 @@ fn check(name: &str, base_url: &str, format: Format) -> Result<ExitCode, Failure
         let _ = writeln!(text, "{kind}: {}\n  {verdict}", labels.join("; "));
         attempts.push(json!({ "kind": kind, "moves": labels, "verdict": verdict }));
     }
-    let problems: Vec<String> = challenge.check().iter().map(|problem| located(name, problem)).collect();
+
+    let problems: Vec<String> = challenge.check().iter().map(|problem| format_with_location(name, problem)).collect();
     for problem in &problems {
         let _ = writeln!(text, "{problem}");
     }
+
     let link = format!("{base_url}{}", link::make(&challenge, &[]));
-    let homework = format!("{base_url}{}", link::embed(&challenge.file.without_answers()));
-    let _ =
-        writeln!(text, "play (while `quorumscope serve` runs):  {link}\nhomework, without the solution:  {homework}");
+    let homework_link = format!("{base_url}{}", link::embed(&challenge.file.without_answers()));
+    let _ = writeln!(
+        text,
+        "play (while `quorumscope serve` runs):  {link}\nhomework, without the solution:  {homework_link}"
+    );
+
     let json = json!({
         "name": challenge.file.name,
         "attempts": attempts,
         "problems": problems,
         "link": link,
-        "homework_link": homework,
+        "homework_link": homework_link,
     });
     format.print(Output::new(json, text))?;
     Ok(report::exit_code(!problems.is_empty(), false))
 }
 
-fn verify(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode, Failure> {
-    let (linked, moves) = link::open(link).map_err(Failure::input)?;
+fn verify_solution(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode, Failure> {
+    let (linked_challenge, moves) = link::open(link).map_err(Failure::input)?;
     let challenge = match assigned {
-        Some(name) => load(name)?,
-        None if linked.id().is_some() => Arc::clone(&linked),
+        Some(name) => load_challenge(name)?,
+        None if linked_challenge.id().is_some() => Arc::clone(&linked_challenge),
         None => {
             return Err(Failure::input(
                 "this link embeds its own challenge, which its sender could have changed: \
@@ -155,23 +161,25 @@ fn verify(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode
             ));
         }
     };
-    let attempt = if challenge.is_same_task(&linked) {
+
+    let attempt = if challenge.is_same_task(&linked_challenge) {
         link::replay(&challenge, moves)
     } else {
         Err("the link is for a different challenge, or for a changed copy of this one".into())
     };
-    let solved = attempt.as_ref().is_ok_and(|attempt| attempt.last().status == Status::Solved);
+    let is_solved = attempt.as_ref().is_ok_and(|attempt| attempt.last().status == Status::Solved);
     let verdict = match &attempt {
         Ok(attempt) => challenge.verdict(attempt),
         Err(reason) => format!("not solved: {reason}"),
     };
     let labels: Vec<String> =
         attempt.iter().flat_map(|attempt| &attempt.turns).skip(1).map(|turn| turn.label.clone()).collect();
+
     let mut text = format!("{}\n", challenge.file.name);
     let mut score = 0;
-    for (played, label) in attempt.iter().flat_map(|attempt| &attempt.moves).zip(&labels) {
+    for (played_move, label) in attempt.iter().flat_map(|attempt| &attempt.moves).zip(&labels) {
         // Writing to a string cannot fail.
-        if challenge.counts(played) {
+        if challenge.counts(played_move) {
             score += 1;
             let _ = writeln!(text, "{score:>3}. {label}");
         } else {
@@ -179,10 +187,11 @@ fn verify(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode
         }
     }
     text += &verdict;
+
     let json = json!({
         "id": challenge.id(),
         "name": challenge.file.name,
-        "solved": solved,
+        "solved": is_solved,
         "score": score,
         "par": challenge.file.par,
         "verdict": verdict,
@@ -190,5 +199,5 @@ fn verify(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode
         "scenario": attempt.ok().map(|attempt| attempt.scenario.to_toml()),
     });
     format.print(Output::new(json, text))?;
-    Ok(report::exit_code(!solved, false))
+    Ok(report::exit_code(!is_solved, false))
 }

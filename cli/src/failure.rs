@@ -6,6 +6,9 @@ use std::process::ExitCode;
 
 use crate::serve::ServeError;
 
+const EXIT_INVALID_INPUT: u8 = 2;
+const EXIT_ENVIRONMENT: u8 = 3;
+
 /// A command's error: a one-line message and an exit code.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
@@ -17,12 +20,12 @@ pub struct Failure {
 impl Failure {
     /// Invalid input (exit code 2). The message should say what is expected.
     pub fn input(message: impl Into<String>) -> Self {
-        Self { code: 2, message: message.into() }
+        Self { code: EXIT_INVALID_INPUT, message: message.into() }
     }
 
     /// An error in the environment, such as an I/O error (exit code 3).
     pub fn environment(message: impl Into<String>) -> Self {
-        Self { code: 3, message: message.into() }
+        Self { code: EXIT_ENVIRONMENT, message: message.into() }
     }
 
     /// An error with a command-specific exit code, documented in that command's help.

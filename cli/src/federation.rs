@@ -27,6 +27,9 @@ use crate::number::integer;
 use crate::parallel;
 use crate::report::{Format, Output, exit_code, millis};
 
+/// The column at which the text of a timeline entry starts, after its time and its source.
+const TEXT_COLUMN: usize = 21;
+
 /// Simulate a federation of agents, or manage the nodes of a running one
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -73,7 +76,7 @@ struct RunOptions {
     #[arg(long, alias = "shards", conflicts_with_all = ["script", "kills"])]
     sharded: bool,
     /// Disable a rule; may be repeated
-    #[arg(long, alias = "without", value_name = "RULE", value_parser = rule_name)]
+    #[arg(long, alias = "without", value_name = "RULE", value_parser = parse_rule_name)]
     rule_off: Vec<String>,
     /// Shrink the run first: drop steps that are not needed to reproduce the failure
     #[arg(long)]
@@ -83,7 +86,7 @@ struct RunOptions {
 #[derive(Debug, clap::Args)]
 struct ExploreOptions {
     /// Seeds to run: a range (end exclusive), or a count that starts at 0
-    #[arg(long, value_name = "A..B|N", default_value = "0..1000", value_parser = crate::explore::seeds)]
+    #[arg(long, value_name = "A..B|N", default_value = "0..1000", value_parser = crate::explore::parse_seeds)]
     seeds: Range<u64>,
     /// An offset for the seeds. `--first A --seeds N` is the old spelling of a range
     #[arg(long, hide = true, default_value = "0", value_parser = integer::<u64>(0..=1 << 53))]
@@ -98,7 +101,7 @@ struct ExploreOptions {
     #[arg(long, alias = "shards", conflicts_with = "migration")]
     sharded: bool,
     /// Disable a rule; may be repeated
-    #[arg(long, alias = "without", value_name = "RULE", value_parser = rule_name)]
+    #[arg(long, alias = "without", value_name = "RULE", value_parser = parse_rule_name)]
     rule_off: Vec<String>,
     /// Number of threads [default: one per core]
     #[arg(long, value_name = "N", value_parser = integer::<usize>(1..=1_024))]
@@ -110,7 +113,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let format = arguments.format;
     match &arguments.command {
         Command::Run(run) => run_script(run, format),
-        Command::Explore(explore) => sweep(explore, format),
+        Command::Explore(explore) => explore_seeds(explore, format),
         Command::Members(command) => crate::native::members::run(command, format),
         Command::Rules => list_rules(format),
     }
@@ -127,18 +130,18 @@ fn list_rules(format: Format) -> Result<ExitCode, Failure> {
 }
 
 /// Validates a rule name from either the agent or the shard simulation.
-fn rule_name(name: &str) -> Result<String, UnknownRule> {
+fn parse_rule_name(name: &str) -> Result<String, UnknownRule> {
     Rule::from_str(name).map(drop).or(shard::Rule::from_str(name).map(drop))?;
     Ok(name.to_owned())
 }
 
 /// Parses the rules of one simulation from `names`, skipping those of the other simulation.
-fn rules<R: FromStr>(names: &[String]) -> impl Iterator<Item = R> {
+fn parse_rules<R: FromStr>(names: &[String]) -> impl Iterator<Item = R> {
     names.iter().filter_map(|name| name.parse().ok())
 }
 
-fn options(rules_off: &[String]) -> Options {
-    Options { rules: rules(rules_off).fold(Rules::default(), Rules::without), ..Options::default() }
+fn options_without(rules_off: &[String]) -> Options {
+    Options { rules: parse_rules(rules_off).fold(Rules::default(), Rules::without), ..Options::default() }
 }
 
 /// Generates the script for `seed`: the migration crash case `case` (1-based) if given, otherwise heavy faults in one
@@ -155,9 +158,10 @@ fn run_script(run: &RunOptions, format: Format) -> Result<ExitCode, Failure> {
     if let Some(file) = run.script.as_ref().filter(|name| name.contains(['.', '/'])) {
         return run_file(Path::new(file), run, format);
     }
-    if let Some(script) = shards::script(run) {
+    if let Some(script) = shards::select_script(run) {
         return shards::run_script(script, run.shrink, format);
     }
+
     let mut script = match &run.script {
         None => generate_script(run.seed.unwrap_or(1), run.kills, run.multi_region),
         Some(name) => named::script(name).ok_or_else(|| {
@@ -170,11 +174,13 @@ fn run_script(run: &RunOptions, format: Format) -> Result<ExitCode, Failure> {
     };
     script.seed = run.seed.unwrap_or(script.seed);
     if run.shrink {
-        script = agents::shrink(script, &options(&run.rule_off));
+        script = agents::shrink(script, &options_without(&run.rule_off));
     }
-    let report =
-        agents::run(&script, &Options { timeline: true, runtime: Arc::new(Wasm::builtin()), ..options(&run.rule_off) });
-    format.print(timeline(&report, &totals(&report)))?;
+    let report = agents::run(
+        &script,
+        &Options { timeline: true, runtime: Arc::new(Wasm::builtin()), ..options_without(&run.rule_off) },
+    );
+    format.print(format_timeline(&report, &format_totals(&report)))?;
     Ok(exit_code(report.violation.is_some(), false))
 }
 
@@ -182,6 +188,7 @@ fn run_file(path: &Path, run: &RunOptions, format: Format) -> Result<ExitCode, F
     if run.shrink {
         return Err(Failure::input("--shrink cannot be used with a file, whose expectations need all steps"));
     }
+
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(scenario::MAX_BYTES as u64 + 1).read_to_string(&mut text));
     read.map_err(|error| Failure::reading(path, &error))?;
@@ -189,19 +196,22 @@ fn run_file(path: &Path, run: &RunOptions, format: Format) -> Result<ExitCode, F
     if scenario::ShardScenario::is_shard_scenario(&text) {
         return shards::run_file(scenario::ShardScenario::read(&text).map_err(invalid_file)?.script, run, format);
     }
+
     let mut scenario = Scenario::read(&text).map_err(invalid_file)?;
     scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
-    scenario.without.extend(rules::<Rule>(&run.rule_off));
+    scenario.disabled_rules.extend(parse_rules::<Rule>(&run.rule_off));
     let mut player = Player::new(scenario, Arc::new(Wasm::builtin()));
     player.run_until(player.scenario().end);
+
     let mut results = String::new();
     let mut failed = false;
     let mut expectations = Vec::new();
-    for (expectation, outcome) in player.expectations() {
-        failed |= outcome.is_none();
-        let _ = writeln!(results, "{:<9}  {expectation}", if outcome.is_some() { "met" } else { "NOT MET" });
-        expectations.push(json!({ "text": expectation.to_string(), "held": outcome.is_some() }));
+    for (expectation, met_at) in player.expectations() {
+        failed |= met_at.is_none();
+        let _ = writeln!(results, "{:<9}  {expectation}", if met_at.is_some() { "met" } else { "NOT MET" });
+        expectations.push(json!({ "text": expectation.to_string(), "held": met_at.is_some() }));
     }
+
     let mut questions = Vec::new();
     for (number, question) in player.scenario().questions.iter().enumerate() {
         let choice = player.answer(number).and_then(|(choice, _)| question.page.choices.get(choice));
@@ -210,9 +220,10 @@ fn run_file(path: &Path, run: &RunOptions, format: Format) -> Result<ExitCode, F
         let _ = writeln!(results, "{:<9}  {text} {}", "question", answer.unwrap_or("No choice came true"));
         questions.push(json!({ "text": text, "answer": answer }));
     }
+
     let has_settled = player.has_settled();
     let report = player.report();
-    let mut output = timeline(&report, &totals(&report));
+    let mut output = format_timeline(&report, &format_totals(&report));
     if !has_settled && report.violation.is_none() {
         let reason = "a fault lasts, or the run ends before the cluster has settled";
         let _ = writeln!(output.text, "progress not checked: {reason}");
@@ -225,19 +236,19 @@ fn run_file(path: &Path, run: &RunOptions, format: Format) -> Result<ExitCode, F
     Ok(exit_code(failed || report.violation.is_some(), false))
 }
 
-fn seconds(time: Time) -> String {
+fn format_seconds(time: Time) -> String {
     format!("{:>3}.{:03} s", time.0 / 1_000_000, time.0 / 1_000 % 1_000)
 }
 
-fn totals(report: &agents::Report) -> String {
+fn format_totals(report: &agents::Report) -> String {
     format!("{} answers, {} records", report.coverage.answers, report.coverage.records)
 }
 
 /// Formats a run as a timeline. The last line shows the violation, or `totals` if there is none.
-fn timeline<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> Output {
+fn format_timeline<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> Output {
     let mut text = String::new();
     let mut lines = Vec::new();
-    for line in &report.lines {
+    for line in &report.timeline {
         lines.push((None::<u32>, line));
     }
     for (number, region_lines) in (1..).zip(&report.regions) {
@@ -246,6 +257,7 @@ fn timeline<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> 
         }
     }
     lines.sort_by_key(|(_, (time, _))| *time);
+
     let mut timeline = Vec::new();
     for (region, (time, line)) in lines {
         let level = match region {
@@ -253,17 +265,18 @@ fn timeline<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> 
             None if report.regions.is_empty() => String::new(),
             None => "global    ".to_owned(),
         };
-        let indent = format!("\n{}", " ".repeat(21 + level.len()));
-        let _ = writeln!(text, "{}  {level}{}", seconds(*time), line.to_string().replace('\n', &indent));
+        let indent = format!("\n{}", " ".repeat(TEXT_COLUMN + level.len()));
+        let _ = writeln!(text, "{}  {level}{}", format_seconds(*time), line.to_string().replace('\n', &indent));
         timeline.push(json!({ "at_ms": millis(*time), "region": region, "text": line.to_string() }));
     }
     let _ = match &report.violation {
-        Some(violation) => writeln!(text, "{}  FAILED: {violation}", seconds(report.ended)),
-        None => writeln!(text, "{}  all invariants hold: {totals}", seconds(report.ended)),
+        Some(violation) => writeln!(text, "{}  FAILED: {violation}", format_seconds(report.ended_at)),
+        None => writeln!(text, "{}  all invariants hold: {totals}", format_seconds(report.ended_at)),
     };
+
     let json = json!({
         "violation": report.violation.as_ref().map(ToString::to_string),
-        "virtual_ms": millis(report.ended),
+        "virtual_ms": millis(report.ended_at),
         "events": report.events,
         "digest": report.digest.to_string(),
         "timeline": timeline,
@@ -272,34 +285,39 @@ fn timeline<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> 
 }
 
 /// The result of one run: its coverage counters and its violation, if any.
-type Outcome = (Vec<(String, u64)>, Option<String>);
+type RunSummary = (Vec<(String, u64)>, Option<String>);
 
-fn outcome<C, L>(report: &Report<impl Display, C, L>, mut counters: Vec<(String, u64)>) -> Outcome {
+fn summarize_run<C, L>(report: &Report<impl Display, C, L>, mut counters: Vec<(String, u64)>) -> RunSummary {
     counters.insert(0, ("events".into(), report.events));
     (counters, report.violation.as_ref().map(ToString::to_string))
 }
 
-fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> {
+fn explore_seeds(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> {
     let cases = if explore.migration { generate::kills().count() as u64 } else { 1 };
-    let first = explore.first + explore.seeds.start;
+    let first_seed = explore.first + explore.seeds.start;
     let runs = (explore.seeds.end - explore.seeds.start) * cases;
-    let seed_and_case = |run: u64| (first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
+    let seed_and_case = |run: u64| {
+        let case = if explore.migration { Some((run % cases) as usize + 1) } else { None };
+        (first_seed + run / cases, case)
+    };
+
     let started = Instant::now();
-    let options = options(&explore.rule_off);
+    let options = options_without(&explore.rule_off);
     let check = |(seed, case)| {
         if explore.sharded {
-            return shards::explore(explore, seed);
+            return shards::run_seed(explore, seed);
         }
         let report = agents::run(&generate_script(seed, case, explore.multi_region), &options);
-        outcome(&report, report.coverage.counters())
+        summarize_run(&report, report.coverage.counters())
     };
     let run_nth = |_, run| match panic::catch_unwind(AssertUnwindSafe(|| check(seed_and_case(run)))) {
         Ok((counters, violation)) => Ok((counters, violation.map(|violation| (run, violation)))),
         Err(_) => Err(Failure::environment("a run panicked: report this as a bug")),
     };
+
     let mut coverage = Vec::new();
     let mut failures = Vec::new();
-    let threads = parallel::threads(explore.jobs);
+    let threads = parallel::thread_count(explore.jobs);
     parallel::sweep(
         0..runs,
         threads,
@@ -320,6 +338,7 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
         format.print(Output::new(json, format!("seed {seed} FAILED: {violation}\nreplay: {replay}")))?;
         return Ok(exit_code(true, false));
     }
+
     let seconds = started.elapsed().as_secs_f64();
     let mut text = format!("all invariants hold in {runs} runs ({seconds:.1} s)\n");
     text.extend(coverage.iter().map(|(name, count)| format!("{count:>12}  {name}\n")));

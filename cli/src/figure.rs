@@ -77,6 +77,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if extension.is_some_and(|extension| !extension.eq_ignore_ascii_case("svg")) {
         return Err(Failure::input("--out must be an .svg file; use rsvg-convert to convert it to PNG or PDF"));
     }
+
     let path = Path::new(name);
     let is_file = scenario::is_file(path);
     let source = if is_file {
@@ -86,7 +87,8 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     } else {
         name.clone()
     };
-    let svg = draw(&source, arguments).map_err(|error| match error {
+
+    let svg = render_svg(&source, arguments).map_err(|error| match error {
         Error::Scenario(error) if is_file => Failure::input(error.in_file(name)),
         other => Failure::input(other.to_string()),
     })?;
@@ -97,13 +99,15 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
+fn render_svg(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let &Arguments { at, from, until, lanes, logs, theme, nodes, seed, .. } = arguments;
-    let options = Overrides { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: until };
-    let mut figure = Figure::new(Script::read(source, &options)?)?;
-    let at = until.or(at).unwrap_or(figure.script().poster());
-    while !figure.prepare(at) {}
-    if figure.known() < at {
+    let overrides = Overrides { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: until };
+    let mut figure = Figure::new(Script::read(source, &overrides)?)?;
+
+    // Simulate up to the latest time that the figure can show.
+    let horizon = until.or(at).unwrap_or(figure.script().poster());
+    while !figure.prepare(horizon) {}
+    if figure.known() < horizon {
         let max_ms = report::millis(figure.known());
         return Err(Error::Option(format!(
             "a figure is limited to {MAX_RECORDS} records: choose a time up to {max_ms}ms"
@@ -121,12 +125,14 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let width = arguments.width.into();
     let height = arguments.height.map(f64::from);
     let frame_options = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
+
     if lanes {
         let half_span = figure.lanes_span(&frame_options).whole() / 2;
         let default_window = (Time(at.0.saturating_sub(half_span)), Time(at.0.max(half_span) + half_span));
         let window = Some(from.zip(until).unwrap_or(default_window));
         return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..frame_options }));
     }
+
     let Some(from) = from else { return Ok(figure.frame(at, &frame_options)) };
     loop {
         if let Some(svg) = figure.animation(from, at, &frame_options)? {

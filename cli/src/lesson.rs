@@ -22,7 +22,8 @@ pub struct Arguments {
     #[arg(long)]
     events: bool,
     /// Base URL of the page for the printed link
-    #[arg(long, alias = "page", value_name = "URL", default_value = report::DEFAULT_BASE_URL, value_parser = report::page)]
+    #[arg(long, alias = "page", value_name = "URL", default_value = report::DEFAULT_BASE_URL)]
+    #[arg(value_parser = report::parse_base_url)]
     base_url: String,
     #[command(flatten)]
     format: Format,
@@ -30,37 +31,41 @@ pub struct Arguments {
 
 /// Prints each page's answer and any claims that its run does not support.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let located = |error: &Error| format!("{}:{}: {}", arguments.file.display(), error.line, error.message);
-    let lesson = Lesson::read(&read_text(&arguments.file)?).map_err(|error| Failure::input(located(&error)))?;
+    let format_with_location =
+        |error: &Error| format!("{}:{}: {}", arguments.file.display(), error.line, error.message);
+    let lesson =
+        Lesson::read(&read_text(&arguments.file)?).map_err(|error| Failure::input(format_with_location(&error)))?;
     let mut text = format!("{}\n", lesson.file.name);
-    let mut failed = false;
+    let mut has_problems = false;
     let mut pages = Vec::new();
     // Writing to a string cannot fail.
-    for (number, (page, checked)) in (1..).zip(lesson.file.pages.iter().zip(lesson.check())) {
+    for (number, (page, page_check)) in (1..).zip(lesson.file.pages.iter().zip(lesson.check())) {
         let question = plain(&page.question.text);
-        let verdict = page.verdict(None, checked.answer);
-        let _ = writeln!(text, "page {number}, up to {} ms: {question} {verdict}", report::millis(checked.end));
+        let verdict = page.verdict(None, page_check.answer);
+        let _ = writeln!(text, "page {number}, up to {} ms: {question} {verdict}", report::millis(page_check.end));
         let mut events = Vec::new();
         if arguments.events {
-            for (at, line) in &checked.lines {
+            for (at, line) in &page_check.lines {
                 events.push(json!({ "at_ms": report::millis(*at), "text": line }));
                 let _ = writeln!(text, "{:>12.3} ms  {line}", report::millis(*at));
             }
         }
-        for problem in &checked.problems {
-            let _ = writeln!(text, "  {}", located(problem));
+
+        for problem in &page_check.problems {
+            let _ = writeln!(text, "  {}", format_with_location(problem));
         }
-        failed |= !checked.problems.is_empty();
+        has_problems |= !page_check.problems.is_empty();
         pages.push(json!({
-            "end_ms": report::millis(checked.end),
+            "end_ms": report::millis(page_check.end),
             "question": question,
-            "answer": checked.answer.and_then(|index| page.choices.get(index)).map(|choice| &choice.statement),
+            "answer": page_check.answer.and_then(|index| page.choices.get(index)).map(|choice| &choice.statement),
             "events": events,
-            "problems": checked.problems.iter().map(located).collect::<Vec<_>>(),
+            "problems": page_check.problems.iter().map(format_with_location).collect::<Vec<_>>(),
         }));
     }
+
     let link = format!("{}{}", arguments.base_url.trim_end_matches('#'), link::make(&lesson, 0));
     let _ = writeln!(text, "view (while `quorumscope serve` runs):  {link}");
     arguments.format.print(Output::new(json!({ "name": lesson.file.name, "pages": pages, "link": link }), text))?;
-    Ok(report::exit_code(failed, false))
+    Ok(report::exit_code(has_problems, false))
 }

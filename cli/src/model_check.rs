@@ -84,7 +84,8 @@ struct Report {
     bounds: BoundOptions,
     rules_off: Vec<&'static str>,
     /// The disabled rules that do not affect this search.
-    outside: Vec<&'static str>,
+    #[serde(rename = "outside")]
+    irrelevant_rules: Vec<&'static str>,
     states: u64,
     transitions: u64,
     depth: u64,
@@ -92,7 +93,8 @@ struct Report {
     seconds: f64,
     states_per_second: u64,
     megabytes: u64,
-    ended: &'static str,
+    #[serde(rename = "ended")]
+    stop_reason: &'static str,
     counterexample: Option<CounterexampleReport>,
 }
 
@@ -108,9 +110,9 @@ struct CounterexampleReport {
 enum StopReason {
     Exhausted,
     Violated,
-    States,
-    Seconds,
-    Memory,
+    StateLimit,
+    TimeLimit,
+    MemoryLimit,
 }
 
 impl StopReason {
@@ -118,19 +120,19 @@ impl StopReason {
         match self {
             Self::Exhausted => "exhausted",
             Self::Violated => "violated",
-            Self::States => "max-states",
-            Self::Seconds => "max-seconds",
-            Self::Memory => "max-megabytes",
+            Self::StateLimit => "max-states",
+            Self::TimeLimit => "max-seconds",
+            Self::MemoryLimit => "max-megabytes",
         }
     }
 }
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let bounds = validate(arguments).map_err(Failure::input)?;
+    let bounds = validate_bounds(arguments).map_err(Failure::input)?;
     let mut search = Search::new(bounds).map_err(|error| Failure::input(format!("--{error}")))?;
     let started = Instant::now();
-    let stop_reason = explore(&mut search, arguments, started);
+    let stop_reason = run_search(&mut search, arguments, started);
     let report = make_report(arguments.bounds, &mut search, stop_reason, started.elapsed());
     if arguments.json {
         report::print_json(&report)?;
@@ -140,7 +142,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     Ok(report::exit_code(stop_reason == StopReason::Violated, stop_reason != StopReason::Exhausted))
 }
 
-fn validate(arguments: &Arguments) -> Result<Bounds, String> {
+fn validate_bounds(arguments: &Arguments) -> Result<Bounds, String> {
     let BoundOptions { nodes, terms, commands, crashes, lost_stores, in_flight, pending, batch } = arguments.bounds;
     if lost_stores > crashes {
         return Err(format!("--lost-stores {lost_stores}: must not exceed --max-crashes, which is {crashes}"));
@@ -150,26 +152,29 @@ fn validate(arguments: &Arguments) -> Result<Bounds, String> {
     Ok(Bounds { nodes, terms, commands, crashes, lost_stores, in_flight, pending, batch, rules_off })
 }
 
-fn explore(search: &mut Search, arguments: &Arguments, started: Instant) -> StopReason {
-    let bar = progress();
-    let limit = arguments.max_seconds.map(Duration::from_secs);
+fn run_search(search: &mut Search, arguments: &Arguments, started: Instant) -> StopReason {
+    let bar = progress_spinner();
+    let time_limit = arguments.max_seconds.map(Duration::from_secs);
     let stop_reason = loop {
         match search.advance(STATES_PER_CHECK) {
             SearchStatus::Exhausted => break StopReason::Exhausted,
             SearchStatus::Violated => break StopReason::Violated,
             SearchStatus::Running => {}
         }
+
         let stats = search.stats();
+        let megabytes = stats.bytes >> 20;
         bar.set_position(stats.states);
-        bar.set_message(format!("depth {}, {} queued, {} MB", stats.depth, stats.waiting, stats.bytes >> 20));
+        bar.set_message(format!("depth {}, {} queued, {} MB", stats.depth, stats.waiting, megabytes));
+
         if arguments.max_states.is_some_and(|max_states| stats.states >= max_states) {
-            break StopReason::States;
+            break StopReason::StateLimit;
         }
-        if limit.is_some_and(|limit| started.elapsed() >= limit) {
-            break StopReason::Seconds;
+        if time_limit.is_some_and(|time_limit| started.elapsed() >= time_limit) {
+            break StopReason::TimeLimit;
         }
-        if stats.bytes >> 20 >= arguments.max_megabytes {
-            break StopReason::Memory;
+        if megabytes >= arguments.max_megabytes {
+            break StopReason::MemoryLimit;
         }
     };
     bar.finish_and_clear();
@@ -177,7 +182,7 @@ fn explore(search: &mut Search, arguments: &Arguments, started: Instant) -> Stop
 }
 
 /// Shows progress on standard error, if that is a terminal.
-fn progress() -> ProgressBar {
+fn progress_spinner() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {pos} states, {per_sec}, {elapsed}, {msg}");
     ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
 }
@@ -188,7 +193,7 @@ fn make_report(bounds: BoundOptions, search: &mut Search, stop_reason: StopReaso
     Report {
         bounds,
         rules_off: search.bounds().rules_off.iter().copied().map(Rule::name).collect(),
-        outside: search.bounds().irrelevant_rules().map(Rule::name).collect(),
+        irrelevant_rules: search.bounds().irrelevant_rules().map(Rule::name).collect(),
         states,
         transitions,
         depth,
@@ -196,7 +201,7 @@ fn make_report(bounds: BoundOptions, search: &mut Search, stop_reason: StopReaso
         seconds,
         states_per_second: (states as f64 / seconds) as u64,
         megabytes: bytes >> 20,
-        ended: stop_reason.name(),
+        stop_reason: stop_reason.name(),
         counterexample: search
             .counterexample()
             .map(|Counterexample { property, detail, steps }| CounterexampleReport { property, detail, steps }),
@@ -211,7 +216,7 @@ fn to_text(report: &Report) -> String {
             let _ = writeln!(
                 text,
                 "FAILED  {} after {} steps: {}",
-                report::violated(counterexample.property),
+                report::describe_violation_of(counterexample.property),
                 counterexample.steps.len(),
                 counterexample.detail
             );
@@ -219,7 +224,7 @@ fn to_text(report: &Report) -> String {
                 let _ = writeln!(text, "  {number:>3}  {step}");
             }
         }
-        None if report.ended == StopReason::Exhausted.name() => {
+        None if report.stop_reason == StopReason::Exhausted.name() => {
             let _ = writeln!(
                 text,
                 "explored every state within these bounds, up to {} steps deep; all properties hold",
@@ -231,7 +236,7 @@ fn to_text(report: &Report) -> String {
                 text,
                 "undecided: stopped early by {}: all states less than {} steps deep were explored, {} queued; \
                  no violation so far",
-                report.ended, report.depth, report.waiting
+                report.stop_reason, report.depth, report.waiting
             );
         }
     }
@@ -251,7 +256,7 @@ fn to_text(report: &Report) -> String {
         report.states_per_second,
         report.megabytes
     );
-    for rule in &report.outside {
+    for rule in &report.irrelevant_rules {
         let _ = writeln!(text, "{rule} has no effect within these bounds: disabling it cannot cause a violation");
     }
     text

@@ -18,14 +18,14 @@ impl Url {
     }
 
     /// The address without its credentials.
-    pub fn name(&self) -> String {
+    pub fn redacted(&self) -> String {
         let host = self.0.host();
         let host = if host.contains(':') { format!("[{host}]") } else { host.into() };
         format!("{}://{host}:{}", self.0.scheme(), self.0.port())
     }
 
     /// Returns connect options with the URL's credentials, which the client does not extract by itself.
-    pub fn options(&self) -> ConnectOptions {
+    pub fn connect_options(&self) -> ConnectOptions {
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         match (self.0.username().map(decoded), self.0.password().map(decoded)) {
             (Some(user), Some(password)) => ConnectOptions::with_user_and_password(user, password),
@@ -35,13 +35,13 @@ impl Url {
     }
 
     /// Converts a connection error into a `Failure` with a suggested fix.
-    pub fn failure(&self, error: &ConnectError) -> Failure {
+    pub fn connect_failure(&self, error: &ConnectError) -> Failure {
         let advice = match error.kind() {
             ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
                 "use nats://USER:PASSWORD@HOST:PORT or nats://TOKEN@HOST:PORT"
             }
             _ => "check the address, or start a server with `nats-server -js`",
         };
-        Failure::environment(format!("cannot connect to {} ({error}); {advice}", self.name()))
+        Failure::environment(format!("cannot connect to {} ({error}); {advice}", self.redacted()))
     }
 }

@@ -23,7 +23,8 @@ pub struct ResponseReport {
     pub at_ms: f64,
     /// The outcome: `accepted`, `rejected`, `committed`, `rolled back`, `unknown`, `caught up`, `handed over`,
     /// `not handed over` or `new disk`.
-    pub what: &'static str,
+    #[serde(rename = "what")]
+    pub outcome: &'static str,
     /// A sentence that names the node, the request and the reason.
     pub text: String,
 }
@@ -31,24 +32,24 @@ pub struct ResponseReport {
 impl ResponseReport {
     /// Whether the request was rejected.
     pub fn is_rejection(&self) -> bool {
-        self.what == REJECTED
+        self.outcome == REJECTED
     }
 }
 
 const REJECTED: &str = "rejected";
 
-/// Whether `record` responds to an operator. `step` has all records of its step.
-pub fn is_response(record: &Record, step: &[Record]) -> bool {
-    OperatorOutcome::of(record).is_some_and(|outcome| !is_unprompted(outcome, record, step))
+/// Whether `record` responds to an operator. `step_records` has all records of its step.
+pub fn is_response(record: &Record, step_records: &[Record]) -> bool {
+    OperatorOutcome::of(record).is_some_and(|outcome| !is_automatic_transfer(outcome, record, step_records))
 }
 
 /// Returns the responses to operator requests in chronological order. [`is_response`] selects the `records`.
-pub fn responses(records: &[Record], protocol: ProtocolName) -> Vec<ResponseReport> {
+pub fn response_reports(records: &[Record], protocol: ProtocolName) -> Vec<ResponseReport> {
     let mut groups: Vec<OutcomeGroup<'_>> = Vec::new();
     for record in records {
         let (Some(node), Some(outcome)) = (record.node, OperatorOutcome::of(record)) else { continue };
         let is_same_outcome = |group: &&mut OutcomeGroup<'_>| match outcome {
-            OperatorOutcome::NewDisk => group.response == OperatorOutcome::NewDisk && group.nodes.contains(&node),
+            OperatorOutcome::NewDisk => group.outcome == OperatorOutcome::NewDisk && group.nodes.contains(&node),
             _ => {
                 outcome == OperatorOutcome::Invalid && group.record.body == record.body && !group.nodes.contains(&node)
             }
@@ -57,7 +58,7 @@ pub fn responses(records: &[Record], protocol: ProtocolName) -> Vec<ResponseRepo
             // The node restarted from the same new disk; report it only once.
             Some(_) if outcome == OperatorOutcome::NewDisk => {}
             Some(group) => group.nodes.push(node),
-            None => groups.push(OutcomeGroup { record, response: outcome, nodes: vec![node] }),
+            None => groups.push(OutcomeGroup { record, outcome, nodes: vec![node] }),
         }
     }
     groups.iter().map(|group| group.to_report(protocol)).collect()
@@ -65,7 +66,7 @@ pub fn responses(records: &[Record], protocol: ProtocolName) -> Vec<ResponseRepo
 
 /// Whether the leader initiated a transfer by itself (its disk hangs, or another zone is preferred). Such a transfer is
 /// triggered by a timer rather than by a request.
-fn is_unprompted(outcome: OperatorOutcome, record: &Record, records: &[Record]) -> bool {
+fn is_automatic_transfer(outcome: OperatorOutcome, record: &Record, records: &[Record]) -> bool {
     if !matches!(outcome, OperatorOutcome::TransferBegan | OperatorOutcome::TransferRejected) {
         return false;
     }
@@ -75,8 +76,8 @@ fn is_unprompted(outcome: OperatorOutcome, record: &Record, records: &[Record]) 
 }
 
 /// Returns the label of an outcome in reports.
-fn name(response: OperatorOutcome) -> &'static str {
-    match response {
+fn outcome_label(outcome: OperatorOutcome) -> &'static str {
+    match outcome {
         OperatorOutcome::Accepted | OperatorOutcome::TransferBegan => "accepted",
         OperatorOutcome::Rejected | OperatorOutcome::Invalid | OperatorOutcome::TransferRejected => REJECTED,
         OperatorOutcome::Committed => "committed",
@@ -92,7 +93,7 @@ fn name(response: OperatorOutcome) -> &'static str {
 /// An outcome that one or more nodes reported.
 struct OutcomeGroup<'a> {
     record: &'a Record,
-    response: OperatorOutcome,
+    outcome: OperatorOutcome,
     nodes: Vec<NodeId>,
 }
 
@@ -105,6 +106,11 @@ impl OutcomeGroup<'_> {
             let names: Vec<String> = others.iter().map(ToString::to_string).collect();
             text = format!("{}; the same at {}.", text.trim_end_matches('.'), names.join(", "));
         }
-        ResponseReport { at: self.record.at, at_ms: report::millis(self.record.at), what: name(self.response), text }
+        ResponseReport {
+            at: self.record.at,
+            at_ms: report::millis(self.record.at),
+            outcome: outcome_label(self.outcome),
+            text,
+        }
     }
 }

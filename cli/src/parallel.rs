@@ -9,7 +9,7 @@ use std::sync::mpsc;
 use std::thread;
 
 /// Returns the value of `--jobs`, or else the number of cores.
-pub fn threads(jobs: Option<usize>) -> usize {
+pub fn thread_count(jobs: Option<usize>) -> usize {
     jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from))
 }
 
@@ -25,10 +25,10 @@ pub fn sweep<T: Send, E: Send>(
     ends_sweep: impl Fn(&T) -> bool + Sync,
     mut collect: impl FnMut(T),
 ) -> Result<(), E> {
-    let next = AtomicU64::new(numbers.start);
+    let next_number = AtomicU64::new(numbers.start);
     let end = AtomicU64::new(numbers.end);
-    let work = |index, results: mpsc::SyncSender<_>| {
-        while let number = next.fetch_add(1, Ordering::Relaxed)
+    let run_thread = |index, results: mpsc::SyncSender<_>| {
+        while let number = next_number.fetch_add(1, Ordering::Relaxed)
             && number < end.load(Ordering::Relaxed)
         {
             let result = run(index, number);
@@ -48,7 +48,7 @@ pub fn sweep<T: Send, E: Send>(
         let (sender, results) = mpsc::sync_channel(threads);
         for (index, _) in (0..threads).zip(numbers) {
             let sender = sender.clone();
-            scope.spawn(move || work(index, sender));
+            scope.spawn(move || run_thread(index, sender));
         }
         drop(sender);
         for result in results {

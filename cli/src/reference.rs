@@ -18,27 +18,27 @@ pub fn run(mut program: clap::Command) -> Result<ExitCode, Failure> {
     program.build();
     report::print_json(&json!({
         "repository": env!("CARGO_PKG_REPOSITORY"),
-        "commands": commands(&mut program),
+        "commands": describe_commands(&mut program),
         "rules": ProtocolName::switchable().map(|rule| rule.name()).collect::<Vec<_>>(),
         "glossary": WORDS,
-        "scenarios": scenarios::embeddable().map(scenario).collect::<Result<Vec<_>, _>>()?,
-        "lessons": lessons::all().map(|built_in| lesson(&built_in)).collect::<Vec<_>>(),
+        "scenarios": scenarios::embeddable().map(describe_scenario).collect::<Result<Vec<_>, _>>()?,
+        "lessons": lessons::all().map(|built_in| describe_lesson(&built_in)).collect::<Vec<_>>(),
     }))?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn commands(command: &mut clap::Command) -> Vec<Value> {
+fn describe_commands(command: &mut clap::Command) -> Vec<Value> {
     let help = command.render_long_help().to_string();
     let mut entries = vec![json!({ "name": command.get_bin_name().unwrap_or(command.get_name()), "help": help })];
     for subcommand in command.get_subcommands_mut() {
         if !subcommand.is_hide_set() && subcommand.get_name() != "help" {
-            entries.extend(commands(subcommand));
+            entries.extend(describe_commands(subcommand));
         }
     }
     entries
 }
 
-fn scenario(built_in: &BuiltInScenario) -> Result<Value, Failure> {
+fn describe_scenario(built_in: &BuiltInScenario) -> Result<Value, Failure> {
     let scenario = Scenario::from_toml(built_in.toml).map_err(|error| Failure::input(error.in_file(built_in.id)))?;
     Ok(json!({
         "id": built_in.id,
@@ -50,7 +50,7 @@ fn scenario(built_in: &BuiltInScenario) -> Result<Value, Failure> {
 }
 
 /// Serializes a lesson, including the answers computed from its runs.
-fn lesson(lesson: &Lesson) -> Value {
+fn describe_lesson(lesson: &Lesson) -> Value {
     let pages = lesson.file.pages.iter().zip(&lesson.slides).zip(lesson.check()).map(|((page, slide), checked)| {
         json!({
             "text": plain(&page.text.text),

@@ -59,7 +59,8 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
         tls = Some(quorumscope_server::tls::acceptor(chain, key).map_err(|error| Failure::input(error.to_string()))?);
     }
 
-    let page = Some(page::choose(arguments.web_dir.as_deref())).filter(|page| page.text("tab.html").is_some());
+    let chosen_page = page::choose(arguments.web_dir.as_deref());
+    let page = if chosen_page.text("tab.html").is_some() { Some(chosen_page) } else { None };
     match (&page, &arguments.web_dir) {
         (None, Some(dir)) => {
             let problem = format!("{} contains no tab.html; pass the directory of a built page", dir.display());
@@ -68,11 +69,13 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
         (None, None) => eprintln!("note: no page found, so invitation links will not work: {}", page::NO_PAGE_HINT),
         (Some(_), _) => {}
     }
+
     let settings = SwitchSettings { token, max_connections: raise_file_limit(arguments.max_connections) };
     if settings.max_connections < arguments.max_connections {
         eprintln!("note: the open file limit allows only {} connections; raise `ulimit -Hn`", settings.max_connections);
     }
-    let switch = switch(settings, arguments).await?;
+    let switch = create_switch(settings, arguments).await?;
+
     let settings =
         Settings { listen: arguments.listen, page, allowed_hosts: arguments.allow_host.clone(), rooms: Vec::new() };
     let relay = Relay::bind(settings).await.map_err(|error| Failure::environment(error.to_string()))?;
@@ -83,13 +86,13 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
 }
 
 #[cfg_attr(not(feature = "nats"), allow(unused_variables, clippy::unused_async, reason = "only NATS needs them"))]
-async fn switch(settings: SwitchSettings, arguments: &Arguments) -> Result<Arc<Switch>, Failure> {
+async fn create_switch(settings: SwitchSettings, arguments: &Arguments) -> Result<Arc<Switch>, Failure> {
     #[cfg(feature = "nats")]
     if let Some(url) = &arguments.nats {
         let url = crate::nats::Url::parse(url)?;
-        return Switch::over_nats(settings, &url.0, || url.options()).await.map_err(|error| match error {
-            quorumscope_relay::NatsError::Connect(error) => url.failure(&error),
-            other => Failure::environment(format!("{}: {other}", url.name())),
+        return Switch::over_nats(settings, &url.0, || url.connect_options()).await.map_err(|error| match error {
+            quorumscope_relay::NatsError::Connect(error) => url.connect_failure(&error),
+            other => Failure::environment(format!("{}: {other}", url.redacted())),
         });
     }
     Ok(Arc::new(Switch::new(settings)))

@@ -20,6 +20,9 @@ use crate::failure::Failure;
 /// The default base URL of the page.
 pub const DEFAULT_BASE_URL: &str = "http://127.0.0.1:8080/";
 
+/// The exit code if nothing failed, but a check did not run or did not finish.
+pub const EXIT_UNDECIDED: u8 = 4;
+
 /// The `--json` option of a command and all its subcommands.
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub struct Format {
@@ -61,7 +64,7 @@ impl Output {
 pub fn exit_code(failed: bool, undecided: bool) -> ExitCode {
     match (failed, undecided) {
         (true, _) => ExitCode::FAILURE,
-        (false, true) => ExitCode::from(4),
+        (false, true) => ExitCode::from(EXIT_UNDECIDED),
         (false, false) => ExitCode::SUCCESS,
     }
 }
@@ -88,25 +91,25 @@ impl From<&Violation> for ViolationReport {
 
 impl ViolationReport {
     /// Formats the violation as a sentence.
-    pub fn line(&self) -> String {
+    pub fn to_sentence(&self) -> String {
         let node = self.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
-        format!("{} at {} ms{node}: {}", violated(&self.property), self.at_ms, self.detail)
+        format!("{} at {} ms{node}: {}", describe_violation_of(&self.property), self.at_ms, self.detail)
     }
 }
 
 /// Returns the first violation of each property. The later ones mostly repeat it for another node or index.
 pub fn first_of_each_property(violations: &[ViolationReport]) -> Vec<&ViolationReport> {
-    let mut first: Vec<&ViolationReport> = Vec::new();
+    let mut first_violations: Vec<&ViolationReport> = Vec::new();
     for violation in violations {
-        if first.iter().all(|earlier| earlier.property != violation.property) {
-            first.push(violation);
+        if first_violations.iter().all(|earlier| earlier.property != violation.property) {
+            first_violations.push(violation);
         }
     }
-    first
+    first_violations
 }
 
 /// Says that a property was violated. Its name is quoted, because some names are clauses.
-pub fn violated(property: &str) -> String {
+pub fn describe_violation_of(property: &str) -> String {
     if property == BROKEN_INVARIANT {
         "An internal invariant was violated".into()
     } else {
@@ -115,7 +118,7 @@ pub fn violated(property: &str) -> String {
 }
 
 /// Formats a count with a noun that has a regular plural.
-pub fn counted(count: usize, noun: &str) -> String {
+pub fn pluralize(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
@@ -126,16 +129,16 @@ pub fn millis(time: Time) -> f64 {
 }
 
 /// Formats the cluster size, such as "3 nodes and 1 spare".
-pub fn nodes(voters: usize, spares: usize) -> String {
+pub fn format_cluster_size(voters: usize, spares: usize) -> String {
     if spares == 0 {
-        counted(voters, "node")
+        pluralize(voters, "node")
     } else {
-        format!("{} and {}", counted(voters, "node"), counted(spares, "spare"))
+        format!("{} and {}", pluralize(voters, "node"), pluralize(spares, "spare"))
     }
 }
 
 /// Returns the coverage counters, keyed by name.
-pub fn counters(coverage: &Coverage) -> BTreeMap<&'static str, u64> {
+pub fn counters_by_name(coverage: &Coverage) -> BTreeMap<&'static str, u64> {
     coverage.iter().collect()
 }
 
@@ -143,30 +146,30 @@ pub fn counters(coverage: &Coverage) -> BTreeMap<&'static str, u64> {
 ///
 /// # Errors
 /// Fails unless the scheme is `http`, `https` or `file`, because a browser could not open the link.
-pub fn page(text: &str) -> Result<String, String> {
+pub fn parse_base_url(text: &str) -> Result<String, String> {
     let has_scheme = ["http://", "https://", "file://"].iter().any(|scheme| text.starts_with(scheme));
     if has_scheme { Ok(text.to_owned()) } else { Err(format!("expected a full URL, such as {DEFAULT_BASE_URL}")) }
 }
 
 /// Returns a link that opens the scenario in the page at time `cursor`.
-pub fn link(page: &str, scenario: &Scenario, cursor: Time, digest: Option<Digest>) -> String {
+pub fn share_link(base_url: &str, scenario: &Scenario, cursor: Time, digest: Option<Digest>) -> String {
     let link = ShareLink { cursor, digest, ..ShareLink::to(scenario.clone()) };
-    let page = page.trim_end_matches('#');
-    format!("{page}{}", share::encode(&link))
+    let base_url = base_url.trim_end_matches('#');
+    format!("{base_url}{}", share::encode(&link))
 }
 
 /// Returns the line that offers a link to the page.
-pub fn view_line(link: &str) -> String {
+pub fn format_view_hint(link: &str) -> String {
     format!("view (while `quorumscope serve` runs):  {link}")
 }
 
 /// Prints to standard output, ignoring a broken pipe.
 pub fn print(text: &str) -> Result<(), Failure> {
-    write(text.as_bytes()).map(drop)
+    write_stdout(text.as_bytes()).map(drop)
 }
 
 /// Writes to standard output and flushes. Returns `false` on a broken pipe.
-pub fn write(bytes: &[u8]) -> Result<bool, Failure> {
+pub fn write_stdout(bytes: &[u8]) -> Result<bool, Failure> {
     let mut output = io::stdout().lock();
     match output.write_all(bytes).and_then(|()| output.flush()) {
         Ok(()) => Ok(true),

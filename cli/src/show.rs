@@ -25,16 +25,16 @@ pub struct ShowOptions {
     /// The trace
     pub file: PathBuf,
     /// Show only this node's events and messages; may be repeated
-    #[arg(long, value_name = "NODE", value_parser = node)]
+    #[arg(long, value_name = "NODE", value_parser = parse_node)]
     node: Vec<NodeId>,
     /// Start at this time, such as 1.5s or 300ms
-    #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = time)]
+    #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = parse_time)]
     from: Option<Time>,
     /// Stop at this time
-    #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = time)]
+    #[arg(long, allow_hyphen_values = true, value_name = "TIME", value_parser = parse_time)]
     until: Option<Time>,
     /// Show only messages of this kind (such as heartbeat or request-vote) and their effects; may be repeated
-    #[arg(long, value_name = "KIND", value_parser = kind)]
+    #[arg(long, value_name = "KIND", value_parser = parse_message_kind)]
     kind: Vec<&'static str>,
     /// Also show message arrivals
     #[arg(long)]
@@ -46,23 +46,23 @@ pub struct ShowOptions {
     format: Format,
 }
 
-fn node(text: &str) -> Result<NodeId, String> {
+fn parse_node(text: &str) -> Result<NodeId, String> {
     let number = text.strip_prefix('n').and_then(|number| number.parse().ok());
     number.map(NodeId).ok_or_else(|| "expected a node such as n1".into())
 }
 
-fn time(text: &str) -> Result<Time, String> {
+fn parse_time(text: &str) -> Result<Time, String> {
     parse_duration(text).map(|span| Time(span.0))
 }
 
-fn kind(text: &str) -> Result<&'static str, String> {
+fn parse_message_kind(text: &str) -> Result<&'static str, String> {
     let kinds = ProtocolName::all_kinds();
     kinds.iter().copied().find(|kind| *kind == text).ok_or_else(|| unknown("message kind", text, kinds))
 }
 
 /// A message's sender, recipient and content.
 struct Message {
-    ends: [Endpoint; 2],
+    endpoints: [Endpoint; 2],
     content: Content,
 }
 
@@ -93,7 +93,7 @@ impl ShowOptions {
         let (Some(first), Some(last)) = (times().min(), times().max()) else {
             return format!("{} contains no records", self.file.display());
         };
-        let messages: Vec<Message> = records.values().filter_map(message).collect();
+        let messages: Vec<Message> = records.values().filter_map(sent_message).collect();
         let occurs = |kind: &&str| messages.iter().any(|message| is_kind(kind, &message.content));
         let kinds = comma_list(ProtocolName::all_kinds().into_iter().filter(occurs));
         let first = report::millis(first);
@@ -115,7 +115,7 @@ impl ShowOptions {
             self.from.is_none_or(|from| record.at >= from) && self.until.is_none_or(|until| record.at <= until)
         };
         for record in order.iter().filter_map(|id| records.get(id)).filter(is_in_range) {
-            let message = send_record_id(record).and_then(lookup).and_then(message);
+            let message = send_record_id(record).and_then(lookup).and_then(sent_message);
             if !self.matches_filters(record, message.as_ref(), records) {
                 continue;
             }
@@ -123,8 +123,9 @@ impl ShowOptions {
             if line.is_none() && !self.is_selected(&record.body) {
                 continue;
             }
+
             let explanation = explanation::explain(record, protocol, lookup);
-            let reasons = if self.reasons { reasons(&explanation) } else { String::new() };
+            let reasons = if self.reasons { format_reasons(&explanation) } else { String::new() };
             // With `--reasons`, print the full explanation, which adds the deciding values to the short line.
             let (sentence, has_full_stop) = match line {
                 Some(line) if !self.reasons => (line, false),
@@ -132,6 +133,7 @@ impl ShowOptions {
             };
             // A line may end in a value, which keeps its dots.
             let shown = if has_full_stop { sentence.strip_suffix('.').unwrap_or(&sentence) } else { &sentence };
+
             let at_ms = report::millis(record.at);
             let mut lines = format!("{at_ms:>12.3} ms  {shown}\n");
             let node = record.node.map(|node| node.to_string());
@@ -164,7 +166,7 @@ impl ShowOptions {
     ) -> bool {
         let involves = |node: &NodeId| {
             let endpoint = Endpoint::Node(*node);
-            record.node == Some(*node) || message.is_some_and(|message| message.ends.contains(&endpoint))
+            record.node == Some(*node) || message.is_some_and(|message| message.endpoints.contains(&endpoint))
         };
         if !self.node.is_empty() && !self.node.iter().any(involves) {
             return false;
@@ -184,11 +186,11 @@ impl ShowOptions {
 fn causing_message(record: &Record, records: &BTreeMap<RecordId, Record>) -> Option<Message> {
     let cause = records.get(&record.cause?)?;
     let Body::Delivered { message: id } = &cause.body else { return None };
-    message_of(records, *id)
+    message_by_id(records, *id)
 }
 
 /// Formats the rule's purpose, its source in the paper and its name.
-fn reasons(explanation: &Explanation) -> String {
+fn format_reasons(explanation: &Explanation) -> String {
     let rules = explanation.rules.join(", ");
     let sources: Vec<&str> = [explanation.paper, &rules].into_iter().filter(|source| !source.is_empty()).collect();
     let sources = if sources.is_empty() { String::new() } else { format!("[{}]", sources.join("; ")) };
@@ -199,8 +201,8 @@ fn comma_list(names: impl IntoIterator<Item = impl Display>) -> String {
     names.into_iter().map(|name| name.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-fn message_of(records: &BTreeMap<RecordId, Record>, id: RecordId) -> Option<Message> {
-    records.get(&id).and_then(message)
+fn message_by_id(records: &BTreeMap<RecordId, Record>, id: RecordId) -> Option<Message> {
+    records.get(&id).and_then(sent_message)
 }
 
 /// Returns the id of the send record for the message that `record` refers to.
@@ -216,18 +218,18 @@ fn send_record_id(record: &Record) -> Option<RecordId> {
 }
 
 /// Extracts the message from a send record.
-fn message(sent: &Record) -> Option<Message> {
+fn sent_message(sent: &Record) -> Option<Message> {
     let node = sent.node.map(Endpoint::Node);
     Some(match &sent.body {
         Body::Sent { to, message, .. } => {
-            Message { ends: [node?, Endpoint::Node(*to)], content: Content::Peer(message.clone()) }
+            Message { endpoints: [node?, Endpoint::Node(*to)], content: Content::Peer(message.clone()) }
         }
         Body::RequestSent { client, number, to, operation, .. } => Message {
-            ends: [Endpoint::Client(*client), Endpoint::Node(*to)],
+            endpoints: [Endpoint::Client(*client), Endpoint::Node(*to)],
             content: Content::Request { number: *number, operation: Arc::clone(operation) },
         },
         Body::ResponseSent { client, number, outcome } => Message {
-            ends: [node?, Endpoint::Client(*client)],
+            endpoints: [node?, Endpoint::Client(*client)],
             content: Content::Response { number: *number, outcome: outcome.clone() },
         },
         _ => return None,

@@ -47,7 +47,7 @@ const SHARED_FLAGS: &[(&str, &str)] = &[
 ];
 
 /// Returns the visible leaf commands, keyed by their path, such as `kv get`. They include inherited options.
-fn leaves() -> BTreeMap<String, Command> {
+fn leaf_commands() -> BTreeMap<String, Command> {
     let mut root = program();
     root.build();
     let mut leaves = BTreeMap::new();
@@ -64,7 +64,7 @@ fn leaves() -> BTreeMap<String, Command> {
 }
 
 /// Returns the arguments of each example in the help of `command`, without the surrounding shell syntax.
-fn examples(command: &Command) -> Vec<String> {
+fn help_examples(command: &Command) -> Vec<String> {
     let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let lines = help.lines().filter(|line| line.starts_with("  "));
     let invocations = lines.filter_map(|line| Some(line.split_once("quorumscope ")?.1));
@@ -72,7 +72,7 @@ fn examples(command: &Command) -> Vec<String> {
 }
 
 #[track_caller]
-fn parse(line: &str) -> Arguments {
+fn parse_command_line(line: &str) -> Arguments {
     let words = shlex::split(&format!("quorumscope {line}")).expect("the quotes are balanced");
     let parsed = program().try_get_matches_from(words).and_then(|matches| Arguments::from_arg_matches(&matches));
     parsed.unwrap_or_else(|error| panic!("quorumscope {line}\n{error}"))
@@ -100,16 +100,16 @@ fn help_lists_each_command_in_one_group() {
 
 #[test]
 fn every_leaf_has_an_example() {
-    for (path, command) in leaves() {
-        assert!(examples(&command).iter().any(|example| example.starts_with(&path)), "`{path}` has no example");
+    for (path, command) in leaf_commands() {
+        assert!(help_examples(&command).iter().any(|example| example.starts_with(&path)), "`{path}` has no example");
     }
 }
 
 #[test]
 fn examples_parse_and_use_current_spellings() {
-    let leaves = leaves();
-    for example in leaves.values().chain([&program()]).flat_map(examples) {
-        parse(&example);
+    let leaves = leaf_commands();
+    for example in leaves.values().chain([&program()]).flat_map(help_examples) {
+        parse_command_line(&example);
         let leaf = leaves.iter().find(|(path, _)| example.starts_with(path.as_str()));
         let (_, command) = leaf.unwrap_or_else(|| panic!("`{example}` uses an old command name"));
         for flag in example.split(' ').filter_map(|word| word.strip_prefix("--")).filter(|flag| !flag.is_empty()) {
@@ -120,7 +120,7 @@ fn examples_parse_and_use_current_spellings() {
 
 #[test]
 fn commands_that_print_data_have_json() {
-    for (path, command) in leaves() {
+    for (path, command) in leaf_commands() {
         assert_eq!(has_flag(&command, "json"), !WITHOUT_JSON.contains(&path.as_str()), "{path}");
     }
 }
@@ -129,7 +129,7 @@ fn commands_that_print_data_have_json() {
 fn each_flag_has_one_value_name_and_meaning() {
     let mut value_names = BTreeMap::<String, BTreeSet<String>>::new();
     let mut help_texts = BTreeMap::<String, BTreeSet<String>>::new();
-    for argument in leaves().values().flat_map(Command::get_arguments) {
+    for argument in leaf_commands().values().flat_map(Command::get_arguments) {
         let Some(flag) = argument.get_long().filter(|flag| *flag != "help") else { continue };
         // An argument displays as `--flag <VALUE>`.
         value_names.entry(flag.into()).or_default().insert(argument.to_string());
@@ -178,14 +178,14 @@ fn old_spellings_are_aliases() {
         ("agent run counter --zone a", "agent run counter --prefer-zone a"),
         ("agent stop counter", "agent delete counter"),
     ] {
-        assert_eq!(format!("{:?}", parse(old)), format!("{:?}", parse(new)));
+        assert_eq!(format!("{:?}", parse_command_line(old)), format!("{:?}", parse_command_line(new)));
     }
 }
 
 #[test]
 fn help_hides_old_spellings() {
     let root = program();
-    for command in root.get_subcommands().chain(leaves().values()) {
+    for command in root.get_subcommands().chain(leaf_commands().values()) {
         assert_eq!(command.get_visible_aliases().count(), 0, "{command}");
         for argument in command.get_arguments() {
             assert!(argument.get_visible_aliases().unwrap_or_default().is_empty(), "{command} {argument}");

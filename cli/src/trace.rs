@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::analysis::convert;
 use crate::failure::Failure;
 use crate::report::{self, Format, Output};
-use crate::run::{MAX_EVENTS, run_within};
+use crate::run::{MAX_EVENTS, run_with_event_limit};
 use crate::show::ShowOptions;
 
 const GZIP_MAGIC: [u8; 2] = [0x1F, 0x8B];
@@ -48,14 +48,14 @@ enum Command {
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     match &arguments.command {
-        Command::Show(arguments) => show(arguments),
-        Command::Verify { file, format } => verify(file, *format),
+        Command::Show(arguments) => show_trace(arguments),
+        Command::Verify { file, format } => verify_trace(file, *format),
         Command::Convert(arguments) => convert::run(arguments),
     }
 }
 
 /// Reads a trace file line by line and passes each record to `on_record`.
-fn read(path: &Path, mut on_record: impl FnMut(Record)) -> Result<Summary, Failure> {
+fn read_trace(path: &Path, mut on_record: impl FnMut(Record)) -> Result<Summary, Failure> {
     let file = File::open(path).map_err(|error| Failure::reading(path, &error))?;
     let mut lines = BufReader::new(file);
     if lines.fill_buf().is_ok_and(|start| start.starts_with(&GZIP_MAGIC)) {
@@ -65,7 +65,8 @@ fn read(path: &Path, mut on_record: impl FnMut(Record)) -> Result<Summary, Failu
         let file = path.display();
         return Err(Failure::input(format!("{file} is a scenario: quorumscope run {file} --trace OUT makes a trace")));
     }
-    let reject = |error: quorumscope_lab::trace::FileError| Failure::input(format!("{}: {error}", path.display()));
+    let to_failure = |error: quorumscope_lab::trace::FileError| Failure::input(format!("{}: {error}", path.display()));
+
     let mut reader = Reader::new();
     let mut line = String::new();
     loop {
@@ -77,18 +78,18 @@ fn read(path: &Path, mut on_record: impl FnMut(Record)) -> Result<Summary, Failu
             .read_line(&mut line)
             .map_err(|error| Failure::reading(path, &error))?;
         if length == 0 {
-            return reader.finish().map_err(reject);
+            return reader.finish().map_err(to_failure);
         }
-        if let Some(record) = reader.line(&line).map_err(reject)? {
+        if let Some(record) = reader.line(&line).map_err(to_failure)? {
             on_record(record);
         }
     }
 }
 
-fn show(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
+fn show_trace(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
     let mut records: BTreeMap<RecordId, Record> = BTreeMap::new();
     let mut order = Vec::new();
-    let summary = read(&arguments.file, |record| {
+    let summary = read_trace(&arguments.file, |record| {
         order.push(record.id);
         records.insert(record.id, record);
     })?;
@@ -102,10 +103,11 @@ fn show(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn verify(path: &Path, format: Format) -> Result<ExitCode, Failure> {
+fn verify_trace(path: &Path, format: Format) -> Result<ExitCode, Failure> {
     let mut records = Vec::new();
-    let summary = read(path, |record| records.push(record))?;
-    let sealed = if summary.sealed { "complete and unmodified" } else { "readable; it was written without a seal" };
+    let summary = read_trace(path, |record| records.push(record))?;
+    let seal_status =
+        if summary.sealed { "complete and unmodified" } else { "readable; it was written without a seal" };
     let (is_valid, detail) = match &summary.header.scenario {
         Some(scenario) => match replay(path, &summary, scenario, &records, false)? {
             // The page, and `run` with a changed built-in scenario, skip the steps that fail.
@@ -115,7 +117,7 @@ fn verify(path: &Path, format: Format) -> Result<ExitCode, Failure> {
         None => (true, "it contains no scenario, so its run cannot be replayed".into()),
     };
     let json = json!({ "valid": is_valid, "records": summary.records, "sealed": summary.sealed, "detail": detail });
-    let text = format!("{}: {} records, {sealed}\n{detail}", path.display(), summary.records);
+    let text = format!("{}: {} records, {seal_status}\n{detail}", path.display(), summary.records);
     format.print(Output::new(json, text))?;
     Ok(if is_valid { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -127,19 +129,20 @@ fn replay(
     summary: &Summary,
     scenario: &str,
     records: &[Record],
-    lenient: bool,
+    is_lenient: bool,
 ) -> Result<(bool, String), Failure> {
-    let reject = |error| Failure::input(format!("{}:1: embedded scenario: {error}", path.display()));
-    let scenario = Scenario::from_toml(scenario).map_err(reject)?;
-    let mut run = Run::new(&scenario).map_err(reject)?;
-    run.set_lenient(lenient);
+    let to_failure = |error| Failure::input(format!("{}:1: embedded scenario: {error}", path.display()));
+    let scenario = Scenario::from_toml(scenario).map_err(to_failure)?;
+    let mut run = Run::new(&scenario).map_err(to_failure)?;
+    run.set_lenient(is_lenient);
+
     let engine = &summary.header.engine;
     let file = path.display().to_string();
     if summary.sealed
         && let Some(digest) = summary.header.digest
     {
         run.set_recording(false);
-        run_within(MAX_EVENTS, &mut run, scenario.until, &file, |_| Ok(()))?;
+        run_with_event_limit(MAX_EVENTS, &mut run, scenario.until, &file, |_| Ok(()))?;
         let actual = run.simulation().digest();
         if actual == digest {
             return Ok((true, format!("its run replays with the same digest, {digest}")));
@@ -148,6 +151,7 @@ fn replay(
             format!("its run replays with digest {actual}, but the file records {digest} (written by engine {engine})");
         return Ok((false, detail));
     }
+
     // A trace saved by the page skips steps that cannot be executed and may end early. For a very long run, it holds
     // only the records after a gap.
     run.set_lenient(true);
@@ -156,12 +160,12 @@ fn replay(
     let first_id = recorded.first().map(|record| record.id);
     let steps = iter::from_fn(|| if run.step() { Some(run.take_records()) } else { None });
     let replayed = steps.flatten().skip_while(|record| Some(record.id) < first_id);
-    let matching = recorded.iter().zip(replayed).take_while(|(expected, actual)| *expected == actual).count();
-    if matching == recorded.len() {
+    let matching_count = recorded.iter().zip(replayed).take_while(|(expected, actual)| *expected == actual).count();
+    if matching_count == recorded.len() {
         return Ok((true, "its run replays with the same records".into()));
     }
 
     // Lines count from 1, and the first is the header.
-    let line = skipped.len() + matching + 2;
+    let line = skipped.len() + matching_count + 2;
     Ok((false, format!("its run diverges on replay at line {line} of the file (written by engine {engine})")))
 }

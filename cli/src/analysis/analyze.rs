@@ -11,7 +11,7 @@ use quorumscope_relay::PublishedAnalysis;
 use tokio::sync::watch;
 
 use super::page::PageOptions;
-use super::{input, json, time};
+use super::{input, time, to_json};
 use crate::failure::Failure;
 use crate::process::shutdown_signal;
 use crate::report;
@@ -44,13 +44,13 @@ pub struct Arguments {
     #[arg(long, value_name = "TIME")]
     what_if: Option<String>,
     /// Wall-clock time of a history's time 0, such as 2026-12-18T22:53:39.8Z. Aligns client operations with the logs
-    #[arg(long, value_name = "TIME", value_parser = history_start)]
+    #[arg(long, value_name = "TIME", value_parser = parse_history_start)]
     history_start: Option<Timestamp>,
     #[command(flatten)]
     page: PageOptions,
 }
 
-fn history_start(text: &str) -> Result<Timestamp, &'static str> {
+fn parse_history_start(text: &str) -> Result<Timestamp, &'static str> {
     wall_time(text).ok_or("expected a date and time, such as 2026-12-18T22:53:39.8Z")
 }
 
@@ -66,24 +66,27 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if analysis.formats.is_empty() {
         return Err(summarize_problems(&analysis.problems));
     }
+
     if let Some(moment) = &arguments.what_if {
-        let at = time::read(&analysis, moment).map_err(Failure::input)?;
-        report::print(&what_if(&analysis, at).map_err(|error| Failure::input(error.to_string()))?)?;
+        let timestamp = time::parse_moment(&analysis, moment).map_err(Failure::input)?;
+        report::print(&what_if(&analysis, timestamp).map_err(|error| Failure::input(error.to_string()))?)?;
         return Ok(ExitCode::SUCCESS);
     }
+
     if wants_page {
-        let (_sender, published) = watch::channel(PublishedAnalysis { json: json(&analysis)?.into(), is_live: false });
+        let (_sender, published) =
+            watch::channel(PublishedAnalysis { json: to_json(&analysis)?.into(), is_live: false });
         block_on(async {
             arguments.page.serve(published).await?;
             shutdown_signal().await;
             Ok(())
         })?;
     } else if arguments.json {
-        report::print(&json(&analysis)?)?;
+        report::print(&to_json(&analysis)?)?;
     } else {
         report::print(&if arguments.report { markdown(&analysis) } else { text(&analysis) })?;
     }
-    Ok(verdict(&analysis))
+    Ok(exit_code_for(&analysis))
 }
 
 /// Summarizes `problems` in one line, even if a directory holds thousands of unreadable files.
@@ -95,7 +98,7 @@ fn summarize_problems(problems: &[String]) -> Failure {
     })
 }
 
-fn verdict(analysis: &Analysis) -> ExitCode {
+fn exit_code_for(analysis: &Analysis) -> ExitCode {
     let groups = std::iter::once(analysis).chain(&analysis.other_groups);
     let checks: Vec<_> = groups.flat_map(|group| &group.checks).collect();
     let has_failed = checks.iter().any(|check| check.holds == Some(false));

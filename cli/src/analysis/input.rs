@@ -31,7 +31,7 @@ fn is_sample(path: &Path) -> bool {
 }
 
 /// Converts an error for `path`, and suggests the sample if `path` looks like a misspelling of its name.
-fn unreadable(path: &Path, error: &io::Error) -> Failure {
+fn read_failure(path: &Path, error: &io::Error) -> Failure {
     let failure = Failure::reading(path, error);
     let name = path.to_string_lossy();
     if error.kind() == io::ErrorKind::NotFound && !name.contains(['.', '/']) && nearest(&name, [SAMPLE]).is_some() {
@@ -47,11 +47,13 @@ pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
     }
     // Check all paths first, so that a typo is reported before gigabytes are read.
     for path in paths.iter().filter(|path| *path != Path::new(STDIN) && !is_sample(path)) {
-        fs::metadata(path).map_err(|error| unreadable(path, &error))?;
+        fs::metadata(path).map_err(|error| read_failure(path, &error))?;
     }
-    let mut input = Input { reader: Reader::default(), chunk: vec![0; CHUNK_BYTES], problems: Vec::new() };
+
+    let mut input = InputFeeder { reader: Reader::default(), chunk: vec![0; CHUNK_BYTES], problems: Vec::new() };
     let stdin = [PathBuf::from(STDIN)];
-    for path in if paths.is_empty() { &stdin } else { paths } {
+    let paths = if paths.is_empty() { &stdin[..] } else { paths };
+    for path in paths {
         if path == Path::new(STDIN) {
             input.feed("standard input", Ok(io::stdin().lock()));
         } else if is_sample(path) {
@@ -67,13 +69,13 @@ pub fn read(paths: &[PathBuf]) -> Result<(Reader, Vec<String>), Failure> {
     Ok((input.reader, input.problems))
 }
 
-struct Input {
+struct InputFeeder {
     reader: Reader,
     chunk: Vec<u8>,
     problems: Vec<String>,
 }
 
-impl Input {
+impl InputFeeder {
     /// Reads a directory recursively. Follows symlinks, which Kubernetes uses for logs. Skips hidden entries, and
     /// pipes, which may never end.
     fn feed_dir(&mut self, dir: &Path) {

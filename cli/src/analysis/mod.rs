@@ -12,7 +12,7 @@ use quorumscope_analysis::Analysis;
 
 use crate::failure::Failure;
 
-fn json(analysis: &Analysis) -> Result<String, Failure> {
+fn to_json(analysis: &Analysis) -> Result<String, Failure> {
     let text = serde_json::to_string(analysis).map_err(|error| Failure::environment(error.to_string()))?;
     Ok(text + "\n")
 }

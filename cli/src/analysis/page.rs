@@ -32,8 +32,8 @@ impl PageOptions {
     pub fn is_enabled(&self) -> Result<bool, Failure> {
         if self.web && page::choose(self.web_dir.as_deref()).text(PAGE).is_none() {
             let location = self.web_dir.as_ref().map_or("this binary or in dist".into(), |dir| dir.to_string_lossy());
-            let fix = format!("{NO_PAGE_HINT}, or pass a directory with --web-dir DIR");
-            return Err(Failure::input(format!("there is no {PAGE} in {location}: {fix}")));
+            let remedy = format!("{NO_PAGE_HINT}, or pass a directory with --web-dir DIR");
+            return Err(Failure::input(format!("there is no {PAGE} in {location}: {remedy}")));
         }
         Ok(self.web)
     }

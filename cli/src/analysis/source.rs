@@ -43,16 +43,17 @@ impl TlsOptions {
     pub fn connector(&self) -> Result<Option<TlsConnector>, Failure> {
         let Some(cacert) = &self.cacert else { return Ok(None) };
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(pem::<CertificateDer<'_>>(cacert, "certificate")?);
+        roots.add_parsable_certificates(read_pem_objects::<CertificateDer<'_>>(cacert, "certificate")?);
         let invalid_pair = |error| Failure::input(format!("--cert and --key cannot be used together: {error}"));
         let builder = ClientConfig::builder_with_provider(quorumscope_server::tls::provider());
         let builder =
             builder.with_safe_default_protocol_versions().map_err(invalid_pair)?.with_root_certificates(roots);
+
         let config = match self.cert.as_ref().zip(self.key.as_ref()) {
             None => builder.with_no_client_auth(),
             Some((cert, key)) => {
-                let key = pem::<PrivateKeyDer<'_>>(key, "private key")?.swap_remove(0);
-                builder.with_client_auth_cert(pem(cert, "certificate")?, key).map_err(invalid_pair)?
+                let key = read_pem_objects::<PrivateKeyDer<'_>>(key, "private key")?.swap_remove(0);
+                builder.with_client_auth_cert(read_pem_objects(cert, "certificate")?, key).map_err(invalid_pair)?
             }
         };
         Ok(Some(Arc::new(config).into()))
@@ -60,7 +61,7 @@ impl TlsOptions {
 }
 
 /// Reads all PEM objects of type `T` from a file. Fails if there are none.
-fn pem<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<T>, Failure> {
+fn read_pem_objects<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<T>, Failure> {
     let text = std::fs::read(path).map_err(|error| Failure::reading(path, &error))?;
     // Discard the parser's error, which could quote part of a private key.
     let objects: Vec<T> = T::pem_slice_iter(&text).collect::<Result<_, _>>().unwrap_or_default();
@@ -73,12 +74,12 @@ fn pem<T: PemObject>(path: &Path, kind: &str) -> Result<Vec<T>, Failure> {
 /// Adds a default scheme to an address and strips its credentials and query. Errors never quote the address.
 pub fn base_url(text: &str, has_tls: bool) -> Result<String, Failure> {
     let default_scheme = if has_tls { "https" } else { "http" };
-    let (scheme, rest) = text.split_once("://").unwrap_or((default_scheme, text));
+    let (scheme, address) = text.split_once("://").unwrap_or((default_scheme, text));
     if scheme == "https" && !has_tls {
         return Err(Failure::input("https requires --cacert with the CA certificate"));
     }
 
-    let without_credentials = rest.rsplit_once('@').map_or(rest, |(_, rest)| rest);
+    let without_credentials = address.rsplit_once('@').map_or(address, |(_, address)| address);
     if matches!(scheme, "http" | "https")
         && let Ok(url) = format!("{scheme}://{without_credentials}").parse::<Uri>()
         && let Some(host) = url.authority()
@@ -118,22 +119,22 @@ impl StatusClient {
         let cached_identity = self.identity.take();
         let (status, identity) = match group {
             Group::Etcd => {
-                let variables = self.call(Method::GET, "/debug/vars").await?;
+                let variables = self.fetch_body(Method::GET, "/debug/vars").await?;
                 let members = match cached_identity {
                     Some(members) => members,
-                    None => self.call(Method::POST, "/v3/cluster/member/list").await.unwrap_or_default(),
+                    None => self.fetch_body(Method::POST, "/v3/cluster/member/list").await.unwrap_or_default(),
                 };
                 (etcd::status(&variables, &members), members)
             }
             Group::Nats(stream) => {
                 let varz = match cached_identity {
                     Some(varz) => varz,
-                    None => self.call(Method::GET, "/varz").await?,
+                    None => self.fetch_body(Method::GET, "/varz").await?,
                 };
                 let account = stream.as_ref().map(|stream| utf8_percent_encode(&stream.account, NON_ALPHANUMERIC));
                 let query = account.map(|account| format!("?acc={account}&streams=true")).unwrap_or_default();
-                let jsz = self.call(Method::GET, &format!("/jsz{query}")).await?;
-                let raftz = self.call(Method::GET, &format!("/raftz{query}")).await?;
+                let jsz = self.fetch_body(Method::GET, &format!("/jsz{query}")).await?;
+                let raftz = self.fetch_body(Method::GET, &format!("/raftz{query}")).await?;
                 (nats::status(stream.as_ref(), &varz, &jsz, &raftz), varz)
             }
         };
@@ -144,7 +145,7 @@ impl StatusClient {
     }
 
     /// Sends a request and returns the response body, which is empty for a 404.
-    async fn call(&mut self, method: Method, path: &str) -> Result<Bytes, String> {
+    async fn fetch_body(&mut self, method: Method, path: &str) -> Result<Bytes, String> {
         let exchange = async {
             // On an error or timeout, the connection is dropped with this future.
             let mut connection = match self.connection.take().filter(Connection::is_open) {
@@ -163,7 +164,7 @@ impl StatusClient {
         match response.status() {
             StatusCode::OK => Ok(response.into_body()),
             StatusCode::NOT_FOUND => Ok(Bytes::new()),
-            other => Err(format!("the request for {path} returned {other}")),
+            status => Err(format!("the request for {path} returned {status}")),
         }
     }
 }

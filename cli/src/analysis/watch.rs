@@ -16,9 +16,9 @@ use quorumscope_server::unix_now_us;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
 
-use super::json;
 use super::page::PageOptions;
 use super::source::{Group, StatusClient, TlsOptions, base_url};
+use super::to_json;
 use crate::failure::Failure;
 use crate::process::shutdown_signal;
 use crate::runtime::block_on;
@@ -68,7 +68,7 @@ struct Options {
     out: Option<PathBuf>,
     /// Stop after this time [default: at Ctrl-C]
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration)]
-    lasting: Option<Duration>,
+    time_limit: Option<Duration>,
     /// Polling interval for each member
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_interval)]
     every: Duration,
@@ -104,43 +104,46 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let wants_page = options.page.is_enabled()?;
     let tls = options.tls.connector()?;
     let urls = options.urls.iter().map(|url| base_url(url, tls.is_some())).collect::<Result<Vec<_>, _>>()?;
+
     block_on(async {
         let (sender, mut responses) = mpsc::channel(urls.len());
         for (index, url) in urls.iter().enumerate() {
-            let source = StatusClient::new(url.clone(), tls.clone());
-            tokio::spawn(poll(index, source, group.clone(), options.every, sender.clone()));
+            let client = StatusClient::new(url.clone(), tls.clone());
+            tokio::spawn(poll_member(index, client, group.clone(), options.every, sender.clone()));
         }
-        let mut recording = Recording::new(format, urls, now());
-        let first_lines = first_response(options, &mut recording, &mut responses).await?;
+
+        let mut recording = Recording::new(format, urls, now_us());
+        let first_lines = await_first_response(options, &mut recording, &mut responses).await?;
         let (page, published) =
-            watch::channel(PublishedAnalysis { json: json(&recording.analysis())?.into(), is_live: true });
+            watch::channel(PublishedAnalysis { json: to_json(&recording.analysis())?.into(), is_live: true });
         if wants_page {
             options.page.serve(published).await?;
         }
-        print(&first_lines);
+        try_print(&first_lines);
+
         let publish = |recording: &Recording| {
-            let json = json(&recording.analysis())?;
+            let json = to_json(&recording.analysis())?;
             if let Some(path) = &options.out {
-                save(path, &json)?;
+                save_atomically(path, &json)?;
             }
             page.send_modify(|published| published.json = json.into());
             Ok(())
         };
-        follow(options, recording, responses, publish).await
+        record_until_stopped(options, recording, responses, publish).await
     })
 }
 
-async fn poll(
+async fn poll_member(
     index: usize,
-    mut source: StatusClient,
+    mut client: StatusClient,
     group: Group,
     period: Duration,
     responses: mpsc::Sender<MemberResponse>,
 ) {
-    let mut ticks = ticks(period);
+    let mut ticks = delaying_interval(period);
     loop {
         ticks.tick().await;
-        if responses.send((index, source.fetch_status(&group).await)).await.is_err() {
+        if responses.send((index, client.fetch_status(&group).await)).await.is_err() {
             return;
         }
     }
@@ -148,7 +151,7 @@ async fn poll(
 
 /// Waits for the first successful response and returns the lines to print. Fails if no member responds, which suggests
 /// a wrong address or certificate.
-async fn first_response(
+async fn await_first_response(
     options: &Options,
     recording: &mut Recording,
     responses: &mut mpsc::Receiver<MemberResponse>,
@@ -158,30 +161,35 @@ async fn first_response(
         let response = if recording.has_polled_all() { None } else { responses.recv().await };
         let Some(response) = response else {
             // Members usually fail for the same reason, so report only the first error.
-            let first = recording.analysis().problems.into_iter().next().unwrap_or_default();
+            let first_problem = recording.analysis().problems.into_iter().next().unwrap_or_default();
             let hint = "No member responded; check each URL, and for https the certificates.";
-            return Err(Failure::environment(format!("{first} {hint}")));
+            return Err(Failure::environment(format!("{first_problem} {hint}")));
         };
-        lines += &record(options, recording, response);
+        lines += &record_response(options, recording, response);
     }
     Ok(lines)
 }
 
 /// Records responses until `--for` elapses, a signal arrives or standard output is closed.
-async fn follow(
+async fn record_until_stopped(
     options: &Options,
     mut recording: Recording,
     mut responses: mpsc::Receiver<MemberResponse>,
     publish: impl Fn(&Recording) -> Result<(), Failure>,
 ) -> Result<ExitCode, Failure> {
     let shutdown = shutdown_signal();
-    let time_limit = sleep(options.lasting.unwrap_or(Duration::MAX));
+    let time_limit = sleep(options.time_limit.unwrap_or(Duration::MAX));
     tokio::pin!(shutdown, time_limit);
-    let mut publishing = ticks(PUBLISH_INTERVAL);
+    let mut publish_ticks = delaying_interval(PUBLISH_INTERVAL);
     loop {
         tokio::select! {
-            Some(response) = responses.recv() => if !print(&record(options, &mut recording, response)) { break },
-            _ = publishing.tick() => publish(&recording)?,
+            Some(response) = responses.recv() => {
+                let is_stdout_open = try_print(&record_response(options, &mut recording, response));
+                if !is_stdout_open {
+                    break;
+                }
+            }
+            _ = publish_ticks.tick() => publish(&recording)?,
             () = &mut shutdown => break,
             () = &mut time_limit => break,
         }
@@ -190,26 +198,26 @@ async fn follow(
 }
 
 /// Records a response and returns one line per change. Control characters are replaced to prevent terminal injection.
-fn record(options: &Options, recording: &mut Recording, (source, result): MemberResponse) -> String {
-    let at = now();
-    let line = |change: String| {
+fn record_response(options: &Options, recording: &mut Recording, (member_index, result): MemberResponse) -> String {
+    let timestamp = now_us();
+    let format_change = |change: String| {
         let change = change.replace(char::is_control, " ");
         if options.json {
-            format!("{}\n", serde_json::json!({ "unix_us": at, "text": change }))
+            format!("{}\n", serde_json::json!({ "unix_us": timestamp, "text": change }))
         } else {
-            format!("{}  {change}\n", time::format(Axis::Wall, at))
+            format!("{}  {change}\n", time::format(Axis::Wall, timestamp))
         }
     };
-    recording.take(source, at, result).into_iter().map(line).collect()
+    recording.take(member_index, timestamp, result).into_iter().map(format_change).collect()
 }
 
 /// Prints `lines` and returns whether standard output is still open.
-fn print(lines: &str) -> bool {
+fn try_print(lines: &str) -> bool {
     io::stdout().write_all(lines.as_bytes()).is_ok()
 }
 
 /// Replaces the file atomically, so that readers never see a partial write.
-fn save(path: &Path, json: &str) -> Result<(), Failure> {
+fn save_atomically(path: &Path, json: &str) -> Result<(), Failure> {
     // Renaming would replace a device such as /dev/null with a file.
     if path.exists() && !path.is_file() {
         return Err(Failure::input(format!("{} is not a regular file; choose another --out path", path.display())));
@@ -219,12 +227,12 @@ fn save(path: &Path, json: &str) -> Result<(), Failure> {
     saved.map_err(|error| Failure::writing(path, &error))
 }
 
-fn ticks(period: Duration) -> Interval {
+fn delaying_interval(period: Duration) -> Interval {
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks
 }
 
-fn now() -> Timestamp {
+fn now_us() -> Timestamp {
     unix_now_us().try_into().unwrap_or(Timestamp::MAX)
 }

@@ -28,10 +28,10 @@ use crate::number::integer;
 use crate::parallel;
 use crate::report as output;
 use report::{FailureReport, make_report, to_text};
-pub(crate) use search::seeds;
-use search::{SearchOptions, SearchPlan, command, validate};
+pub(crate) use search::parse_seeds;
+use search::{SearchOptions, SearchPlan, replay_command, validate};
 use shard::{Merge, Shard};
-pub(crate) use sweep::progress;
+pub(crate) use sweep::progress_bar;
 use sweep::{SweepResult, sweep};
 
 /// The upper bound for `--jobs`, above any realistic core count.
@@ -63,20 +63,21 @@ pub struct Arguments {
     #[arg(long)]
     shrink: bool,
     /// Base URL of the page for the printed link
-    #[arg(long, alias = "page", value_name = "URL", default_value = output::DEFAULT_BASE_URL, value_parser = output::page)]
+    #[arg(long, alias = "page", value_name = "URL", default_value = output::DEFAULT_BASE_URL)]
+    #[arg(value_parser = output::parse_base_url)]
     base_url: String,
     /// Run only part I of N equal parts of the seeds; I counts from 1
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
     /// Merge the JSON reports of all shards into one report
-    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = SEARCH)]
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = SEARCH_OPTION_IDS)]
     #[arg(conflicts_with_all = ["jobs", "shard", "nats", "worker"])]
     merge: Vec<PathBuf>,
     /// Distribute the seeds to workers through this NATS server (requires JetStream)
     #[arg(long, value_name = "URL", conflicts_with = "shard")]
     nats: Option<String>,
     /// Run as a worker: take seeds from the --nats queue until Ctrl-C
-    #[arg(long, requires = "nats", conflicts_with_all = SEARCH)]
+    #[arg(long, requires = "nats", conflicts_with_all = SEARCH_OPTION_IDS)]
     #[arg(conflicts_with_all = ["json", "shrink", "base_url", "shard"])]
     worker: bool,
     /// With --worker: exit after being idle for this long
@@ -86,7 +87,7 @@ pub struct Arguments {
 
 /// The argument ids of [`SearchOptions`]. `--merge` and `--worker` take these options from the reports or the
 /// coordinator.
-const SEARCH: [&str; 11] = [
+const SEARCH_OPTION_IDS: [&str; 11] = [
     "protocol",
     "nodes",
     "seeds",
@@ -102,24 +103,26 @@ const SEARCH: [&str; 11] = [
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let threads = parallel::threads(arguments.jobs);
+    let threads = parallel::thread_count(arguments.jobs);
     if arguments.idle.is_some() && !arguments.worker {
         return Err(Failure::input("--idle needs --worker"));
     }
     if arguments.worker
         && let Some(url) = &arguments.nats
     {
-        return queue::work(url, threads, arguments.idle).map(|()| ExitCode::SUCCESS);
+        return queue::run_worker(url, threads, arguments.idle).map(|()| ExitCode::SUCCESS);
     }
+
     if !arguments.merge.is_empty() {
         let mut merge = Merge::default();
         for path in &arguments.merge {
-            merge.add(&path.display().to_string(), &read(path)?).map_err(Failure::input)?;
+            merge.add(&path.display().to_string(), &read_report_file(path)?).map_err(Failure::input)?;
         }
         let should_shrink = arguments.shrink || merge.was_shrunk();
         let (search_plan, sweep_result) = merge.finish().map_err(Failure::input)?;
-        return conclude(arguments, &search_plan, sweep_result, should_shrink);
+        return print_report(arguments, &search_plan, sweep_result, should_shrink);
     }
+
     let search_plan = validate(&arguments.search).map_err(Failure::input)?;
     let sweep_result = match &arguments.nats {
         Some(_) if arguments.jobs.is_some() => {
@@ -128,14 +131,14 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             ));
         }
         Some(url) => queue::coordinate(url, &search_plan)?,
-        None => sweep(&search_plan, arguments.shard.unwrap_or_default().of(&search_plan.seeds), threads)
+        None => sweep(&search_plan, arguments.shard.unwrap_or_default().part_of(&search_plan.seeds), threads)
             .map_err(|error| Failure::input(error.to_string()))?,
     };
-    conclude(arguments, &search_plan, sweep_result, arguments.shrink)
+    print_report(arguments, &search_plan, sweep_result, arguments.shrink)
 }
 
 /// Prints the report, and chooses the exit code.
-fn conclude(
+fn print_report(
     arguments: &Arguments,
     search_plan: &SearchPlan,
     sweep_result: SweepResult,
@@ -156,7 +159,7 @@ fn conclude(
     Ok(output::exit_code(failed, report.tally.undecided > 0 || report.is_unchecked()))
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, Failure> {
+fn read_report_file(path: &Path) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let length = File::open(path)
         .and_then(|file| file.take(MAX_REPORT_BYTES + 1).read_to_end(&mut bytes))
@@ -185,7 +188,7 @@ fn describe_failure(
     if !search_plan.is_failure(&outcome) {
         return Err(Failure::environment(format!(
             "seed {seed} is reported as failed, but it passes here; compare `{}` on both machines",
-            command(search_plan, seed, false)
+            replay_command(search_plan, seed, false)
         )));
     }
 
@@ -213,8 +216,8 @@ fn describe_failure(
         spares,
         violations: violations.into_iter().map(Into::into).collect(),
         undecided: outcome.undecided,
-        command: command(search_plan, seed, should_shrink),
-        replay: output::link(&arguments.base_url, &scenario, cursor, Some(outcome.digest)),
+        command: replay_command(search_plan, seed, should_shrink),
+        replay: output::share_link(&arguments.base_url, &scenario, cursor, Some(outcome.digest)),
         shrunk,
     })
 }
@@ -223,13 +226,13 @@ fn describe_failure(
 mod queue {
     use super::{Duration, Failure, SearchPlan, SweepResult};
 
-    const MISSING: &str = "--nats: built without the `nats` feature; rebuild with it, or use --shard";
+    const FEATURE_MISSING: &str = "--nats: built without the `nats` feature; rebuild with it, or use --shard";
 
-    pub(super) fn work(_: &str, _: usize, _: Option<Duration>) -> Result<(), Failure> {
-        Err(Failure::input(MISSING))
+    pub(super) fn run_worker(_: &str, _: usize, _: Option<Duration>) -> Result<(), Failure> {
+        Err(Failure::input(FEATURE_MISSING))
     }
 
     pub(super) fn coordinate(_: &str, _: &SearchPlan) -> Result<SweepResult, Failure> {
-        Err(Failure::input(MISSING))
+        Err(Failure::input(FEATURE_MISSING))
     }
 }

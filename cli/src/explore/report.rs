@@ -20,6 +20,9 @@ const COVERAGE_MIN_RUNS: u64 = 100;
 /// The minimum cluster size for the coverage check. Some counted events cannot occur with fewer nodes.
 const COVERAGE_MIN_NODES: u32 = 3;
 
+/// The maximum number of violations that the text lists for the first failure.
+const MAX_LISTED_VIOLATIONS: usize = 5;
+
 #[derive(Serialize)]
 pub(super) struct Report {
     engine: &'static str,
@@ -31,11 +34,13 @@ pub(super) struct Report {
     nodes: u32,
     /// The name of the nodes' settings profile.
     profile: &'static str,
-    runs_asked: u64,
+    #[serde(rename = "runs_asked")]
+    requested_runs: u64,
     /// The rules that the user disabled.
     rules_off: Vec<&'static str>,
     /// Additional rules that the targeted search disabled because they would mask the failure.
-    also_off: Vec<&'static str>,
+    #[serde(rename = "also_off")]
+    also_disabled_rules: Vec<&'static str>,
     /// The property given with `--property`, if any.
     property: Option<String>,
     #[serde(flatten)]
@@ -46,7 +51,8 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Whether no run checked the requested property, or else progress. Disabled rules need not leave any progress.
+    /// Whether no run checked the requested property (by default, progress). A sweep with disabled rules need not
+    /// check progress.
     pub(super) fn is_unchecked(&self) -> bool {
         let is_required = self.property.is_some() || self.rules_off.is_empty();
         is_required && self.tally.runs > 0 && self.tally.property_unchecked == self.tally.runs
@@ -75,7 +81,7 @@ pub(super) fn make_report(
     elapsed: Duration,
     first_failure: Option<FailureReport>,
 ) -> Report {
-    let seeds = shard.unwrap_or_default().of(&search_plan.seeds);
+    let seeds = shard.unwrap_or_default().part_of(&search_plan.seeds);
     // Check coverage only for a whole sweep, because another shard may cover what this one misses.
     let is_whole_sweep = seeds == search_plan.seeds;
     let is_large_enough = tally.runs >= COVERAGE_MIN_RUNS && search_plan.search.nodes >= COVERAGE_MIN_NODES;
@@ -94,34 +100,35 @@ pub(super) fn make_report(
         protocol: search_plan.protocol.name(),
         nodes: search_plan.search.nodes,
         profile: search_plan.settings.name(),
-        runs_asked: seeds.end - seeds.start,
+        requested_runs: seeds.end - seeds.start,
         rules_off: search_plan.rules_off.iter().map(|rule| rule.name()).collect(),
-        also_off: search_plan.plan.rules_off.iter().map(|rule| rule.name()).collect(),
+        also_disabled_rules: search_plan.plan.rules_off.iter().map(|rule| rule.name()).collect(),
         property: search_plan.property.map(slug),
         first_failure,
         events_per_second: (tally.events as f64 / elapsed.as_secs_f64().max(1e-6)) as u64,
-        not_covered: required_counters.iter().copied().filter(|name| count(&tally, name) == 0).collect(),
+        not_covered: required_counters.iter().copied().filter(|name| counter_value(&tally, name) == 0).collect(),
         tally,
     }
 }
 
-fn count(tally: &Tally, counter: &str) -> u64 {
+fn counter_value(tally: &Tally, counter: &str) -> u64 {
     tally.coverage.get(counter).copied().unwrap_or(0)
 }
 
 /// Formats the report as human-readable text, beginning with its failures.
 pub(super) fn to_text(report: &Report, elapsed: Duration) -> String {
-    failures(report) + &statistics(report, elapsed)
+    format_failures(report) + &format_statistics(report, elapsed)
 }
 
-fn failures(report: &Report) -> String {
+fn format_failures(report: &Report) -> String {
     let mut text = String::new();
     let runs = report.tally.runs;
     // Writing to a string cannot fail.
     if let Some(failure) = &report.first_failure {
-        let nodes = output::nodes(report.nodes as usize, failure.spares);
+        let nodes = output::format_cluster_size(report.nodes as usize, failure.spares);
         let violations = output::first_of_each_property(&failure.violations);
-        let mut findings: Vec<String> = violations.into_iter().take(5).map(ViolationReport::line).collect();
+        let mut findings: Vec<String> =
+            violations.into_iter().take(MAX_LISTED_VIOLATIONS).map(ViolationReport::to_sentence).collect();
         if failure.undecided {
             findings.push(format!("undecided: {UNDECIDED}"));
         }
@@ -130,9 +137,10 @@ fn failures(report: &Report) -> String {
             let _ = writeln!(text, "shrunk scenario with the same failure:\n\n{shrunk}");
         }
         let _ = writeln!(text, "again:   {}", failure.command);
-        let _ = writeln!(text, "{}", output::view_line(&failure.replay));
-        if runs < report.runs_asked {
-            let _ = writeln!(text, "stopped after {runs} of {} seeds; use --keep-going to continue", report.runs_asked);
+        let _ = writeln!(text, "{}", output::format_view_hint(&failure.replay));
+        if runs < report.requested_runs {
+            let _ =
+                writeln!(text, "stopped after {runs} of {} seeds; use --keep-going to continue", report.requested_runs);
         }
     }
     if report.first_failure.is_none() && report.is_unchecked() {
@@ -146,7 +154,7 @@ fn failures(report: &Report) -> String {
     text
 }
 
-fn statistics(report: &Report, elapsed: Duration) -> String {
+fn format_statistics(report: &Report, elapsed: Duration) -> String {
     let tally = &report.tally;
     let mut text = report.shard.map(|shard| format!("shard {shard}: ")).unwrap_or_default();
     let spare = match tally.with_spare {
@@ -162,7 +170,7 @@ fn statistics(report: &Report, elapsed: Duration) -> String {
         tally.runs,
         if tally.runs == 1 { "" } else { "s" },
         report.protocol,
-        output::nodes(report.nodes as usize, 0),
+        output::format_cluster_size(report.nodes as usize, 0),
         report.profile,
         tally.seeds_failed,
         tally.undecided,
@@ -171,18 +179,20 @@ fn statistics(report: &Report, elapsed: Duration) -> String {
         report.events_per_second,
         tally.committed
     );
+
     let runs = tally.runs.max(1);
     let width = Coverage::NAMES.iter().map(|name| name.len()).max().unwrap_or(0);
-    if !report.also_off.is_empty() {
+    if !report.also_disabled_rules.is_empty() {
         let _ = writeln!(
             text,
             "also disabled, because it masks the failure: {}; this may itself cause a failure",
-            report.also_off.join(", ")
+            report.also_disabled_rules.join(", ")
         );
     }
+
     // The counters show what a sweep without a failure has tested. They would scroll a failure off the screen.
     if report.first_failure.is_none() {
-        let coverage = || Coverage::NAMES.iter().map(|name| (name, count(tally, name)));
+        let coverage = || Coverage::NAMES.iter().map(|name| (name, counter_value(tally, name)));
         let unused_counters = coverage().filter(|(_, count)| *count == 0).count();
         for (name, count) in coverage().filter(|(_, count)| *count > 0) {
             let _ = writeln!(
@@ -195,6 +205,7 @@ fn statistics(report: &Report, elapsed: Duration) -> String {
         let _ = writeln!(text, "  never hit: {unused_counters} other counters (--json lists them)");
         let _ = writeln!(text, "  runs with faults that last to the end: {}", tally.with_lasting_faults);
     }
+
     if tally.seeds_failed == 0 && !report.rules_off.is_empty() {
         let _ = writeln!(
             text,
@@ -202,9 +213,10 @@ fn statistics(report: &Report, elapsed: Duration) -> String {
             report.rules_off.join(" and ")
         );
     }
+
     // Per-property counts are meaningless if the sweep stopped at its first failure.
-    if tally.runs == report.runs_asked || report.property.is_some() {
-        for ViolationCount { property, runs, first_seed } in &tally.broken {
+    if tally.runs == report.requested_runs || report.property.is_some() {
+        for ViolationCount { property, runs, first_seed } in &tally.violations {
             let unit = if *runs == 1 { "run" } else { "runs" };
             let _ = writeln!(text, "broken  {property} in {runs} {unit}, first with seed {first_seed}");
         }

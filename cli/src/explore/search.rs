@@ -20,6 +20,12 @@ use crate::number::integer;
 /// different run for the same seed.
 pub(super) const ENGINE: &str = concat!(env!("CARGO_PKG_VERSION"), "+", env!("ENGINE_DIGEST"));
 
+/// The upper bound for `--until`: one hour.
+const LONGEST_RUN: Time = Time(3_600_000_000);
+
+/// Seeds stay below this limit, so that a JavaScript number can hold them.
+const SEED_LIMIT: u64 = 1 << 53;
+
 // The raw, unvalidated options. Each field is named after its command-line flag.
 #[derive(Clone, Debug, clap::Args, Serialize, Deserialize)]
 pub(super) struct SearchOptions {
@@ -89,12 +95,12 @@ impl SearchPlan {
     }
 
     /// Returns the first option that differs, formatted for `self` and for `other`.
-    pub(super) fn difference(&self, other: &Self) -> Option<(String, String)> {
-        self.options().into_iter().zip(other.options()).find(|(option, other)| option != other)
+    pub(super) fn first_difference(&self, other: &Self) -> Option<(String, String)> {
+        self.canonical_options().into_iter().zip(other.canonical_options()).find(|(option, other)| option != other)
     }
 
     /// Formats every option canonically, so that equivalent values compare equal.
-    fn options(&self) -> [String; 11] {
+    fn canonical_options(&self) -> [String; 11] {
         // Destructure exhaustively, so that adding an option causes a compile error here.
         let SearchOptions {
             protocol,
@@ -109,21 +115,23 @@ impl SearchPlan {
             keep_going,
             property,
         } = &self.search;
-        let optional = |name: &str, value: Option<&str>| match value {
+        let format_optional = |name: &str, value: Option<&str>| match value {
             Some(value) => format!("--{name} {value}"),
             None => format!("no --{name}"),
         };
+        let rule_list = rule_off.join(" --rule-off ");
+        let rules = if rule_list.is_empty() { None } else { Some(rule_list.as_str()) };
         [
-            optional("protocol", protocol.as_deref()),
+            format_optional("protocol", protocol.as_deref()),
             format!("--nodes {nodes}"),
             format!("--seeds {seeds}"),
-            optional("rule-off", Some(rule_off.join(" --rule-off ").as_str()).filter(|rules| !rules.is_empty())),
-            optional("faults", faults.as_deref()),
-            optional("liars", byzantine.map(|byzantine| byzantine.to_string()).as_deref()),
+            format_optional("rule-off", rules),
+            format_optional("faults", faults.as_deref()),
+            format_optional("liars", byzantine.map(|byzantine| byzantine.to_string()).as_deref()),
             format!("--profile {profile}"),
             format!("--until {}s", self.until.0 as f64 / 1e6),
             format!("--signer {signer}"),
-            optional("property", property.as_deref()),
+            format_optional("property", property.as_deref()),
             if *keep_going { "--keep-going" } else { "no --keep-going" }.to_owned(),
         ]
     }
@@ -137,13 +145,15 @@ pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
     }
     let rules_off =
         search.rule_off.iter().map(|name| rule(name).map_err(|error| error.message)).collect::<Result<Vec<_>, _>>()?;
-    let profile = search.faults.as_deref().map(faults).transpose()?;
+    let profile = search.faults.as_deref().map(parse_fault_profile).transpose()?;
     let until = Time(parse_duration(&search.until).map_err(|error| format!("--until {error}"))?.0);
-    if until < SHORTEST_RUN || until > Time(3_600_000_000) {
+    if until < SHORTEST_RUN || until > LONGEST_RUN {
         return Err(format!("--until {}: expected a duration from 30s to 3600s", search.until));
     }
-    let profile = profile.or_else(|| rules_off.is_empty().then_some(Profile::Swarm));
-    let settings = settings(&search.profile)?;
+
+    // Without `--faults`, disabled rules select a targeted search, which has no profile.
+    let profile = if profile.is_none() && rules_off.is_empty() { Some(Profile::Swarm) } else { profile };
+    let settings = parse_settings_profile(&search.profile)?;
     let schemes = Scheme::ALL.map(Scheme::name);
     let signer = Scheme::ALL.into_iter().find(|scheme| scheme.name() == search.signer);
     let signer = signer.ok_or_else(|| unknown("signer", &search.signer, schemes))?;
@@ -151,6 +161,7 @@ pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
         return Err(format!("--rule-off {}: this rule cannot be disabled in a {} run", rule.name(), protocol.name()));
     }
     let property = search.property.as_deref().map(|word| target_property(protocol, word)).transpose()?;
+
     let plan = match profile {
         Some(profile) if profile.is_sustained() && settings != raft::Profile::Lan => {
             return Err(format!("--faults {} chooses its own links and timeouts; remove --profile", profile.name()));
@@ -160,7 +171,8 @@ pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
         None => return Err("--profile: a targeted search uses its own settings; also pass --faults".into()),
     };
     let plan = FaultPlan { signer, byzantine: byzantine_count(search, protocol, &plan)?, ..plan };
-    let seeds = seeds(&search.seeds)?;
+
+    let seeds = parse_seeds(&search.seeds)?;
     let search = SearchOptions {
         protocol: Some(protocol.name().into()),
         seeds: format!("{seeds:?}"),
@@ -172,9 +184,9 @@ pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
     Ok(SearchPlan { search, protocol, seeds, profile, settings, plan, until, rules_off, property })
 }
 
-fn faults(name: &str) -> Result<Profile, String> {
-    let known = Profile::ALL.map(Profile::name);
-    Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("faults", name, known))
+fn parse_fault_profile(name: &str) -> Result<Profile, String> {
+    let known_names = Profile::ALL.map(Profile::name);
+    Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("faults", name, known_names))
 }
 
 /// Resolves the value of `--property` for `protocol`.
@@ -183,8 +195,8 @@ fn target_property(protocol: ProtocolName, word: &str) -> Result<&'static str, S
         return Ok(property);
     }
     property(protocol, word).map_err(|_| {
-        let known: Vec<String> = properties_of(protocol).chain(RECOVERY.map(slug)).collect();
-        format!("--property {word}: {} has no such property; available: {}", protocol.name(), known.join(", "))
+        let known_names: Vec<String> = properties_of(protocol).chain(RECOVERY.map(slug)).collect();
+        format!("--property {word}: {} has no such property; available: {}", protocol.name(), known_names.join(", "))
     })
 }
 
@@ -205,32 +217,35 @@ fn byzantine_count(search: &SearchOptions, protocol: ProtocolName, plan: &FaultP
 }
 
 /// Looks up a Raft settings profile by name.
-fn settings(name: &str) -> Result<raft::Profile, String> {
-    let known = raft::Profile::ALL.map(raft::Profile::name);
-    raft::Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("profile", name, known))
+fn parse_settings_profile(name: &str) -> Result<raft::Profile, String> {
+    let known_names = raft::Profile::ALL.map(raft::Profile::name);
+    raft::Profile::ALL
+        .into_iter()
+        .find(|profile| profile.name() == name)
+        .ok_or_else(|| unknown("profile", name, known_names))
 }
 
 /// Parses a non-empty seed range `A..B` (end exclusive, at most 2^53). A count `N` means `0..N`.
-pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let reject = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive), or a count");
+pub(crate) fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
+    let syntax_error = || format!("--seeds {text}: expected a range such as 0..100 (end exclusive), or a count");
     let (first, end) = text.split_once("..").unwrap_or(("0", text));
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if !is_number(first) || !is_number(end) {
-        return Err(reject());
+        return Err(syntax_error());
     }
     // Saturate on overflow; the checks below reject the value.
     let [first, end] = [first, end].map(|text| text.parse().unwrap_or(u64::MAX));
     if first >= end {
         return Err(format!("--seeds {text} is empty: the end of the range is exclusive"));
     }
-    if end > 1 << 53 {
+    if end > SEED_LIMIT {
         return Err(format!("--seeds {text}: seeds must be below 2^53"));
     }
     Ok(first..end)
 }
 
 /// Returns the command line that reproduces `seed`, with `--shrink` if `shrink` is set.
-pub(super) fn command(search_plan: &SearchPlan, seed: u64, shrink: bool) -> String {
+pub(super) fn replay_command(search_plan: &SearchPlan, seed: u64, shrink: bool) -> String {
     let search = &search_plan.search;
     let mut text = format!(
         "quorumscope explore --protocol {} --nodes {} --seeds {seed}..{}",

@@ -29,7 +29,7 @@ pub(super) struct Shard {
 
 impl Shard {
     /// Returns this shard's part of `seeds`. Shards are contiguous, and their sizes differ by at most one.
-    pub(super) fn of(self, seeds: &Range<u64>) -> Range<u64> {
+    pub(super) fn part_of(self, seeds: &Range<u64>) -> Range<u64> {
         let seed_count = u128::from(seeds.end - seeds.start);
         let boundary = |index: u64| seeds.start + (seed_count * u128::from(index)).div_ceil(self.count.into()) as u64;
         boundary(self.index - 1)..boundary(self.index)
@@ -129,16 +129,18 @@ impl Merge {
                 engine.escape_debug()
             ));
         }
-        let part = ShardReport::deserialize(report).map_err(|error| invalid_report(&error.to_string()))?;
-        let search_plan = validate(&part.options).map_err(|error| invalid_report(&error))?;
-        let shard = part.shard.unwrap_or_default();
+
+        let shard_report = ShardReport::deserialize(report).map_err(|error| invalid_report(&error.to_string()))?;
+        let search_plan = validate(&shard_report.options).map_err(|error| invalid_report(&error))?;
+        let shard = shard_report.shard.unwrap_or_default();
+
         let (first_file, first_plan, first_shard) = match &self.first {
             Some((file, search_plan, shard)) => (file.as_str(), search_plan, *shard),
             None => (file, &search_plan, shard),
         };
-        if let Some((option, other)) = search_plan.difference(first_plan) {
+        if let Some((option, earlier)) = search_plan.first_difference(first_plan) {
             return Err(format!(
-                "{file} has {option}, but {first_file} has {other}; run all shards with the same options"
+                "{file} has {option}, but {first_file} has {earlier}; run all shards with the same options"
             ));
         }
         if shard.count != first_shard.count {
@@ -146,17 +148,19 @@ impl Merge {
                 "{file} is shard {shard}, but {first_file} is shard {first_shard}; run all shards with the same N"
             ));
         }
-        if let Some(other) = self.files.insert(shard.index, file.to_owned()) {
-            return Err(format!("shard {shard} appears twice, in {other} and in {file}; pass each shard once"));
+        if let Some(earlier) = self.files.insert(shard.index, file.to_owned()) {
+            return Err(format!("shard {shard} appears twice, in {earlier} and in {file}; pass each shard once"));
         }
-        let seeds = shard.of(&search_plan.seeds);
-        if !part.tally.is_consistent(&seeds, search_plan.search.keep_going) {
+
+        let seeds = shard.part_of(&search_plan.seeds);
+        if !shard_report.tally.is_consistent(&seeds, search_plan.search.keep_going) {
             return Err(format!("the counts in {file} do not match its seeds {seeds:?}; run shard {shard} again"));
         }
+
         // Shards run in parallel, so the sweep takes as long as the slowest one.
-        let seconds = part.tally.events as f64 / part.events_per_second.max(1) as f64;
+        let seconds = shard_report.tally.events as f64 / shard_report.events_per_second.max(1) as f64;
         self.result.elapsed = self.result.elapsed.max(Duration::try_from_secs_f64(seconds).unwrap_or_default());
-        self.result.tally.add(part.tally);
+        self.result.tally.add(shard_report.tally);
         self.was_shrunk |= report["first_failure"]["shrunk"].is_string();
         self.first.get_or_insert((file.to_owned(), search_plan, shard));
         Ok(())
@@ -171,15 +175,17 @@ impl Merge {
     pub(super) fn finish(self) -> Result<(SearchPlan, SweepResult), String> {
         let (_, search_plan, Shard { count, .. }) = self.first.ok_or("pass the report of each shard")?;
         let missing_count = count - self.files.len() as u64;
-        let absent = (1..=count).filter(|index| !self.files.contains_key(index));
-        let listed: Vec<String> = absent.take(MAX_LISTED).map(|index| Shard { index, count }.into()).collect();
+        let missing_indexes = (1..=count).filter(|index| !self.files.contains_key(index));
+        let listed: Vec<String> = missing_indexes.take(MAX_LISTED).map(|index| Shard { index, count }.into()).collect();
         let list = listed.join(", ");
-        let others = missing_count - listed.len() as u64;
-        match (missing_count, others) {
+        let unlisted_count = missing_count - listed.len() as u64;
+        match (missing_count, unlisted_count) {
             (0, _) => Ok((search_plan, self.result)),
             (1, _) => Err(format!("shard {list} is missing; run it, and pass its report too")),
             (_, 0) => Err(format!("shards {list} are missing; run them, and pass their reports too")),
-            _ => Err(format!("shards {list} and {others} more are missing; run them, and pass their reports too")),
+            _ => Err(format!(
+                "shards {list} and {unlisted_count} more are missing; run them, and pass their reports too"
+            )),
         }
     }
 }
@@ -192,18 +198,18 @@ mod tests {
     fn shards_partition_seeds_evenly() {
         for seeds in [0..1, 7..10, 5..105, 3..1 << 53] {
             for count in [1, 2, 3, 7, 1_000] {
-                let mut next = seeds.start;
+                let mut next_seed = seeds.start;
                 let min_size = (seeds.end - seeds.start) / count;
                 for index in 1..=count {
-                    let part = Shard { index, count }.of(&seeds);
-                    assert_eq!(part.start, next);
+                    let part = Shard { index, count }.part_of(&seeds);
+                    assert_eq!(part.start, next_seed);
                     assert!(
                         (min_size..=min_size + 1).contains(&(part.end - part.start)),
                         "{index}/{count} of {seeds:?}"
                     );
-                    next = part.end;
+                    next_seed = part.end;
                 }
-                assert_eq!(next, seeds.end);
+                assert_eq!(next_seed, seeds.end);
             }
         }
     }

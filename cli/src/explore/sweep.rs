@@ -25,12 +25,12 @@ pub(super) struct SweepResult {
 /// Explores all seeds of the range, or up to the first that fails.
 pub(super) fn sweep(search_plan: &SearchPlan, seeds: Range<u64>, threads: usize) -> Result<SweepResult, ScenarioError> {
     let started = Instant::now();
-    let bar = progress(seeds.end - seeds.start);
+    let bar = progress_bar(seeds.end - seeds.start);
     let run = |_, seed| {
         let scenario = search_plan.scenario(seed);
         let has_spare = scenario.nodes.len() > search_plan.search.nodes as usize;
         let (outcome, is_checked) = explore_property(&scenario, search_plan.property.unwrap_or(LIVENESS))?;
-        let tally = Tally::of(seed, &outcome, has_spare, search_plan.is_failure(&outcome));
+        let tally = Tally::from_run(seed, &outcome, has_spare, search_plan.is_failure(&outcome));
         Ok((Tally { property_unchecked: u64::from(!is_checked), ..tally }, outcome))
     };
     let ends_sweep = |(tally, _): &(Tally, Outcome)| tally.seeds_failed > 0 && !search_plan.search.keep_going;
@@ -51,7 +51,7 @@ pub(super) fn sweep(search_plan: &SearchPlan, seeds: Range<u64>, threads: usize)
 }
 
 /// Creates a progress bar on standard error, hidden unless that is a terminal.
-pub(crate) fn progress(seeds: u64) -> ProgressBar {
+pub(crate) fn progress_bar(seeds: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{bar:40} {pos}/{len} seeds, {per_sec}, {eta} left {msg}");
     ProgressBar::new(seeds).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }

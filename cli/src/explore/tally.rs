@@ -18,7 +18,8 @@ pub(super) struct Tally {
     /// The lowest seed that failed.
     pub(super) first_failed: Option<u64>,
     /// The violated properties, sorted by name. Includes properties other than the one given with `--property`.
-    pub(super) broken: Vec<ViolationCount>,
+    #[serde(rename = "broken")]
+    pub(super) violations: Vec<ViolationCount>,
     /// The number of runs that did not check the property given with `--property`, or else progress.
     pub(super) property_unchecked: u64,
     pub(super) events: u64,
@@ -48,7 +49,7 @@ pub(super) struct ViolationCount {
 
 impl Tally {
     /// The tally of one run.
-    pub(super) fn of(seed: u64, outcome: &Outcome, has_spare: bool, failed: bool) -> Self {
+    pub(super) fn from_run(seed: u64, outcome: &Outcome, has_spare: bool, has_failed: bool) -> Self {
         let mut properties: Vec<String> =
             outcome.violations.iter().map(|violation| slug(&violation.property)).collect();
         properties.sort_unstable();
@@ -59,9 +60,9 @@ impl Tally {
             runs: 1,
             with_spare: has_spare.into(),
             with_lasting_faults: outcome.has_lasting_faults.into(),
-            seeds_failed: failed.into(),
-            first_failed: failed.then_some(seed),
-            broken: properties
+            seeds_failed: has_failed.into(),
+            first_failed: has_failed.then_some(seed),
+            violations: properties
                 .into_iter()
                 .map(|property| ViolationCount { property, runs: 1, first_seed: seed })
                 .collect(),
@@ -77,34 +78,35 @@ impl Tally {
 
     /// Merges the tally of other seeds. Sums saturate, because the numbers may come from an untrusted file.
     pub(super) fn add(&mut self, other: Self) {
-        let add = |sum: &mut u64, amount: u64| *sum = sum.saturating_add(amount);
+        let add_to = |sum: &mut u64, amount: u64| *sum = sum.saturating_add(amount);
         let lowest = |left: Option<u64>, right: Option<u64>| left.into_iter().chain(right).min();
-        add(&mut self.runs, other.runs);
-        add(&mut self.with_spare, other.with_spare);
-        add(&mut self.with_lasting_faults, other.with_lasting_faults);
-        add(&mut self.seeds_failed, other.seeds_failed);
-        add(&mut self.property_unchecked, other.property_unchecked);
-        add(&mut self.events, other.events);
-        add(&mut self.committed, other.committed);
-        add(&mut self.undecided, other.undecided);
+        add_to(&mut self.runs, other.runs);
+        add_to(&mut self.with_spare, other.with_spare);
+        add_to(&mut self.with_lasting_faults, other.with_lasting_faults);
+        add_to(&mut self.seeds_failed, other.seeds_failed);
+        add_to(&mut self.property_unchecked, other.property_unchecked);
+        add_to(&mut self.events, other.events);
+        add_to(&mut self.committed, other.committed);
+        add_to(&mut self.undecided, other.undecided);
         self.first_failed = lowest(self.first_failed, other.first_failed);
         self.first_undecided = lowest(self.first_undecided, other.first_undecided);
+
         for (name, count) in other.coverage {
-            add(self.coverage.entry(name).or_default(), count);
+            add_to(self.coverage.entry(name).or_default(), count);
         }
         for (reason, count) in other.progress_unchecked {
             let total = self.progress_unchecked.entry(reason).or_insert(UncheckedCount { runs: 0, ..count });
-            add(&mut total.runs, count.runs);
+            add_to(&mut total.runs, count.runs);
             total.first_seed = total.first_seed.min(count.first_seed);
         }
-        for broken in other.broken {
-            match self.broken.binary_search_by(|total| total.property.cmp(&broken.property)) {
+        for violation in other.violations {
+            match self.violations.binary_search_by(|total| total.property.cmp(&violation.property)) {
                 Ok(index) => {
-                    let total = &mut self.broken[index];
-                    add(&mut total.runs, broken.runs);
-                    total.first_seed = total.first_seed.min(broken.first_seed);
+                    let total = &mut self.violations[index];
+                    add_to(&mut total.runs, violation.runs);
+                    total.first_seed = total.first_seed.min(violation.first_seed);
                 }
-                Err(index) => self.broken.insert(index, broken),
+                Err(index) => self.violations.insert(index, violation),
             }
         }
     }

@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use quorumscope_federation::shard::Rules;
 use quorumscope_federation_lab::shards;
 
-use super::{ExploreOptions, Outcome, RunOptions, outcome, rules, timeline};
+use super::{ExploreOptions, RunOptions, RunSummary, format_timeline, parse_rules, summarize_run};
 use crate::failure::Failure;
 use crate::report::{Format, exit_code};
 
 /// Returns the script selected by `run`, if it is a shard script.
-pub fn script(run: &RunOptions) -> Option<shards::Script> {
+pub fn select_script(run: &RunOptions) -> Option<shards::Script> {
     let seed = run.seed.unwrap_or(1);
     let script = match run.script.as_deref() {
         Some(name) => shards::named(name)?,
@@ -28,16 +28,16 @@ pub fn run_file(mut script: shards::Script, run: &RunOptions, format: Format) ->
 pub fn run_script(script: shards::Script, shrink: bool, format: Format) -> Result<ExitCode, Failure> {
     let report = shards::run(&if shrink { shards::shrink(script) } else { script });
     let totals = format!("{} answers, {} writes", report.coverage.answers, report.coverage.writes);
-    format.print(timeline(&report, &totals))?;
+    format.print(format_timeline(&report, &totals))?;
     Ok(exit_code(report.violation.is_some(), false))
 }
 
-pub fn explore(explore: &ExploreOptions, seed: u64) -> Outcome {
+pub fn run_seed(explore: &ExploreOptions, seed: u64) -> RunSummary {
     let report = shards::run(&disable_rules(shards::heavy(seed), &explore.rule_off));
-    outcome(&report, report.coverage.counters())
+    summarize_run(&report, report.coverage.counters())
 }
 
 fn disable_rules(mut script: shards::Script, names: &[String]) -> shards::Script {
-    script.settings.rules = rules(names).fold(script.settings.rules, Rules::without);
+    script.settings.rules = parse_rules(names).fold(script.settings.rules, Rules::without);
     script
 }

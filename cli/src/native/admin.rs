@@ -17,8 +17,8 @@ use quorumscope_server::backup::groups::GroupsBackup;
 use quorumscope_server::{ClusterKind, NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
-use super::kv::Target;
-use super::members::{items, table, text};
+use super::kv::ConnectionOptions;
+use super::members::{array_items, cell_text, format_table};
 use super::roles;
 use super::voters;
 use crate::failure::Failure;
@@ -37,7 +37,7 @@ pub struct Arguments {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionOptions,
     #[command(flatten)]
     format: Format,
 }
@@ -114,16 +114,16 @@ struct KeyOptions {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
         let output = match &arguments.command {
-            Command::Status => return status(&client, arguments.format).await,
+            Command::Status => return print_status(&client, arguments.format).await,
             Command::Add { node, observer: true, key: KeyOptions { file: None }, .. } => {
-                change(&mut client, "observe", *node).await?
+                change_membership(&mut client, "observe", *node).await?
             }
             Command::Add { observer: true, .. } => return Err(Failure::input("an observer needs no --ca-key")),
             Command::Add { node, replaces, key, .. } => add_or_remove(&mut client, Some(*node), *replaces, key).await?,
-            Command::Promote { node } => match voters::status(&mut client).await {
-                Some(status) if voters::has_vote(&status, &node.to_string()) => members(&status),
+            Command::Promote { node } => match voters::query_trusted_status(&mut client).await {
+                Some(status) if voters::is_voter(&status, &node.to_string()) => format_members(&status),
                 Some(_) => return Err(Failure::input(format!("this cluster has no learners; use `admin add {node}`"))),
-                None => change(&mut client, "promote", *node).await?,
+                None => change_membership(&mut client, "promote", *node).await?,
             },
             Command::Remove { node, key } => add_or_remove(&mut client, None, Some(*node), key).await?,
             Command::Transfer { node } => {
@@ -136,7 +136,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 let text = format!("snapshot at index {}, {} bytes", response["index"], response["bytes"]);
                 Output::new(response, text)
             }
-            Command::Backup { file, skip_region } => save(&mut client, file, skip_region).await?,
+            Command::Backup { file, skip_region } => save_backup(&mut client, file, skip_region).await?,
             Command::Upgrade { level } => {
                 let response = client.post("/raft/format", &json!({ "level": level })).await?;
                 let text = format!("disk format {level} from index {}", response["index"]);
@@ -154,63 +154,66 @@ async fn add_or_remove(
     removed: Option<NodeId>,
     key: &KeyOptions,
 ) -> Result<Output, Failure> {
-    let Some(status) = voters::status(client).await else {
+    let Some(status) = voters::query_trusted_status(client).await else {
         return match (added, removed, &key.file) {
-            (Some(node), None, None) => change(client, "add", node).await,
-            (None, Some(node), None) => change(client, "remove", node).await,
+            (Some(node), None, None) => change_membership(client, "add", node).await,
+            (None, Some(node), None) => change_membership(client, "remove", node).await,
             _ => Err(Failure::input(
                 "--replaces and --ca-key require pbft, hotstuff or hybrid, but no such voter responded; \
                  for other clusters, use `admin add` and `admin remove`",
             )),
         };
     };
+
     let default_key_file = client.ca().map(|ca| ca.with_file_name("ca.key"));
     let key_file = key.file.clone().or(default_key_file).unwrap_or_else(|| "ca.key".into());
-    let response = voters::change(client, status, added, removed, &key_file).await?;
-    if quorum::max_faulty(names(&response["voters"]).count() as u32) == 0 {
+    let response = voters::submit_signed_change(client, status, added, removed, &key_file).await?;
+    if quorum::max_faulty(node_names(&response["voters"]).count() as u32) == 0 {
         eprintln!("warning: fewer than four voters cannot tolerate a Byzantine node");
     }
-    Ok(members(&response))
+    Ok(format_members(&response))
 }
 
-async fn change(client: &mut Client, action: &str, node: NodeId) -> Result<Output, Failure> {
-    Ok(members(&groups::change(client, &json!({ action: [node.to_string()] })).await?))
+async fn change_membership(client: &mut Client, action: &str, node: NodeId) -> Result<Output, Failure> {
+    Ok(format_members(&groups::change_membership(client, &json!({ action: [node.to_string()] })).await?))
 }
 
-fn members(response: &Value) -> Output {
+fn format_members(response: &Value) -> Output {
     let mut lists = Vec::new();
-    for kind in KINDS {
-        let nodes = names(&response[kind]).collect::<Vec<_>>().join(", ");
+    for kind in MEMBER_LISTS {
+        let nodes = node_names(&response[kind]).collect::<Vec<_>>().join(", ");
         if !nodes.is_empty() {
             lists.push(format!("{kind}: {nodes}"));
         }
     }
-    let json = KINDS.into_iter().map(|kind| (kind, names(&response[kind]).collect::<Value>())).collect();
+    let json = MEMBER_LISTS.into_iter().map(|kind| (kind, node_names(&response[kind]).collect::<Value>())).collect();
     Output::new(json, lists.join("; "))
 }
 
-const KINDS: [&str; 3] = ["voters", "learners", "observers"];
+const MEMBER_LISTS: [&str; 3] = ["voters", "learners", "observers"];
 
-fn names(list: &Value) -> impl Iterator<Item = &str> {
-    items(list).filter_map(Value::as_str)
+fn node_names(list: &Value) -> impl Iterator<Item = &str> {
+    array_items(list).filter_map(Value::as_str)
 }
 
-async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Output, Failure> {
+async fn save_backup(client: &mut Client, file: &Path, skipped_regions: &[String]) -> Result<Output, Failure> {
     if file.exists() {
         return Err(Failure::input(format!("{} already exists; choose another name", file.display())));
     }
+
     let bytes = client.backup().await?;
-    let unusable = |error: backup::BackupError| Failure::environment(error.to_string());
-    let mut groups_backup = GroupsBackup::decode(&bytes).map_err(unusable)?;
-    verify(client, &bytes)?;
-    groups::complete(client, &mut groups_backup, skipped).await?;
+    let invalid_backup = |error: backup::BackupError| Failure::environment(error.to_string());
+    let mut groups_backup = GroupsBackup::decode(&bytes).map_err(invalid_backup)?;
+    verify_backup(client, &bytes)?;
+    groups::add_region_backups(client, &mut groups_backup, skipped_regions).await?;
     let (content, bytes) = match groups_backup {
         Some(groups_backup) => (groups_backup.to_string(), groups_backup.encode()),
         None => {
-            let (_, snapshot) = backup::decode(&bytes).map_err(unusable)?;
+            let (_, snapshot) = backup::decode(&bytes).map_err(invalid_backup)?;
             (format!("the state at index {}", snapshot.meta.index), bytes)
         }
     };
+
     write_durably(file, &bytes).map_err(|error| Failure::writing(file, &error))?;
     let json = json!({ "file": file.to_string_lossy(), "content": content, "bytes": bytes.len() });
     Ok(Output::new(json, format!("{}: {content}, {} bytes", file.display(), bytes.len())))
@@ -218,21 +221,21 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Ou
 
 /// Verifies a signed backup. The replica that produced it may be Byzantine, and a forgery should be detected now rather
 /// than at restore time.
-fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
+fn verify_backup(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
     let is_signed = backup::kind(bytes).is_ok_and(ClusterKind::is_byzantine)
-        || trust_anchor(client).is_some_and(|trust| trust.cluster.protocol.is_byzantine());
+        || load_trust_anchor(client).is_some_and(|trust| trust.cluster.protocol.is_byzantine());
     if !is_signed {
         return Ok(());
     }
-    let Some(trust) = trust_anchor(client) else {
+    let Some(trust) = load_trust_anchor(client) else {
         eprintln!("warning: signatures not verified: there is no cluster.toml next to the cluster's ca.crt");
         return Ok(());
     };
-    let forged = |error| Failure::environment(format!("{error}. Try another replica with --endpoint"));
-    backup::verify(bytes, Some(&trust)).map(drop).map_err(forged)
+    let forged_backup = |error| Failure::environment(format!("{error}. Try another replica with --endpoint"));
+    backup::verify(bytes, Some(&trust)).map(drop).map_err(forged_backup)
 }
 
-fn trust_anchor(client: &Client) -> Option<backup::TrustAnchor> {
+fn load_trust_anchor(client: &Client) -> Option<backup::TrustAnchor> {
     backup::TrustAnchor::load(&client.ca()?.with_file_name("cluster.toml")).ok()
 }
 
@@ -258,24 +261,25 @@ struct StatusRow {
 }
 
 /// Queries the configured endpoints, then any other members that they report, and prints the statuses.
-async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
+async fn print_status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
     let query =
         async |endpoint: &String| StatusRow { endpoint: endpoint.clone(), status: client.status_of(endpoint).await };
     let mut rows = join_all(client.endpoints().iter().map(query)).await;
     let responses = || rows.iter().filter_map(|row| row.status.as_ref().ok());
-    let Some(newest) = responses().max_by_key(|status| status["applied"].as_u64()).cloned() else {
+    let Some(newest_status) = responses().max_by_key(|status| status["applied"].as_u64()).cloned() else {
         let reasons = rows.iter().filter_map(|row| Some(format!("{}: {}", row.endpoint, row.status.as_ref().err()?)));
         return Err(Failure::environment(format!("no node responded ({})", reasons.collect::<Vec<_>>().join("; "))));
     };
-    let has_leader =
-        responses().any(|status| status["leader"].is_string() && roles::member(&newest, &status["node"]).is_some());
+    let has_leader = responses()
+        .any(|status| status["leader"].is_string() && roles::member_role(&newest_status, &status["node"]).is_some());
 
-    let all_responded = query_missing_members(client, &newest, &mut rows).await;
+    let all_responded = query_missing_members(client, &newest_status, &mut rows).await;
     let mut rows: Vec<_> = rows.into_iter().map(StatusRow::into_json).collect();
-    let has_losses = mark_non_members_and_losses(&newest, &mut rows);
+    let has_losses = mark_non_members_and_losses(&newest_status, &mut rows);
 
-    let unchecked =
-        rows.iter_mut().filter(|row| row["error"].is_null() && roles::member(&newest, &row["node"]).is_some());
+    let unchecked = rows
+        .iter_mut()
+        .filter(|row| row["error"].is_null() && roles::member_role(&newest_status, &row["node"]).is_some());
     let readiness = join_all(unchecked.map(|row| check_ready(client, row))).await;
     let all_ready = !readiness.contains(&false);
 
@@ -285,15 +289,15 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
     Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Adds a row for each member in the status `newest` that has not responded yet. Returns whether all of them respond.
-async fn query_missing_members(client: &Client, newest: &Value, rows: &mut Vec<StatusRow>) -> bool {
+/// Adds a row for each member in `newest_status` that has not responded yet. Returns whether all of them respond.
+async fn query_missing_members(client: &Client, newest_status: &Value, rows: &mut Vec<StatusRow>) -> bool {
     let mut queries = Vec::new();
-    for member in KINDS.iter().flat_map(|kind| names(&newest[kind])) {
+    for member in MEMBER_LISTS.iter().flat_map(|kind| node_names(&newest_status[kind])) {
         let is_member = |row: &StatusRow| row.status.as_ref().is_ok_and(|status| status["node"] == member);
         if rows.iter().any(is_member) {
             continue;
         }
-        let peer = items(&newest["peers"]).find(|peer| peer["node"] == member);
+        let peer = array_items(&newest_status["peers"]).find(|peer| peer["node"] == member);
         let endpoint = peer.and_then(|peer| peer["api"].as_str());
         let failed_position = rows.iter().position(|row| Some(&*row.endpoint) == endpoint && row.status.is_err());
         let failed_row = failed_position.map(|position| rows.remove(position));
@@ -317,21 +321,21 @@ async fn query_missing_members(client: &Client, newest: &Value, rows: &mut Vec<S
 }
 
 /// Sets the role of each non-member, and the error of each member that has lost entries. Returns whether one has.
-fn mark_non_members_and_losses(newest: &Value, rows: &mut [Value]) -> bool {
+fn mark_non_members_and_losses(newest_status: &Value, rows: &mut [Value]) -> bool {
     let mut losses = Vec::new();
     for row in rows.iter() {
-        for loss in items(&row["lost"]) {
-            losses.push((text(&row["node"]), loss.clone()));
+        for loss in array_items(&row["lost"]) {
+            losses.push((cell_text(&row["node"]), loss.clone()));
         }
     }
 
     let mut has_losses = false;
     for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
-        if roles::member(newest, &row["node"]).is_none() {
-            row["role"] = roles::non_member(row).into();
-        } else if let Some((witness, loss)) = losses.iter().find(|(_, loss)| loss["node"] == row["node"]) {
+        if roles::member_role(newest_status, &row["node"]).is_none() {
+            row["role"] = roles::non_member_role(row).into();
+        } else if let Some((reporter, loss)) = losses.iter().find(|(_, loss)| loss["node"] == row["node"]) {
             has_losses = true;
-            row["error"] = format!("{witness} reports: {}", text(&loss["detail"])).into();
+            row["error"] = format!("{reporter} reports: {}", cell_text(&loss["detail"])).into();
         }
     }
     has_losses
@@ -339,7 +343,7 @@ fn mark_non_members_and_losses(newest: &Value, rows: &mut [Value]) -> bool {
 
 /// Returns whether the row's node is ready. If it is not, sets the row's `error` to the reason.
 async fn check_ready(client: &Client, row: &mut Value) -> bool {
-    let endpoint = text(&row["endpoint"]);
+    let endpoint = cell_text(&row["endpoint"]);
     let mut readiness = client.readiness_of(&endpoint).await;
     let deadline = Instant::now() + READY_GRACE;
     while readiness.is_err() && Instant::now() < deadline {
@@ -367,8 +371,9 @@ impl StatusRow {
 fn status_table(rows: &[Value]) -> String {
     const FIELDS: [&str; 10] =
         ["node", "role", "term", "leader", "commit", "applied", "snapshot_index", "format", "endpoint", "error"];
-    let head = ["NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "SNAPSHOT", "FORMAT", "ENDPOINT", ""];
-    let cell =
-        |row: &Value, field| if field == "error" && row[field].is_null() { String::new() } else { text(&row[field]) };
-    table(head, rows.iter().map(|row| FIELDS.map(|field| cell(row, field))))
+    let header = ["NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "SNAPSHOT", "FORMAT", "ENDPOINT", ""];
+    let cell = |row: &Value, field| {
+        if field == "error" && row[field].is_null() { String::new() } else { cell_text(&row[field]) }
+    };
+    format_table(header, rows.iter().map(|row| FIELDS.map(|field| cell(row, field))))
 }

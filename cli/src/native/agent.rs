@@ -16,8 +16,8 @@ use quorumscope_federation::types::Epoch;
 use quorumscope_server::api::client::{Client, ClientError};
 use serde_json::{Value, json};
 
-use super::kv::Target;
-use super::members::{items, table, text};
+use super::kv::ConnectionOptions;
+use super::members::{array_items, cell_text, format_table};
 use crate::failure::Failure;
 use crate::report::{Format, Output};
 
@@ -26,7 +26,7 @@ const DIGEST_DIGITS: usize = 12;
 /// How often `migrate` polls for completion. The cluster aborts a migration after 30 s.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+const ESCAPED_IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
 const EXIT_CODES: &str = "Exit codes: 0 success, 1 the migration was aborted or the deletion was not confirmed,
 2 request rejected, 3 the cluster is unavailable.";
@@ -38,7 +38,7 @@ pub struct Arguments {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionOptions,
     #[command(flatten)]
     format: Format,
 }
@@ -153,24 +153,26 @@ struct CallOptions {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
         let output = match &arguments.command {
-            Command::Run(run) => start(&mut client, run).await?,
-            Command::Call(request) => call(&mut client, request).await?,
+            Command::Run(run) => start_agent(&mut client, run).await?,
+            Command::Call(request) => call_agent(&mut client, request).await?,
             Command::List { global } => {
                 let list = client.request(Method::GET, &with_level("/federation/agents", *global), "").await?;
                 format_agents(list)
             }
-            Command::Mailboxes => mailboxes(client.request(Method::GET, "/federation/mailboxes", "").await?),
+            Command::Mailboxes => format_mailboxes(client.request(Method::GET, "/federation/mailboxes", "").await?),
             Command::Migrate { agent, to, stop_start } => {
-                return migrate(&mut client, agent, to.as_deref(), *stop_start, arguments.format).await;
+                return migrate_agent(&mut client, agent, to.as_deref(), *stop_start, arguments.format).await;
             }
-            Command::Upgrade { agent, program } => upgrade(&mut client, agent, program).await?,
-            Command::Why { agent } => format_placement(client.request(Method::GET, &path(agent, "/why"), "").await?),
+            Command::Upgrade { agent, program } => upgrade_agent(&mut client, agent, program).await?,
+            Command::Why { agent } => {
+                format_placement(client.request(Method::GET, &agent_path(agent, "/why"), "").await?)
+            }
             Command::Delete { agent, yes } => {
                 if !yes && io::stdin().is_terminal() {
                     confirm_deletion(agent)?;
                 }
-                let deleted = client.request(Method::DELETE, &path(agent, ""), "").await?;
-                let line = format!("deleted {}", text(&deleted["id"]));
+                let deleted = client.request(Method::DELETE, &agent_path(agent, ""), "").await?;
+                let line = format!("deleted {}", cell_text(&deleted["id"]));
                 Output::new(deleted, line)
             }
         };
@@ -189,8 +191,8 @@ fn confirm_deletion(agent: &str) -> Result<(), Failure> {
     }
 }
 
-fn path(agent: &str, action: &str) -> String {
-    format!("/federation/agents/{}{action}", utf8_percent_encode(agent, ESCAPED))
+fn agent_path(agent: &str, action: &str) -> String {
+    format!("/federation/agents/{}{action}", utf8_percent_encode(agent, ESCAPED_IN_PATH))
 }
 
 /// Appends `?global=true` if `global` is set. A regional node redirects such a request to a gateway.
@@ -212,20 +214,20 @@ async fn upload_if_file(client: &mut Client, program: &str, global: bool) -> Res
         return Err(Failure::input(format!("{} exceeds the size limit of 1 MiB", file.display())));
     }
     let response = client.request(Method::POST, &with_level("/federation/programs", global), bytes).await?;
-    Ok(text(&response["program"]))
+    Ok(cell_text(&response["program"]))
 }
 
-async fn upgrade(client: &mut Client, agent: &str, program: &str) -> Result<Output, Failure> {
-    let id = text(&client.request(Method::GET, &path(agent, ""), "").await?["id"]);
+async fn upgrade_agent(client: &mut Client, agent: &str, program: &str) -> Result<Output, Failure> {
+    let id = cell_text(&client.request(Method::GET, &agent_path(agent, ""), "").await?["id"]);
     let is_global = id.starts_with('g');
     let request = json!({ "program": upload_if_file(client, program, is_global).await? });
-    let status = client.request(Method::POST, &path(&id, "/upgrade"), request.to_string()).await?;
-    let program: String = text(&status["program"]).chars().take(DIGEST_DIGITS).collect();
+    let status = client.request(Method::POST, &agent_path(&id, "/upgrade"), request.to_string()).await?;
+    let program: String = cell_text(&status["program"]).chars().take(DIGEST_DIGITS).collect();
     let line = format!("{id} runs {program}, epoch {}", status["epoch"]);
     Ok(Output::new(status, line))
 }
 
-async fn start(client: &mut Client, run: &RunOptions) -> Result<Output, Failure> {
+async fn start_agent(client: &mut Client, run: &RunOptions) -> Result<Output, Failure> {
     let file = Path::new(&run.program);
     let program = upload_if_file(client, &run.program, run.global).await?;
     let spawn = json!({
@@ -244,15 +246,16 @@ async fn start(client: &mut Client, run: &RunOptions) -> Result<Output, Failure>
     Ok(format_agents(response))
 }
 
-async fn call(client: &mut Client, call: &CallOptions) -> Result<Output, Failure> {
+async fn call_agent(client: &mut Client, call: &CallOptions) -> Result<Output, Failure> {
     let mut request = json!({ "text": call.text, "number": call.number, "read": call.read });
     if !call.read {
         let id = quorumscope_server::random_token().map_err(|error| Failure::environment(error.to_string()))?;
-        let agent = client.request(Method::GET, &path(&call.agent, ""), "").await?;
+        let agent = client.request(Method::GET, &agent_path(&call.agent, ""), "").await?;
         request["session"] = json!({ "id": id, "number": 1, "seen": agent["record"] });
     }
+
     let digits = call.text.as_ref().filter(|text| text.parse::<u64>().is_ok());
-    let response = match (client.post_in_session(&path(&call.agent, "/call"), &request).await, digits) {
+    let response = match (client.post_in_session(&agent_path(&call.agent, "/call"), &request).await, digits) {
         (Err(ClientError::Rejected { status: 422, detail, .. }), Some(digits)) => {
             return Err(Failure::input(format!(
                 "{detail}; the request was sent as text; use `--number {digits}` to send a number"
@@ -260,12 +263,16 @@ async fn call(client: &mut Client, call: &CallOptions) -> Result<Output, Failure
         }
         (response, _) => response?,
     };
-    let result = ["text", "number", "base64"].into_iter().map(|form| &response[form]).find(|form| !form.is_null());
-    let text = result.map_or_else(|| response.to_string(), text) + "\n";
+
+    let result = ["text", "number", "base64"]
+        .into_iter()
+        .map(|representation| &response[representation])
+        .find(|representation| !representation.is_null());
+    let text = result.map_or_else(|| response.to_string(), cell_text) + "\n";
     Ok(Output { json: response, text })
 }
 
-async fn migrate(
+async fn migrate_agent(
     client: &mut Client,
     agent: &str,
     to: Option<&str>,
@@ -273,15 +280,16 @@ async fn migrate(
     format: Format,
 ) -> Result<ExitCode, Failure> {
     let request = json!({ "to": to, "stop_start": stop_start });
-    let initial_status = client.post(&path(agent, "/migrate"), &request).await?;
+    let initial_status = client.post(&agent_path(agent, "/migrate"), &request).await?;
     let mut status = initial_status.clone();
     while status["state"] == "moving" && status["epoch"] == initial_status["epoch"] {
         tokio::time::sleep(POLL_INTERVAL).await;
-        status = client.request(Method::GET, &path(agent, ""), "").await?;
+        status = client.request(Method::GET, &agent_path(agent, ""), "").await?;
     }
-    let id = text(&status["id"]);
-    let source = text(&initial_status["host"]);
-    let target = text(&initial_status["target"]);
+
+    let id = cell_text(&status["id"]);
+    let source = cell_text(&initial_status["host"]);
+    let target = cell_text(&initial_status["target"]);
     if status["host"] != initial_status["target"] {
         eprintln!("quorumscope: {id} did not reach {target}; run `quorumscope agent why {id}` to see why");
         return Ok(ExitCode::FAILURE);
@@ -291,13 +299,13 @@ async fn migrate(
 }
 
 fn format_agents(list: Value) -> Output {
-    let head = ["ID", "NAME", "PROGRAM", "STATE", "EPOCH", "HOST", "STANDBYS", "MAILBOX"];
-    let text = table(head, items(&list["agents"]).map(agent_row));
+    let header = ["ID", "NAME", "PROGRAM", "STATE", "EPOCH", "HOST", "STANDBYS", "MAILBOX"];
+    let text = format_table(header, array_items(&list["agents"]).map(agent_row));
     Output::new(list, text)
 }
 
 fn agent_row(agent: &Value) -> [String; 8] {
-    let cell = |key: &str| text(&agent[key]);
+    let cell = |key: &str| cell_text(&agent[key]);
     // The name may be empty, because only the global group stores a global agent's name.
     let mut name = cell("name");
     if name.is_empty() {
@@ -309,23 +317,24 @@ fn agent_row(agent: &Value) -> [String; 8] {
     [cell("id"), name, program, cell("state"), epoch, cell("host"), cell("standbys"), backlog]
 }
 
-fn mailboxes(list: Value) -> Output {
+fn format_mailboxes(list: Value) -> Output {
     let row = |mailbox: &Value| {
         [
-            text(&mailbox["name"]),
-            text(&mailbox["agent"]),
-            text(&mailbox["bytes"]),
+            cell_text(&mailbox["name"]),
+            cell_text(&mailbox["agent"]),
+            cell_text(&mailbox["bytes"]),
             format_backlog(mailbox),
-            text(&mailbox["fault"]),
+            cell_text(&mailbox["fault"]),
         ]
     };
-    let text = table(["NAME", "AGENT", "BYTES", "MESSAGES", "LAST-FAULT"], items(&list["mailboxes"]).map(row));
+    let text =
+        format_table(["NAME", "AGENT", "BYTES", "MESSAGES", "LAST-FAULT"], array_items(&list["mailboxes"]).map(row));
     Output::new(list, text)
 }
 
 /// Formats a mailbox's number of pending messages and any problems.
 fn format_backlog(mailbox: &Value) -> String {
-    let mut parts = vec![text(&mailbox["waiting"])];
+    let mut parts = vec![cell_text(&mailbox["waiting"])];
     if mailbox["full"] == true {
         parts.push("full".into());
     }
@@ -342,13 +351,16 @@ fn format_backlog(mailbox: &Value) -> String {
 
 fn format_placement(placement: Value) -> Output {
     let row = |copy: &Value| {
-        let [data, zone, affinity, load] = ["data", "zone", "affinity", "load"].map(|key| text(&copy["score"][key]));
-        [text(&copy["node"]), text(&copy["role"]), text(&copy["index"]), data, zone, affinity, load]
+        let [data, zone, affinity, load] =
+            ["data", "zone", "affinity", "load"].map(|key| cell_text(&copy["score"][key]));
+        [cell_text(&copy["node"]), cell_text(&copy["role"]), cell_text(&copy["index"]), data, zone, affinity, load]
     };
-    let mut output =
-        table(["NODE", "ROLE", "ENTRY", "DATA", "ZONE", "AFFINITY", "LOAD"], items(&placement["copies"]).map(row));
-    for decision in items(&placement["decisions"]) {
-        let lines = text(&decision["text"]).replace('\n', "\n    ");
+    let mut output = format_table(
+        ["NODE", "ROLE", "ENTRY", "DATA", "ZONE", "AFFINITY", "LOAD"],
+        array_items(&placement["copies"]).map(row),
+    );
+    for decision in array_items(&placement["decisions"]) {
+        let lines = cell_text(&decision["text"]).replace('\n', "\n    ");
         let _ = write!(output, "\nentry {}: {lines}", decision["index"]);
     }
     Output::new(placement, output.trim_end().to_owned())

@@ -22,7 +22,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
-use super::keys::{ClusterOptions, failure, generate};
+use super::keys::{ClusterOptions, generate, keys_failure};
 use super::{preflight, roles};
 use crate::failure::Failure;
 use crate::process::shutdown_signal;
@@ -30,13 +30,16 @@ use crate::runtime::block_on;
 use web::LiveView;
 
 /// The environment variable that marks a node as a child of this command.
-const SUPERVISED: &str = "QUORUMSCOPE_SUPERVISED";
+const SUPERVISED_VARIABLE: &str = "QUORUMSCOPE_SUPERVISED";
 
 /// How often this command polls its child processes.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A node that has not stopped after this time is killed.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
+
+/// The size limit for a response from `/ready`.
+const MAX_READY_RESPONSE_BYTES: usize = 1 << 10;
 
 const EXAMPLES: &str = "Examples:
   quorumscope cluster --dir one --nodes 1
@@ -56,7 +59,7 @@ pub struct Arguments {
     #[arg(long)]
     dir: PathBuf,
     #[command(flatten)]
-    shape: ClusterOptions,
+    cluster_options: ClusterOptions,
     #[command(flatten)]
     web: web::Options,
 }
@@ -69,11 +72,13 @@ struct Process {
 
 /// The running node processes. Dropping this value stops them.
 #[derive(Default)]
-struct Processes(Vec<Process>);
+struct Processes {
+    running: Vec<Process>,
+}
 
 /// If this process was started by `quorumscope cluster`, raises SIGTERM when standard input reaches EOF.
 pub fn follow_supervisor() {
-    if std::env::var_os(SUPERVISED).is_some() {
+    if std::env::var_os(SUPERVISED_VARIABLE).is_some() {
         std::thread::spawn(|| {
             let _ = io::copy(&mut io::stdin(), &mut io::sink());
             let _ = kill_process(getpid(), Signal::TERM);
@@ -99,28 +104,29 @@ fn find_or_create(arguments: &Arguments) -> Result<(Vec<PathBuf>, bool), Failure
     let dir = &arguments.dir;
     let exists = arguments.dir.join("cluster.toml").exists();
     if exists {
-        if arguments.shape.backup.is_some() {
+        if arguments.cluster_options.backup.is_some() {
             return Err(Failure::input(format!(
                 "{} already contains a cluster; restore into a new --dir",
                 dir.display()
             )));
         }
-        preflight::check_options(&arguments.shape, dir, &keys::node_files(dir).map_err(failure)?)?;
+        preflight::check_options(&arguments.cluster_options, dir, &keys::node_files(dir).map_err(keys_failure)?)?;
         print_line(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
     } else {
         // Format only a new cluster. A node that lost its data directory must not vote again under its old id.
-        let plan = arguments.shape.plan()?;
+        let plan = arguments.cluster_options.plan()?;
         let is_new_dir = !dir.exists();
         preflight::check_ports(&plan)?;
         let files = generate(dir, &plan)?;
-        let result = files.iter().try_for_each(|file| format_data_dir(file, arguments.shape.backup.as_deref()));
+        let result =
+            files.iter().try_for_each(|file| format_data_dir(file, arguments.cluster_options.backup.as_deref()));
         if result.is_err() && is_new_dir {
             // Clean up, or the next attempt would mistake the partial cluster for an existing one.
             drop(std::fs::remove_dir_all(dir));
         }
         result?;
     }
-    let files = keys::node_files(dir).map_err(failure)?;
+    let files = keys::node_files(dir).map_err(keys_failure)?;
     if files.is_empty() {
         return Err(Failure::input(format!("{} contains no node directories; choose a new --dir", dir.display())));
     }
@@ -132,37 +138,41 @@ impl Processes {
         let dir = &arguments.dir;
         // A busy port or a missing page is reported before any file is written.
         let server = arguments.web.bind().await?;
-        let (files, has_run) = find_or_create(arguments)?;
-        let configs = files.iter().map(|file| prepare(file)).collect::<Result<Vec<_>, _>>()?;
+        let (files, is_existing_cluster) = find_or_create(arguments)?;
+        let configs = files.iter().map(|file| load_and_check_ports(file)).collect::<Result<Vec<_>, _>>()?;
         let view = server.map(|server| server.start(dir, &configs)).transpose()?;
         let files: Vec<_> = configs.iter().map(|config| config.node.id).zip(files).collect();
         for ((_, file), config) in files.iter().zip(configs) {
-            self.0.push(Process::spawn(file, config, view.as_ref())?);
+            self.running.push(Process::spawn(file, config, view.as_ref())?);
         }
+
         // Keep going if a node fails to start: the operator needs the others to replace a node that lost its disk.
-        for mut process in std::mem::take(&mut self.0) {
+        for mut process in std::mem::take(&mut self.running) {
             match process.wait_until_listening().await {
-                Ok(()) => self.0.push(process),
+                Ok(()) => self.running.push(process),
                 Err(failure) => print_line(&failure.to_string()),
             }
         }
-        let federation = self.0.iter().filter(|process| process.config.cluster.agents.is_some());
+
+        let federation_nodes = self.running.iter().filter(|process| process.config.cluster.agents.is_some());
         // Wait for readiness, because an agent started before all nodes are up would be placed poorly.
-        drop(tokio::time::timeout(GRACE_PERIOD, await_ready(federation)).await);
+        drop(tokio::time::timeout(GRACE_PERIOD, await_ready(federation_nodes)).await);
+
         // Query the current roles: membership changes are recorded in the log, not in the configuration files.
-        let current_roles = if has_run { self.query_roles().await } else { Vec::new() };
-        if !self.0.is_empty() {
-            self.announce(dir, &current_roles);
+        let current_roles = if is_existing_cluster { self.query_roles().await } else { Vec::new() };
+        if !self.running.is_empty() {
+            self.print_overview(dir, &current_roles);
         }
-        if !self.0.is_empty()
+        if !self.running.is_empty()
             && let Some(view) = view
         {
             print_line(&format!("\nlive cluster  {}", view.link));
             self.serve_page(view, &files).await;
         }
-        while !self.0.is_empty() {
+
+        while !self.running.is_empty() {
             sleep(POLL_INTERVAL).await;
-            self.reap();
+            self.remove_exited();
         }
         Err(Failure::environment("all nodes have stopped; see their logs"))
     }
@@ -171,16 +181,16 @@ impl Processes {
     async fn query_roles(&self) -> Vec<Option<&'static str>> {
         let deadline = tokio::time::Instant::now() + GRACE_PERIOD;
         let mut current_roles = Vec::new();
-        for process in &self.0 {
-            let role = tokio::time::timeout_at(deadline, roles::current(&process.config)).await;
+        for process in &self.running {
+            let role = tokio::time::timeout_at(deadline, roles::query_current_role(&process.config)).await;
             current_roles.push(role.ok().flatten());
         }
         current_roles
     }
 
     /// Reports and forgets the processes that have exited.
-    fn reap(&mut self) {
-        self.0.retain_mut(|process| {
+    fn remove_exited(&mut self) {
+        self.running.retain_mut(|process| {
             let Some(message) = process.exit_message() else { return true };
             print_line(&message);
             false
@@ -191,7 +201,7 @@ impl Processes {
     async fn serve_page(&mut self, mut view: LiveView, files: &[(NodeId, PathBuf)]) {
         loop {
             let request = tokio::time::timeout(POLL_INTERVAL, view.requests.recv()).await;
-            self.reap();
+            self.remove_exited();
             let Ok(request) = request else { continue };
             let Some(ProcessRequest { node, action, done }) = request else { return };
             let result = match action {
@@ -203,26 +213,26 @@ impl Processes {
     }
 
     fn kill(&mut self, node: NodeId) -> Result<(), Failure> {
-        let process = self.0.iter_mut().find(|process| process.config.node.id == node);
+        let process = self.running.iter_mut().find(|process| process.config.node.id == node);
         let Process { child, .. } = process.ok_or_else(|| Failure::input(format!("{node} is already down")))?;
-        child.kill().and_then(|()| child.wait()).map(drop).map_err(environment)
+        child.kill().and_then(|()| child.wait()).map(drop).map_err(process_failure)
     }
 
     fn restart(&mut self, node: NodeId, files: &[(NodeId, PathBuf)], view: &LiveView) -> Result<(), Failure> {
-        if self.0.iter().any(|process| process.config.node.id == node) {
+        if self.running.iter().any(|process| process.config.node.id == node) {
             return Err(Failure::input(format!("{node} is already running")));
         }
         let entry = files.iter().find(|(id, _)| *id == node);
         let (_, file) = entry.ok_or_else(|| Failure::input(format!("{node} has no directory in this cluster")))?;
-        let process = Process::spawn(file, prepare(file)?, Some(view))?;
+        let process = Process::spawn(file, load_and_check_ports(file)?, Some(view))?;
         print_line(&format!("{node} restarted  pid {}", process.child.id()));
-        self.0.push(process);
+        self.running.push(process);
         Ok(())
     }
 
     /// Prints the nodes and example commands. `current_roles` is empty for a new cluster.
-    fn announce(&self, dir: &Path, current_roles: &[Option<&str>]) {
-        for (index, Process { config, log, child }) in self.0.iter().enumerate() {
+    fn print_overview(&self, dir: &Path, current_roles: &[Option<&str>]) {
+        for (index, Process { config, log, child }) in self.running.iter().enumerate() {
             let Some(member) = config.cluster.member(config.node.id) else { continue };
             let zone = member.zone.as_ref().map(|zone| format!("  zone {zone}")).unwrap_or_default();
             let regions = &config.cluster.regions;
@@ -237,17 +247,19 @@ impl Processes {
             let pid = child.id();
             print_line(&format!("{node}  {api}  {role:8}{region}{zone}  pid {pid}  log {}", log.display()));
         }
-        let regions = self.0.first().map(|process| process.config.cluster.regions.clone()).unwrap_or_default();
+
+        let regions = self.running.first().map(|process| process.config.cluster.regions.clone()).unwrap_or_default();
         for region in &regions.0 {
-            let members = self.0.iter().filter(|process| regions.name_of(process.config.node.id) == Some(region));
+            let members = self.running.iter().filter(|process| regions.name_of(process.config.node.id) == Some(region));
             let pids: String = members.map(|process| format!(" {}", process.child.id())).collect();
             print_line(&format!("To fail the region {region}: kill -9{pids}"));
         }
+
         let client = dir.join("client.toml");
         let client = client.display();
-        let has_agents = self.0.iter().any(|process| process.config.cluster.agents.is_some());
-        let has_shards = self.0.iter().any(|process| process.config.cluster.shards.is_some());
-        let [first, second] = if has_agents && !regions.0.is_empty() {
+        let has_agents = self.running.iter().any(|process| process.config.cluster.agents.is_some());
+        let has_shards = self.running.iter().any(|process| process.config.cluster.shards.is_some());
+        let [first_example, second_example] = if has_agents && !regions.0.is_empty() {
             ["agent run counter --global", "federation status"]
         } else if has_agents {
             ["agent run counter --replicas 3", "federation status"]
@@ -256,18 +268,20 @@ impl Processes {
         } else {
             ["kv set x 1", "admin status"]
         };
-        print_line(&format!("\nTry, in another terminal:\n  quorumscope {first} --client {client}"));
-        print_line(&format!("  quorumscope {second} --client {client}\nCtrl-C stops the nodes and keeps their data."));
+        print_line(&format!("\nTry, in another terminal:\n  quorumscope {first_example} --client {client}"));
+        print_line(&format!(
+            "  quorumscope {second_example} --client {client}\nCtrl-C stops the nodes and keeps their data."
+        ));
     }
 }
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        for process in &mut self.0 {
+        for process in &mut self.running {
             drop(process.child.stdin.take());
         }
         let deadline = Instant::now() + GRACE_PERIOD;
-        for Process { child, .. } in &mut self.0 {
+        for Process { child, .. } in &mut self.running {
             while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
                 std::thread::sleep(POLL_INTERVAL);
             }
@@ -286,9 +300,14 @@ impl Process {
         if let Some(view) = view {
             command.envs(view.environment.clone());
         }
-        command.stdout(output.try_clone().map_err(environment)?).stderr(output);
+        command.stdout(output.try_clone().map_err(process_failure)?).stderr(output);
         // Use a separate process group, so that the node is stopped once, through the pipe, and not also by Ctrl-C.
-        let child = command.env(SUPERVISED, "1").stdin(Stdio::piped()).process_group(0).spawn().map_err(environment)?;
+        let child = command
+            .env(SUPERVISED_VARIABLE, "1")
+            .stdin(Stdio::piped())
+            .process_group(0)
+            .spawn()
+            .map_err(process_failure)?;
         Ok(Self { config, log, child })
     }
 
@@ -317,13 +336,11 @@ impl Process {
 /// Waits until each node is ready or stops responding.
 async fn await_ready(processes: impl Iterator<Item = &Process>) {
     for process in processes {
-        let Ok(mut node) = Connection::open(&format!("http://{}", process.config.node.listen_api), None).await else {
-            continue;
-        };
-        while node
-            .send(Request::get("/ready"), Default::default(), 1 << 10)
-            .await
-            .is_ok_and(|response| response.status() != 200)
+        let url = format!("http://{}", process.config.node.listen_api);
+        let Ok(mut connection) = Connection::open(&url, None).await else { continue };
+        while let Ok(response) =
+            connection.send(Request::get("/ready"), Default::default(), MAX_READY_RESPONSE_BYTES).await
+            && response.status() != 200
         {
             sleep(POLL_INTERVAL).await;
         }
@@ -331,12 +348,12 @@ async fn await_ready(processes: impl Iterator<Item = &Process>) {
 }
 
 /// Loads a node's configuration and checks that its ports are free.
-fn prepare(file: &Path) -> Result<NodeConfig, Failure> {
+fn load_and_check_ports(file: &Path) -> Result<NodeConfig, Failure> {
     let config = NodeConfig::load(file).map_err(|error| Failure::input(error.to_string()))?;
     for address in [config.node.listen_api, config.node.listen_peer] {
         std::net::TcpListener::bind(address).map_err(|error| {
-            let fix = "stop the process that uses it, or choose a new --dir and another --port";
-            Failure::environment(format!("{} cannot listen on {address}: {error}; {fix}", config.node.id))
+            let remedy = "stop the process that uses it, or choose a new --dir and another --port";
+            Failure::environment(format!("{} cannot listen on {address}: {error}; {remedy}", config.node.id))
         })?;
     }
     Ok(config)
@@ -348,7 +365,7 @@ fn format_data_dir(file: &Path, backup: Option<&Path>) -> Result<(), Failure> {
         Some(backup) => command.arg("--restore").arg(backup),
         None => command.arg("--init"),
     };
-    let output = command.output().map_err(environment)?;
+    let output = command.output().map_err(process_failure)?;
     if output.status.success() {
         return Ok(());
     }
@@ -356,7 +373,7 @@ fn format_data_dir(file: &Path, backup: Option<&Path>) -> Result<(), Failure> {
 }
 
 fn node_command(file: &Path) -> Result<Command, Failure> {
-    let mut command = Command::new(std::env::current_exe().map_err(environment)?);
+    let mut command = Command::new(std::env::current_exe().map_err(process_failure)?);
     command.args(["node", "--config"]).arg(file);
     Ok(command)
 }
@@ -370,6 +387,6 @@ fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-fn environment(error: io::Error) -> Failure {
+fn process_failure(error: io::Error) -> Failure {
     Failure::environment(format!("cannot run the nodes: {error}"))
 }

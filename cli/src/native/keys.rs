@@ -16,6 +16,10 @@ use serde_json::json;
 use crate::failure::Failure;
 use crate::report::{Format, Output};
 
+// The capacity that a node offers to agents by default.
+const DEFAULT_CPU_MILLI: u32 = 4_000;
+const DEFAULT_MEMORY_MIB: u32 = 4_096;
+
 /// Generate the keys, certificates, configuration files and tokens of a cluster
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -36,7 +40,7 @@ enum Command {
         #[arg(long)]
         dir: PathBuf,
         #[command(flatten)]
-        shape: ClusterOptions,
+        cluster_options: ClusterOptions,
         /// The DNS name or IP address of all nodes
         #[arg(long, default_value = "127.0.0.1")]
         host: String,
@@ -150,9 +154,10 @@ impl ClusterOptions {
         let port = self.port.unwrap_or(ClusterPlan::default().port);
         // Four nodes is the smallest cluster that tolerates one Byzantine node.
         let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
-        let cpu_milli = self.cpu_milli.unwrap_or(4_000);
-        let memory_mib = self.memory_mib.unwrap_or(4_096);
+        let cpu_milli = self.cpu_milli.unwrap_or(DEFAULT_CPU_MILLI);
+        let memory_mib = self.memory_mib.unwrap_or(DEFAULT_MEMORY_MIB);
         let agents = self.federation.then_some(Capacity { cpu_milli, memory_mib });
+
         let plan = ClusterPlan {
             nodes,
             observers,
@@ -175,11 +180,11 @@ impl ClusterOptions {
         let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
         let to_failure = |error| Failure::input(format!("{}: {error}", file.display()));
         backup::check_kind(&bytes, kind).map_err(to_failure)?;
-        if let Some(saved) = GroupsBackup::decode(&bytes).map_err(to_failure)? {
-            saved
+        if let Some(groups_backup) = GroupsBackup::decode(&bytes).map_err(to_failure)? {
+            groups_backup
                 .check_shape(self.shards, &Regions(self.regions.clone()))
                 .map_err(|problem| Failure::input(format!("{}: {problem}", file.display())))?;
-            eprintln!("{} contains {saved}", file.display());
+            eprintln!("{} contains {groups_backup}", file.display());
         }
 
         let mut trust = None;
@@ -200,12 +205,16 @@ impl ClusterOptions {
 /// Runs a subcommand.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let output = match &arguments.command {
-        Command::Generate { dir, shape, host, hosts } => {
+        Command::Generate { dir, cluster_options, host, hosts } => {
             let hosts = if hosts.is_empty() { vec![host.clone()] } else { hosts.clone() };
-            let files = generate(dir, &ClusterPlan { hosts, ..shape.plan()? })?;
-            let commands: String = files.iter().map(|file| start_commands(file, shape.backup.as_deref())).collect();
-            let credential =
-                if shape.protocol.is_some_and(ProtocolKind::is_byzantine) { ", admin.credential" } else { "" };
+            let files = generate(dir, &ClusterPlan { hosts, ..cluster_options.plan()? })?;
+            let commands: String =
+                files.iter().map(|file| start_commands(file, cluster_options.backup.as_deref())).collect();
+            let credential = if cluster_options.protocol.is_some_and(ProtocolKind::is_byzantine) {
+                ", admin.credential"
+            } else {
+                ""
+            };
             let text = format!(
                 "Wrote {}. Keep ca.key, token.key{credential} and admin.token secret.\n\
                  Copy each node's directory to its machine. Format its data directory once, then start it:\n{commands}",
@@ -215,15 +224,15 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             Output::new(json!({ "configs": configs }), text)
         }
         Command::AddNode { dir, host, zone, region } => {
-            let file = keys::add(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(failure)?;
+            let file = keys::add(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(keys_failure)?;
             Output::new(json!({ "config": file.to_string_lossy() }), next_steps(dir, &file)?)
         }
         Command::Credential(Permissions { dir, subject, allow, prefix, expires }) => {
-            let credential = keys::credential(dir, subject, allow, prefix, *expires).map_err(failure)?.to_text();
+            let credential = keys::credential(dir, subject, allow, prefix, *expires).map_err(keys_failure)?.to_text();
             Output::new(json!({ "credential": credential }), credential)
         }
         Command::Token(Permissions { dir, subject, allow, prefix, expires }) => {
-            let token = keys::token(dir, subject, allow, prefix, *expires).map_err(failure)?;
+            let token = keys::token(dir, subject, allow, prefix, *expires).map_err(keys_failure)?;
             Output::new(json!({ "token": token }), token)
         }
     };
@@ -233,7 +242,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
 /// Generates the files of a new cluster, and warns if it cannot tolerate any fault.
 pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, Failure> {
-    let files = keys::generate(dir, plan).map_err(failure)?;
+    let files = keys::generate(dir, plan).map_err(keys_failure)?;
     if let Some(warning) = plan.warning() {
         eprintln!("quorumscope: warning: {warning}");
     }
@@ -246,8 +255,8 @@ fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
         NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
     let node_dir = file.parent().unwrap_or(file).display();
     let client = keys::client_file(dir, &cluster.regions, node.id);
-    let line = |command: &String| format!("  quorumscope {command} --client {}\n", client.display());
-    let admission: String = advice::admission(cluster.kind(), node.id).iter().map(line).collect();
+    let format_command = |command: &String| format!("  quorumscope {command} --client {}\n", client.display());
+    let admission: String = advice::admission(cluster.kind(), node.id).iter().map(format_command).collect();
     if cluster.kind() == ClusterKind::Federation {
         return Ok(format!(
             "Wrote {node_dir}. Invite the node, copy both to its machine, let it join, and start it:\n  \
@@ -270,7 +279,7 @@ fn start_commands(file: &Path, backup: Option<&Path>) -> String {
 }
 
 /// Converts a `KeysError` into a `Failure` with the appropriate exit code.
-pub fn failure(error: KeysError) -> Failure {
+pub fn keys_failure(error: KeysError) -> Failure {
     match error {
         KeysError::Input(_) | KeysError::Exists(_) | KeysError::Config(_) | KeysError::Key(_) => {
             Failure::input(error.to_string())

@@ -20,9 +20,9 @@ use crate::failure::Failure;
 use crate::report::{self, Format, Output};
 use crate::runtime::block_on;
 
-const NO_VALUE: u8 = 1;
-const CONDITION_FAILED: u8 = 4;
-const COMPACTED: u8 = 5;
+const EXIT_KEY_NOT_FOUND: u8 = 1;
+const EXIT_CONDITION_FAILED: u8 = 4;
+const EXIT_COMPACTED: u8 = 5;
 
 /// Set, read, list and watch the keys of a running cluster
 #[derive(Debug, Args)]
@@ -36,7 +36,7 @@ pub struct Arguments {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionOptions,
     #[command(flatten)]
     verification: verification::Options,
     #[command(flatten)]
@@ -59,7 +59,7 @@ enum Command {
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         ttl: Option<Duration>,
         #[command(flatten)]
-        only: ConditionOptions,
+        condition_options: ConditionOptions,
         /// Only if the key does not exist
         #[arg(long, conflicts_with_all = ["if_revision", "if_present"])]
         if_absent: bool,
@@ -88,7 +88,7 @@ enum Command {
         /// The key
         key: String,
         #[command(flatten)]
-        only: ConditionOptions,
+        condition_options: ConditionOptions,
     },
     /// Reset a key's time to live without changing its value or revision
     #[command(after_help = "Example:\n  quorumscope kv renew locks/report --ttl 30s --client demo/client.toml")]
@@ -163,8 +163,11 @@ enum Consistency {
 
 impl ConditionOptions {
     fn condition(&self) -> Condition {
-        let otherwise = if self.if_present { Condition::Present } else { Condition::Always };
-        self.if_revision.map_or(otherwise, Condition::Revision)
+        match self.if_revision {
+            Some(revision) => Condition::Revision(revision),
+            None if self.if_present => Condition::Present,
+            None => Condition::Always,
+        }
     }
 }
 
@@ -180,7 +183,7 @@ impl From<Consistency> for ReadConsistency {
 
 /// The options that select a cluster and the credentials for it.
 #[derive(Debug, Args)]
-pub struct Target {
+pub struct ConnectionOptions {
     /// The cluster's client.toml [default: $QUORUMSCOPE_CLIENT]
     #[arg(long, alias = "config", global = true, value_name = "FILE")]
     client: Option<PathBuf>,
@@ -198,15 +201,15 @@ pub struct Target {
     pub timeout: Duration,
 }
 
-impl Target {
+impl ConnectionOptions {
     /// Runs `work` with a client of the cluster.
     pub fn with_client<T>(&self, work: impl AsyncFnOnce(Client) -> Result<T, Failure>) -> Result<T, Failure> {
         with_client(&self.config()?, self.timeout, work)
     }
 
     fn config(&self) -> Result<ClientConfig, Failure> {
-        let inherited = std::env::var_os("QUORUMSCOPE_CLIENT").filter(|path| !path.is_empty());
-        let file = match self.client.clone().or(inherited.map(PathBuf::from)) {
+        let path_from_environment = std::env::var_os("QUORUMSCOPE_CLIENT").filter(|path| !path.is_empty());
+        let file = match self.client.clone().or(path_from_environment.map(PathBuf::from)) {
             Some(path) => ClientConfig::load(path).map_err(|error| Failure::input(error.to_string()))?,
             None => ClientConfig::default(),
         };
@@ -240,8 +243,8 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         match error {
             ClientError::Config(_) | ClientError::Rejected { .. } => Self::input(error.to_string()),
-            ClientError::ConditionFailed(_) => Self::with_code(CONDITION_FAILED, error.to_string()),
-            ClientError::Compacted(_) => Self::with_code(COMPACTED, error.to_string()),
+            ClientError::ConditionFailed(_) => Self::with_code(EXIT_CONDITION_FAILED, error.to_string()),
+            ClientError::Compacted(_) => Self::with_code(EXIT_COMPACTED, error.to_string()),
             ClientError::Unavailable(_) | ClientError::Unknown(_) => Self::environment(error.to_string()),
         }
     }
@@ -253,23 +256,23 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     with_client(&config, arguments.target.timeout, async |client| {
         let mut client = client.with_one_off_writes();
         verification::warn_if_unverified(&config, &arguments.command);
-        let result = perform(&mut client, &arguments.command, arguments.format).await;
+        let result = execute_command(&mut client, &arguments.command, arguments.format).await;
         client.close().await;
-        verification::report(&config, &client);
+        verification::print_warnings(&config, &client);
         result
     })?;
     Ok(ExitCode::SUCCESS)
 }
 
-async fn perform(client: &mut Client, command: &Command, format: Format) -> Result<(), Failure> {
-    let no_value = || Failure::with_code(NO_VALUE, "key not found");
+async fn execute_command(client: &mut Client, command: &Command, format: Format) -> Result<(), Failure> {
+    let key_not_found = || Failure::with_code(EXIT_KEY_NOT_FOUND, "key not found");
     let output = match command {
-        Command::Set { key, value, ttl, only, if_absent, show_revision } => {
+        Command::Set { key, value, ttl, condition_options, if_absent, show_revision } => {
             let value = match value {
                 Some(value) => value.clone().into_bytes(),
-                None => standard_input()?,
+                None => read_value_from_stdin()?,
             };
-            let condition = if *if_absent { Condition::Absent } else { only.condition() };
+            let condition = if *if_absent { Condition::Absent } else { condition_options.condition() };
             let written = client.set_if(key, value, *ttl, condition).await?;
             let line = match (show_revision, written.revision) {
                 (false, _) => format!("set at index {}", written.index),
@@ -281,28 +284,29 @@ async fn perform(client: &mut Client, command: &Command, format: Format) -> Resu
             Output::new(json!({ "key": key, "index": written.index, "revision": written.revision }), line)
         }
         Command::Get { key, consistency, show_revision, raw } => {
-            let entry = client.entry(key, (*consistency).into()).await?.ok_or_else(no_value)?;
+            let entry = client.entry(key, (*consistency).into()).await?.ok_or_else(key_not_found)?;
             if format.json {
-                return format.print(lines::entry(&entry));
+                return format.print(lines::format_entry(&entry));
             }
             let revision = if *show_revision { format!("{} ", entry.revision) } else { String::new() };
-            let end = if *raw || str::from_utf8(&entry.value).is_err() { "" } else { "\n" };
-            return report::write(&[revision.as_bytes(), &entry.value, end.as_bytes()].concat()).map(drop);
+            let terminator = if *raw || str::from_utf8(&entry.value).is_err() { "" } else { "\n" };
+            return report::write_stdout(&[revision.as_bytes(), &entry.value, terminator.as_bytes()].concat())
+                .map(drop);
         }
-        Command::Delete { key, only } => {
-            let written = client.delete_if(key, only.condition()).await?;
+        Command::Delete { key, condition_options } => {
+            let written = client.delete_if(key, condition_options.condition()).await?;
             let outcome = if written.previous.is_some() { "deleted" } else { "already absent" };
             let json = json!({ "key": key, "index": written.index, "deleted": written.previous.is_some() });
             Output::new(json, format!("{outcome} at index {}", written.index))
         }
         Command::Renew { key, ttl, if_revision } => {
             let condition = if_revision.map_or(Condition::Always, Condition::Revision);
-            client.renew(key, *ttl, condition).await?.ok_or_else(no_value)?;
+            client.renew(key, *ttl, condition).await?.ok_or_else(key_not_found)?;
             let ttl_ms = ttl.as_millis() as u64;
             Output::new(json!({ "key": key, "ttl_ms": ttl_ms }), format!("renewed for {ttl_ms} ms"))
         }
         Command::List { prefix, start_after, limit, consistency, show_cursor } => {
-            let cursor = list(client, prefix, start_after.clone(), *limit, (*consistency).into(), format).await?;
+            let cursor = print_keys(client, prefix, start_after.clone(), *limit, (*consistency).into(), format).await?;
             if !show_cursor {
                 return Ok(());
             }
@@ -311,12 +315,12 @@ async fn perform(client: &mut Client, command: &Command, format: Format) -> Resu
         Command::Watch { prefix, after, limit, show_cursor } => {
             let mut watch = client.watch(prefix, after.as_deref()).await?;
             for _ in 0..limit.map_or(u64::MAX, u64::from) {
-                let mut change = lines::change(&watch.next().await?);
+                let mut change = lines::format_change(&watch.next().await?);
                 change.json["cursor"] = watch.cursor().into();
                 if *show_cursor {
                     change.text = format!("{}\t{}", watch.cursor(), change.text);
                 }
-                if !report::write(format.render(change).as_bytes())? {
+                if !report::write_stdout(format.render(change).as_bytes())? {
                     break;
                 }
             }
@@ -327,7 +331,7 @@ async fn perform(client: &mut Client, command: &Command, format: Format) -> Resu
 }
 
 /// Prints the matching keys page by page, and returns the cursor of the first page.
-async fn list(
+async fn print_keys(
     client: &mut Client,
     prefix: &str,
     mut after: Option<String>,
@@ -341,8 +345,9 @@ async fn list(
         let limit = u32::try_from(remaining).unwrap_or(u32::MAX).min(MAX_PAGE_KEYS);
         let mut page = client.list(prefix, after.as_deref(), limit, consistency).await?;
         let cursor = first_cursor.get_or_insert(page.cursor);
-        let text: String = page.entries.iter().map(|entry| format.render(lines::entry(entry))).collect();
-        let is_stdout_open = report::write(text.as_bytes())?;
+        let text: String = page.entries.iter().map(|entry| format.render(lines::format_entry(entry))).collect();
+        let is_stdout_open = report::write_stdout(text.as_bytes())?;
+
         remaining = remaining.saturating_sub(page.entries.len() as u64);
         after = page.entries.pop().map(|entry| entry.key);
         if !is_stdout_open || !page.more || remaining == 0 || after.is_none() {
@@ -351,7 +356,7 @@ async fn list(
     }
 }
 
-fn standard_input() -> Result<Vec<u8>, Failure> {
+fn read_value_from_stdin() -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let length = std::io::stdin().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes);
     if length.map_err(|error| Failure::environment(format!("standard input: {error}")))? > MAX_VALUE_BYTES {

@@ -14,9 +14,12 @@ use quorumscope_server::config::{Capacity, ClientConfig, NodeConfig, Role, parse
 use quorumscope_server::{NodeError, StoreError};
 use serde_json::{Value, json};
 
-use super::kv::{self, Target};
+use super::kv::{self, ConnectionOptions};
 use crate::failure::Failure;
 use crate::report::{self, Format, Output};
+
+/// How often `promote` and `demote` poll for completion.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -24,7 +27,7 @@ pub enum Command {
     #[command(after_help = "Example:\n  quorumscope federation status --client demo/client.toml")]
     Status {
         #[command(flatten)]
-        target: Target,
+        target: ConnectionOptions,
     },
     /// Print an invitation for one node. Keep it secret
     #[command(after_help = "Example:\n  quorumscope federation invite --client demo/client.toml > invitation")]
@@ -36,7 +39,7 @@ pub enum Command {
         #[arg(long)]
         no_host: bool,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionOptions,
     },
     /// Join the federation with an invitation, and format the node's data directory
     #[command(after_help = "Example:
@@ -48,7 +51,7 @@ pub enum Command {
         /// A node that has joined and is up, such as n6
         node: NodeId,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionOptions,
     },
     /// Demote a voter, and wait until it is no longer a voter in any group
     #[command(after_help = "Example:\n  quorumscope federation demote n2 --client demo/client.toml")]
@@ -56,7 +59,7 @@ pub enum Command {
         /// A voter, running or not, such as n2
         node: NodeId,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionOptions,
     },
     /// Move a node's agents away, then remove the node
     #[command(after_help = "Example:\n  quorumscope federation leave n6 --client demo/client.toml")]
@@ -64,7 +67,7 @@ pub enum Command {
         /// A non-voting node, such as n6
         node: NodeId,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionOptions,
     },
     /// Permanently exclude a compromised node. Its agents restart on other nodes
     #[command(after_help = "Example:\n  quorumscope federation quarantine n6 --client demo/client.toml")]
@@ -72,7 +75,7 @@ pub enum Command {
         /// The node, such as n6
         node: NodeId,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionOptions,
     },
 }
 
@@ -103,7 +106,7 @@ pub struct JoinOptions {
 
 /// Runs the command.
 pub fn run(command: &Command, format: Format) -> Result<ExitCode, Failure> {
-    let send = |target: &Target, method, path, body: String| {
+    let send = |target: &ConnectionOptions, method, path, body: String| {
         target.with_client(async |mut client| Ok(client.request(method, path, body).await?))
     };
     let node_body = |node: &NodeId| json!({ "node": node.to_string() }).to_string();
@@ -112,15 +115,15 @@ pub fn run(command: &Command, format: Format) -> Result<ExitCode, Failure> {
             let response = send(target, Method::GET, "/federation/status", String::new())?;
             let region = if is_global(&response) { None } else { response["region"].as_str() };
             let text = match region {
-                None => status(&response),
+                None => format_status(&response),
                 // The JSON output is the regional status alone, so there is no need to query a gateway.
                 Some(_) if format.json => String::new(),
                 Some(region) if response["gateway"].is_null() => {
-                    format!("region {region}\n{}\n\nNo gateway responded.", status(&response))
+                    format!("region {region}\n{}\n\nNo gateway responded.", format_status(&response))
                 }
                 Some(region) => {
-                    report::print(&format!("region {region}\n{}\n\n", status(&response)))?;
-                    status(&send(target, Method::GET, "/federation/status?global=true", String::new())?)
+                    report::print(&format!("region {region}\n{}\n\n", format_status(&response)))?;
+                    format_status(&send(target, Method::GET, "/federation/status?global=true", String::new())?)
                 }
             };
             Output::new(response, text)
@@ -128,90 +131,102 @@ pub fn run(command: &Command, format: Format) -> Result<ExitCode, Failure> {
         Command::Invite { expires, no_host, target } => {
             let request = json!({ "expires_ms": expires.as_millis() as u64, "host": !no_host });
             let response = send(target, Method::POST, "/federation/invitations", request.to_string())?;
-            let invitation = text(&response["invitation"]);
+            let invitation = cell_text(&response["invitation"]);
             Output::new(response, invitation)
         }
-        Command::Join(request) => join(request)?,
+        Command::Join(request) => join_federation(request)?,
         Command::Promote { node, target } => {
             change_vote(target, "/federation/promote", *node, "held")?;
-            node_state(*node, "voter", format!("{node} votes."))
+            node_state_output(*node, "voter", format!("{node} votes."))
         }
         Command::Demote { node, target } => {
             change_vote(target, "/federation/demote", *node, "none")?;
-            node_state(*node, "non-voter", format!("{node} is now a non-voter."))
+            node_state_output(*node, "non-voter", format!("{node} is now a non-voter."))
         }
         Command::Leave { node, target } => {
             send(target, Method::POST, "/federation/leave", node_body(node))?;
-            node_state(*node, "leaving", format!("{node} is leaving. Its process exits once its agents have moved."))
+            node_state_output(
+                *node,
+                "leaving",
+                format!("{node} is leaving. Its process exits once its agents have moved."),
+            )
         }
         Command::Quarantine { node, target } => {
             send(target, Method::POST, "/federation/quarantine", node_body(node))?;
             let text = format!("{node} is quarantined. Its agents restart on other nodes when its lease expires.");
-            node_state(*node, "quarantined", text)
+            node_state_output(*node, "quarantined", text)
         }
     };
     format.print(output).map(|()| ExitCode::SUCCESS)
 }
 
 /// Builds the output of a command that has put `node` into `state`.
-fn node_state(node: NodeId, state: &str, text: String) -> Output {
+fn node_state_output(node: NodeId, state: &str, text: String) -> Output {
     Output::new(json!({ "node": node.to_string(), "state": state }), text)
 }
 
-/// Requests a promotion or demotion, and polls the status until the node's `vote` field equals `wanted`.
-fn change_vote(target: &Target, path: &str, node: NodeId, wanted: &str) -> Result<(), Failure> {
+/// Requests a promotion or demotion, and polls the status until the node's `vote` field equals `wanted_vote`.
+fn change_vote(target: &ConnectionOptions, path: &str, node: NodeId, wanted_vote: &str) -> Result<(), Failure> {
     let name = node.to_string();
     let deadline = Instant::now() + target.timeout;
     target.with_client(async |mut client| {
         client.request(Method::POST, path, json!({ "node": name }).to_string()).await?;
         loop {
             let status = client.request(Method::GET, "/federation/status", String::new()).await?;
-            if items(&status["nodes"]).any(|member| member["node"] == name && member["vote"] == wanted) {
+            if array_items(&status["nodes"]).any(|member| member["node"] == name && member["vote"] == wanted_vote) {
                 return Ok(());
             }
             if Instant::now() >= deadline {
                 let advice = "repeat the command to wait longer, and demote each promoted node that is down";
                 return Err(Failure::environment(format!("the change is committed but still in progress; {advice}")));
             }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     })
 }
 
-fn join(join: &JoinOptions) -> Result<Output, Failure> {
-    let fix = "create one with `quorumscope config add-node`";
-    if let Ok(false) = join.config.try_exists() {
-        return Err(Failure::input(format!("{}: no such file; {fix}", join.config.display())));
+fn join_federation(options: &JoinOptions) -> Result<Output, Failure> {
+    let remedy = "create one with `quorumscope config add-node`";
+    if let Ok(false) = options.config.try_exists() {
+        return Err(Failure::input(format!("{}: no such file; {remedy}", options.config.display())));
     }
-    let config = NodeConfig::load(&join.config).map_err(|error| Failure::input(error.to_string()))?;
+    let config = NodeConfig::load(&options.config).map_err(|error| Failure::input(error.to_string()))?;
     let node = config.node.id;
     let cluster = &config.cluster;
     let joining_member = cluster.member(node).filter(|member| member.role == Role::Joining);
     let (Some(member), Some(default_capacity)) = (joining_member, cluster.agents) else {
-        return Err(Failure::input(format!("{} is not a new node of a federation; {fix}", join.config.display())));
+        return Err(Failure::input(format!(
+            "{} is not a new node of a federation; {remedy}",
+            options.config.display()
+        )));
     };
+
     let capacity = Capacity {
-        cpu_milli: join.cpu_milli.unwrap_or(default_capacity.cpu_milli),
-        memory_mib: join.memory_mib.unwrap_or(default_capacity.memory_mib),
+        cpu_milli: options.cpu_milli.unwrap_or(default_capacity.cpu_milli),
+        memory_mib: options.memory_mib.unwrap_or(default_capacity.memory_mib),
     };
-    let permissions = Permissions { host: !join.no_host, invite: false };
-    let request = json!({ "application": invitation(&join.invitation)?.join_request(member, capacity, permissions) });
-    let others = cluster.members.iter().filter(|member| member.id != node).map(|member| member.api.clone());
-    let endpoints = if join.bootstrap.is_empty() { others.collect() } else { join.bootstrap.clone() };
+    let permissions = Permissions { host: !options.no_host, invite: false };
+    let request =
+        json!({ "application": read_invitation(&options.invitation)?.join_request(member, capacity, permissions) });
+
+    let other_endpoints = cluster.members.iter().filter(|member| member.id != node).map(|member| member.api.clone());
+    let endpoints = if options.bootstrap.is_empty() { other_endpoints.collect() } else { options.bootstrap.clone() };
     let bootstrap = ClientConfig { endpoints, ca: Some(config.federation.tls.ca.clone()), ..ClientConfig::default() };
-    kv::with_client(&bootstrap, join.timeout, async |mut client| {
+    kv::with_client(&bootstrap, options.timeout, async |mut client| {
         Ok(client.request(Method::POST, "/federation/join", request.to_string()).await?)
     })?;
+
     match GroupDaemon::init(&config) {
         Ok(()) | Err(NodeError::Store(StoreError::Formatted)) => {
-            let text = format!("{node} has joined. Start it:\n  quorumscope node --config {}", join.config.display());
-            Ok(node_state(node, "joined", text))
+            let text =
+                format!("{node} has joined. Start it:\n  quorumscope node --config {}", options.config.display());
+            Ok(node_state_output(node, "joined", text))
         }
         Err(error) => Err(Failure::environment(format!("{}: {error}", config.node.data.display()))),
     }
 }
 
-fn invitation(file: &Path) -> Result<Invitation, Failure> {
+fn read_invitation(file: &Path) -> Result<Invitation, Failure> {
     let text = std::fs::read_to_string(file).map_err(|error| Failure::reading(file, &error))?;
     text.parse().map_err(|error| Failure::input(format!("{}: {error}", file.display())))
 }
@@ -221,53 +236,65 @@ fn is_global(status: &Value) -> bool {
     status["gateway"] == status["node"]
 }
 
-fn status(status: &Value) -> String {
+fn format_status(status: &Value) -> String {
     let row = |node: &Value| {
         let groups = ["cluster", "data", "programs"].into_iter();
         let led_groups: Value = groups.filter(|group| status["leaders"][group] == node["node"]).collect();
         let free = |resource: &str| format!("{}/{}", node["free"][resource], node["capacity"][resource]);
         let [name, zone, health, agents, copies] =
-            ["node", "zone", "health", "agents", "copies"].map(|key| text(&node[key]));
+            ["node", "zone", "health", "agents", "copies"].map(|key| cell_text(&node[key]));
         let votes = match node["vote"].as_str() {
             Some("held") => "yes",
             Some("none") | None => "no",
             Some(changing) => changing,
         };
-        [name, zone, votes.into(), health, agents, copies, free("cpu_milli"), free("memory_mib"), text(&led_groups)]
+        [
+            name,
+            zone,
+            votes.into(),
+            health,
+            agents,
+            copies,
+            free("cpu_milli"),
+            free("memory_mib"),
+            cell_text(&led_groups),
+        ]
     };
+
     let (node, zone) = if is_global(status) { ("GATEWAY", "REGION") } else { ("NODE", "ZONE") };
-    let head = [node, zone, "VOTES", "HEALTH", "AGENTS", "COPIES", "FREE-CPU", "FREE-MIB", "LEADS"];
+    let header = [node, zone, "VOTES", "HEALTH", "AGENTS", "COPIES", "FREE-CPU", "FREE-MIB", "LEADS"];
+
     let mut warning = String::new();
     if status["leaders"]["cluster"].is_null() {
-        let node = text(&status["node"]);
+        let node = cell_text(&status["node"]);
         warning = format!("\n{node} has no known leader, so this status may be stale. Start a majority of the voters.");
     }
     format!(
         "{}agents: {}, pending: {}{warning}",
-        table(head, items(&status["nodes"]).map(row)),
+        format_table(header, array_items(&status["nodes"]).map(row)),
         status["agents"],
         status["pending"]
     )
 }
 
 /// The elements of a JSON array.
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn array_items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
 /// Formats a JSON value for a table cell.
-pub(super) fn text(value: &Value) -> String {
+pub(super) fn cell_text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
-        Value::Array(list) if !list.is_empty() => list.iter().map(text).collect::<Vec<_>>().join(","),
+        Value::Array(list) if !list.is_empty() => list.iter().map(cell_text).collect::<Vec<_>>().join(","),
         Value::Null | Value::Array(_) => "-".into(),
         Value::Bool(_) | Value::Number(_) | Value::Object(_) => value.to_string(),
     }
 }
 
 /// Formats rows as a table with aligned columns.
-pub(super) fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
-    let rows: Vec<_> = [head.map(str::to_owned)].into_iter().chain(rows).collect();
+pub(super) fn format_table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: Vec<_> = [header.map(str::to_owned)].into_iter().chain(rows).collect();
     let widths: [usize; N] = std::array::from_fn(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
     let line = |row: &[String; N]| {
         let cells: Vec<_> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();

@@ -45,12 +45,12 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let config = NodeConfig::load(&arguments.config).map_err(|error| Failure::input(error.to_string()))?;
     let node = config.node.id;
-    let data = config.node.data.clone();
-    let to_failure = |error| failure(&config, &error);
+    let data_dir = config.node.data.clone();
+    let to_failure = |error| node_failure(&config, &error);
     if arguments.init {
         let init = if has_groups(&config) { GroupDaemon::init } else { Daemon::init };
         init(&config).map_err(to_failure)?;
-        println!("formatted {} for {node}", data.display());
+        println!("formatted {} for {node}", data_dir.display());
     } else if let Some(file) = &arguments.restore {
         let backup = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
         let restore = if has_groups(&config) { GroupDaemon::restore } else { Daemon::restore };
@@ -58,7 +58,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             NodeError::Input(problem) => Failure::input(format!("{}: {problem}", file.display())),
             other => to_failure(other),
         })?;
-        println!("restored {} into {} for {node}", file.display(), data.display());
+        println!("restored {} into {} for {node}", file.display(), data_dir.display());
     } else if let Some(file) = &arguments.retire {
         retire(&config, &arguments.lost, &arguments.votes, file)?;
     } else {
@@ -78,17 +78,17 @@ fn has_groups(config: &NodeConfig) -> bool {
 /// The first signal starts a graceful shutdown. A second one exits immediately, in case the disk hangs.
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let startup_config = config.clone();
-    let stopped = |reason: String| Failure::environment(format!("the node stopped: {reason}"));
+    let stop_failure = |reason: String| Failure::environment(format!("the node stopped: {reason}"));
     let mut stop = std::pin::pin!(shutdown_signal());
     if has_groups(&config) {
         let mut daemon = tokio::select! {
             biased;
             () = &mut stop => return Ok(()),
-            started = GroupDaemon::start(config) => started.map_err(|error| failure(&startup_config, &error))?,
+            started = GroupDaemon::start(config) => started.map_err(|error| node_failure(&startup_config, &error))?,
         };
         tokio::select! {
             () = stop => {}
-            reason = daemon.failure() => return Err(stopped(reason)),
+            reason = daemon.failure() => return Err(stop_failure(reason)),
         }
         tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
         return Ok(());
@@ -96,11 +96,11 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let mut daemon = tokio::select! {
         biased;
         () = &mut stop => return Ok(()),
-        started = Daemon::start(config) => started.map_err(|error| failure(&startup_config, &error))?,
+        started = Daemon::start(config) => started.map_err(|error| node_failure(&startup_config, &error))?,
     };
     tokio::select! {
         () = stop => {}
-        reason = daemon.failure() => return Err(stopped(reason)),
+        reason = daemon.failure() => return Err(stop_failure(reason)),
     }
     tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
     Ok(())
@@ -111,25 +111,28 @@ fn retire(config: &NodeConfig, lost: &[NodeId], vote_files: &[PathBuf], path: &P
     if !vote_files.is_empty() && config.cluster.protocol != ProtocolKind::Paxos {
         return Err(Failure::input("only a paxos node combines votes; omit --votes"));
     }
-    let mut others = Vec::new();
+    let mut other_votes = Vec::new();
     for file in vote_files {
-        others.push(std::fs::read(file).map_err(|error| Failure::reading(file, &error))?);
+        other_votes.push(std::fs::read(file).map_err(|error| Failure::reading(file, &error))?);
     }
+
     let file = create_private(path)?;
-    let RetiredState { backup, rank, survivors, votes } = Daemon::retire(config, lost, &others).map_err(|error| {
-        // Remove the empty file created above.
-        drop(std::fs::remove_file(path));
-        failure(config, &error)
-    })?;
+    let RetiredState { backup, rank, survivors, votes } =
+        Daemon::retire(config, lost, &other_votes).map_err(|error| {
+            // Remove the empty file created above.
+            drop(std::fs::remove_file(path));
+            node_failure(config, &error)
+        })?;
     write_durably(file, path, &backup)?;
     println!("retired {}; {} has the rank {rank:?}", config.node.id, path.display());
+
     if survivors.is_empty() {
         return Ok(());
     }
     let names = survivors.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     if votes.is_empty() {
         println!("Retire {names} too. Restore the backup with the highest rank.");
-    } else if others.is_empty() {
+    } else if other_votes.is_empty() {
         let votes_path = path.with_added_extension("votes");
         // A repeated command finds the votes that it wrote before.
         let is_written = std::fs::read(&votes_path).is_ok_and(|existing| existing == votes);
@@ -156,14 +159,14 @@ fn write_durably(mut file: File, path: &Path, bytes: &[u8]) -> Result<(), Failur
     file.write_all(bytes).and_then(|()| file.sync_all()).map_err(|error| Failure::writing(path, &error))
 }
 
-fn failure(config: &NodeConfig, error: &NodeError) -> Failure {
-    let data = &config.node.data;
+fn node_failure(config: &NodeConfig, error: &NodeError) -> Failure {
+    let data_dir = &config.node.data;
     match error {
         NodeError::Input(problem) => Failure::input(problem),
         NodeError::Store(StoreError::Formatted | StoreError::Foreign(_) | StoreError::Retired) => {
-            Failure::input(format!("{}: {error}", data.display()))
+            Failure::input(format!("{}: {error}", data_dir.display()))
         }
-        NodeError::Store(_) => Failure::environment(format!("{}: {}", data.display(), error.with_remedy(config))),
+        NodeError::Store(_) => Failure::environment(format!("{}: {}", data_dir.display(), error.with_remedy(config))),
         _ => Failure::environment(error.to_string()),
     }
 }

@@ -9,11 +9,11 @@ use serde_json::Value;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The member lists in a status response, each with the role of its nodes.
-const LISTS: [(&str, &str); 3] = [("voters", "voter"), ("learners", "learner"), ("observers", "observer")];
+const MEMBER_LISTS: [(&str, &str); 3] = [("voters", "voter"), ("learners", "learner"), ("observers", "observer")];
 
 /// The role of `node` according to `status`, if it is a member.
-pub fn member(status: &Value, node: &Value) -> Option<&'static str> {
-    for (list, role) in LISTS {
+pub fn member_role(status: &Value, node: &Value) -> Option<&'static str> {
+    for (list, role) in MEMBER_LISTS {
         if status[list].as_array().is_some_and(|nodes| nodes.contains(node)) {
             return Some(role);
         }
@@ -22,16 +22,16 @@ pub fn member(status: &Value, node: &Value) -> Option<&'static str> {
 }
 
 /// Returns the role of a non-member, based on its own status. A federation's hosts need not be members.
-pub fn non_member(status: &Value) -> &'static str {
+pub fn non_member_role(status: &Value) -> &'static str {
     match status["applied"].as_u64() {
         None => "host",
-        Some(0) if member(status, &status["node"]).is_none() => "joining",
+        Some(0) if member_role(status, &status["node"]).is_none() => "joining",
         Some(_) => "removed",
     }
 }
 
 /// The role of a running node. Waits until a node of its own cluster or region has caught up.
-pub async fn current(config: &NodeConfig) -> Option<&'static str> {
+pub async fn query_current_role(config: &NodeConfig) -> Option<&'static str> {
     let endpoints = config.cluster.members.iter().map(|member| member.api.clone()).collect();
     let target = ClientConfig { endpoints, ca: Some(config.federation.tls.ca.clone()), ..ClientConfig::default() };
     let client = Client::new(&target, Duration::MAX).ok()?;
@@ -42,9 +42,9 @@ pub async fn current(config: &NodeConfig) -> Option<&'static str> {
             if status["caught_up"] != true || !status["leader"].is_string() {
                 continue;
             }
-            return match member(&status, &local_member.id.to_string().into()) {
+            return match member_role(&status, &local_member.id.to_string().into()) {
                 None if config.cluster.agents.is_some() => Some(Role::Observer.name()),
-                None => client.status_of(&local_member.api).await.ok().as_ref().map(non_member),
+                None => client.status_of(&local_member.api).await.ok().as_ref().map(non_member_role),
                 role => role,
             };
         }

@@ -6,8 +6,8 @@ use hyper::Method;
 use quorumscope_federation::shard::{SLOTS, Slot};
 use serde_json::json;
 
-use super::kv::Target;
-use super::members::{items, text};
+use super::kv::ConnectionOptions;
+use super::members::{array_items, cell_text};
 use crate::failure::Failure;
 use crate::number::integer;
 use crate::report::{Format, Output};
@@ -18,7 +18,7 @@ pub struct Arguments {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionOptions,
     #[command(flatten)]
     format: Format,
 }
@@ -66,14 +66,14 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     };
     let map = arguments.target.with_client(async |mut client| Ok(client.request(method, path, body).await?))?;
     let mut lines = String::from("first   last  group\n");
-    for range in items(&map["ranges"]) {
-        let [first, last, group] = ["first", "last", "group"].map(|name| text(&range[name]));
+    for range in array_items(&map["ranges"]) {
+        let [first, last, group] = ["first", "last", "group"].map(|name| cell_text(&range[name]));
         let moving = range["moving_to"].as_str().map(|to| format!(", moving to {to}")).unwrap_or_default();
         lines += &format!("{first:>5}  {last:>5}  {group}{moving}\n");
     }
     lines += "\ngroup      leader      keys       bytes\n";
-    for group in items(&map["groups"]) {
-        let [name, leader, keys, bytes] = ["name", "leader", "keys", "bytes"].map(|name| text(&group[name]));
+    for group in array_items(&map["groups"]) {
+        let [name, leader, keys, bytes] = ["name", "leader", "keys", "bytes"].map(|name| cell_text(&group[name]));
         lines += &format!("{name:<10} {leader:<6}{keys:>10}{bytes:>12}\n");
     }
     arguments.format.print(Output::new(map, lines)).map(|()| ExitCode::SUCCESS)

@@ -23,14 +23,16 @@ const MAX_ATTEMPTS: u32 = 3;
 /// epochs are ignored.
 ///
 /// The client's next request starts at the first voter that has responded, so it waits for no hung node again.
-pub async fn status(client: &mut Client) -> Option<Value> {
+pub async fn query_trusted_status(client: &mut Client) -> Option<Value> {
     let mut statuses = statuses_with_epoch(client).await;
-    statuses.retain(|(_, status)| has_vote(status, status["node"].as_str().unwrap_or_default()));
+    statuses.retain(|(_, status)| is_voter(status, status["node"].as_str().unwrap_or_default()));
     statuses.sort_by_key(|(position, status)| (std::cmp::Reverse(status["epoch"].as_u64()), *position));
+
     let max_faulty = quorum::max_faulty(statuses.len() as u32);
     let (_, status) = statuses.get(max_faulty as usize)?;
-    let first = statuses.iter().map(|(position, _)| *position).min()?;
-    let endpoint = client.endpoints()[first].clone();
+
+    let first_position = statuses.iter().map(|(position, _)| *position).min()?;
+    let endpoint = client.endpoints()[first_position].clone();
     client.set_target(&endpoint);
     Some(status.clone())
 }
@@ -53,12 +55,12 @@ async fn statuses_with_epoch(client: &Client) -> Vec<(usize, Value)> {
 }
 
 /// Whether `status` lists `node` as a voter.
-pub fn has_vote(status: &Value, node: &str) -> bool {
+pub fn is_voter(status: &Value, node: &str) -> bool {
     status["voters"].as_array().is_some_and(|voters| voters.iter().any(|voter| voter == node))
 }
 
 /// Signs and submits a membership change with the key in `key_file`, and returns the new membership.
-pub async fn change(
+pub async fn submit_signed_change(
     client: &mut Client,
     mut current_status: Value,
     add: Option<NodeId>,
@@ -84,7 +86,7 @@ pub async fn change(
         if !is_conflict || attempt >= MAX_ATTEMPTS {
             return Ok(response?);
         }
-        match status(client).await {
+        match query_trusted_status(client).await {
             Some(new_status) if new_status["epoch"] != current_status["epoch"] => current_status = new_status,
             _ => return Ok(response?),
         }

@@ -20,7 +20,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 pub struct Collector {
     pub summary: Summary,
     /// The records about voters.
-    pub voters: Vec<Record>,
+    pub voter_records: Vec<Record>,
     /// The responses to an operator.
     pub responses: Vec<Record>,
     pub trace: Option<TraceWriter>,
@@ -42,7 +42,7 @@ impl Collector {
         for record in &records {
             self.summary.push(record, run.scenario().protocol);
             if voters::is_relevant(record) {
-                self.voters.push(record.clone());
+                self.voter_records.push(record.clone());
             }
             if operator::is_response(record, &records) {
                 self.responses.push(record.clone());
@@ -79,10 +79,10 @@ impl TraceWriter {
         if self.is_special {
             return self.write_to(&path, run).map_err(|error| Failure::writing(&path, &error));
         }
-        let part = path.with_added_extension(format!("{}.part", std::process::id()));
-        if let Err(error) = self.write_to(&part, run).and_then(|()| fs::rename(&part, &path)) {
+        let partial_path = path.with_added_extension(format!("{}.part", std::process::id()));
+        if let Err(error) = self.write_to(&partial_path, run).and_then(|()| fs::rename(&partial_path, &path)) {
             // Best-effort cleanup: the temporary file may not have been created.
-            let _ = fs::remove_file(&part);
+            let _ = fs::remove_file(&partial_path);
             return Err(Failure::writing(&path, &error));
         }
         Ok(())

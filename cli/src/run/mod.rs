@@ -25,12 +25,15 @@ use quorumscope_lab::view::Violation;
 use serde::Serialize;
 
 use crate::failure::Failure;
-use crate::operator::{ResponseReport, responses};
+use crate::operator::{ResponseReport, response_reports};
 use crate::report::{self, Format, ViolationReport};
 use collector::{Collector, TraceWriter};
 
 /// The maximum number of events in a run. Their trace takes several gigabytes.
 pub const MAX_EVENTS: u64 = 4_000_000;
+
+/// Seeds stay below this limit, so that a JavaScript number can hold them.
+const SEED_LIMIT: u64 = 1 << 53;
 
 /// The status of an expectation after a failed step ended the run.
 const NOT_EVALUATED: &str = "not checked: the run ended early";
@@ -57,7 +60,8 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
     /// Base URL of the page for the printed link
-    #[arg(long, alias = "page", value_name = "URL", default_value = report::DEFAULT_BASE_URL, value_parser = report::page)]
+    #[arg(long, alias = "page", value_name = "URL", default_value = report::DEFAULT_BASE_URL)]
+    #[arg(value_parser = report::parse_base_url)]
     base_url: String,
 }
 
@@ -97,7 +101,8 @@ struct Report {
     /// The operator requests that were rejected or had no effect.
     rejected: Vec<ResponseReport>,
     /// Why the cluster cannot commit at the end, if it cannot.
-    lacks: Option<String>,
+    #[serde(rename = "lacks")]
+    stall_reason: Option<String>,
     /// Epoch changes, and the times at which the number of Byzantine nodes exceeded f.
     voters: Vec<VotersReport>,
     coverage: BTreeMap<&'static str, u64>,
@@ -156,8 +161,11 @@ impl From<&ExpectationResult> for ExpectationReport {
 }
 
 /// Parses a seed, which must be below 2^53.
-pub fn seed(text: &str) -> Result<u64, &'static str> {
-    text.parse().ok().filter(|seed| *seed < 1 << 53).ok_or("expected a non-negative integer below 2^53")
+pub fn parse_seed(text: &str) -> Result<u64, &'static str> {
+    match text.parse::<u64>() {
+        Ok(seed) if seed < SEED_LIMIT => Ok(seed),
+        _ => Err("expected a non-negative integer below 2^53"),
+    }
 }
 
 /// Reads a scenario file, rejecting trace files.
@@ -177,7 +185,7 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
 ///
 /// # Errors
 /// Fails if the run exceeds `max_events` events, or if `after_step` fails.
-pub fn run_within(
+pub fn run_with_event_limit(
     max_events: u64,
     run: &mut Run,
     until: Time,
@@ -203,11 +211,11 @@ pub fn run_within(
 fn run_monitored(run: &mut Run, file: &str, collector: &mut Collector) -> Result<ProgressResult, Failure> {
     let mut monitor = ProgressMonitor::new(run);
     while let Some(at) = monitor.next_at() {
-        run_within(MAX_EVENTS, run, at, file, |run| collector.collect(run))?;
+        run_with_event_limit(MAX_EVENTS, run, at, file, |run| collector.collect(run))?;
         monitor.advance(run);
     }
     let until = run.until();
-    run_within(MAX_EVENTS, run, until, file, |run| collector.collect(run))?;
+    run_with_event_limit(MAX_EVENTS, run, until, file, |run| collector.collect(run))?;
     let mut progress = monitor.finish(run);
     collector.collect(run)?;
     // The liveness check assumes that the faults end and requests follow. Only generated runs guarantee that.
@@ -227,6 +235,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let mut run = Run::new(&scenario).map_err(|error| Failure::input(error.in_file(&file)))?;
     // As on the page, a built-in step is skipped if the changed run has no leader at its time.
     run.set_lenient(is_built_in && scenario != original);
+
     let mut collector = Collector::default();
     match &arguments.trace {
         Some(path) => collector.trace = Some(TraceWriter::new(path)?),
@@ -236,7 +245,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if let Some(trace) = collector.trace {
         trace.finish(&run)?;
     }
-    let (violations, undecided) = violations(&run);
+
+    // Decide whether the run has failed.
+    let (violations, undecided) = find_violations(&run);
     let linearizability_unchecked =
         if undecided { Some(UNDECIDED) } else { run.simulation().why_unchecked(property::LINEARIZABILITY) };
     let expects_violation = original.expect.iter().flat_map(|expect| &expect.facts).any(is_violation);
@@ -247,13 +258,15 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let lacks_progress = !progress.violations.is_empty() && requires_progress;
     let failed = run.error().is_some() || has_failed_expectation || has_unexpected_violation || lacks_progress;
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
-    let voters = voters::changes(&collector.voters);
-    let responses = responses(&collector.responses, scenario.protocol);
+
+    // Assemble the report.
+    let voters = voters::changes(&collector.voter_records);
+    let responses = response_reports(&collector.responses, scenario.protocol);
     let events = notable_events(&mut run, collector.summary, &responses, &voters);
     let (rejected, accepted) = responses.into_iter().partition(ResponseReport::is_rejection);
     let report = Report {
         failed,
-        left_out: variant::left_out(&original, &scenario),
+        left_out: variant::describe_omissions(&original, &scenario),
         summary: summary::select(&events, text::MAX_LINES).into_iter().map(Into::into).collect(),
         accepted,
         rejected,
@@ -262,15 +275,16 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         linearizability_unchecked,
         ..make_report(&run, &violations, &progress, &arguments.base_url)
     };
+
     if arguments.format.json {
         report::print_json(&report)?;
     } else {
         let mut footer = Vec::new();
         if failed || undecided {
-            footer.push(format!("again:   {}", arguments.overrides.command(&file)));
+            footer.push(format!("again:   {}", arguments.overrides.replay_command(&file)));
         }
         let link = short_link(&scenario, &arguments.base_url);
-        footer.push(report::view_line(link.as_ref().unwrap_or(&report.replay)));
+        footer.push(report::format_view_hint(link.as_ref().unwrap_or(&report.replay)));
         report::print(&text::render(&report, &events, footer))?;
     }
     Ok(report::exit_code(failed, undecided))
@@ -286,7 +300,7 @@ fn notable_events(
     let mut events = summary.finish();
     let mut ranks = BTreeMap::new();
     for response in responses {
-        let rank = ranks.entry(response.what).or_insert(0);
+        let rank = ranks.entry(response.outcome).or_insert(0);
         if !response.is_rejection() {
             *rank += 1;
         }
@@ -303,12 +317,12 @@ fn notable_events(
 }
 
 /// Returns a link by name, if `scenario` is an unchanged built-in one.
-fn short_link(scenario: &Scenario, page: &str) -> Option<String> {
+fn short_link(scenario: &Scenario, base_url: &str) -> Option<String> {
     let built_in = scenarios::by_name(&scenario.name)?;
     if Scenario::from_toml(built_in.toml).as_ref() != Ok(scenario) {
         return None;
     }
-    Some(format!("{}#scenario={}", page.trim_end_matches('#'), built_in.id))
+    Some(format!("{}#scenario={}", base_url.trim_end_matches('#'), built_in.id))
 }
 
 fn is_violation(fact: &Fact) -> bool {
@@ -316,7 +330,7 @@ fn is_violation(fact: &Fact) -> bool {
 }
 
 /// Returns all violations, including linearizability, and whether that check is undecided.
-fn violations(run: &Run) -> (Vec<Violation>, bool) {
+fn find_violations(run: &Run) -> (Vec<Violation>, bool) {
     let simulation = run.simulation();
     let mut violations = simulation.violations().to_vec();
     let verdict = linearizable::check(simulation.history(), LINEARIZABILITY_BUDGET);
@@ -328,7 +342,7 @@ fn violations(run: &Run) -> (Vec<Violation>, bool) {
     (violations, undecided)
 }
 
-fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, page: &str) -> Report {
+fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, base_url: &str) -> Report {
     let simulation = run.simulation();
     let mut expectations: Vec<ExpectationReport> = run.expectations().iter().map(Into::into).collect();
     for (expectation, sentence) in expectations.iter_mut().zip(run.expectation_sentences()) {
@@ -360,11 +374,11 @@ fn make_report(run: &Run, violations: &[Violation], progress: &ProgressResult, p
         progress_violations: progress.violations.iter().map(Into::into).collect(),
         expectations,
         accepted: Vec::new(),
-        lacks: simulation.view().explain_stall(),
+        stall_reason: simulation.view().explain_stall(),
         rejected: Vec::new(),
         voters: Vec::new(),
-        coverage: report::counters(simulation.coverage()),
-        replay: report::link(page, scenario, cursor, Some(simulation.digest())),
+        coverage: report::counters_by_name(simulation.coverage()),
+        replay: report::share_link(base_url, scenario, cursor, Some(simulation.digest())),
     }
 }
 
@@ -380,8 +394,9 @@ mod tests {
         for text in [timers, no_time] {
             let scenario = Scenario::from_toml(&format!("protocol = \"raft\"\n{text}")).expect("a scenario");
             let mut run = Run::new(&scenario).expect("valid scenario");
-            let message =
-                run_within(2_000, &mut run, scenario.until, "x.toml", |_| Ok(())).expect_err("over limit").to_string();
+            let message = run_with_event_limit(2_000, &mut run, scenario.until, "x.toml", |_| Ok(()))
+                .expect_err("over limit")
+                .to_string();
             let start = "x.toml: the run exceeded the limit of 2000 events after ";
             assert!(message.starts_with(start) && message.contains(" of 10000 ms: use longer timers"), "{message}");
         }

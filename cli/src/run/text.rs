@@ -4,7 +4,7 @@ use quorumscope_lab::presentation::summary::{self, SummaryEvent};
 use quorumscope_lab::scenario::UNDECIDED;
 
 use super::Report;
-use crate::report::{self, counted};
+use crate::report::{self, pluralize};
 
 /// The maximum length of the text.
 pub const MAX_LINES: usize = 15;
@@ -13,26 +13,26 @@ pub const MAX_LINES: usize = 15;
 const MAX_FINDINGS: usize = 5;
 
 /// Up to this many expectations that held are listed even if they displace events.
-const MIN_HELD: usize = 2;
+const MIN_HELD_LINES: usize = 2;
 
 /// Formats the report. `footer` has up to two lines, which say how to repeat the run.
 pub fn render(report: &Report, events: &[SummaryEvent], footer: Vec<String>) -> String {
-    let mut lines = vec![title(report)];
-    lines.extend(findings(report));
-    let mut ending = outcome(report);
-    ending.extend(footer);
+    let mut lines = vec![format_title(report)];
+    lines.extend(finding_lines(report));
+    let mut closing_lines = outcome_lines(report);
+    closing_lines.extend(footer);
 
-    let available = MAX_LINES.saturating_sub(lines.len() + ending.len());
-    let held = held(report, available.saturating_sub(events.len()).max(MIN_HELD));
-    lines.extend(timeline(events, available.saturating_sub(held.len())));
+    let available_lines = MAX_LINES.saturating_sub(lines.len() + closing_lines.len());
+    let held = held_expectation_lines(report, available_lines.saturating_sub(events.len()).max(MIN_HELD_LINES));
+    lines.extend(timeline_lines(events, available_lines.saturating_sub(held.len())));
     lines.extend(held);
-    lines.extend(ending);
+    lines.extend(closing_lines);
     // Names and values come from the scenario, and may contain line breaks.
     lines.iter().map(|line| line.replace(char::is_control, " ") + "\n").collect()
 }
 
-fn title(report: &Report) -> String {
-    let nodes = report::nodes(report.nodes - report.spares, report.spares);
+fn format_title(report: &Report) -> String {
+    let nodes = report::format_cluster_size(report.nodes - report.spares, report.spares);
     let profile = report.profile.map(|profile| format!(", profile {profile}")).unwrap_or_default();
     let title = format!("{}: {}, {nodes}{profile}, seed {}", report.name, report.protocol, report.seed);
     if report.left_out.is_empty() {
@@ -42,11 +42,12 @@ fn title(report: &Report) -> String {
 }
 
 /// Lists the failures. A failed step and the first violation come first, because they may cause the others.
-fn findings(report: &Report) -> Vec<String> {
+fn finding_lines(report: &Report) -> Vec<String> {
     let mark = if report.failed { "FAILED" } else { "found " };
     let violations = report::first_of_each_property(&report.violations).into_iter().chain(&report.progress_violations);
-    let mut violations = violations.map(|violation| format!("{mark}  {}", violation.line()));
+    let mut violations = violations.map(|violation| format!("{mark}  {}", violation.to_sentence()));
     let mut lines: Vec<String> = violations.next().into_iter().collect();
+
     let mut unmet: Vec<_> = report.expectations.iter().filter(|expectation| !expectation.held).collect();
     unmet.sort_by_key(|expectation| expectation.detail == super::NOT_EVALUATED);
     for expectation in &unmet {
@@ -57,6 +58,7 @@ fn findings(report: &Report) -> Vec<String> {
     if report.undecided && !unmet.iter().any(|expectation| expectation.undecided) {
         lines.push(format!("undecided  linearizability ({UNDECIDED})"));
     }
+
     lines.extend(violations);
     if lines.len() > MAX_FINDINGS {
         let omitted = lines.split_off(MAX_FINDINGS - 1).len();
@@ -65,7 +67,7 @@ fn findings(report: &Report) -> Vec<String> {
     lines
 }
 
-fn timeline(events: &[SummaryEvent], max_lines: usize) -> Vec<String> {
+fn timeline_lines(events: &[SummaryEvent], max_lines: usize) -> Vec<String> {
     let count = if events.len() > max_lines { max_lines.saturating_sub(1) } else { events.len() };
     let line = |event: &SummaryEvent| format!("{:>7} ms  {}", event.at.0 / 1_000, event.text);
     let mut lines: Vec<String> = summary::select(events, count).into_iter().map(line).collect();
@@ -75,7 +77,7 @@ fn timeline(events: &[SummaryEvent], max_lines: usize) -> Vec<String> {
     lines
 }
 
-fn held(report: &Report, max_lines: usize) -> Vec<String> {
+fn held_expectation_lines(report: &Report, max_lines: usize) -> Vec<String> {
     let held: Vec<_> = report.expectations.iter().filter(|expectation| expectation.held).collect();
     if held.len() > max_lines {
         return vec![format!(
@@ -87,13 +89,13 @@ fn held(report: &Report, max_lines: usize) -> Vec<String> {
     held.iter().map(|expectation| format!("held    {}", expectation.sentence)).collect()
 }
 
-fn outcome(report: &Report) -> Vec<String> {
+fn outcome_lines(report: &Report) -> Vec<String> {
     let mut lines = Vec::new();
-    if let Some(lacks) = &report.lacks {
-        lines.push(format!("stalled at the end: {lacks}"));
+    if let Some(reason) = &report.stall_reason {
+        lines.push(format!("stalled at the end: {reason}"));
     }
     let mut parts =
-        vec![format!("{} in {} ms of virtual time", counted(report.committed, "commit"), report.virtual_ms)];
+        vec![format!("{} in {} ms of virtual time", pluralize(report.committed, "commit"), report.virtual_ms)];
     if report.violations.is_empty() {
         let checked = if report.linearizability_unchecked.is_some() { "safety" } else { "safety and linearizability" };
         parts.push(format!("{checked} held"));

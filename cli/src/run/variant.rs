@@ -21,7 +21,7 @@ pub struct Overrides {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_NODES)))]
     nodes: Option<u32>,
     /// Override the scenario's seed
-    #[arg(long, value_name = "N", value_parser = super::seed)]
+    #[arg(long, value_name = "N", value_parser = super::parse_seed)]
     seed: Option<u64>,
 }
 
@@ -33,6 +33,7 @@ impl Overrides {
             Some(_) | None => original.clone(),
         };
         scenario.seed = self.seed.unwrap_or(scenario.seed);
+
         let new_size = self.nodes.filter(|&count| count as usize != scenario.nodes.len());
         if is_built_in && (scenario != *original || new_size.is_some()) {
             scenario.expect.clear();
@@ -42,16 +43,17 @@ impl Overrides {
             }
             scenario.until = original.until + EXTRA_TIME;
         }
+
         let Some(count) = new_size else { return Ok(scenario) };
-        resized(&scenario, count).map_err(|reason| {
-            let minimum = (count..=MAX_NODES).find(|&larger| resized(&scenario, larger).is_ok());
+        resize(&scenario, count).map_err(|reason| {
+            let minimum = (count..=MAX_NODES).find(|&larger| resize(&scenario, larger).is_ok());
             let reason = minimum.map_or(reason, |minimum| format!("it needs at least {minimum} nodes"));
             Failure::input(format!("--nodes {count} does not fit the scenario: {reason}"))
         })
     }
 
     /// Returns the command that repeats the run of `file`.
-    pub fn command(&self, file: &str) -> String {
+    pub fn replay_command(&self, file: &str) -> String {
         let mut command = format!("quorumscope run {}", shlex::try_quote(file).unwrap_or(file.into()));
         if let Some(protocol) = self.protocol {
             command += &format!(" --protocol {}", protocol.name());
@@ -75,7 +77,7 @@ fn wait_for_leader(step: &mut Step) {
 }
 
 /// Sets the number of nodes. A scenario with spare nodes keeps its voters.
-fn resized(original: &Scenario, count: u32) -> Result<Scenario, String> {
+fn resize(original: &Scenario, count: u32) -> Result<Scenario, String> {
     let mut scenario = original.clone();
     let has_spares = scenario.voters.len() < scenario.nodes.len();
     scenario.nodes = (1..=count).map(NodeId).collect();
@@ -88,19 +90,20 @@ fn resized(original: &Scenario, count: u32) -> Result<Scenario, String> {
 }
 
 /// Lists what `changed` lacks of the `original` scenario.
-pub fn left_out(original: &Scenario, changed: &Scenario) -> Vec<String> {
-    let commands = |scenario: &Scenario| scenario.steps.iter().filter(|step| step.command.is_some()).count();
-    let expectations = |scenario: &Scenario| {
+pub fn describe_omissions(original: &Scenario, changed: &Scenario) -> Vec<String> {
+    let count_commands = |scenario: &Scenario| scenario.steps.iter().filter(|step| step.command.is_some()).count();
+    let count_expectations = |scenario: &Scenario| {
         scenario.expect.len() + scenario.steps.iter().filter(|step| !step.expect.is_empty()).count()
     };
+
     let mut parts = Vec::new();
     for (noun, before, after) in [
-        ("expectation", expectations(original), expectations(changed)),
-        ("step", commands(original), commands(changed)),
+        ("expectation", count_expectations(original), count_expectations(changed)),
+        ("step", count_commands(original), count_commands(changed)),
         ("disabled rule", original.rules_off.len(), changed.rules_off.len()),
     ] {
         if after < before {
-            parts.push(crate::report::counted(before - after, noun));
+            parts.push(crate::report::pluralize(before - after, noun));
         }
     }
     if original.settings != changed.settings {

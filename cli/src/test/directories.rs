@@ -16,12 +16,12 @@ const CLEANER_SCRIPT: &str = r#"read -r line; rm -rf -- "$0" || { sleep 1; rm -r
 const SEARCH_PATH_OPTIONS: [&str; 4] = ["-cp", "-classpath", "--class-path", "-I"];
 
 /// A temporary directory that holds the directories of all nodes.
-pub struct Scratch {
+pub struct ScratchDir {
     path: PathBuf,
     cleaner: Child,
 }
 
-impl Scratch {
+impl ScratchDir {
     pub fn new() -> io::Result<Self> {
         let dir = TempDir::with_prefix_in("quorumscope-test-", std::env::temp_dir().canonicalize()?)?;
         let mut cleaner = Command::new("/bin/sh");
@@ -36,7 +36,7 @@ impl Scratch {
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         // Waiting closes the cleaner's stdin.
         let _ = self.cleaner.wait();
@@ -52,7 +52,7 @@ pub fn resolve_paths(command: &[String]) -> Vec<String> {
         if index > 0 {
             resolved.push(resolve_argument(&command[index - 1], word));
         } else if word.contains('/') {
-            resolved.push(absolute(word));
+            resolved.push(to_absolute(word));
         } else {
             resolved.push(word.clone());
         }
@@ -62,18 +62,18 @@ pub fn resolve_paths(command: &[String]) -> Vec<String> {
 
 fn resolve_argument(previous: &str, argument: &str) -> String {
     if SEARCH_PATH_OPTIONS.contains(&previous) {
-        return argument.split(':').map(absolute).collect::<Vec<_>>().join(":");
+        return argument.split(':').map(to_absolute).collect::<Vec<_>>().join(":");
     }
     if Path::new(argument).is_file() {
-        return absolute(argument);
+        return to_absolute(argument);
     }
     match argument.split_once('=') {
-        Some((option, value)) if Path::new(value).is_file() => format!("{option}={}", absolute(value)),
+        Some((option, value)) if Path::new(value).is_file() => format!("{option}={}", to_absolute(value)),
         _ => argument.to_owned(),
     }
 }
 
-fn absolute(word: &str) -> String {
+fn to_absolute(word: &str) -> String {
     match path::absolute(word) {
         Ok(path) => path.display().to_string(),
         Err(_) => word.to_owned(),
@@ -82,7 +82,16 @@ fn absolute(word: &str) -> String {
 
 /// Returns the files that `resolve_paths` makes all nodes share, with their modification times.
 pub fn shared_files(command: &[String]) -> Vec<(&str, SystemTime)> {
-    let words = command.iter().skip(1).map(|word| word.split_once('=').map_or(word.as_str(), |(_, value)| value));
-    let files = words.filter(|word| Path::new(word).is_relative() && Path::new(word).is_file());
-    files.filter_map(|file| Some((file, Path::new(file).metadata().ok()?.modified().ok()?))).collect()
+    let mut files = Vec::new();
+    for argument in command.iter().skip(1) {
+        let value = argument.split_once('=').map_or(argument.as_str(), |(_, value)| value);
+        let path = Path::new(value);
+        if path.is_relative()
+            && path.is_file()
+            && let Ok(modified_at) = path.metadata().and_then(|metadata| metadata.modified())
+        {
+            files.push((value, modified_at));
+        }
+    }
+    files
 }

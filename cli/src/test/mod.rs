@@ -25,7 +25,7 @@ use quorumscope_maelstrom::{CrashMode, FaultLevel, FaultSource, FieldMap, MAX_NO
 use crate::failure::Failure;
 use crate::number::integer;
 use crate::parallel;
-use crate::run::{read_text, seed};
+use crate::run::{parse_seed, read_text};
 use report::{FailureReport, Report, ShrinkReport};
 use runner::Runner;
 pub use runner::{BecomeNode, become_node};
@@ -52,19 +52,19 @@ pub struct Arguments {
     #[arg(long, value_name = "N",  value_parser = integer::<u32>(1..=MAX_NODES.into()))]
     nodes: Option<u32>,
     /// Run only this seed
-    #[arg(long, value_name = "N", value_parser = seed, conflicts_with = "seeds")]
+    #[arg(long, value_name = "N", value_parser = parse_seed, conflicts_with = "seeds")]
     seed: Option<u64>,
     /// Seeds to run: a range (end exclusive), or a count that starts at 0
-    #[arg(long, value_name = "A..B|N", default_value = "0..100", value_parser = crate::explore::seeds)]
+    #[arg(long, value_name = "A..B|N", default_value = "0..100", value_parser = crate::explore::parse_seeds)]
     seeds: Range<u64>,
     /// Time at which requests and faults stop. The run then isolates a minority, heals, and reads every key
-    #[arg(long, value_name = "TIME", default_value = "40s", value_parser = until)]
+    #[arg(long, value_name = "TIME", default_value = "40s", value_parser = parse_until)]
     until: Time,
     /// Faults to inject: none, light (cut links) or heavy (also node pauses, and lost or delayed messages)
-    #[arg(long, value_name = "FAULTS", default_value = "heavy", value_parser = faults)]
+    #[arg(long, value_name = "FAULTS", default_value = "heavy", value_parser = parse_fault_level)]
     faults: FaultLevel,
     /// Crashes to inject: none, kill (files keep all writes) or power (unsynced data is lost)
-    #[arg(long, value_name = "MODE", default_value = "none", value_parser = crashes)]
+    #[arg(long, value_name = "MODE", default_value = "none", value_parser = parse_crash_mode)]
     crashes: CrashMode,
     /// TOML file that maps Raft's field names to yours, with lines such as prev_log_index = "pli"
     #[arg(long, value_name = "FILE")]
@@ -103,7 +103,7 @@ pub struct Arguments {
     command: Vec<String>,
 }
 
-fn until(text: &str) -> Result<Time, String> {
+fn parse_until(text: &str) -> Result<Time, String> {
     let until = Time(parse_duration(text)?.0);
     if until <= MAX_UNTIL {
         Ok(until)
@@ -112,11 +112,11 @@ fn until(text: &str) -> Result<Time, String> {
     }
 }
 
-fn faults(text: &str) -> Result<FaultLevel, &'static str> {
+fn parse_fault_level(text: &str) -> Result<FaultLevel, &'static str> {
     FaultLevel::ALL.into_iter().find(|faults| faults.name() == text).ok_or("expected none, light or heavy")
 }
 
-fn crashes(text: &str) -> Result<CrashMode, &'static str> {
+fn parse_crash_mode(text: &str) -> Result<CrashMode, &'static str> {
     CrashMode::ALL.into_iter().find(|mode| mode.name() == text).ok_or("expected none, kill or power")
 }
 
@@ -126,7 +126,7 @@ impl Arguments {
     }
 
     /// Generates the requests of a seed.
-    fn load(&self, nodes: u32, seed: u64) -> Scenario {
+    fn generate_workload(&self, nodes: u32, seed: u64) -> Scenario {
         Scenario { crashes: self.crashes, ..Scenario::generate(nodes, seed, self.until) }
     }
 
@@ -137,41 +137,45 @@ impl Arguments {
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let file = arguments.scenario.as_deref().map(|path| read_toml(path, Scenario::from_toml)).transpose()?;
+    let scenario_file = arguments.scenario.as_deref().map(|path| read_toml(path, Scenario::from_toml)).transpose()?;
     let fields = arguments.fields.as_deref().map(|path| read_toml(path, FieldMap::from_toml)).transpose()?;
-    let single_seed = file.as_ref().map(|file| file.seed).or(arguments.seed);
+    let single_seed = scenario_file.as_ref().map(|file| file.seed).or(arguments.seed);
     let seeds = single_seed.map_or(arguments.seeds.clone(), |seed| seed..seed + 1);
+
     let runner = Runner::new(arguments, fields.unwrap_or_default())?;
-    let run_seed = |seed| match &file {
+    let run_seed = |seed| match &scenario_file {
         Some(file) => runner.run(file, FaultSource::Replay),
-        None => {
-            runner.run(&arguments.load(arguments.cluster_size(seed), seed), FaultSource::Generate(arguments.faults))
-        }
+        None => runner.run(
+            &arguments.generate_workload(arguments.cluster_size(seed), seed),
+            FaultSource::Generate(arguments.faults),
+        ),
     };
-    let jobs = parallel::threads(arguments.jobs);
+    let jobs = parallel::thread_count(arguments.jobs);
     let sweep_result = sweep::sweep(&runner, seeds, jobs, arguments.keep_going, &run_seed)?;
+
     let mut report = Report::new(&sweep_result, runner.is_virtual());
-    if let Some(checked) = &sweep_result.reported {
-        let seed = checked.run.scenario.seed;
-        let name = if file.is_some() { "scenario".into() } else { format!("seed-{seed}") };
+    if let Some(checked_run) = &sweep_result.reported {
+        let seed = checked_run.run.scenario.seed;
+        let name = if scenario_file.is_some() { "scenario".into() } else { format!("seed-{seed}") };
         // Print the failure first, so that the user sees it during shrinking and even if writing a file fails.
         if !arguments.json
-            && let Some(finding) = &checked.verdict.failure
+            && let Some(finding) = &checked_run.verdict.failure
         {
             crate::report::print(&finding.to_string())?;
         }
-        let journal = write(arguments, &format!("{name}.jsonl"), &checked.run.journal.to_string())?;
-        if let Some(finding) = &checked.verdict.failure {
+
+        let journal = write_output_file(arguments, &format!("{name}.jsonl"), &checked_run.run.journal.to_string())?;
+        if let Some(finding) = &checked_run.verdict.failure {
             runner.pin_thread(0);
-            let repeats = runner.is_virtual() && run_seed(seed)?.run.digest() == checked.run.digest();
-            let should_shrink = repeats && arguments.shrink_timeout() > TimeDelta(0);
+            let is_reproducible = runner.is_virtual() && run_seed(seed)?.run.digest() == checked_run.run.digest();
+            let should_shrink = is_reproducible && arguments.shrink_timeout() > TimeDelta(0);
             let mut shrunk = None;
-            if should_shrink && let Some(scenario) = shrink::shrink(arguments, &runner, &checked.run, finding) {
-                let file = write(arguments, &format!("{name}.toml"), &scenario.to_toml())?;
-                shrunk = Some(ShrinkReport::new(&scenario, &file, command(arguments, Some(&file), seed)));
+            if should_shrink && let Some(scenario) = shrink::shrink(arguments, &runner, &checked_run.run, finding) {
+                let file = write_output_file(arguments, &format!("{name}.toml"), &scenario.to_toml())?;
+                shrunk = Some(ShrinkReport::new(&scenario, &file, replay_command(arguments, Some(&file), seed)));
             }
-            let command = command(arguments, arguments.scenario.as_deref(), seed);
-            report.first_failure = Some(FailureReport::new(checked, finding, repeats, command, shrunk));
+            let command = replay_command(arguments, arguments.scenario.as_deref(), seed);
+            report.first_failure = Some(FailureReport::new(checked_run, finding, is_reproducible, command, shrunk));
         }
         report.journal = Some(journal.display().to_string());
     }
@@ -188,7 +192,7 @@ fn read_toml<T>(path: &Path, parse: fn(&str) -> Result<T, ScenarioError>) -> Res
     parse(&read_text(path)?).map_err(|error| Failure::input(error.in_file(&path.display().to_string())))
 }
 
-fn write(arguments: &Arguments, name: &str, text: &str) -> Result<PathBuf, Failure> {
+fn write_output_file(arguments: &Arguments, name: &str, text: &str) -> Result<PathBuf, Failure> {
     let path = arguments.out_dir.join(name);
     fs::create_dir_all(&arguments.out_dir)
         .and_then(|()| fs::write(&path, text))
@@ -197,11 +201,11 @@ fn write(arguments: &Arguments, name: &str, text: &str) -> Result<PathBuf, Failu
 }
 
 /// Returns the command line that reruns `scenario` if given, otherwise `seed`.
-fn command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String {
-    let path = |path: &Path| report::quoted(&path.to_string_lossy()).into_owned();
+fn replay_command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String {
+    let quote_path = |path: &Path| report::shell_quote(&path.to_string_lossy()).into_owned();
     let mut options = Vec::new();
     if let Some(file) = scenario {
-        options.push(format!("--scenario {}", path(file)));
+        options.push(format!("--scenario {}", quote_path(file)));
     } else {
         options.push(format!("--nodes {}", arguments.cluster_size(seed)));
         options.push(format!("--until {}", format_duration(TimeDelta(arguments.until.0))));
@@ -212,7 +216,7 @@ fn command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String 
         options.push(format!("--seed {seed}"));
     }
     if let Some(file) = &arguments.fields {
-        options.push(format!("--fields {}", path(file)));
+        options.push(format!("--fields {}", quote_path(file)));
     }
     if let Some(limit) = arguments.max_messages {
         options.push(format!("--max-messages {limit}"));
@@ -220,6 +224,6 @@ fn command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String 
     if arguments.real_time {
         options.push("--real-time".into());
     }
-    let program: Vec<_> = arguments.command.iter().map(|word| report::quoted(word)).collect();
+    let program: Vec<_> = arguments.command.iter().map(|word| report::shell_quote(word)).collect();
     format!("quorumscope test {} -- {}", options.join(" "), program.join(" "))
 }

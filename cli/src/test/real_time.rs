@@ -45,6 +45,7 @@ impl RealTimeNode {
         let mut reaper = Command::new("/bin/sh");
         reaper.args(["-c", REAPER_SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let reaper = reaper.process_group(0).spawn()?;
+
         let mut node = Command::new(program);
         node.args(arguments).current_dir(dir).env("PWD", dir).process_group(reaper.id().cast_signed());
         let mut node = node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
@@ -52,6 +53,7 @@ impl RealTimeNode {
         else {
             return Err(io::Error::other("the node has no pipes"));
         };
+
         let (stdin, lines) = mpsc::channel::<String>();
         thread::Builder::new().spawn(move || {
             for line in lines {
@@ -60,7 +62,14 @@ impl RealTimeNode {
                 }
             }
         })?;
-        Ok(Self { reaper, node, started, stdin: Some(stdin), stdout: chunks(stdout)?, stderr: chunks(stderr)? })
+        Ok(Self {
+            reaper,
+            node,
+            started,
+            stdin: Some(stdin),
+            stdout: spawn_chunk_reader(stdout)?,
+            stderr: spawn_chunk_reader(stderr)?,
+        })
     }
 
     fn signal(&self, signal: Signal) {
@@ -77,17 +86,19 @@ impl NodeUnderTest for RealTimeNode {
             (Input::End, _) => self.stdin = None,
             (Input::Line(_) | Input::Nothing, _) => {}
         }
+
         let failure = self.node.try_wait().ok().flatten().map(|status| match status.code() {
             Some(code) => NodeFailure::Exited(code),
             None => NodeFailure::Killed(status.signal().unwrap_or(0)),
         });
+
         let timeout = if failure.is_some() || self.stdin.is_none() { DRAIN_TIMEOUT } else { Duration::ZERO };
-        let take = |stream: &Receiver<Vec<u8>>| {
+        let drain_stream = |stream: &Receiver<Vec<u8>>| {
             std::iter::from_fn(|| stream.recv_timeout(timeout).ok()).take(MAX_CHUNKS).collect::<Vec<_>>().concat()
         };
         Output {
-            stdout: take(&self.stdout),
-            stderr: take(&self.stderr),
+            stdout: drain_stream(&self.stdout),
+            stderr: drain_stream(&self.stderr),
             next: Some(now + POLL_INTERVAL),
             began_sync: false,
             failure,
@@ -110,7 +121,7 @@ impl Drop for RealTimeNode {
 }
 
 /// Spawns a thread that reads `pipe` in chunks.
-fn chunks(mut pipe: impl Read + Send + 'static) -> io::Result<Receiver<Vec<u8>>> {
+fn spawn_chunk_reader(mut pipe: impl Read + Send + 'static) -> io::Result<Receiver<Vec<u8>>> {
     let (sender, receiver) = mpsc::sync_channel(MAX_CHUNKS);
     thread::Builder::new().spawn(move || {
         let mut buffer = vec![0; CHUNK_BYTES];

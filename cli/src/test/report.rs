@@ -59,7 +59,7 @@ pub struct FailureReport {
     at_ms: f64,
     report: String,
     #[serde(flatten)]
-    size: Size,
+    size: ScenarioSize,
     /// Whether a second run had the same digest.
     repeats: bool,
     command: String,
@@ -70,12 +70,12 @@ pub struct FailureReport {
 pub struct ShrinkReport {
     file: String,
     #[serde(flatten)]
-    size: Size,
+    size: ScenarioSize,
     command: String,
 }
 
 #[derive(Serialize)]
-struct Size {
+struct ScenarioSize {
     requests: usize,
     faults: usize,
 }
@@ -122,7 +122,7 @@ impl Report {
     }
 
     pub fn to_text(&self) -> String {
-        let mut lines = self.summary();
+        let mut lines = self.summary_lines();
         if self.first_failure.is_none() {
             lines.extend(self.coverage_table());
         }
@@ -130,10 +130,10 @@ impl Report {
             lines.push(traceback);
         }
         if let Some(failure) = &self.first_failure {
-            lines.push(self.repetition(failure));
+            lines.push(self.describe_reproducibility(failure));
         }
         if let Some(file) = &self.journal {
-            lines.push(format!("to see:  quorumscope analyze {} --web", quoted(file)));
+            lines.push(format!("to see:  quorumscope analyze {} --web", shell_quote(file)));
         }
         if let Some(failure) = &self.first_failure {
             if let Some(shrunk) = &failure.shrunk {
@@ -144,7 +144,7 @@ impl Report {
         lines.join("\n") + "\n"
     }
 
-    fn summary(&self) -> Vec<String> {
+    fn summary_lines(&self) -> Vec<String> {
         let Self { time, seeds_failed, seeds_undecided, requests, requests_served, .. } = self;
         let runs = pluralize(self.runs, "run");
         let seconds = self.simulated_ms / 1_000.0;
@@ -193,7 +193,7 @@ impl Report {
         ))
     }
 
-    fn repetition(&self, failure: &FailureReport) -> String {
+    fn describe_reproducibility(&self, failure: &FailureReport) -> String {
         let Some(digest) = &self.digest else {
             return "This run used real time, so the same command will not reproduce it.".into();
         };
@@ -205,9 +205,9 @@ impl Report {
         let shrunk = failure.shrunk.as_ref().map(|shrunk| {
             let before = failure.size.describe();
             let after = shrunk.size.describe();
-            let rest =
+            let caveat =
                 if shrunk.size.requests == 0 { ", besides the write and the reads that end each run" } else { "" };
-            format!("\nIt had {before}. The same check fails with {after}{rest}.")
+            format!("\nIt had {before}. The same check fails with {after}{caveat}.")
         });
         format!("A second run had the same digest, {digest}.{}", shrunk.unwrap_or_default())
     }
@@ -229,7 +229,7 @@ impl FailureReport {
             check,
             at_ms: millis(at),
             report,
-            size: Size::of(scenario),
+            size: ScenarioSize::new(scenario),
             repeats,
             command,
             shrunk,
@@ -239,12 +239,12 @@ impl FailureReport {
 
 impl ShrinkReport {
     pub fn new(scenario: &Scenario, file: &Path, command: String) -> Self {
-        Self { file: file.display().to_string(), size: Size::of(scenario), command }
+        Self { file: file.display().to_string(), size: ScenarioSize::new(scenario), command }
     }
 }
 
-impl Size {
-    fn of(scenario: &Scenario) -> Self {
+impl ScenarioSize {
+    fn new(scenario: &Scenario) -> Self {
         Self { requests: scenario.requests(), faults: scenario.faults() }
     }
 
@@ -258,7 +258,7 @@ fn pluralize(count: u64, noun: &str) -> String {
 }
 
 /// Quotes `word` for a POSIX shell.
-pub fn quoted(word: &str) -> Cow<'_, str> {
+pub fn shell_quote(word: &str) -> Cow<'_, str> {
     // Quoting only fails for NUL, which cannot occur in an argument.
     shlex::try_quote(word).unwrap_or(Cow::Borrowed(word))
 }

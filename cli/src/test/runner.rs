@@ -16,11 +16,12 @@ use tempfile::TempDir;
 
 use self::supervisor::{Disk, SupervisedNode};
 use super::Arguments;
-use super::directories::{Scratch, resolve_paths, shared_files};
+use super::directories::{ScratchDir, resolve_paths, shared_files};
 use super::real_time::RealTimeNode;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 use super::supervisor;
 use crate::failure::Failure;
+use crate::report::EXIT_UNDECIDED;
 
 /// The base of the RNG streams for the random bytes of each process.
 const RNG_STREAM: u64 = 0x_B17E_0000;
@@ -37,7 +38,7 @@ pub struct Runner<'a> {
     /// The user's command with absolute paths.
     command: Vec<String>,
     fields: FieldMap,
-    scratch: Scratch,
+    scratch: ScratchDir,
     is_virtual: bool,
 }
 
@@ -79,11 +80,11 @@ pub struct BecomeNode {
 impl<'a> Runner<'a> {
     /// Uses virtual time unless `--real-time` is set. Warns and falls back to real time if the system lacks support.
     pub fn new(arguments: &'a Arguments, fields: FieldMap) -> Result<Self, Failure> {
-        let scratch = Scratch::new().map_err(|error| no_directory(&error))?;
+        let scratch = ScratchDir::new().map_err(|error| temp_dir_failure(&error))?;
         let mut runner =
             Self { arguments, command: resolve_paths(&arguments.command), fields, scratch, is_virtual: false };
         if !arguments.real_time {
-            let support = supervisor::probe(runner.cluster(1, 0, CrashMode::None)?.environment(NodeIndex(0), 0));
+            let support = supervisor::probe(runner.create_cluster(1, 0, CrashMode::None)?.environment(NodeIndex(0), 0));
             if let Err(reason) = &support {
                 eprintln!("quorumscope: {reason}, so the nodes run in real time; runs cannot be repeated or shrunk");
             }
@@ -99,7 +100,7 @@ impl<'a> Runner<'a> {
     /// In virtual time, pins the calling thread to a core. Concurrent threads must pass distinct values of `number`.
     pub fn pin_thread(&self, number: usize) {
         if self.is_virtual {
-            supervisor::pin(number);
+            supervisor::pin_to_core(number);
         }
     }
 
@@ -109,12 +110,15 @@ impl<'a> Runner<'a> {
         if crashes == CrashMode::Power && !self.is_virtual {
             return Err(Failure::input("power losses need virtual time; in real time, use --crashes kill"));
         }
+
         let command = self.arguments.command.clone();
         let header = Header { nodes, seed, command, is_virtual: self.is_virtual, fields: self.fields.clone() };
         let recognize = |body: &str| journal::recognize(body, &self.fields);
         let options = RunOptions { faults, max_messages: self.arguments.max_messages, recognize: &recognize };
+
         let files_before = shared_files(&self.arguments.command);
-        let result = quorumscope_maelstrom::run(header, scenario, options, &mut self.cluster(nodes, seed, crashes)?);
+        let result =
+            quorumscope_maelstrom::run(header, scenario, options, &mut self.create_cluster(nodes, seed, crashes)?);
         let files_after = shared_files(&self.arguments.command);
         if let Some((file, _)) = files_after.iter().find(|file| !files_before.contains(file)) {
             return Err(Failure::input(format!(
@@ -122,16 +126,19 @@ impl<'a> Runner<'a> {
                  if it holds a node's state"
             )));
         }
+
         match result {
             Ok(run) => Ok(CheckedRun { verdict: journal::verdict(&run.journal), run }),
             Err(HostError::Start(message)) => Err(Failure::input(message)),
-            Err(HostError::Storage(message)) => Err(Failure::with_code(4, format!("seed {seed}: {message}"))),
+            Err(HostError::Storage(message)) => {
+                Err(Failure::with_code(EXIT_UNDECIDED, format!("seed {seed}: {message}")))
+            }
         }
     }
 
-    fn cluster(&self, nodes: u32, seed: u64, crashes: CrashMode) -> Result<Cluster<'_>, Failure> {
+    fn create_cluster(&self, nodes: u32, seed: u64, crashes: CrashMode) -> Result<Cluster<'_>, Failure> {
         let dirs: io::Result<Vec<_>> = (0..nodes).map(|_| self.scratch.create_dir()).collect();
-        let dirs = dirs.map_err(|error| no_directory(&error))?;
+        let dirs = dirs.map_err(|error| temp_dir_failure(&error))?;
         let disks = dirs.iter().map(|dir| Rc::new(RefCell::new(Disk::new(dir.path().to_owned(), crashes)))).collect();
         Ok(Cluster { runner: self, seed, started: Instant::now(), dirs, disks })
     }
@@ -174,7 +181,7 @@ impl Hosts for Cluster<'_> {
     }
 }
 
-fn no_directory(error: &io::Error) -> Failure {
+fn temp_dir_failure(error: &io::Error) -> Failure {
     Failure::environment(format!("cannot create a temporary directory: {error}; set TMPDIR to a writable directory"))
 }
 
@@ -220,7 +227,7 @@ mod supervisor {
         Err(unsupported())
     }
 
-    pub fn pin(_: usize) {}
+    pub fn pin_to_core(_: usize) {}
 
     fn unsupported() -> io::Error {
         io::Error::other("virtual time needs Linux on x86-64")

@@ -24,16 +24,29 @@ pub fn shrink(arguments: &Arguments, runner: &Runner<'_>, run: &FinishedRun, fin
     let try_reproduce = |scenario: &Scenario, faults| -> Option<(Time, FinishedRun)> {
         bar.tick();
         let CheckedRun { run, verdict } = runner.run(scenario, faults).ok()?;
-        verdict.failure.filter(|failure| failure.check == finding.check).map(|failure| (failure.at, run))
+        let failure = verdict.failure?;
+        if failure.check == finding.check { Some((failure.at, run)) } else { None }
     };
 
+    // Spend up to half of the time on finding an episode that fails alone.
     let episodes = run.episodes.iter().rev().filter(|episode| episode.start <= finding.at);
     let seeds = (0..EPISODE_SEEDS).map(|offset| run.scenario.seed ^ offset);
     let attempts = seeds.flat_map(|seed| episodes.clone().map(move |episode| (seed, *episode)));
-    let isolated = attempts.take_while(|_| started.elapsed() < timeout / 2).find_map(|(seed, episode)| {
-        try_reproduce(&arguments.load(run.scenario.nodes, seed), FaultSource::Episode(arguments.faults, episode))
-    });
-    let (failed_at, run) = isolated.as_ref().map_or((finding.at, run), |(at, run)| (*at, run));
+    let mut isolated_failure = None;
+    for (seed, episode) in attempts {
+        if started.elapsed() >= timeout / 2 {
+            break;
+        }
+        let workload = arguments.generate_workload(run.scenario.nodes, seed);
+        isolated_failure = try_reproduce(&workload, FaultSource::Episode(arguments.faults, episode));
+        if isolated_failure.is_some() {
+            break;
+        }
+    }
+    let (failed_at, run) = match &isolated_failure {
+        Some((at, isolated_run)) => (*at, isolated_run),
+        None => (finding.at, run),
+    };
 
     let mut last_digest = run.digest();
     let scenario = quorumscope_maelstrom::shrink(&run.scenario, failed_at, |candidate| {
@@ -45,7 +58,9 @@ pub fn shrink(arguments: &Arguments, runner: &Runner<'_>, run: &FinishedRun, fin
         last_digest = run.digest();
         Trial::Fails(at)
     });
-    let repeats = try_reproduce(&scenario, FaultSource::Replay).is_some_and(|(_, run)| run.digest() == last_digest);
+
+    let is_reproducible =
+        try_reproduce(&scenario, FaultSource::Replay).is_some_and(|(_, run)| run.digest() == last_digest);
     bar.finish_and_clear();
-    repeats.then_some(scenario)
+    if is_reproducible { Some(scenario) } else { None }
 }

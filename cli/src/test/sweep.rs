@@ -9,7 +9,7 @@ use quorumscope_maelstrom::journal::Event;
 
 use super::runner::{CheckedRun, Runner};
 use super::symptoms::{self, Traceback};
-use crate::explore::progress;
+use crate::explore::progress_bar;
 use crate::failure::Failure;
 use crate::parallel;
 
@@ -43,26 +43,27 @@ pub fn sweep(
     keep_going: bool,
     run_seed: &(impl Fn(u64) -> Result<CheckedRun, Failure> + Sync),
 ) -> Result<SweepResult, Failure> {
-    let count = seeds.end - seeds.start;
-    let bar = progress(count);
+    let seed_count = seeds.end - seeds.start;
+    let bar = progress_bar(seed_count);
     bar.tick();
     let run = |thread, seed| {
         runner.pin_thread(thread);
-        let checked = run_seed(seed)?;
-        match symptoms::other_workload(&checked.run.journal) {
+        let checked_run = run_seed(seed)?;
+        match symptoms::detect_other_workload(&checked_run.run.journal) {
             Some(symptom) => Err(Failure::input(format!(
                 "the program {symptom}, so it does not serve lin-kv, the only Maelstrom workload that can be tested"
             ))),
-            None => Ok(checked),
+            None => Ok(checked_run),
         }
     };
-    let ends_sweep = |checked: &CheckedRun| {
-        let is_aborted = checked.run.journal.entries.iter().any(|entry| matches!(entry.event, Event::Aborted(_)));
-        !keep_going && (checked.verdict.failure.is_some() || is_aborted)
+    let ends_sweep = |checked_run: &CheckedRun| {
+        let is_aborted = checked_run.run.journal.entries.iter().any(|entry| matches!(entry.event, Event::Aborted(_)));
+        !keep_going && (checked_run.verdict.failure.is_some() || is_aborted)
     };
+
     let mut result = SweepResult::default();
-    let status = parallel::sweep(seeds, jobs, run, ends_sweep, |checked| {
-        result.add(checked, count == 1);
+    let status = parallel::sweep(seeds, jobs, run, ends_sweep, |checked_run| {
+        result.add(checked_run, seed_count == 1);
         bar.inc(1);
     });
     bar.finish_and_clear();
@@ -70,8 +71,8 @@ pub fn sweep(
 }
 
 impl SweepResult {
-    fn add(&mut self, checked: CheckedRun, is_only_run: bool) {
-        let CheckedRun { run, verdict } = &checked;
+    fn add(&mut self, checked_run: CheckedRun, is_only_run: bool) {
+        let CheckedRun { run, verdict } = &checked_run;
         self.runs += 1;
         if verdict.failure.is_some() {
             self.seeds_failed += 1;
@@ -85,6 +86,7 @@ impl SweepResult {
         self.cas_requests += verdict.cas_requests;
         self.cas_succeeded += verdict.cas_succeeded;
         self.simulated.0 += run.journal.entries.last().map_or(0, |entry| entry.at.0);
+
         for coverage in &verdict.coverage {
             match self.coverage.iter_mut().find(|total| total.check == coverage.check) {
                 Some(total) => {
@@ -94,7 +96,8 @@ impl SweepResult {
                 None => self.coverage.push(coverage.clone()),
             }
         }
-        if let Some(traceback) = symptoms::traceback(&run.journal) {
+
+        if let Some(traceback) = symptoms::first_traceback(&run.journal) {
             self.seeds_with_traceback += 1;
             if self.traceback.as_ref().is_none_or(|first| traceback.seed < first.seed) {
                 self.traceback = Some(traceback);
@@ -103,8 +106,8 @@ impl SweepResult {
 
         let is_reportable = is_only_run || verdict.failure.is_some() || verdict.undecided.is_some();
         let rank = |candidate: &CheckedRun| (candidate.verdict.failure.is_none(), candidate.run.scenario.seed);
-        if is_reportable && self.reported.as_ref().is_none_or(|reported| rank(&checked) < rank(reported)) {
-            self.reported = Some(checked);
+        if is_reportable && self.reported.as_ref().is_none_or(|reported| rank(&checked_run) < rank(reported)) {
+            self.reported = Some(checked_run);
         }
     }
 }

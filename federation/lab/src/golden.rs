@@ -9,19 +9,21 @@ use std::ops::Range;
 use crate::sim::Report;
 use crate::sweep::is_whole;
 
-/// Returns the seeds to run: `0..count`, or only the first eight in the quick test tier.
+const QUICK_TIER_SEEDS: u64 = 8;
+
+/// Returns the seeds to run: `0..count`, or only the first few in the quick test tier.
 pub fn seeds(count: u64) -> Range<u64> {
-    0..if is_whole() { count } else { count.min(8) }
+    0..if is_whole() { count } else { count.min(QUICK_TIER_SEEDS) }
 }
 
 /// Formats the golden line of one run.
-pub fn line<I, C, L>(name: &str, report: &Report<I, C, L>) -> String {
-    format!("{name} {} {} {}\n", report.digest, report.events, report.ended.0)
+pub fn format_line<I, C, L>(name: &str, report: &Report<I, C, L>) -> String {
+    format!("{name} {} {} {}\n", report.digest, report.events, report.ended_at.0)
 }
 
 /// Compares `lines` with `digests-<kind>.txt`. The quick test tier may omit lines.
-#[expect(clippy::disallowed_methods, reason = "the files judge runs, and change none")]
-pub fn check(kind: &str, lines: &str) {
+#[expect(clippy::disallowed_methods, reason = "the golden files do not affect any run")]
+pub fn assert_matches_file(kind: &str, lines: &str) {
     let path = format!("{}/../../tests/golden/digests-{kind}.txt", env!("CARGO_MANIFEST_DIR"));
     let text = format!("# run, digest, events, end in microseconds\n{lines}");
     if is_whole() && std::env::var_os("BLESS").is_some() {

@@ -19,7 +19,7 @@ const GOLDEN_SHARDS: &str = concat!(
 );
 
 fn check<I, C, L>(golden: &str, name: &str, report: &Report<I, C, L>) {
-    let line = format!("{name} {} {} {}", report.digest, report.events, report.ended.0);
+    let line = format!("{name} {} {} {}", report.digest, report.events, report.ended_at.0);
     assert!(golden.lines().any(|golden| golden == line), "{line}");
 }
 

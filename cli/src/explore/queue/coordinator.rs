@@ -9,9 +9,9 @@ use indicatif::ProgressBar;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::ledger::{ClaimOutcome, Ledger, MAX_CLAIMS};
-use super::{COORDINATORS, CoordinatorResponse, JOBS, Job, Request, Server, encode};
+use super::{COORDINATOR_SUBJECT_PREFIX, CoordinatorResponse, JOB_SUBJECT_PREFIX, Job, Request, Server, encode};
 use crate::explore::search::{ENGINE, SearchPlan};
-use crate::explore::sweep::{SweepResult, progress};
+use crate::explore::sweep::{SweepResult, progress_bar};
 use crate::failure::Failure;
 use crate::runtime::block_on;
 
@@ -24,7 +24,7 @@ struct Coordinator<'a> {
     ledger: Ledger,
     /// The NATS subject for this sweep's jobs.
     subject: String,
-    bar: ProgressBar,
+    progress_bar: ProgressBar,
 }
 
 /// Distributes all seeds to workers and waits for the results.
@@ -32,17 +32,18 @@ pub(in crate::explore) fn coordinate(url: &str, search_plan: &SearchPlan) -> Res
     block_on(async {
         let started = Instant::now();
         let server = Server::connect(url).await?;
-        let queue = server.queue().await?;
-        let id: String = server.client.new_inbox().chars().filter(char::is_ascii_alphanumeric).collect();
+        let queue = server.get_or_create_queue().await?;
+        let sweep_id: String = server.client.new_inbox().chars().filter(char::is_ascii_alphanumeric).collect();
         let mut coordinator = Coordinator {
             ledger: Ledger::new(search_plan.seeds.clone(), search_plan.search.keep_going),
-            subject: format!("{JOBS}{id}"),
-            bar: progress(search_plan.seeds.end - search_plan.seeds.start),
+            subject: format!("{JOB_SUBJECT_PREFIX}{sweep_id}"),
+            progress_bar: progress_bar(search_plan.seeds.end - search_plan.seeds.start),
             server,
             search_plan,
         };
-        let outcome = coordinator.serve(format!("{COORDINATORS}{id}")).await;
-        coordinator.bar.finish_and_clear();
+
+        let outcome = coordinator.serve(format!("{COORDINATOR_SUBJECT_PREFIX}{sweep_id}")).await;
+        coordinator.progress_bar.finish_and_clear();
         // Best-effort cleanup: workers also drop the jobs of a coordinator that has exited.
         let _ = timeout(CHECK_INTERVAL, queue.purge().filter(&coordinator.subject)).await;
         outcome.map(|()| SweepResult {
@@ -61,10 +62,11 @@ impl Coordinator<'_> {
         if let Some(seeds) = self.ledger.next_job() {
             self.publish(seeds).await?;
         }
-        let name = &self.server.name;
+        let server_name = &self.server.name;
         self.print_note(&format!(
-            "waiting for workers; start `quorumscope explore --worker --nats {name}` on each machine"
+            "waiting for workers; start `quorumscope explore --worker --nats {server_name}` on each machine"
         ));
+
         let mut checks = interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while !self.ledger.is_finished() {
@@ -104,7 +106,7 @@ impl Coordinator<'_> {
             },
             Request::Result { seeds, tally, took } => {
                 self.ledger.record_result(&seeds, tally.map_err(Failure::input)?, took);
-                self.bar.set_position(self.ledger.tally().runs);
+                self.progress_bar.set_position(self.ledger.tally().runs);
                 Ok(CoordinatorResponse::Done)
             }
         }
@@ -116,10 +118,10 @@ impl Coordinator<'_> {
         if !self.server.is_connected() {
             return;
         }
-        let Ok(queue) = self.server.queue().await else { return };
-        let last = queue.get_last_raw_message_by_subject(&self.subject).await;
-        if last.is_err_and(|error| error.kind() == LastRawMessageErrorKind::NoMessageFound) {
-            for seeds in self.ledger.open() {
+        let Ok(queue) = self.server.get_or_create_queue().await else { return };
+        let last_job = queue.get_last_raw_message_by_subject(&self.subject).await;
+        if last_job.is_err_and(|error| error.kind() == LastRawMessageErrorKind::NoMessageFound) {
+            for seeds in self.ledger.open_jobs() {
                 if self.publish(seeds).await.is_err() {
                     return;
                 }
@@ -129,11 +131,11 @@ impl Coordinator<'_> {
 
     async fn publish(&self, seeds: Range<u64>) -> Result<(), Failure> {
         let job = encode(&Job { engine: ENGINE.into(), seeds });
-        let stored = async { self.server.jetstream.publish(self.subject.clone(), job.into()).await?.await };
-        stored.await.map(drop).map_err(|error| self.server.queue_error(&error))
+        let store_job = async { self.server.jetstream.publish(self.subject.clone(), job.into()).await?.await };
+        store_job.await.map(drop).map_err(|error| self.server.queue_error(&error))
     }
 
     fn print_note(&self, text: &str) {
-        self.bar.suspend(|| eprintln!("quorumscope: {text}"));
+        self.progress_bar.suspend(|| eprintln!("quorumscope: {text}"));
     }
 }

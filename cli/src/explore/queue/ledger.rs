@@ -26,7 +26,7 @@ pub(super) struct Ledger {
     unassigned: Range<u64>,
     keep_going: bool,
     /// The jobs without a result, keyed by their first seed.
-    open: BTreeMap<u64, OpenJob>,
+    open_jobs: BTreeMap<u64, OpenJob>,
     tally: Tally,
     /// The total time that workers spent on the runs in `tally`.
     work_time: Duration,
@@ -52,7 +52,7 @@ impl Ledger {
         Self {
             unassigned: seeds,
             keep_going,
-            open: BTreeMap::new(),
+            open_jobs: BTreeMap::new(),
             tally: Tally::default(),
             work_time: Duration::ZERO,
         }
@@ -60,7 +60,7 @@ impl Ledger {
 
     /// Returns the next job to enqueue, or `None` if no seeds are left or enough jobs are unclaimed.
     pub(super) fn next_job(&mut self) -> Option<Range<u64>> {
-        let unclaimed_jobs = self.open.values().filter(|job| job.claims == 0).count();
+        let unclaimed_jobs = self.open_jobs.values().filter(|job| job.claims == 0).count();
         if self.unassigned.is_empty() || unclaimed_jobs >= WAITING_JOBS {
             return None;
         }
@@ -75,23 +75,23 @@ impl Ledger {
 
         let job = self.unassigned.start..self.unassigned.start + size;
         self.unassigned.start = job.end;
-        self.open.insert(job.start, OpenJob { end: job.end, claims: 0 });
+        self.open_jobs.insert(job.start, OpenJob { end: job.end, claims: 0 });
         Some(job)
     }
 
     /// Records a worker's claim on `seeds` and decides whether it may run them.
     pub(super) fn claim(&mut self, seeds: &Range<u64>) -> ClaimOutcome {
-        let Some(job) = self.job(seeds) else { return ClaimOutcome::NotNeeded };
+        let Some(job) = self.find_open_job(seeds) else { return ClaimOutcome::NotNeeded };
         job.claims += 1;
         if job.claims > MAX_CLAIMS { ClaimOutcome::TooManyClaims } else { ClaimOutcome::Granted }
     }
 
     /// Counts the first complete result of a job, and ignores all others.
     pub(super) fn record_result(&mut self, seeds: &Range<u64>, tally: Tally, elapsed: Duration) {
-        if self.job(seeds).is_none() || !tally.is_consistent(seeds, self.keep_going) {
+        if self.find_open_job(seeds).is_none() || !tally.is_consistent(seeds, self.keep_going) {
             return;
         }
-        self.open.remove(&seeds.start);
+        self.open_jobs.remove(&seeds.start);
         self.tally.add(tally);
         self.work_time = self.work_time.saturating_add(elapsed);
         // Lower ranges stay open, because one of them may hold the first failure.
@@ -99,25 +99,25 @@ impl Ledger {
             && let Some(failed_seed) = self.tally.first_failed
         {
             self.unassigned.end = self.unassigned.start;
-            self.open.retain(|first, _| *first < failed_seed);
+            self.open_jobs.retain(|first_seed, _| *first_seed < failed_seed);
         }
     }
 
     /// Returns the jobs that have no result yet.
-    pub(super) fn open(&self) -> Vec<Range<u64>> {
-        self.open.iter().map(|(first, job)| *first..job.end).collect()
+    pub(super) fn open_jobs(&self) -> Vec<Range<u64>> {
+        self.open_jobs.iter().map(|(first_seed, job)| *first_seed..job.end).collect()
     }
 
     pub(super) fn is_finished(&self) -> bool {
-        self.unassigned.is_empty() && self.open.is_empty()
+        self.unassigned.is_empty() && self.open_jobs.is_empty()
     }
 
     pub(super) fn tally(&self) -> &Tally {
         &self.tally
     }
 
-    fn job(&mut self, seeds: &Range<u64>) -> Option<&mut OpenJob> {
-        self.open.get_mut(&seeds.start).filter(|job| job.end == seeds.end)
+    fn find_open_job(&mut self, seeds: &Range<u64>) -> Option<&mut OpenJob> {
+        self.open_jobs.get_mut(&seeds.start).filter(|job| job.end == seeds.end)
     }
 }
 
@@ -128,13 +128,13 @@ mod tests {
     use super::*;
 
     /// The result of a worker for which every 97th seed from 500 on fails.
-    fn result(seeds: &Range<u64>, keep_going: bool) -> Tally {
+    fn worker_tally(seeds: &Range<u64>, keep_going: bool) -> Tally {
         let mut tally = Tally::default();
         for seed in seeds.clone() {
-            let failed = (seed >= 500 && seed % 97 == 0).then_some(seed);
-            let seeds_failed = failed.is_some().into();
-            tally.add(Tally { runs: 1, events: seed, seeds_failed, first_failed: failed, ..Tally::default() });
-            if failed.is_some() && !keep_going {
+            let failed_seed = (seed >= 500 && seed % 97 == 0).then_some(seed);
+            let seeds_failed = failed_seed.is_some().into();
+            tally.add(Tally { runs: 1, events: seed, seeds_failed, first_failed: failed_seed, ..Tally::default() });
+            if failed_seed.is_some() && !keep_going {
                 break;
             }
         }
@@ -145,22 +145,22 @@ mod tests {
     #[test]
     fn ledger_tolerates_duplicate_late_and_lost_results() {
         for (round, keep_going) in (0..100).zip([true, false].into_iter().cycle()) {
-            let mut random = Rng::new(round, 1);
+            let mut rng = Rng::new(round, 1);
             let seeds = 3..2_000;
             let mut ledger = Ledger::new(seeds.clone(), keep_going);
             let mut queue = Vec::new();
             while !ledger.is_finished() {
                 queue.extend(std::iter::from_fn(|| ledger.next_job()));
                 if queue.is_empty() {
-                    queue = ledger.open();
+                    queue = ledger.open_jobs();
                 }
-                let job = queue.swap_remove(random.below(queue.len() as u64) as usize);
+                let job = queue.swap_remove(rng.below(queue.len() as u64) as usize);
                 ledger.claim(&job);
-                for _ in 0..random.below(3) {
-                    ledger.record_result(&job, result(&job, keep_going), Duration::from_millis(random.below(3_000)));
+                for _ in 0..rng.below(3) {
+                    ledger.record_result(&job, worker_tally(&job, keep_going), Duration::from_millis(rng.below(3_000)));
                 }
             }
-            let expected = result(&seeds, keep_going);
+            let expected = worker_tally(&seeds, keep_going);
             assert_eq!(ledger.tally().first_failed, expected.first_failed);
             assert!(!keep_going || *ledger.tally() == expected, "round {round}");
         }
@@ -169,8 +169,8 @@ mod tests {
     #[test]
     fn job_size_adapts_to_worker_speed() {
         let mut ledger = Ledger::new(0..1_000_000, true);
-        let first = ledger.next_job().unwrap();
-        ledger.record_result(&first, result(&first, true), Duration::from_millis(250));
+        let first_job = ledger.next_job().unwrap();
+        ledger.record_result(&first_job, worker_tally(&first_job, true), Duration::from_millis(250));
         assert_eq!(ledger.next_job(), Some(8..8 + 320));
     }
 
@@ -178,8 +178,8 @@ mod tests {
     fn ledger_ignores_incomplete_result() {
         let mut ledger = Ledger::new(0..8, true);
         let job = ledger.next_job().unwrap();
-        ledger.record_result(&job, result(&(0..7), true), JOB_DURATION);
-        assert_eq!(ledger.open(), [job]);
+        ledger.record_result(&job, worker_tally(&(0..7), true), JOB_DURATION);
+        assert_eq!(ledger.open_jobs(), [job]);
     }
 
     #[test]

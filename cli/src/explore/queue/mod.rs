@@ -25,16 +25,16 @@ use super::tally::Tally;
 use crate::failure::Failure;
 use crate::nats::Url;
 pub(super) use coordinator::coordinate;
-pub(super) use worker::work;
+pub(super) use worker::run_worker;
 
 /// All sweeps share this stream.
 const STREAM: &str = "QUORUMSCOPE_EXPLORE";
 
 /// The subject prefix for jobs. The sweep's id is appended.
-const JOBS: &str = "quorumscope.explore.jobs.";
+const JOB_SUBJECT_PREFIX: &str = "quorumscope.explore.jobs.";
 
 /// The subject prefix on which coordinators listen. The sweep's id is appended.
-const COORDINATORS: &str = "quorumscope.explore.coordinators.";
+const COORDINATOR_SUBJECT_PREFIX: &str = "quorumscope.explore.coordinators.";
 
 /// The server expires a job after this time. A coordinator that still needs the job republishes it.
 const JOB_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
@@ -86,8 +86,8 @@ impl Server {
     /// Connects to the server. Fails if the first attempt fails; after that, the client reconnects indefinitely.
     async fn connect(url: &str) -> Result<Self, Failure> {
         let url = Url::parse(url)?;
-        let name = url.name();
-        let options = url.options();
+        let name = url.redacted();
+        let options = url.connect_options();
         let disconnect_message = format!("quorumscope: lost the connection to {name}; work resumes after reconnecting");
         let options = options.name("quorumscope explore").ping_interval(PING_INTERVAL).event_callback(move |event| {
             if event == Event::Disconnected {
@@ -95,7 +95,7 @@ impl Server {
             }
             async {}
         });
-        let client = options.connect(url.0.clone()).await.map_err(|error| url.failure(&error))?;
+        let client = options.connect(url.0.clone()).await.map_err(|error| url.connect_failure(&error))?;
         let jetstream = jetstream::new(client.clone());
         // Ignore `Other` errors, which are caused by fields that old servers omit.
         if let Err(error) = jetstream.query_account().await
@@ -108,10 +108,10 @@ impl Server {
     }
 
     /// Returns the work queue, creating it if it is missing (for example after the server has lost its storage).
-    async fn queue(&self) -> Result<stream::Stream, Failure> {
+    async fn get_or_create_queue(&self) -> Result<stream::Stream, Failure> {
         let config = stream::Config {
             name: STREAM.into(),
-            subjects: vec![format!("{JOBS}*")],
+            subjects: vec![format!("{JOB_SUBJECT_PREFIX}*")],
             retention: stream::RetentionPolicy::WorkQueue,
             max_age: JOB_LIFETIME,
             ..Default::default()

@@ -20,7 +20,7 @@ use crate::serve::{self, ServeError};
 /// The file in the cluster directory with the daemons' token for the relay. Each start replaces it.
 const TOKEN_FILE: &str = "web.token";
 
-const ONE_GROUP: &str = "the page cannot show shards or a federation; remove --web";
+const MULTI_GROUP_UNSUPPORTED: &str = "the page cannot show shards or a federation; remove --web";
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Live view")]
@@ -76,8 +76,9 @@ impl Server {
     pub fn start(self, dir: &Path, daemons: &[NodeConfig]) -> Result<LiveView, Failure> {
         let Self { relay, tokens } = self;
         if daemons.iter().any(|daemon| daemon.cluster.shards.is_some() || daemon.cluster.agents.is_some()) {
-            return Err(Failure::input(ONE_GROUP));
+            return Err(Failure::input(MULTI_GROUP_UNSUPPORTED));
         }
+
         let address = serve::reachable(relay.address());
         let url = format!("ws://{address}{PEER_PATH}");
         let file = dir.join(TOKEN_FILE);
@@ -89,6 +90,7 @@ impl Server {
             .map_err(|error| Failure::input(error.to_string()))?;
         relay.watch(ROOM, host.cluster().clone());
         let link = format!("http://{address}/#live={ROOM}&token={}", tokens.controller);
+
         tokio::spawn(host.run());
         tokio::spawn(async {
             let relay = relay.with_presenter(PresenterChannels::default(), tokens);
@@ -96,6 +98,7 @@ impl Server {
                 super::print_line(&format!("The page is no longer served: {error}"));
             }
         });
+
         let environment = vec![
             ("QUORUMSCOPE_RELAY_URL", url.into()),
             ("QUORUMSCOPE_RELAY_TOKEN_FILE", token_file.into()),

@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 
 use crate::report::Output;
 
-pub(super) fn entry(Entry { key, revision, value, ttl }: &Entry) -> Output {
+pub(super) fn format_entry(Entry { key, revision, value, ttl }: &Entry) -> Output {
     let ttl_ms = ttl.map(|ttl| ttl.as_millis() as u64);
     let json = with_value(json!({ "key": key, "revision": revision, "ttl_ms": ttl_ms }), value);
     Output::new(json, format!("{}\t{revision}\t{}", escape(key.as_bytes()), escape(value)))
 }
 
-pub(super) fn change(WatchEvent { key, revision, kind }: &WatchEvent) -> Output {
+pub(super) fn format_change(WatchEvent { key, revision, kind }: &WatchEvent) -> Output {
     let (kind, value) = match kind {
         WatchEventKind::Set(value) => ("set", Some(value)),
         WatchEventKind::Delete => ("delete", None),

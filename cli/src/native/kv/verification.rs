@@ -26,7 +26,7 @@ impl Options {
         }
         // The file's token may have more permissions than the credential that was asked for.
         if self.credential_file.is_some()
-            && let Some(request) = unverified(command)
+            && let Some(request) = describe_if_unverifiable(command)
         {
             return Err(Failure::input(format!(
                 "{request} needs a token; use --token-file instead of --credential-file"
@@ -37,7 +37,7 @@ impl Options {
 }
 
 /// Describes `command` if its results cannot be verified.
-fn unverified(command: &Command) -> Option<&'static str> {
+fn describe_if_unverifiable(command: &Command) -> Option<&'static str> {
     match command {
         Command::Watch { .. } => Some("a watch"),
         Command::Get { consistency: Consistency::Stale, .. }
@@ -49,14 +49,14 @@ fn unverified(command: &Command) -> Option<&'static str> {
 /// Warns if a verifying client cannot verify the results of `command`.
 pub(super) fn warn_if_unverified(config: &ClientConfig, command: &Command) {
     if config.trust.is_some()
-        && let Some(request) = unverified(command)
+        && let Some(request) = describe_if_unverifiable(command)
     {
         eprintln!("quorumscope: warning: {request} is not verified: it sends the token to one replica and trusts it");
     }
 }
 
 /// Names the replicas whose responses failed, and reports a membership change that `client.toml` lacks.
-pub(super) fn report(config: &ClientConfig, client: &Client) {
+pub(super) fn print_warnings(config: &ClientConfig, client: &Client) {
     for failure in client.take_failures() {
         eprintln!("quorumscope: warning: {failure}");
     }

@@ -87,13 +87,13 @@ impl Disk {
 
     /// Returns one path for each regular file in the directory. Omits symbolic links, and files with a hard link
     /// outside the directory.
-    pub fn own_files(&self) -> io::Result<Vec<PathBuf>> {
-        let mut links = BTreeMap::<u64, u64>::new();
+    pub fn regular_files(&self) -> io::Result<Vec<PathBuf>> {
+        let mut link_counts = BTreeMap::<u64, u64>::new();
         let mut paths = Vec::new();
         for entry in WalkDir::new(&self.dir).follow_root_links(false).same_file_system(true).sort_by_file_name() {
             let entry = entry?;
             let metadata = entry.metadata()?;
-            let link_count = links.entry(metadata.ino()).or_default();
+            let link_count = link_counts.entry(metadata.ino()).or_default();
             *link_count += 1;
             if metadata.is_file() && *link_count == metadata.nlink() {
                 paths.push(entry.into_path());
@@ -105,18 +105,18 @@ impl Disk {
     /// Implements `Hosts::lose_power`. No process of the node may be running.
     pub fn lose_power(&mut self, mut loss: PowerLoss) -> io::Result<Vec<(String, u64)>> {
         let mut losses = Vec::new();
-        for path in self.own_files()? {
+        for path in self.regular_files()? {
             let TrackedFile { file, durable, syncing } = self.track(&path)?;
             syncing.clear();
             let current = Image::read(file)?;
             if current == *durable {
                 continue;
             }
-            let bytes = revert(&open_for_writing(&path)?, &current, durable, &mut loss)?;
+            let lost_bytes = revert(&open_for_writing(&path)?, &current, durable, &mut loss)?;
             // Whatever has survived is on the disk.
             *durable = Image::read(file)?;
-            if bytes > 0 {
-                losses.push((path.strip_prefix(&self.dir).unwrap_or(&path).display().to_string(), bytes));
+            if lost_bytes > 0 {
+                losses.push((path.strip_prefix(&self.dir).unwrap_or(&path).display().to_string(), lost_bytes));
             }
         }
         Ok(losses)
@@ -129,6 +129,7 @@ impl Disk {
             .values()
             .flat_map(|tracked| tracked.syncing.iter().map(|(_, image)| image).chain([&tracked.durable]));
         check_size(images.map(|image| image.chunks.len()).sum())?;
+
         let file = File::open(path)?;
         let entry = self.files.entry(file.metadata()?.ino());
         Ok(entry.or_insert(TrackedFile { file, durable: Image::default(), syncing: VecDeque::new() }))
@@ -179,20 +180,24 @@ fn revert(file: &File, current: &Image, durable: &Image, loss: &mut PowerLoss) -
         PowerLoss::Torn(rng) => rng.below(2) == 0,
     };
     let length = if is_lost() { durable.length } else { current.length };
-    let common = length.min(current.length);
-    let mut lost = length.abs_diff(current.length);
-    for chunk in current.chunks.keys().chain(durable.chunks.keys()).copied().collect::<BTreeSet<_>>() {
-        let sectors = current.sectors(chunk).zip(durable.sectors(chunk));
-        for (offset, (new, old)) in (chunk..length).step_by(SECTOR_BYTES).zip(sectors) {
+    let common_length = length.min(current.length);
+    let mut lost_bytes = length.abs_diff(current.length);
+
+    let chunk_offsets: BTreeSet<u64> = current.chunks.keys().chain(durable.chunks.keys()).copied().collect();
+    for chunk_offset in chunk_offsets {
+        let sectors = current.sectors(chunk_offset).zip(durable.sectors(chunk_offset));
+        for (offset, (new, old)) in (chunk_offset..length).step_by(SECTOR_BYTES).zip(sectors) {
             // If a truncation is lost, the data after it returns.
             if new != old && (offset >= current.length || is_lost()) {
                 file.write_all_at(old, offset)?;
-                lost += (offset..common).zip(new.iter().zip(old)).filter(|(_, (new, old))| new != old).count() as u64;
+                let compared_bytes = common_length.saturating_sub(offset) as usize;
+                let byte_pairs = new.iter().zip(old).take(compared_bytes);
+                lost_bytes += byte_pairs.filter(|(new, old)| new != old).count() as u64;
             }
         }
     }
     file.set_len(length)?;
-    Ok(lost)
+    Ok(lost_bytes)
 }
 
 /// Opens a file even if the node has made it read-only.

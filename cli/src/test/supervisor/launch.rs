@@ -20,8 +20,8 @@ use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule, TargetArch,
 };
 
-use super::sync::WRITES;
-use super::syscalls::TRAPPED;
+use super::sync::WRITE_SYSCALLS;
+use super::syscalls::TRAPPED_SYSCALLS;
 use super::{Disk, SupervisedNode};
 use crate::test::runner::Environment;
 
@@ -44,12 +44,14 @@ pub fn launch(command: &[String], disk: &Disk) -> io::Result<Launcher> {
         launcher.arg("--trap-writes");
     }
     launcher.arg("--").args(command).current_dir(&disk.dir).env("PWD", &disk.dir).process_group(0);
+
     let mut child = launcher.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let root = Pid::from_raw(child.id().cast_signed());
     // `spawn` returns during the launcher's exec. Wait for its first byte, so that the next exec is the program's.
     if let Some(stdout) = &mut child.stdout {
         stdout.read_exact(&mut [0])?;
     }
+
     let options = Options::PTRACE_O_TRACESECCOMP
         | Options::PTRACE_O_TRACECLONE
         | Options::PTRACE_O_TRACEFORK
@@ -61,6 +63,7 @@ pub fn launch(command: &[String], disk: &Disk) -> io::Result<Launcher> {
         child.wait()?;
         return Err(io::Error::other(format!("ptrace is forbidden ({error})")));
     }
+
     let (Some(mut stdin), Some(stdout), Some(stderr)) = (child.stdin, child.stdout, child.stderr) else {
         return Err(io::Error::other("the launcher has no pipes"));
     };
@@ -72,27 +75,29 @@ pub fn launch(command: &[String], disk: &Disk) -> io::Result<Launcher> {
 /// Runs in the launcher: installs the filter and execs the program. Returns only on failure.
 pub fn become_node(command: &[String], traps_writes: bool) -> io::Result<Infallible> {
     rustix::io::write(io::stdout(), b"\n")?;
-    let (Some((program, arguments)), 1) = (command.split_first(), rustix::io::read(io::stdin(), &mut [0])?) else {
+    let received_bytes = rustix::io::read(io::stdin(), &mut [0])?;
+    let (Some((program, arguments)), 1) = (command.split_first(), received_bytes) else {
         return Err(io::Error::other("only quorumscope test starts this command"));
     };
+
     // Some containers forbid these two calls. Most programs are deterministic without them, and a rerun checks that.
     let _ = personality::set(Persona::ADDR_NO_RANDOMIZE);
     let _ = set_time_stamp_counter_readability(TimeStampCounterReadability::RaiseSIGSEGV);
-    let filter = filter(traps_writes).map_err(io::Error::other)?;
+    let filter = build_seccomp_filter(traps_writes).map_err(io::Error::other)?;
     seccompiler::apply_filter(&filter).map_err(io::Error::other)?;
     Err(Command::new(program).args(arguments).exec())
 }
 
-fn filter(traps_writes: bool) -> Result<BpfProgram, seccompiler::BackendError> {
+fn build_seccomp_filter(traps_writes: bool) -> Result<BpfProgram, seccompiler::BackendError> {
     // Most writes go to stdout and stderr, and trapping those would only cost time.
     let is_other_descriptor =
         SeccompRule::new(vec![SeccompCondition::new(0, SeccompCmpArgLen::Dword, SeccompCmpOp::Gt, 2)?])?;
     let mut rules = BTreeMap::new();
-    for call in TRAPPED {
+    for call in TRAPPED_SYSCALLS {
         rules.insert(*call, Vec::new());
     }
     if traps_writes {
-        for call in WRITES {
+        for call in WRITE_SYSCALLS {
             rules.insert(call, vec![is_other_descriptor.clone()]);
         }
     }
@@ -107,11 +112,11 @@ pub fn probe(environment: Environment) -> io::Result<()> {
 /// Pins the calling thread and its nodes to one core, `offset` cores after that of the first caller.
 ///
 /// This avoids a cross-core wake-up for each ptrace stop, and the program sees one core on every machine.
-pub fn pin(offset: usize) {
+pub fn pin_to_core(offset: usize) {
     static FIRST_CORE: std::sync::OnceLock<usize> = std::sync::OnceLock::new();
-    let Ok(allowed) = sched_getaffinity(None) else { return };
-    let first = *FIRST_CORE.get_or_init(sched_getcpu);
-    let cores = (first..CpuSet::MAX_CPU).chain(0..first).filter(|core| allowed.is_set(*core));
+    let Ok(allowed_cores) = sched_getaffinity(None) else { return };
+    let first_core = *FIRST_CORE.get_or_init(sched_getcpu);
+    let cores = (first_core..CpuSet::MAX_CPU).chain(0..first_core).filter(|core| allowed_cores.is_set(*core));
     let mut affinity = CpuSet::new();
     if let Some(core) = cores.cycle().nth(offset) {
         affinity.set(core);

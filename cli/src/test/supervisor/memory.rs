@@ -25,14 +25,14 @@ impl Memory {
         process_vm_writev(self.0, &[IoSlice::new(bytes)], &remote).map(drop)
     }
 
-    pub fn word(self, address: u64) -> nix::Result<u64> {
+    pub fn read_word(self, address: u64) -> nix::Result<u64> {
         self.read(address).map(u64::from_ne_bytes)
     }
 
     /// Reads a `timespec` or a `timeval` as nanoseconds. `unit_ns` is the unit of its second field.
-    pub fn time_ns(self, address: u64, unit_ns: u64) -> nix::Result<u64> {
-        let seconds = self.word(address)?;
-        let fraction = self.word(address.wrapping_add(8))?;
+    pub fn read_time_ns(self, address: u64, unit_ns: u64) -> nix::Result<u64> {
+        let seconds = self.read_word(address)?;
+        let fraction = self.read_word(address.wrapping_add(8))?;
         Ok(seconds.saturating_mul(NS_PER_SECOND).saturating_add(fraction.saturating_mul(unit_ns)))
     }
 

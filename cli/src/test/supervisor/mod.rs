@@ -26,7 +26,7 @@ use quorumscope_maelstrom::{Input, NodeFailure, NodeUnderTest, Output};
 
 use super::runner::Environment;
 pub use disk::Disk;
-pub use launch::{become_node, pin, probe};
+pub use launch::{become_node, pin_to_core, probe};
 use tree::ProcessTree;
 use watchdog::Watchdog;
 
@@ -36,7 +36,7 @@ pub struct SupervisedNode {
     watchdog: Watchdog,
     stdin: Option<ChildStdin>,
     /// Input that did not fit into the pipe yet.
-    unsent: VecDeque<u8>,
+    pending_input: VecDeque<u8>,
 }
 
 impl SupervisedNode {
@@ -49,26 +49,26 @@ impl SupervisedNode {
             let (_, reason) = watchdog.take_output();
             return Err(io::Error::other(String::from_utf8_lossy(&reason).trim()));
         }
-        Ok(Self { tree, watchdog, stdin: Some(stdin), unsent: VecDeque::new() })
+        Ok(Self { tree, watchdog, stdin: Some(stdin), pending_input: VecDeque::new() })
     }
 
     /// Writes pending input to the pipe. Returns whether any bytes were written.
-    fn feed(&mut self) -> bool {
-        if self.unsent.is_empty() {
+    fn write_pending_input(&mut self) -> bool {
+        if self.pending_input.is_empty() {
             return false;
         }
         let Some(stdin) = &mut self.stdin else { return false };
-        let written = stdin.write(self.unsent.make_contiguous()).unwrap_or(0);
-        self.unsent.drain(..written);
+        let written = stdin.write(self.pending_input.make_contiguous()).unwrap_or(0);
+        self.pending_input.drain(..written);
         written > 0
     }
 
     fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, NodeFailure> {
-        self.feed();
+        self.write_pending_input();
         loop {
-            let next = self.tree.run_until_idle(now)?;
-            if !self.feed() {
-                return Ok(next);
+            let next_deadline = self.tree.run_until_idle(now)?;
+            if !self.write_pending_input() {
+                return Ok(next_deadline);
             }
         }
     }
@@ -79,17 +79,17 @@ impl NodeUnderTest for SupervisedNode {
         match input {
             Input::Nothing => {}
             Input::Line(line) => {
-                self.unsent.extend(line.as_bytes());
-                self.unsent.push_back(b'\n');
+                self.pending_input.extend(line.as_bytes());
+                self.pending_input.push_back(b'\n');
             }
             Input::End => self.stdin = None,
         }
-        let (next, failure) = match self.run_until_idle(now) {
-            Ok(next) => (next, None),
+        let (next_deadline, failure) = match self.run_until_idle(now) {
+            Ok(next_deadline) => (next_deadline, None),
             Err(failure) => (None, Some(failure)),
         };
         let (stdout, stderr) = self.watchdog.take_output();
         let began_sync = std::mem::take(&mut self.tree.began_sync);
-        Output { stdout, stderr, next, began_sync, failure: self.watchdog.verdict().or(failure) }
+        Output { stdout, stderr, next: next_deadline, began_sync, failure: self.watchdog.verdict().or(failure) }
     }
 }

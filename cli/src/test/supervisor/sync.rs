@@ -19,10 +19,13 @@ use super::tree::ProcessTree;
 use super::wait::{Thread, Wait};
 
 /// The calls that sync if their descriptor has `O_DSYNC` or `O_SYNC`. They are trapped only for power losses.
-pub const WRITES: [i64; 5] =
+pub const WRITE_SYSCALLS: [i64; 5] =
     [libc::SYS_write, libc::SYS_writev, libc::SYS_pwrite64, libc::SYS_pwritev, libc::SYS_pwritev2];
 
 const SYNC_NS: u64 = SYNC_TIME.0 * 1_000;
+
+const IOVEC_BYTES: u64 = 16;
+const IOVEC_LENGTH_OFFSET: u64 = 8;
 
 /// A synchronous write that the kernel is about to execute.
 pub struct SyncWrite {
@@ -33,12 +36,12 @@ pub struct SyncWrite {
 
 impl ProcessTree {
     /// Handles `fsync` and `fdatasync`.
-    pub fn fsync(&mut self, thread: &Thread) -> Reply {
+    pub fn on_fsync(&mut self, thread: &Thread) -> Reply {
         self.sync_file(descriptor_path(thread))
     }
 
     /// Handles `msync`. The whole file becomes durable, which can hide a bug but cannot fail a correct program.
-    pub fn msync(&mut self, thread: &Thread, address: u64, flags: i32) -> Reply {
+    pub fn on_msync(&mut self, thread: &Thread, address: u64, flags: i32) -> Reply {
         if flags & libc::MS_SYNC == 0 {
             return Reply::Pass;
         }
@@ -49,19 +52,19 @@ impl ProcessTree {
     }
 
     /// Handles `sync` and `syncfs`.
-    pub fn sync_all(&mut self) -> Reply {
-        let paths = self.disk.borrow().own_files();
+    pub fn on_sync_all(&mut self) -> Reply {
+        let paths = self.disk.borrow().regular_files();
         self.sync_files(paths)
     }
 
-    /// Handles one of `WRITES`. A synchronous write waits, and is then executed and made durable in one step.
-    pub fn write(&mut self, thread: &Thread) -> nix::Result<Reply> {
+    /// Handles one of `WRITE_SYSCALLS`. A synchronous write waits, and is then executed and made durable in one step.
+    pub fn on_write(&mut self, thread: &Thread) -> nix::Result<Reply> {
         let file = self.copy_descriptor(thread.process, thread.registers.rdi as i32)?;
-        let has_flag = fcntl_getfl(&file).is_ok_and(|flags| flags.bits().cast_signed() & libc::O_DSYNC != 0);
-        if !has_flag && write_flags(thread) & (libc::RWF_DSYNC | libc::RWF_SYNC) == 0 {
+        let is_sync_descriptor = fcntl_getfl(&file).is_ok_and(|flags| flags.bits().cast_signed() & libc::O_DSYNC != 0);
+        if !is_sync_descriptor && write_flags(thread) & (libc::RWF_DSYNC | libc::RWF_SYNC) == 0 {
             return Ok(Reply::Pass);
         }
-        Ok(match self.bypass(&descriptor_path(thread)) {
+        Ok(match self.reply_if_untracked(&descriptor_path(thread)) {
             Some(failure @ Reply::Fail(_)) => failure,
             Some(_) => Reply::Pass,
             None => {
@@ -80,9 +83,12 @@ impl ProcessTree {
             registers.rdx
         } else {
             // An `iovec` is an address followed by a length.
-            let length_of = |index: u64| thread.memory().word(registers.rsi.wrapping_add(16 * index + 8)).ok();
+            let length_of = |index: u64| {
+                thread.memory().read_word(registers.rsi.wrapping_add(IOVEC_BYTES * index + IOVEC_LENGTH_OFFSET)).ok()
+            };
             (0..registers.rdx).try_fold(0_u64, |sum, index| sum.checked_add(length_of(index)?))?
         };
+
         let appends = fcntl_getfl(&file).ok()?.contains(OFlags::APPEND) || write_flags(thread) & libc::RWF_APPEND != 0;
         let start = if appends {
             fstat(&file).ok()?.st_size.cast_unsigned()
@@ -97,11 +103,11 @@ impl ProcessTree {
     /// Makes a write durable after the kernel has executed it.
     pub fn complete_sync_write(&self, write: SyncWrite) -> Result<(), NodeFailure> {
         let path = format!("/proc/self/fd/{}", write.file.as_raw_fd());
-        self.disk.borrow_mut().sync_range(Path::new(&path), write.range).map_err(|error| cannot_copy(&error))
+        self.disk.borrow_mut().sync_range(Path::new(&path), write.range).map_err(|error| copy_failure(&error))
     }
 
     /// Returns the reply to a sync of anything but a regular file in the node's directory.
-    fn bypass(&self, path: &Path) -> Option<Reply> {
+    fn reply_if_untracked(&self, path: &Path) -> Option<Reply> {
         let disk = self.disk.borrow();
         let Ok(metadata) = fs::metadata(path) else { return Some(Reply::Pass) };
         let target = fs::read_link(path).unwrap_or_else(|_| path.to_owned());
@@ -122,7 +128,7 @@ impl ProcessTree {
     }
 
     fn sync_file(&mut self, path: PathBuf) -> Reply {
-        match self.bypass(&path) {
+        match self.reply_if_untracked(&path) {
             Some(reply) => reply,
             None => self.sync_files(Ok(vec![path])),
         }
@@ -140,7 +146,7 @@ impl ProcessTree {
         self.began_sync = true;
         match copied {
             Ok(()) => Reply::Wait(Wait::Sync, Some(SYNC_NS)),
-            Err(error) => Reply::Fail(cannot_copy(&error)),
+            Err(error) => Reply::Fail(copy_failure(&error)),
         }
     }
 }
@@ -159,13 +165,14 @@ fn write_flags(thread: &Thread) -> i32 {
 fn mapped_file(thread: &Thread, address: u64) -> Option<PathBuf> {
     let maps = fs::read(format!("/proc/{}/maps", thread.id)).ok()?;
     String::from_utf8_lossy(&maps).lines().find_map(|line| {
-        let (start, end) = line.split_once(' ')?.0.split_once('-')?;
+        let (addresses, _) = line.split_once(' ')?;
+        let (start, end) = addresses.split_once('-')?;
         let range = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
         let path = &line[line.find('/')?..];
-        range.contains(&address).then(|| path.into())
+        if range.contains(&address) { Some(path.into()) } else { None }
     })
 }
 
-fn cannot_copy(error: &io::Error) -> NodeFailure {
+fn copy_failure(error: &io::Error) -> NodeFailure {
     NodeFailure::Unjudgeable(format!("syncs data that cannot be copied: {error}. Store less, or use --crashes kill"))
 }

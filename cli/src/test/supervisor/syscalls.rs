@@ -11,13 +11,13 @@ use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, major, minor};
 use rustix::time::{Itimerspec, TimerfdTimerFlags, Timespec, timerfd_settime};
 
 use super::memory::Memory;
-use super::sync::WRITES;
+use super::sync::WRITE_SYSCALLS;
 use super::tree::ProcessTree;
 use super::wait::{Thread, Wait};
 
 /// The system calls that the seccomp filter traps.
 #[rustfmt::skip]
-pub const TRAPPED: &[i64] = &[
+pub const TRAPPED_SYSCALLS: &[i64] = &[
     libc::SYS_clock_gettime, libc::SYS_gettimeofday, libc::SYS_time,
     libc::SYS_nanosleep, libc::SYS_clock_nanosleep, libc::SYS_pause, libc::SYS_sched_yield, libc::SYS_futex,
     libc::SYS_timerfd_settime, libc::SYS_alarm, libc::SYS_setitimer,
@@ -56,6 +56,14 @@ const MAX_DESCRIPTORS: u64 = 1_024;
 /// The maximum number of random bytes per call. Callers must handle short reads anyway.
 const MAX_RANDOM_BYTES: u64 = 1 << 20;
 
+/// The offset of `it_value`, which follows `it_interval` in both `itimerval` and `itimerspec`.
+const TIMER_VALUE_OFFSET: u64 = 16;
+
+// The size of a `pollfd`, and the position of its field `revents`.
+const POLLFD_BYTES: usize = 8;
+const REVENTS_OFFSET: u64 = 6;
+const REVENTS_BYTES: usize = 2;
+
 /// Whether a thread keeps running after a ptrace stop.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Scheduling {
@@ -93,7 +101,7 @@ impl ProcessTree {
     pub fn on_syscall(&mut self, thread: &mut Thread) -> Result<Scheduling, NodeFailure> {
         let Ok(registers) = ptrace::getregs(thread.id) else { return Ok(Scheduling::Continue) };
         thread.registers = registers;
-        match self.reply(thread).unwrap_or_else(|error| Reply::Return(-(error as i64))) {
+        match self.emulate_syscall(thread).unwrap_or_else(|error| Reply::Return(-(error as i64))) {
             Reply::Pass => {}
             Reply::Fail(failure) => return Err(failure),
             Reply::Return(result) => thread.set_result(result),
@@ -101,13 +109,13 @@ impl ProcessTree {
                 thread.set_result(0);
                 return Ok(Scheduling::Switch);
             }
-            Reply::Wait(wait, timeout_ns) => return Ok(self.park(thread, wait, timeout_ns)),
+            Reply::Wait(wait, timeout_ns) => return Ok(self.block_thread(thread, wait, timeout_ns)),
             Reply::Unsupported(description) => return Err(NodeFailure::Unsupported(description)),
         }
         Ok(Scheduling::Continue)
     }
 
-    fn park(&self, thread: &mut Thread, wait: Wait, mut timeout_ns: Option<u64>) -> Scheduling {
+    fn block_thread(&self, thread: &mut Thread, wait: Wait, mut timeout_ns: Option<u64>) -> Scheduling {
         if self.is_ready(thread.process, &wait) {
             thread.empty_polls = 0;
             return Scheduling::Continue;
@@ -128,61 +136,66 @@ impl ProcessTree {
         Scheduling::Switch
     }
 
-    fn reply(&mut self, thread: &mut Thread) -> nix::Result<Reply> {
+    fn emulate_syscall(&mut self, thread: &mut Thread) -> nix::Result<Reply> {
         let memory = thread.memory();
         let process = thread.process;
         let registers = thread.registers;
         // The arguments of the call, in the order of the x86-64 system call ABI.
-        let [first, second, third, fourth, fifth] =
-            [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8];
+        let [arg0, arg1, arg2, arg3, arg4] = [registers.rdi, registers.rsi, registers.rdx, registers.r10, registers.r8];
         let timeout = |address, unit_ns| read_timeout_ns(memory, address, unit_ns);
 
         Ok(match registers.orig_rax.cast_signed() {
-            libc::SYS_clock_gettime => self.read_clock(thread, self.start_of(first), second, 1)?,
-            libc::SYS_gettimeofday => self.read_clock(thread, self.wall_ns, first, 1_000)?,
+            libc::SYS_clock_gettime => self.read_clock(thread, self.clock_start_ns(arg0), arg1, 1)?,
+            libc::SYS_gettimeofday => self.read_clock(thread, self.wall_ns, arg0, 1_000)?,
             libc::SYS_time => {
                 let seconds = (self.wall_ns + self.now_ns) / 1_000_000_000;
-                if first != 0 {
-                    memory.write(first, &seconds.to_ne_bytes())?;
+                if arg0 != 0 {
+                    memory.write(arg0, &seconds.to_ne_bytes())?;
                 }
                 Reply::Return(seconds.cast_signed())
             }
-            libc::SYS_nanosleep => Reply::Wait(Wait::Sleep, Some(memory.time_ns(first, 1)?.max(1))),
+            libc::SYS_nanosleep => Reply::Wait(Wait::Sleep, Some(memory.read_time_ns(arg0, 1)?.max(1))),
             libc::SYS_clock_nanosleep => {
-                let is_absolute = second as i32 & libc::TIMER_ABSTIME != 0;
-                let start_ns = if is_absolute { Some(self.start_of(first)) } else { None };
-                Reply::Wait(Wait::Sleep, Some(self.relative(memory.time_ns(third, 1)?, start_ns).max(1)))
+                let is_absolute = arg1 as i32 & libc::TIMER_ABSTIME != 0;
+                let start_ns = if is_absolute { Some(self.clock_start_ns(arg0)) } else { None };
+                Reply::Wait(Wait::Sleep, Some(self.to_timeout_ns(memory.read_time_ns(arg2, 1)?, start_ns).max(1)))
             }
             libc::SYS_pause => Reply::Wait(Wait::Sleep, None),
             libc::SYS_sched_yield => {
                 thread.empty_polls += 1;
                 if thread.empty_polls < SPIN_YIELDS { Reply::Yield } else { Reply::Wait(Wait::Sleep, Some(SPIN_NS)) }
             }
-            libc::SYS_futex => self.futex(thread, first, second as i32, third as u32, fourth)?,
-            libc::SYS_timerfd_settime => self.set_timer(thread, first, second, third)?,
-            libc::SYS_alarm if first as u32 == 0 => Reply::Pass,
-            libc::SYS_setitimer if second == 0 || memory.time_ns(second.wrapping_add(16), 1_000)? == 0 => Reply::Pass,
-            libc::SYS_alarm | libc::SYS_setitimer => Reply::Unsupported("sets a timer that sends a signal".into()),
-            libc::SYS_read => self.read(thread, first, Some((second, third)))?,
-            libc::SYS_readv => self.read(thread, first, None)?,
-            libc::SYS_poll => self.poll(thread, first, second, millis_to_timeout_ns(third))?,
-            libc::SYS_ppoll => self.poll(thread, first, second, timeout(third, 1)?)?,
-            libc::SYS_select => self.select(thread, first, [second, third, fourth], timeout(fifth, 1_000)?)?,
-            libc::SYS_pselect6 => self.select(thread, first, [second, third, fourth], timeout(fifth, 1)?)?,
-            libc::SYS_epoll_wait | libc::SYS_epoll_pwait => {
-                until_readable(self.copy_descriptor(process, first as i32)?, millis_to_timeout_ns(fourth))
+            libc::SYS_futex => self.on_futex(thread, arg0, arg1 as i32, arg2 as u32, arg3)?,
+            libc::SYS_timerfd_settime => self.on_timerfd_settime(thread, arg0, arg1, arg2)?,
+            libc::SYS_alarm if arg0 as u32 == 0 => Reply::Pass,
+            libc::SYS_setitimer
+                if arg1 == 0 || memory.read_time_ns(arg1.wrapping_add(TIMER_VALUE_OFFSET), 1_000)? == 0 =>
+            {
+                Reply::Pass
             }
-            libc::SYS_epoll_pwait2 => until_readable(self.copy_descriptor(process, first as i32)?, timeout(fourth, 1)?),
-            libc::SYS_fsync | libc::SYS_fdatasync => self.fsync(thread),
-            libc::SYS_msync => self.msync(thread, first, third as i32),
-            libc::SYS_sync | libc::SYS_syncfs => self.sync_all(),
-            call if WRITES.contains(&call) => self.write(thread)?,
+            libc::SYS_alarm | libc::SYS_setitimer => Reply::Unsupported("sets a timer that sends a signal".into()),
+            libc::SYS_read => self.on_read(thread, arg0, Some((arg1, arg2)))?,
+            libc::SYS_readv => self.on_read(thread, arg0, None)?,
+            libc::SYS_poll => self.on_poll(thread, arg0, arg1, millis_to_timeout_ns(arg2))?,
+            libc::SYS_ppoll => self.on_poll(thread, arg0, arg1, timeout(arg2, 1)?)?,
+            libc::SYS_select => self.on_select(thread, arg0, [arg1, arg2, arg3], timeout(arg4, 1_000)?)?,
+            libc::SYS_pselect6 => self.on_select(thread, arg0, [arg1, arg2, arg3], timeout(arg4, 1)?)?,
+            libc::SYS_epoll_wait | libc::SYS_epoll_pwait => {
+                wait_until_readable(self.copy_descriptor(process, arg0 as i32)?, millis_to_timeout_ns(arg3))
+            }
+            libc::SYS_epoll_pwait2 => {
+                wait_until_readable(self.copy_descriptor(process, arg0 as i32)?, timeout(arg3, 1)?)
+            }
+            libc::SYS_fsync | libc::SYS_fdatasync => self.on_fsync(thread),
+            libc::SYS_msync => self.on_msync(thread, arg0, arg2 as i32),
+            libc::SYS_sync | libc::SYS_syncfs => self.on_sync_all(),
+            call if WRITE_SYSCALLS.contains(&call) => self.on_write(thread)?,
             // Asynchronous I/O would bypass the supervisor. Runtimes such as libuv fall back to threads.
             libc::SYS_io_uring_setup | libc::SYS_io_setup => return Err(Errno::ENOSYS),
-            libc::SYS_getrandom => Reply::Return(self.fill_random(memory, first, second)?),
+            libc::SYS_getrandom => Reply::Return(self.fill_random(memory, arg0, arg1)?),
             libc::SYS_getpid => Reply::Return(self.processes.get(&process).ok_or(Errno::ESRCH)?.virtual_pid.into()),
             libc::SYS_kill | libc::SYS_tgkill => {
-                if let Some((id, _)) = self.processes.iter().find(|(_, target)| target.virtual_pid == first as i32) {
+                if let Some((id, _)) = self.processes.iter().find(|(_, target)| target.virtual_pid == arg0 as i32) {
                     thread.registers.rdi = id.as_raw() as u64;
                     thread.store_registers();
                 }
@@ -190,9 +203,9 @@ impl ProcessTree {
             }
             // Keep all of a node's processes in one process group, which the supervisor waits on and kills.
             libc::SYS_setsid | libc::SYS_setpgid => Reply::Return(0),
-            libc::SYS_wait4 if is_blocking_wait(third) => Reply::Wait(child_wait(first), None),
-            libc::SYS_waitid if is_blocking_wait(fourth) => {
-                Reply::Wait(child_wait(if first as u32 == libc::P_PID { second } else { 0 }), None)
+            libc::SYS_wait4 if is_blocking_wait(arg2) => Reply::Wait(child_wait(arg0), None),
+            libc::SYS_waitid if is_blocking_wait(arg3) => {
+                Reply::Wait(child_wait(if arg0 as u32 == libc::P_PID { arg1 } else { 0 }), None)
             }
             // Shells use this call to wait for SIGCHLD.
             libc::SYS_rt_sigsuspend => Reply::Wait(Wait::Child(None), None),
@@ -209,7 +222,7 @@ impl ProcessTree {
     }
 
     /// Returns the value of `clock` at the start of the run, in nanoseconds.
-    fn start_of(&self, clock: u64) -> u64 {
+    fn clock_start_ns(&self, clock: u64) -> u64 {
         match clock as i32 {
             libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => self.wall_ns,
             _ => MONOTONIC_NS,
@@ -218,7 +231,7 @@ impl ProcessTree {
 
     /// Converts `time_ns` to a timeout. If `start_ns` is given, `time_ns` is an absolute time on the clock with that
     /// start.
-    fn relative(&self, time_ns: u64, start_ns: Option<u64>) -> u64 {
+    fn to_timeout_ns(&self, time_ns: u64, start_ns: Option<u64>) -> u64 {
         start_ns.map_or(time_ns, |start_ns| time_ns.saturating_sub(start_ns + self.now_ns))
     }
 
@@ -238,7 +251,7 @@ impl ProcessTree {
         memory.write(address, &bytes).map(|()| bytes.len() as i64)
     }
 
-    fn futex(&mut self, thread: &Thread, address: u64, flags: i32, number: u32, timeout: u64) -> nix::Result<Reply> {
+    fn on_futex(&mut self, thread: &Thread, address: u64, flags: i32, number: u32, timeout: u64) -> nix::Result<Reply> {
         let operation = flags & libc::FUTEX_CMD_MASK;
         let memory = thread.memory();
         Ok(match operation {
@@ -248,9 +261,10 @@ impl ProcessTree {
                     return Err(Errno::EAGAIN);
                 }
                 let clock_ns = if flags & libc::FUTEX_CLOCK_REALTIME == 0 { MONOTONIC_NS } else { self.wall_ns };
-                let start_ns = (operation == libc::FUTEX_WAIT_BITSET).then_some(clock_ns);
+                let is_absolute = operation == libc::FUTEX_WAIT_BITSET;
+                let start_ns = if is_absolute { Some(clock_ns) } else { None };
                 let time_ns = read_timeout_ns(memory, timeout, 1)?;
-                let timeout_ns = time_ns.map(|time_ns| self.relative(time_ns, start_ns).max(1));
+                let timeout_ns = time_ns.map(|time_ns| self.to_timeout_ns(time_ns, start_ns).max(1));
                 Reply::Wait(Wait::Futex { address, value }, timeout_ns)
             }
             libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => self.wake_futex(thread, address, number),
@@ -274,7 +288,7 @@ impl ProcessTree {
         Reply::Return(woken)
     }
 
-    fn read(&mut self, thread: &Thread, descriptor: u64, buffer: Option<(u64, u64)>) -> nix::Result<Reply> {
+    fn on_read(&mut self, thread: &Thread, descriptor: u64, buffer: Option<(u64, u64)>) -> nix::Result<Reply> {
         let copy = self.copy_descriptor(thread.process, descriptor as i32)?;
         let (Ok(status), Ok(flags)) = (fstat(&copy), fcntl_getfl(&copy)) else { return Ok(Reply::Pass) };
         // `/dev/random` and `/dev/urandom` have the major number 1 and the minor numbers 8 and 9.
@@ -285,19 +299,19 @@ impl ProcessTree {
                 Reply::Return(self.fill_random(thread.memory(), address, length)?)
             }
             _ if flags.contains(OFlags::NONBLOCK) => Reply::Pass,
-            _ => until_readable(copy, None),
+            _ => wait_until_readable(copy, None),
         })
     }
 
-    fn poll(&self, thread: &Thread, list: u64, count: u64, timeout_ns: Option<u64>) -> nix::Result<Reply> {
+    fn on_poll(&self, thread: &Thread, array_address: u64, count: u64, timeout_ns: Option<u64>) -> nix::Result<Reply> {
         let mut copies = Vec::new();
         let mut results = Vec::new();
-        for entry in (list..).step_by(8).take(count.min(MAX_DESCRIPTORS) as usize) {
+        for entry in (array_address..).step_by(POLLFD_BYTES).take(count.min(MAX_DESCRIPTORS) as usize) {
             // The layout of `pollfd`: `fd` (4 bytes), `events` (2) and `revents` (2).
-            let word = thread.memory().word(entry)?;
+            let word = thread.memory().read_word(entry)?;
             let descriptor = word as i32;
             let events = PollFlags::from_bits_truncate((word >> 32) as u16);
-            results.push((entry + 6, 2));
+            results.push((entry + REVENTS_OFFSET, REVENTS_BYTES));
             if descriptor >= 0 {
                 let Ok(copy) = self.copy_descriptor(thread.process, descriptor) else { return Ok(Reply::Pass) };
                 copies.push((copy, events));
@@ -306,18 +320,21 @@ impl ProcessTree {
         Ok(Reply::Wait(Wait::Descriptors { copies, results }, timeout_ns))
     }
 
-    fn select(&self, thread: &Thread, count: u64, sets: [u64; 3], timeout_ns: Option<u64>) -> nix::Result<Reply> {
+    fn on_select(&self, thread: &Thread, count: u64, sets: [u64; 3], timeout_ns: Option<u64>) -> nix::Result<Reply> {
         let mut copies = Vec::new();
         let mut results = Vec::new();
         let count = u64::from(count as u32).min(MAX_DESCRIPTORS);
         let sets = sets.into_iter().zip([PollFlags::IN, PollFlags::OUT, PollFlags::PRI]).filter(|(set, _)| *set != 0);
         for (set, events) in sets {
-            for first in (0..count).step_by(64) {
-                let address = set.wrapping_add(first / 8);
-                let bits = thread.memory().word(address)?;
+            for first_in_word in (0..count).step_by(64) {
+                let address = set.wrapping_add(first_in_word / 8);
+                let bits = thread.memory().read_word(address)?;
                 results.push((address, 8));
-                for descriptor in (first..count.min(first + 64)).filter(|number| bits >> (number - first) & 1 == 1) {
-                    copies.push((self.copy_descriptor(thread.process, descriptor as i32)?, events));
+                for descriptor in first_in_word..count.min(first_in_word + 64) {
+                    let is_selected = (bits >> (descriptor - first_in_word)) & 1 == 1;
+                    if is_selected {
+                        copies.push((self.copy_descriptor(thread.process, descriptor as i32)?, events));
+                    }
                 }
             }
         }
@@ -326,18 +343,19 @@ impl ProcessTree {
 
     /// Records a `timerfd`'s virtual deadline and disarms the kernel timer. The clock of an absolute time is inferred
     /// from its magnitude.
-    fn set_timer(&mut self, thread: &Thread, descriptor: u64, flags: u64, setting: u64) -> nix::Result<Reply> {
+    fn on_timerfd_settime(&mut self, thread: &Thread, descriptor: u64, flags: u64, setting: u64) -> nix::Result<Reply> {
         let memory = thread.memory();
         let owner = (thread.process, descriptor);
-        let interval_ns = memory.time_ns(setting, 1)?;
-        let time_ns = memory.time_ns(setting.wrapping_add(16), 1)?;
+        let interval_ns = memory.read_time_ns(setting, 1)?;
+        let time_ns = memory.read_time_ns(setting.wrapping_add(TIMER_VALUE_OFFSET), 1)?;
         let copy = self.copy_descriptor(thread.process, descriptor as i32)?;
-        arm(&copy, 0).map_err(|_| Errno::EINVAL)?;
+        arm_kernel_timer(&copy, 0).map_err(|_| Errno::EINVAL)?;
         self.timers.retain(|timer| timer.owner != owner);
         if time_ns > 0 {
             let clock_ns = if time_ns >= self.wall_ns { self.wall_ns } else { MONOTONIC_NS };
-            let start_ns = (flags as i32 & libc::TFD_TIMER_ABSTIME != 0).then_some(clock_ns);
-            let deadline_ns = self.now_ns.saturating_add(self.relative(time_ns, start_ns));
+            let is_absolute = flags as i32 & libc::TFD_TIMER_ABSTIME != 0;
+            let start_ns = if is_absolute { Some(clock_ns) } else { None };
+            let deadline_ns = self.now_ns.saturating_add(self.to_timeout_ns(time_ns, start_ns));
             self.timers.push(Timer { owner, copy, deadline_ns, interval_ns });
         }
         Ok(Reply::Return(0))
@@ -350,7 +368,7 @@ impl ProcessTree {
             if timer.deadline_ns > now_ns {
                 return true;
             }
-            if arm(&timer.copy, 1).is_ok() {
+            if arm_kernel_timer(&timer.copy, 1).is_ok() {
                 let _ = poll(&mut [PollFd::new(&timer.copy, PollFlags::IN)], Some(&Timespec { tv_sec: 1, tv_nsec: 0 }));
             }
             timer.deadline_ns = now_ns.saturating_add(timer.interval_ns.max(GRANULARITY_NS));
@@ -364,7 +382,7 @@ fn read_timeout_ns(memory: Memory, address: u64, unit_ns: u64) -> nix::Result<Op
     if address == 0 {
         return Ok(None);
     }
-    memory.time_ns(address, unit_ns).map(Some)
+    memory.read_time_ns(address, unit_ns).map(Some)
 }
 
 /// Converts a timeout argument in milliseconds. A negative value means no timeout.
@@ -383,12 +401,12 @@ fn is_blocking_wait(options: u64) -> bool {
     options as i32 & libc::WNOHANG == 0
 }
 
-fn until_readable(copy: OwnedFd, timeout_ns: Option<u64>) -> Reply {
+fn wait_until_readable(copy: OwnedFd, timeout_ns: Option<u64>) -> Reply {
     Reply::Wait(Wait::Descriptors { copies: vec![(copy, PollFlags::IN)], results: Vec::new() }, timeout_ns)
 }
 
 /// Arms the kernel timer to fire once after `tv_nsec` nanoseconds, or disarms it if that is 0.
-fn arm(timer: &OwnedFd, tv_nsec: i64) -> rustix::io::Result<()> {
+fn arm_kernel_timer(timer: &OwnedFd, tv_nsec: i64) -> rustix::io::Result<()> {
     let setting = Itimerspec { it_interval: Timespec::default(), it_value: Timespec { tv_sec: 0, tv_nsec } };
     timerfd_settime(timer, TimerfdTimerFlags::empty(), &setting).map(drop)
 }

@@ -33,10 +33,15 @@ use crate::test::runner::Environment;
 const MAX_STOPS: u64 = 500_000;
 
 /// The earliest start of a node's wall clock, in November 2023.
-const WALL_NS: u64 = 1_700_000_000_000_000_000;
+const EARLIEST_WALL_NS: u64 = 1_700_000_000_000_000_000;
 
 /// The kernel's `PID_MAX_LIMIT`. All real process ids are below it.
 const PID_LIMIT: i32 = 1 << 22;
+
+const WORD_BYTES: u64 = 8;
+
+/// The number of random bytes to which `AT_RANDOM` points.
+const AT_RANDOM_BYTES: u64 = 16;
 
 /// The process tree of one node.
 pub struct ProcessTree {
@@ -56,7 +61,7 @@ pub struct ProcessTree {
     pub wall_ns: u64,
     pub rng: Rng,
     pub heartbeat: Arc<Heartbeat>,
-    stops: u64,
+    stop_count: u64,
     pub disk: Rc<RefCell<Disk>>,
     /// Whether a sync has begun in the current step.
     pub began_sync: bool,
@@ -71,7 +76,7 @@ pub struct Process {
     parent: Option<Pid>,
     /// The deterministic value that `getpid` returns. Programs often seed their RNG with it.
     pub virtual_pid: i32,
-    handle: Option<OwnedFd>,
+    pidfd: Option<OwnedFd>,
 }
 
 impl ProcessTree {
@@ -85,10 +90,10 @@ impl ProcessTree {
             unannounced_threads: Vec::new(),
             timers: Vec::new(),
             now_ns: 0,
-            wall_ns: WALL_NS + clock_offset_ns,
+            wall_ns: EARLIEST_WALL_NS + clock_offset_ns,
             rng,
             heartbeat: Arc::default(),
-            stops: 0,
+            stop_count: 0,
             disk,
             began_sync: false,
             sync_write: None,
@@ -119,16 +124,16 @@ impl ProcessTree {
     /// Tries to read the program's memory and to copy one of its descriptors.
     pub fn probe(&self) -> io::Result<()> {
         let forbidden = |call| move |error| io::Error::other(format!("{call} is forbidden ({error})"));
-        Memory(self.root).word(ptrace::getregs(self.root)?.rsp).map_err(forbidden("process_vm_readv"))?;
+        Memory(self.root).read_word(ptrace::getregs(self.root)?.rsp).map_err(forbidden("process_vm_readv"))?;
         self.copy_descriptor(self.root, 0).map(drop).map_err(forbidden("pidfd_getfd"))
     }
 
     /// Runs threads until all are blocked. Returns the earliest deadline.
     pub fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, NodeFailure> {
         self.now_ns = self.now_ns.max(now.0 * 1_000);
-        self.stops = 0;
+        self.stop_count = 0;
         while let Some(thread) = self.next_thread() {
-            let result = self.run(thread);
+            let result = self.run_thread(thread);
             self.heartbeat.idle();
             result?;
             if Instant::now() > self.run_deadline {
@@ -148,12 +153,14 @@ impl ProcessTree {
         if let Some(index) = self.threads.iter().position(|thread| matches!(thread.wait, Wait::Runnable)) {
             return self.threads.remove(index);
         }
+
         self.fire_timers();
         let is_expired = |thread: &Thread| thread.deadline_ns.is_some_and(|deadline| deadline <= self.now_ns);
         let (index, is_ready) = self.threads.iter().enumerate().find_map(|(index, thread)| {
             let is_ready = self.is_ready(thread.process, &thread.wait);
             (is_ready || is_expired(thread)).then_some((index, is_ready))
         })?;
+
         let mut thread = self.threads.remove(index)?;
         match thread.wait {
             Wait::Sync => {
@@ -176,8 +183,9 @@ impl ProcessTree {
             Wait::Runnable => true,
             Wait::Sleep | Wait::Sync | Wait::SyncWrite | Wait::Futex { .. } | Wait::Vfork(_) => false,
             Wait::Descriptors { copies, .. } => is_any_ready(copies),
-            Wait::Child(wanted) => {
-                let is_awaited = |child: &Pid, parent| parent == Some(process) && wanted.is_none_or(|id| id == *child);
+            Wait::Child(awaited_child) => {
+                let is_awaited =
+                    |child: &Pid, parent| parent == Some(process) && awaited_child.is_none_or(|id| id == *child);
                 // An exited child remains a zombie until its parent reaps it.
                 let has_zombie = self
                     .exited
@@ -189,11 +197,11 @@ impl ProcessTree {
     }
 
     /// Runs one thread until it blocks or exits.
-    fn run(&mut self, mut thread: Thread) -> Result<(), NodeFailure> {
+    fn run_thread(&mut self, mut thread: Thread) -> Result<(), NodeFailure> {
         let mut signal = None;
         loop {
-            self.stops += 1;
-            if self.stops > MAX_STOPS {
+            self.stop_count += 1;
+            if self.stop_count > MAX_STOPS {
                 return Err(NodeFailure::NeverWaits(MAX_STOPS));
             }
             self.heartbeat.beat(thread.id);
@@ -203,6 +211,7 @@ impl ProcessTree {
             if let Some(write) = self.sync_write.take() {
                 self.complete_sync_write(write)?;
             }
+
             let scheduling = match stop {
                 None => return Ok(()),
                 Some(WaitStatus::PtraceEvent(_, _, event)) => self.on_event(&mut thread, event)?,
@@ -223,9 +232,10 @@ impl ProcessTree {
     /// Waits until the running thread stops, or returns `None` when it has ended.
     fn next_stop(&mut self, thread: &Thread) -> Result<Option<WaitStatus>, NodeFailure> {
         loop {
-            let status =
-                self.wait().map_err(|error| NodeFailure::Unsupported(format!("cannot be traced ({error})")))?;
-            let (id, end) = match status {
+            let status = self
+                .wait_for_any_thread()
+                .map_err(|error| NodeFailure::Unsupported(format!("cannot be traced ({error})")))?;
+            let (id, failure) = match status {
                 WaitStatus::Exited(id, code) => (id, NodeFailure::Exited(code)),
                 WaitStatus::Signaled(id, signal, _) => (id, NodeFailure::Killed(signal as i32)),
                 // After an exec, the thread has the id of its process.
@@ -239,7 +249,7 @@ impl ProcessTree {
                 }
             };
             if id == self.root {
-                return Err(end);
+                return Err(failure);
             }
             self.on_exit(id);
             if id == thread.process || (id == thread.id && thread.is_exiting) {
@@ -248,7 +258,7 @@ impl ProcessTree {
         }
     }
 
-    fn wait(&self) -> nix::Result<WaitStatus> {
+    fn wait_for_any_thread(&self) -> nix::Result<WaitStatus> {
         waitpid(Pid::from_raw(-self.root.as_raw()), Some(WaitPidFlag::__WALL))
     }
 
@@ -270,6 +280,7 @@ impl ProcessTree {
                 if !has_stopped {
                     let _ = waitpid(child, Some(WaitPidFlag::__WALL));
                 }
+
                 let is_thread = event == libc::PTRACE_EVENT_CLONE;
                 if !is_thread {
                     self.add_process(child, Some(thread.process));
@@ -293,9 +304,8 @@ impl ProcessTree {
 
     fn add_process(&mut self, id: Pid, parent: Option<Pid>) {
         let virtual_pid = PID_LIMIT + self.rng.below(1 << 28) as i32;
-        let handle =
-            rustix::process::Pid::from_raw(id.as_raw()).and_then(|id| pidfd_open(id, PidfdFlags::empty()).ok());
-        self.processes.insert(id, Process { parent, virtual_pid, handle });
+        let pidfd = rustix::process::Pid::from_raw(id.as_raw()).and_then(|id| pidfd_open(id, PidfdFlags::empty()).ok());
+        self.processes.insert(id, Process { parent, virtual_pid, pidfd });
     }
 
     fn on_exit(&mut self, id: Pid) {
@@ -327,8 +337,8 @@ impl ProcessTree {
 
     /// Duplicates one of `process`'s file descriptors into the supervisor.
     pub fn copy_descriptor(&self, process: Pid, descriptor: i32) -> nix::Result<OwnedFd> {
-        let handle = self.processes.get(&process).and_then(|process| process.handle.as_ref()).ok_or(Errno::ENOSYS)?;
-        pidfd_getfd(handle, descriptor, PidfdGetfdFlags::empty()).map_err(|error| Errno::from_raw(error.raw_os_error()))
+        let pidfd = self.processes.get(&process).and_then(|process| process.pidfd.as_ref()).ok_or(Errno::ENOSYS)?;
+        pidfd_getfd(pidfd, descriptor, PidfdGetfdFlags::empty()).map_err(|error| Errno::from_raw(error.raw_os_error()))
     }
 
     /// Patches a new program's auxiliary vector: hides the vDSO, so that clock reads are system calls, and seeds
@@ -337,15 +347,20 @@ impl ProcessTree {
         let memory = Memory(id);
         let stack = ptrace::getregs(id)?.rsp;
         // The stack holds `argc`, `argv`, `envp` and the auxiliary vector. Each list is null-terminated.
-        let mut address = stack + 8 * (memory.word(stack)? + 2);
-        while memory.word(address)? != 0 {
-            address += 8;
+        let argument_count = memory.read_word(stack)?;
+        let mut address = stack + WORD_BYTES * (argument_count + 2);
+        while memory.read_word(address)? != 0 {
+            address += WORD_BYTES;
         }
-        for entry in (address + 8..).step_by(16) {
-            match memory.word(entry)? {
+
+        // Each entry of the auxiliary vector is a type followed by a value.
+        for entry in (address + WORD_BYTES..).step_by(2 * WORD_BYTES as usize) {
+            match memory.read_word(entry)? {
                 libc::AT_NULL => break,
                 libc::AT_SYSINFO_EHDR => memory.write(entry, &libc::AT_IGNORE.to_ne_bytes())?,
-                libc::AT_RANDOM => _ = self.fill_random(memory, memory.word(entry + 8)?, 16)?,
+                libc::AT_RANDOM => {
+                    _ = self.fill_random(memory, memory.read_word(entry + WORD_BYTES)?, AT_RANDOM_BYTES)?
+                }
                 _ => {}
             }
         }
@@ -357,7 +372,9 @@ impl ProcessTree {
     fn emulate_rdtsc(&mut self, id: Pid) -> nix::Result<bool> {
         let mut registers = ptrace::getregs(id)?;
         match Memory(id).read(registers.rip)? {
+            // `rdtsc`
             [0x0F, 0x31, _] => registers.rip += 2,
+            // `rdtscp`, which also returns the processor's id in `rcx`
             [0x0F, 0x01, 0xF9] => {
                 registers.rip += 3;
                 registers.rcx = 0;
@@ -365,9 +382,9 @@ impl ProcessTree {
             _ => return Ok(false),
         }
         self.now_ns += 1;
-        let count = self.now_ns + self.wall_ns - WALL_NS;
-        registers.rax = count & 0xFFFF_FFFF;
-        registers.rdx = count >> 32;
+        let counter = self.now_ns + self.wall_ns - EARLIEST_WALL_NS;
+        registers.rax = counter & 0xFFFF_FFFF;
+        registers.rdx = counter >> 32;
         ptrace::setregs(id, registers).map(|()| true)
     }
 }
@@ -375,6 +392,6 @@ impl ProcessTree {
 impl Drop for ProcessTree {
     fn drop(&mut self) {
         let _ = killpg(self.root, Signal::SIGKILL);
-        while self.wait() != Err(Errno::ECHILD) {}
+        while self.wait_for_any_thread() != Err(Errno::ECHILD) {}
     }
 }

@@ -21,10 +21,10 @@ use quorumscope_maelstrom::{FLOOD_BYTES, NodeFailure};
 const TICKS_PER_SECOND: u64 = 100;
 
 /// The CPU time that a thread may use between two stops.
-const LOOP_SECONDS: u64 = 5;
+const MAX_LOOP_SECONDS: u64 = 5;
 
 /// How long a thread may sleep in the kernel.
-const BLOCKED_SECONDS: u64 = 10;
+const MAX_BLOCKED_SECONDS: u64 = 10;
 
 /// The pipe capacity. A writer that fills the pipe blocks until the next tick.
 const PIPE_BYTES: usize = 256 << 10;
@@ -52,11 +52,11 @@ impl Heartbeat {
 
 /// A handle to the watchdog thread, which exits when the handle is dropped.
 pub struct Watchdog {
-    shared: Arc<Mutex<Shared>>,
+    shared: Arc<Mutex<SharedState>>,
     _alive: mpsc::Sender<()>,
 }
 
-struct Shared {
+struct SharedState {
     /// The stdout and stderr pipes, each with the bytes read so far.
     pipes: [(PipeReader, Vec<u8>); 2],
     verdict: Option<NodeFailure>,
@@ -70,18 +70,19 @@ impl Watchdog {
             // Ignore errors: a smaller pipe is only slower.
             let _ = rustix::pipe::fcntl_setpipe_size(pipe, PIPE_BYTES);
         }
-        let shared = Arc::new(Mutex::new(Shared { pipes, verdict: None }));
-        let (alive, dropped) = mpsc::channel();
-        let watched = shared.clone();
+
+        let shared = Arc::new(Mutex::new(SharedState { pipes, verdict: None }));
+        let (alive, handle_dropped) = mpsc::channel();
+        let thread_state = shared.clone();
         thread::Builder::new().spawn(move || {
-            let mut stall = Stall::default();
-            while dropped.recv_timeout(Duration::from_millis(1_000 / TICKS_PER_SECOND))
+            let mut stall_detector = StallDetector::default();
+            while handle_dropped.recv_timeout(Duration::from_millis(1_000 / TICKS_PER_SECOND))
                 == Err(RecvTimeoutError::Timeout)
             {
-                let mut shared = lock(&watched);
+                let mut shared = lock(&thread_state);
                 shared.drain();
                 if shared.verdict.is_none() {
-                    shared.verdict = stall.tick(&heartbeat);
+                    shared.verdict = stall_detector.tick(&heartbeat);
                 }
                 if shared.verdict.is_some() {
                     let _ = killpg(group, Signal::SIGKILL);
@@ -105,7 +106,7 @@ impl Watchdog {
     }
 }
 
-impl Shared {
+impl SharedState {
     fn drain(&mut self) {
         for (pipe, bytes) in &mut self.pipes {
             // The read ends with `WouldBlock` once the pipe is empty; the bytes read so far are kept.
@@ -117,21 +118,21 @@ impl Shared {
     }
 }
 
-fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
+fn lock(shared: &Mutex<SharedState>) -> MutexGuard<'_, SharedState> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Tracks how long the current thread has run without a ptrace stop.
 #[derive(Default)]
-struct Stall {
+struct StallDetector {
     beats: u64,
     ticks: u64,
     /// The thread's CPU time after the first second, in hundredths of a second.
-    first_cpu: Option<u64>,
+    first_cpu_centiseconds: Option<u64>,
     seconds_asleep: u64,
 }
 
-impl Stall {
+impl StallDetector {
     fn tick(&mut self, heartbeat: &Heartbeat) -> Option<NodeFailure> {
         let beats = heartbeat.beats.load(Relaxed);
         let thread = heartbeat.running.load(Relaxed);
@@ -142,24 +143,26 @@ impl Stall {
         if !self.ticks.is_multiple_of(TICKS_PER_SECOND) {
             return None;
         }
+
         // After the name come the state and, as the 12th and 13th field, the CPU time. See proc_pid_stat(5).
         let stat = fs::read_to_string(format!("/proc/{thread}/task/{thread}/stat")).ok()?;
-        let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-        let cpu: u64 = fields.get(11..13)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
-        let first_cpu = *self.first_cpu.get_or_insert(cpu);
-        if cpu.saturating_sub(first_cpu) >= LOOP_SECONDS * 100 {
-            return Some(NodeFailure::Loops(LOOP_SECONDS));
+        let (_, after_name) = stat.rsplit_once(')')?;
+        let fields: Vec<&str> = after_name.split_whitespace().collect();
+        let cpu_centiseconds: u64 = fields.get(11..13)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
+        let first_cpu_centiseconds = *self.first_cpu_centiseconds.get_or_insert(cpu_centiseconds);
+        if cpu_centiseconds.saturating_sub(first_cpu_centiseconds) >= MAX_LOOP_SECONDS * 100 {
+            return Some(NodeFailure::Loops(MAX_LOOP_SECONDS));
         }
 
         let is_asleep = fields.first() == Some(&"S");
         if is_asleep {
             self.seconds_asleep += 1;
         }
-        if self.seconds_asleep < BLOCKED_SECONDS {
+        if self.seconds_asleep < MAX_BLOCKED_SECONDS {
             return None;
         }
         let call = fs::read_to_string(format!("/proc/{thread}/syscall")).unwrap_or_default();
         let number = call.split_whitespace().next().unwrap_or("?");
-        Some(NodeFailure::Unsupported(format!("blocked for {BLOCKED_SECONDS} s in system call {number}")))
+        Some(NodeFailure::Unsupported(format!("blocked for {MAX_BLOCKED_SECONDS} s in system call {number}")))
     }
 }

@@ -18,7 +18,7 @@ use quorumscope_federation::process::Programs;
 use quorumscope_federation::types::{AgentId, Epoch, ProcessId, Resources, Seq, decode, digest, sender};
 
 use super::effects::Mailboxes;
-use super::programs::shipped;
+use super::programs::built_in_name;
 use super::rate_limits::RateLimitCheck;
 use crate::sim::ViolationSink;
 
@@ -33,13 +33,13 @@ pub enum Invariant {
     OneOwner,
     /// Each agent has a single history.
     #[error("each record extends the previous state, and its epoch never decreases")]
-    OneChain,
+    SingleHistory,
     /// No request is executed twice.
     #[error("a request runs at most once")]
     AtMostOnce,
     /// The response to every write corresponds to an accepted record.
     #[error("every write response matches an accepted record")]
-    AnswerIsRecorded,
+    ResponseIsRecorded,
     /// A superseded host serves no read as fresh. This is the only safety invariant that needs bounded clock drift.
     #[error("no host serves a read as fresh after another host has acquired a later epoch")]
     OneReader,
@@ -72,10 +72,10 @@ pub enum Invariant {
     Progress,
     /// A healthy node is not suspected, if the script's `assertion` says so.
     #[error("a healthy node is never suspected")]
-    Steady,
+    NoFalseSuspicion,
     /// No Raft node halts on an internal invariant violation.
     #[error("no Raft node halts on an internal invariant")]
-    RaftRuns,
+    NoRaftHalt,
     /// An agent that has ended leaves no data behind.
     #[error("the data group keeps no data for an agent that the cluster has removed")]
     Dropped,
@@ -84,7 +84,7 @@ pub enum Invariant {
     Banned,
     /// Rebalancing respects its rate limits, so a flapping zone attracts no agents.
     #[error("rebalancing respects its rate limits")]
-    Restraint,
+    RateLimits,
     /// Each group has the decided voters; no leader reverts a membership change.
     #[error("except during a membership change, each group has the voters recorded in the log")]
     Voters,
@@ -93,10 +93,10 @@ pub enum Invariant {
     LostDisk,
     /// No message is sent before its record is accepted.
     #[error("every agent message comes from an accepted record")]
-    EffectIsRecorded,
+    MessageIsRecorded,
     /// No message is lost or executed twice.
     #[error("every agent message stays queued until it is processed, exactly once and in order")]
-    EffectRunsOnce,
+    MessageRunsOnce,
     /// Mailboxes stay within their size limit.
     #[error("a mailbox rejects messages only when full, and stays within its limit")]
     MailboxFits,
@@ -119,23 +119,24 @@ struct AgentModel {
     epoch: Epoch,
     executed_requests: BTreeSet<(ClientId, RequestNumber)>,
     /// The latest record that a client has seen.
-    seen: Seq,
-    dropped: bool,
+    latest_seen_seq: Seq,
+    is_dropped: bool,
     /// The agent's specification, known from its first command on.
     spec: Option<Spec>,
 }
 
 impl AgentModel {
     fn record_at(&self, seq: Seq) -> Option<&(Record, State)> {
-        self.records.get(usize::try_from(seq.0.checked_sub(1)?).ok()?)
+        let index = usize::try_from(seq.0.checked_sub(1)?).ok()?;
+        self.records.get(index)
     }
 
-    fn state(&self, seq: Seq) -> Option<State> {
+    fn state_after(&self, seq: Seq) -> Option<State> {
         if seq == Seq(0) { Some(State::default()) } else { self.record_at(seq).map(|(_, state)| state.clone()) }
     }
 
     fn program(&self) -> &str {
-        self.spec.as_ref().map_or(PROGRAM, |spec| shipped(&spec.program))
+        self.spec.as_ref().map_or(PROGRAM, |spec| built_in_name(&spec.program))
     }
 
     fn last_seq(&self) -> Seq {
@@ -147,7 +148,7 @@ pub struct Checker {
     runtime: Arc<dyn Runtime>,
     /// The latest state that any replica has reached.
     pub cluster: ClusterState,
-    pub invited: BTreeSet<NodeId>,
+    pub invited_nodes: BTreeSet<NodeId>,
     /// The members that each group has last committed.
     pub members: [Option<Membership>; 3],
     pub mailboxes: Mailboxes,
@@ -158,7 +159,7 @@ pub struct Checker {
     digests: [Vec<Digest>; 3],
     owners: BTreeMap<(AgentId, Epoch), (NodeId, ProcessId)>,
     models: BTreeMap<AgentId, AgentModel>,
-    banned: BTreeSet<NodeId>,
+    banned_nodes: BTreeSet<NodeId>,
     rate_limits: RateLimitCheck,
     /// Each request, with the latest record that any client had seen when it was invoked.
     requests: BTreeMap<(ClientId, RequestNumber), (Request, Seq)>,
@@ -166,11 +167,11 @@ pub struct Checker {
 
 impl Checker {
     pub fn new(cluster: ClusterState, runtime: Arc<dyn Runtime>, violations: ViolationSink<Invariant>) -> Self {
-        let invited = cluster.roster.members().keys().copied().collect();
+        let invited_nodes = cluster.roster.members().keys().copied().collect();
         Self {
             runtime,
             cluster,
-            invited,
+            invited_nodes,
             members: [None, None, None],
             mailboxes: Mailboxes::default(),
             decisions: Vec::new(),
@@ -178,7 +179,7 @@ impl Checker {
             digests: Default::default(),
             owners: BTreeMap::new(),
             models: BTreeMap::new(),
-            banned: BTreeSet::new(),
+            banned_nodes: BTreeSet::new(),
             rate_limits: RateLimitCheck::default(),
             requests: BTreeMap::new(),
         }
@@ -193,12 +194,12 @@ impl Checker {
     }
 
     /// The number of accepted records.
-    pub fn records(&self) -> u64 {
+    pub fn record_count(&self) -> u64 {
         self.models.values().map(|model| model.last_seq().0).sum()
     }
 
     /// An agent's last accepted record, and the state after it.
-    pub fn latest(&self, agent: AgentId) -> Option<(Seq, State)> {
+    pub fn latest_record(&self, agent: AgentId) -> Option<(Seq, State)> {
         self.models.get(&agent)?.records.last().map(|(record, state)| (record.seq, state.clone()))
     }
 
@@ -216,29 +217,30 @@ impl Checker {
         }
 
         let old_cluster = core::mem::replace(&mut self.cluster, cluster.clone());
-        if let Some(node) = cluster.roster.members().keys().find(|node| !self.invited.contains(node)) {
+        if let Some(node) = cluster.roster.members().keys().find(|node| !self.invited_nodes.contains(node)) {
             self.fail(Invariant::Invited, format!("{node} has joined"));
         }
         for id in old_cluster.agents.keys().filter(|id| !cluster.agents.contains_key(id) && !cluster.adopts(**id)) {
-            let dropped = self.models.get(id).is_some_and(|model| model.dropped);
-            self.require(dropped, Invariant::Dropped, || format!("{id} was removed before its data was dropped"));
+            let is_dropped = self.models.get(id).is_some_and(|model| model.is_dropped);
+            self.require(is_dropped, Invariant::Dropped, || format!("{id} was removed before its data was dropped"));
         }
-        if let Some(detail) = self.rate_limits.applied(&old_cluster, cluster) {
-            self.fail(Invariant::Restraint, detail);
+        if let Some(detail) = self.rate_limits.check_entry(&old_cluster, cluster) {
+            self.fail(Invariant::RateLimits, detail);
         }
 
-        let free = self.check_capacity(cluster);
+        let free_capacity = self.check_capacity(cluster);
         for (id, agent) in &cluster.agents {
             let old_agent = old_cluster.agents.get(id);
-            self.require(old_agent.is_none_or(|old_agent| old_agent.epoch <= agent.epoch), Invariant::OneOwner, || {
-                format!("the epoch of {id} decreased")
-            });
-            if let Some((node, member)) = agent.holder().and_then(|node| cluster.members.get_key_value(&node)) {
+            let is_epoch_monotonic = old_agent.is_none_or(|old_agent| old_agent.epoch <= agent.epoch);
+            self.require(is_epoch_monotonic, Invariant::OneOwner, || format!("the epoch of {id} decreased"));
+            if let Some(node) = agent.holder()
+                && let Some(member) = cluster.members.get(&node)
+            {
                 // A region outlives the processes of its gateway.
                 let process = if cluster.is_global() { ProcessId::default() } else { member.process };
-                self.record_owner((*node, process), *id, agent.epoch);
+                self.record_owner((node, process), *id, agent.epoch);
             }
-            self.check_placement(cluster, &free, *id, agent, old_agent);
+            self.check_placement(cluster, &free_capacity, *id, agent, old_agent);
         }
         self.check_members(Group::Cluster, entry);
         self.decisions.extend_from_slice(group.decisions());
@@ -266,7 +268,7 @@ impl Checker {
         if entry.kind != EntryKind::Command {
             return;
         }
-        if self.banned.contains(&node) {
+        if self.banned_nodes.contains(&node) {
             return self.require(is_unchanged, Invariant::Banned, || format!("{node} modified an agent's history"));
         }
 
@@ -284,11 +286,11 @@ impl Checker {
         }
         match operation {
             Operation::Ban(node) => {
-                self.banned.insert(node);
+                self.banned_nodes.insert(node);
             }
             Operation::Acknowledge(name, number) => self.mailboxes.on_acknowledged(&name, number),
-            _ if model.dropped || operation == Operation::Drop => {
-                model.dropped = true;
+            _ if model.is_dropped || operation == Operation::Drop => {
+                model.is_dropped = true;
                 let is_terminated = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
                 self.require(is_terminated, Invariant::Loadable, || {
                     format!("{agent} was dropped without being terminated")
@@ -301,7 +303,7 @@ impl Checker {
             Operation::Append(_) if group.seq(agent) == model.last_seq() => {}
             Operation::Append(record) => self.check_record(agent, epoch, record, applied, group),
             Operation::Acquire(_) | Operation::Resume(..) | Operation::Checkpoint { .. } | Operation::Drop => {
-                let expected_state = model.state(model.last_seq()).unwrap_or_default();
+                let expected_state = model.state_after(model.last_seq()).unwrap_or_default();
                 let mut loaded = LoadedState::default();
                 while !loaded.apply_chunk(group.load(loaded.next_load(agent))) {}
                 self.require(loaded.state == expected_state, Invariant::Loadable, || {
@@ -309,7 +311,7 @@ impl Checker {
                 });
             }
         }
-        self.violations.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
+        self.violations.check(self.mailboxes.check_against(group.mail(), self.models.len() as u64));
     }
 
     /// Re-executes a record that the data group has accepted, and appends it to the agent's model.
@@ -323,7 +325,7 @@ impl Checker {
     ) {
         let Record { seq, client, number, .. } = record;
         let model = self.models.entry(agent).or_default();
-        let mut state = model.state(model.last_seq()).unwrap_or_default();
+        let mut state = model.state_after(model.last_seq()).unwrap_or_default();
 
         let expected = state.run(&*self.runtime, model.program(), &record.request);
         let extends_history = seq == model.last_seq().next() && record.before == state.digest() && epoch >= model.epoch;
@@ -346,7 +348,7 @@ impl Checker {
         self.require(is_first_run, Invariant::AtMostOnce, || {
             format!("request {number} of {client} ran again as {seq} of {agent}")
         });
-        self.require(extends_history && has_expected_result, Invariant::OneChain, || {
+        self.require(extends_history && has_expected_result, Invariant::SingleHistory, || {
             format!("{seq} of {agent} in {epoch} does not extend the history")
         });
         self.violations.check(mailbox_check);
@@ -379,8 +381,8 @@ impl Checker {
 
     /// Records the invocation of a client request.
     pub fn on_request_invoked(&mut self, request: &Request) {
-        let seen = self.models.entry(request.agent).or_default().seen;
-        self.requests.insert((request.client, request.number), (request.clone(), seen));
+        let latest_seen_seq = self.models.entry(request.agent).or_default().latest_seen_seq;
+        self.requests.insert((request.client, request.number), (request.clone(), latest_seen_seq));
     }
 
     /// Checks a reply as a host sends it.
@@ -396,13 +398,13 @@ impl Checker {
             let is_recorded = model
                 .record_at(*seq)
                 .is_some_and(|(record, _)| (record.client, record.number) == request_id && record.answer == *response);
-            return self.require(is_recorded, Invariant::AnswerIsRecorded, || {
+            return self.require(is_recorded, Invariant::ResponseIsRecorded, || {
                 format!("{node} responded to {client} with {seq} of {agent}, which the data group does not have")
             });
         }
 
         let expected: Option<AgentResponse> =
-            model.state(*seq).map(|state| state.run(&*self.runtime, model.program(), &request.bytes).response);
+            model.state_after(*seq).map(|state| state.run(&*self.runtime, model.program(), &request.bytes).response);
         self.require(expected.as_ref() == Some(response), Invariant::Linearizable, || {
             format!("{node} read a value that {agent} never had")
         });
@@ -429,7 +431,7 @@ impl Checker {
         let agent = request.agent;
         let is_in_order = if request.read { seq >= seen_at_invocation } else { seq > seen_at_invocation };
         if let Some(model) = self.models.get_mut(&agent) {
-            model.seen = model.seen.max(seq);
+            model.latest_seen_seq = model.latest_seen_seq.max(seq);
         }
         let (client, _) = request_id;
         self.require(is_in_order, Invariant::Linearizable, || {
@@ -453,31 +455,31 @@ impl Checker {
     /// Returns the free capacity of each node.
     fn check_capacity(&mut self, cluster: &ClusterState) -> BTreeMap<NodeId, Resources> {
         let members = cluster.roster.members().iter();
-        let mut free: BTreeMap<_, _> =
+        let mut free_capacity: BTreeMap<_, _> =
             members.map(|(node, admission)| (*node, admission.applicant.profile.capacity)).collect();
         for (id, agent) in &cluster.agents {
             for (node, _) in &agent.copies {
-                let remaining = free.entry(*node).or_default();
+                let remaining = free_capacity.entry(*node).or_default();
                 self.require(remaining.covers(agent.spec.need), Invariant::Capacity, || {
                     format!("{node} lacks capacity for its copy of {id}")
                 });
                 *remaining = remaining.saturating_sub(agent.spec.need);
             }
         }
-        free
+        free_capacity
     }
 
     /// Checks that the agent gets the copies that fit, and that new standbys are spread across zones.
     fn check_placement(
         &self,
         cluster: &ClusterState,
-        free: &BTreeMap<NodeId, Resources>,
+        free_capacity: &BTreeMap<NodeId, Resources>,
         id: AgentId,
         agent: &Agent,
         old_agent: Option<&Agent>,
     ) {
         let mut eligible_nodes =
-            free.iter().filter(|(node, free)| can_host(cluster, **node, **free, agent)).map(|(node, _)| *node);
+            free_capacity.iter().filter(|(node, free)| can_host(cluster, **node, **free, agent)).map(|(node, _)| *node);
         if needs_placement(cluster, agent)
             && !cluster.backlog
             && let Some(node) = eligible_nodes.clone().next()
@@ -491,6 +493,7 @@ impl Checker {
             let mut staying_copies = agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving);
             staying_copies.any(|(host, _)| *host != node && zone_of(*host) == zone_of(node))
         };
+
         let is_new = |node: NodeId| old_agent.is_none_or(|old_agent| old_agent.copy(node).is_none());
         if let Some(standby) = agent.nodes(Role::Standby).find(|node| is_new(*node) && shares_zone(*node))
             && let Some(better_node) = eligible_nodes.find(|node| !shares_zone(*node))
@@ -503,15 +506,15 @@ impl Checker {
     }
 }
 
-/// Returns whether `node`, with this `free` capacity, is eligible for another copy of `agent`.
-fn can_host(cluster: &ClusterState, node: NodeId, free: Resources, agent: &Agent) -> bool {
+/// Returns whether `node`, which has `free_capacity` left, is eligible for another copy of `agent`.
+fn can_host(cluster: &ClusterState, node: NodeId, free_capacity: Resources, agent: &Agent) -> bool {
     let Some(admission) = cluster.roster.members().get(&node) else { return false };
     let has_required_kind = agent.spec.kind.is_none_or(|kind| kind == admission.applicant.profile.kind);
     admission.applicant.permissions.host
         && has_required_kind
         && admission.departure.is_none()
         && cluster.is_up(node)
-        && free.covers(agent.spec.need)
+        && free_capacity.covers(agent.spec.need)
         && agent.copy(node).is_none()
 }
 

@@ -18,11 +18,13 @@ use super::script::{READ_ONLY, WRITE_ONLY};
 use super::world::{SimEvent, World};
 use crate::sim::{LOOPBACK, OUTSIDE};
 
-const TIMEOUT: TimeDelta = TimeDelta::from_millis(400);
+const REQUEST_TIMEOUT: TimeDelta = TimeDelta::from_millis(400);
 const REJECTION_BACKOFF: TimeDelta = TimeDelta::from_millis(50);
 const THINK_TIME: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(10), TimeDelta::from_millis(250));
 /// A request that is pending for longer counts as waiting. Allows for one timeout and the retry.
-const WAITING_AFTER: TimeDelta = TimeDelta::from_millis(600);
+const WAITING_THRESHOLD: TimeDelta = TimeDelta::from_millis(600);
+/// A client ignores one in this many redirects.
+const IGNORE_HINT_ONE_IN: u64 = 4;
 
 /// The level of service that a client currently gets from an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,18 +43,18 @@ pub struct Client {
     pub id: ClientId,
     pub agent: AgentId,
     /// The invocation time of the last completed request.
-    pub served: Option<Time>,
+    pub last_served_at: Option<Time>,
     reads_ppm: u32,
     /// Whether the last reply was a stale read.
-    stale: bool,
+    got_stale_read: bool,
     number: RequestNumber,
     /// The latest record mentioned in a reply.
     seen: Seq,
     pending: Option<(Request, Time)>,
     host: NodeId,
     /// The host to which the last reply redirected.
-    hint: Option<NodeId>,
-    timer: Time,
+    redirect_hint: Option<NodeId>,
+    timer_at: Time,
     is_caller: bool,
     /// The incarnation of the voter process that is handling a caller's request.
     connection: Option<Incarnation>,
@@ -60,7 +62,7 @@ pub struct Client {
 
 impl Client {
     /// Returns a caller's voter and the request that is pending there.
-    pub fn open_call(&self) -> Option<(NodeId, &Request)> {
+    pub fn pending_call(&self) -> Option<(NodeId, &Request)> {
         let (request, _) = self.pending.as_ref()?;
         if self.connection.is_some() { Some((self.host, request)) } else { None }
     }
@@ -69,64 +71,64 @@ impl Client {
 impl World {
     /// Returns the service level of the agent's first read-only client if `is_reader` is set, or else of its first
     /// write-only client. `None` if there is no such client.
-    pub fn service(&self, agent: AgentId, is_reader: bool) -> Option<ServiceLevel> {
-        let client = self.client_of(agent, is_reader)?;
+    pub fn service_level(&self, agent: AgentId, is_reader: bool) -> Option<ServiceLevel> {
+        let client = self.find_client(agent, is_reader)?;
         Some(match &client.pending {
-            Some(_) if client.stale => ServiceLevel::Stale,
-            Some((_, invoked_at)) if self.sim.now - *invoked_at > WAITING_AFTER => ServiceLevel::Waiting,
+            Some(_) if client.got_stale_read => ServiceLevel::Stale,
+            Some((_, invoked_at)) if self.sim.now - *invoked_at > WAITING_THRESHOLD => ServiceLevel::Waiting,
             Some(_) | None => ServiceLevel::Answered,
         })
     }
 
     /// Whether that client has observed `level`. Before its first response, it has not observed `Answered`.
-    pub fn has_service(&self, agent: AgentId, is_reader: bool, level: ServiceLevel) -> bool {
-        let was_served = self.client_of(agent, is_reader).is_some_and(|client| client.served.is_some());
-        self.service(agent, is_reader) == Some(level) && (was_served || level != ServiceLevel::Answered)
+    pub fn has_service_level(&self, agent: AgentId, is_reader: bool, level: ServiceLevel) -> bool {
+        let was_served = self.find_client(agent, is_reader).is_some_and(|client| client.last_served_at.is_some());
+        self.service_level(agent, is_reader) == Some(level) && (was_served || level != ServiceLevel::Answered)
     }
 
-    fn client_of(&self, agent: AgentId, is_reader: bool) -> Option<&Client> {
+    fn find_client(&self, agent: AgentId, is_reader: bool) -> Option<&Client> {
         let reads_ppm = if is_reader { READ_ONLY } else { WRITE_ONLY };
         self.clients.iter().find(|client| client.agent == agent && client.reads_ppm == reads_ppm)
     }
 
-    /// Adds a client that sends its first request after `wait`.
-    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), is_caller: bool, wait: TimeDelta) {
+    /// Adds a client that sends its first request after `delay`.
+    pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), is_caller: bool, delay: TimeDelta) {
         let index = self.clients.len();
-        let id = ClientId(self.first_client() + index as u64);
+        let id = ClientId(self.first_client_id() + index as u64);
         let number = RequestNumber(0);
-        let host = self.host_after(OUTSIDE);
+        let host = self.next_host_after(OUTSIDE);
         self.clients.push(Client {
             id,
             agent,
-            served: None,
+            last_served_at: None,
             reads_ppm,
-            stale: false,
+            got_stale_read: false,
             number,
             seen: Seq(0),
             pending: None,
             host,
-            hint: None,
-            timer: self.sim.now,
+            redirect_hint: None,
+            timer_at: self.sim.now,
             is_caller,
             connection: None,
         });
-        self.set_timer(index, wait);
+        self.set_timer(index, delay);
     }
 
     pub fn on_client_timer(&mut self, index: usize) {
-        if self.clients[index].timer != self.sim.now {
+        if self.clients[index].timer_at != self.sim.now {
             return;
         }
         if self.clients[index].is_caller {
-            return self.call(index);
+            return self.on_caller_timer(index);
         }
 
         // A retry goes to the hinted host, else to the one in the directory, else to the next one.
-        let hint = self.clients[index].hint.take();
+        let hint = self.clients[index].redirect_hint.take();
         let Client { agent, host, .. } = self.clients[index];
         if self.clients[index].pending.is_some() {
             self.clients[index].host =
-                hint.or_else(|| self.look_up_holder(agent)).unwrap_or_else(|| self.host_after(host));
+                hint.or_else(|| self.look_up_holder(agent)).unwrap_or_else(|| self.next_host_after(host));
         }
 
         let (request, invoked_at) = self.pending_or_new_request(index);
@@ -135,12 +137,12 @@ impl World {
         let packet = Packet::Request(request.clone());
         client.pending = Some((request, invoked_at));
         self.send(OUTSIDE, host, packet);
-        self.set_timer(index, TIMEOUT);
+        self.set_timer(index, REQUEST_TIMEOUT);
     }
 
     /// Returns the holder of `agent`, if the script gives its clients a directory.
     fn look_up_holder(&self, agent: AgentId) -> Option<NodeId> {
-        if !self.script.directory {
+        if !self.script.has_directory {
             return None;
         }
         self.cluster().agents.get(&agent)?.holder()
@@ -155,17 +157,17 @@ impl World {
     }
 
     pub fn on_reply(&mut self, id: ClientId, number: RequestNumber, reply: &Reply) {
-        let index = id.0.wrapping_sub(self.first_client()) as usize;
+        let index = id.0.wrapping_sub(self.first_client_id()) as usize;
         let Some(client) = self.clients.get_mut(index) else { return };
         if client.pending.is_none() || client.number != number {
             return;
         }
 
         client.connection = None;
-        client.stale = matches!(reply, Reply::Completed { stale: true, .. });
-        let wait = match reply {
+        client.got_stale_read = matches!(reply, Reply::Completed { stale: true, .. });
+        let delay = match reply {
             Reply::Completed { seq, stale: false, .. } => {
-                client.served = client.pending.take().map(|(_, invoked_at)| invoked_at);
+                client.last_served_at = client.pending.take().map(|(_, invoked_at)| invoked_at);
                 client.seen = client.seen.max(*seq);
                 self.checker.borrow_mut().on_request_completed((id, number), *seq);
                 self.coverage.answers += 1;
@@ -177,8 +179,8 @@ impl World {
             }
             Reply::Elsewhere(holder) => {
                 // Hosts with stale views may redirect to each other, so a client sometimes ignores the hint.
-                let follows_hint = holder.is_some() && self.sim.rng.below(4) > 0;
-                client.hint = if follows_hint { *holder } else { None };
+                let follows_hint = holder.is_some() && self.sim.rng.below(IGNORE_HINT_ONE_IN) > 0;
+                client.redirect_hint = if follows_hint { *holder } else { None };
                 REJECTION_BACKOFF
             }
             Reply::Expired(seq) => {
@@ -189,39 +191,41 @@ impl World {
             }
             Reply::Overloaded | Reply::TooLarge | Reply::Outdated => REJECTION_BACKOFF,
         };
-        self.set_timer(index, wait);
+        self.set_timer(index, delay);
     }
 
     /// Handles a caller's timer. Its connection is reliable, so network faults do not apply.
-    fn call(&mut self, index: usize) {
+    fn on_caller_timer(&mut self, index: usize) {
         let Client { id, number, host, connection, .. } = self.clients[index];
-        self.set_timer(index, TIMEOUT);
+        self.set_timer(index, REQUEST_TIMEOUT);
         if connection.is_some() {
-            if connection == self.voting_process(host) {
+            if connection == self.voter_incarnation(host) {
                 return;
             }
-            self.sim.after(LOOPBACK, SimEvent::Packet(OUTSIDE, host, Packet::Cancel(id, number)));
+            self.sim.schedule_after(LOOPBACK, SimEvent::Packet(OUTSIDE, host, Packet::Cancel(id, number)));
         }
 
-        let count = self.machines.len() as u32;
-        let mut nodes = (0..count).map(|step| NodeId((host.0 + step) % count + 1));
-        let voter = nodes.find_map(|node| Some((node, self.voting_process(node)?)));
+        // Connect to the first voter after the current one, wrapping around.
+        let node_count = self.machines.len() as u32;
+        let mut nodes = (0..node_count).map(|offset| NodeId((host.0 + offset) % node_count + 1));
+        let voter = nodes.find_map(|node| Some((node, self.voter_incarnation(node)?)));
+
         let (request, invoked_at) = self.pending_or_new_request(index);
         let client = &mut self.clients[index];
-        client.connection = voter.map(|(_, start)| start);
+        client.connection = voter.map(|(_, incarnation)| incarnation);
         if let Some((voter, _)) = voter {
             client.host = voter;
-            self.sim.after(LOOPBACK, SimEvent::Packet(OUTSIDE, voter, Packet::Call(request.clone())));
+            self.sim.schedule_after(LOOPBACK, SimEvent::Packet(OUTSIDE, voter, Packet::Call(request.clone())));
         }
         client.pending = Some((request, invoked_at));
     }
 
     /// Returns the incarnation of a node's process if its API accepts calls.
-    fn voting_process(&self, node: NodeId) -> Option<Incarnation> {
+    fn voter_incarnation(&self, node: NodeId) -> Option<Incarnation> {
         let machine = self.machines.get((node.0 as usize).checked_sub(1)?)?;
         let process = machine.process.as_ref()?;
         if !machine.is_permanently_down && process.is_voter(&self.platform(node)) {
-            Some(machine.host.starts)
+            Some(machine.host.incarnation)
         } else {
             None
         }
@@ -230,32 +234,34 @@ impl World {
     fn next_request(&mut self, index: usize) -> Request {
         let Client { id: client, agent, seen, reads_ppm, .. } = self.clients[index];
         let read = self.sim.rng.chance_ppm(reads_ppm);
-        let bytes = if read { Bytes::new() } else { self.request_to(agent) };
+        let bytes = if read { Bytes::new() } else { self.random_write_payload(agent) };
         self.clients[index].number.0 += 1;
         let request = Request { agent, client, number: self.clients[index].number, seen, read, bytes };
         self.checker.borrow_mut().on_request_invoked(&request);
         request
     }
 
-    fn set_timer(&mut self, index: usize, wait: TimeDelta) {
-        self.clients[index].timer = self.sim.now + wait;
-        self.sim.after(wait, SimEvent::Client(index));
+    fn set_timer(&mut self, index: usize, delay: TimeDelta) {
+        self.clients[index].timer_at = self.sim.now + delay;
+        self.sim.schedule_after(delay, SimEvent::Client(index));
     }
 
-    fn first_client(&self) -> u64 {
+    fn first_client_id(&self) -> u64 {
         if self.script.regions.is_empty() { 1 } else { u64::from(LEVEL_ID_OFFSET) + 1 }
     }
 
     /// Returns the next node with nonzero capacity. A client of a global agent tries the nodes of all regions.
-    fn host_after(&self, node: NodeId) -> NodeId {
-        if let Some(host) = self.border.hosts.iter().find(|host| **host > node).or(self.border.hosts.first()) {
+    fn next_host_after(&self, node: NodeId) -> NodeId {
+        let regional_hosts = &self.cross_level.hosts;
+        if let Some(host) = regional_hosts.iter().find(|host| **host > node).or(regional_hosts.first()) {
             return *host;
         }
-        let count = self.machines.len();
+
+        let node_count = self.machines.len();
         let has_capacity = |index: &usize| {
             self.script.founders.get(*index).is_none_or(|(_, capacity)| *capacity != Resources::default())
         };
-        let index = (0..count).map(|step| (node.0 as usize + step) % count).find(has_capacity);
+        let index = (0..node_count).map(|offset| (node.0 as usize + offset) % node_count).find(has_capacity);
         NodeId(index.unwrap_or(0) as u32 + 1)
     }
 }

@@ -52,19 +52,16 @@ impl Display for Action {
             Self::Isolate(node, FOREVER) => write!(f, "the network cuts {node} off from the other nodes"),
             Self::Isolate(node, duration) => write!(f, "the network cuts {node} off for {}", format_duration(duration)),
             Self::Heal => f.write_str("the network heals"),
-            Self::Start { .. } => f.write_str("the operator starts an agent"),
+            Self::StartAgent { .. } => f.write_str("the operator starts an agent"),
             Self::Pause { node, duration, .. } => write!(f, "{node} pauses for {}", format_duration(duration)),
             Self::Disturb(fault) => fault.fmt(f),
-            Self::Jump(node, millis) => write!(f, "the wall clock of {node} jumps by {millis} ms"),
+            Self::JumpClock(node, millis) => write!(f, "the wall clock of {node} jumps by {millis} ms"),
             Self::Migrate(agent, to, mode) => {
                 let target = to.map_or("the best node".into(), |node| node.to_string());
-                write!(
-                    f,
-                    "the operator moves {agent} to {target}, {}",
-                    if mode == MigrationMode::Live { "live" } else { "stop-start" }
-                )
+                let mode_name = if mode == MigrationMode::Live { "live" } else { "stop-start" };
+                write!(f, "the operator moves {agent} to {target}, {mode_name}")
             }
-            Self::Abort(agent) => write!(f, "the operator aborts the move of {agent}"),
+            Self::AbortMigration(agent) => write!(f, "the operator aborts the move of {agent}"),
             Self::Quarantine(node) => write!(f, "the operator quarantines {node}"),
             Self::Join(invitation) => f.write_str(match invitation {
                 Invitation::Valid => "a new node asks to join",
@@ -73,18 +70,18 @@ impl Display for Action {
                 Invitation::Forged => "a new node asks to join with a self-signed token",
                 Invitation::Foreign => "a new node asks to join with another cluster's token",
             }),
-            Self::End(agent) => write!(f, "the operator terminates {agent}"),
+            Self::EndAgent(agent) => write!(f, "the operator terminates {agent}"),
             Self::Leave(node) => write!(f, "the operator asks {node} to leave"),
             Self::Promote(node) => write!(f, "the operator promotes {node}"),
             Self::Demote(node) => write!(f, "the operator demotes {node}"),
             Self::LoseDisk(node) => write!(f, "{node} restarts with an empty disk"),
             Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
-            Self::Lie(node, forgery) if node.0 > LEVEL_ID_OFFSET => {
+            Self::Forge(node, forgery) if node.0 > LEVEL_ID_OFFSET => {
                 write!(f, "a node at the other federation level forges {forgery}")
             }
-            Self::Lie(node, forgery) => write!(f, "{node} forges {forgery}"),
+            Self::Forge(node, forgery) => write!(f, "{node} forges {forgery}"),
             Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
-            Self::Skip(span) => write!(f, "all wall clocks advance by {} s", span.0 / 1_000_000),
+            Self::AdvanceClocks(duration) => write!(f, "all wall clocks advance by {} s", duration.0 / 1_000_000),
         }
     }
 }

@@ -26,15 +26,15 @@ type CheckResult = Result<(), (Invariant, String)>;
 
 #[derive(Debug, Default)]
 struct ExpectedMailbox {
-    effects: VecDeque<QueuedMessage>,
+    messages: VecDeque<QueuedMessage>,
     /// The mailboxes for which the first message is waiting, if the messages that it sends did not fit.
-    waits_for: Vec<String>,
+    blocked_by: Vec<String>,
 }
 
 impl ExpectedMailbox {
     fn contains_all(&self, messages: &VecDeque<QueuedMessage>) -> bool {
         // The comparison is a shortcut for the usual case.
-        self.effects == *messages || messages.iter().all(|message| self.effects.contains(message))
+        self.messages == *messages || messages.iter().all(|message| self.messages.contains(message))
     }
 }
 
@@ -42,10 +42,10 @@ impl ExpectedMailbox {
 #[derive(Debug, Default)]
 pub struct Mailboxes {
     /// The script's mailbox limit, in bytes.
-    pub limit: u64,
+    pub limit_bytes: u64,
     pub coverage: Coverage,
-    boxes: BTreeMap<String, ExpectedMailbox>,
-    posted: RequestNumber,
+    expected: BTreeMap<String, ExpectedMailbox>,
+    last_posted: RequestNumber,
     /// The latest message posted before the fault-free period.
     last_due: RequestNumber,
     /// The largest total size of one record's messages, in bytes.
@@ -71,38 +71,39 @@ impl Mailboxes {
         if is_rejected {
             record.answer = Err(Fault::Full);
             record.change = WriteSet::default();
-            let is_full = messages.iter().any(|message| self.queued_bytes(&message.to) >= self.limit);
+            let is_full = messages.iter().any(|message| self.queued_bytes(&message.to) >= self.limit_bytes);
             require(is_full, Invariant::MailboxFits, || format!("{from} cannot send although no mailbox is full"))?;
         }
 
         if record.client == MAILBOX {
-            let mailbox = self.boxes.entry(name.into()).or_default();
+            let mailbox = self.expected.entry(name.into()).or_default();
             let is_first =
-                mailbox.effects.front().is_some_and(|first| first.number == number && first.bytes == record.request);
-            require(is_first, Invariant::EffectRunsOnce, || {
+                mailbox.messages.front().is_some_and(|first| first.number == number && first.bytes == record.request);
+            require(is_first, Invariant::MessageRunsOnce, || {
                 format!("{from} processed message {} out of order", number.0)
             })?;
 
-            mailbox.waits_for.clear();
+            mailbox.blocked_by.clear();
             if is_rejected {
-                mailbox.waits_for.extend(messages.iter().map(|message| message.to.clone()));
+                mailbox.blocked_by.extend(messages.iter().map(|message| message.to.clone()));
                 let actual_first = mail.get(name).and_then(|mailbox| mailbox.effects.front());
                 if actual_first.is_some_and(|first| first.number == number) {
                     self.coverage.effects_waited += 1;
                     return Ok(());
                 }
                 // The message was dropped, which is allowed only to avoid a deadlock.
-                let would_deadlock = self.waits_for(name, self.boxes.len(), &|other| other == name);
-                require(would_deadlock, Invariant::EffectRunsOnce, || {
+                let would_deadlock = self.is_blocked_by(name, self.expected.len(), &|receiver| receiver == name);
+                require(would_deadlock, Invariant::MessageRunsOnce, || {
                     format!("{from} dropped message {}, which should have stayed queued", number.0)
                 })?;
                 self.coverage.effects_failed += 1;
             } else {
                 self.coverage.effects_run += 1;
             }
-            let mailbox = self.boxes.entry(name.into()).or_default();
-            mailbox.effects.pop_front();
-            mailbox.waits_for.clear();
+
+            let mailbox = self.expected.entry(name.into()).or_default();
+            mailbox.messages.pop_front();
+            mailbox.blocked_by.clear();
         } else if is_rejected {
             self.coverage.mailbox_full += 1;
         }
@@ -112,35 +113,38 @@ impl Mailboxes {
         if is_rejected {
             return Ok(());
         }
+
         for message in messages {
-            self.posted.0 += 1;
-            let queued = QueuedMessage { number: self.posted, from, epoch, seq: record.seq, bytes: message.bytes };
+            self.last_posted.0 += 1;
+            let queued = QueuedMessage { number: self.last_posted, from, epoch, seq: record.seq, bytes: message.bytes };
             if message.to == DEVICE {
                 self.device_backlog.push_back(queued.clone());
             }
-            self.boxes.entry(message.to).or_default().effects.push_back(queued);
+            self.expected.entry(message.to).or_default().messages.push_back(queued);
         }
         Ok(())
     }
 
     pub fn on_acknowledged(&mut self, name: &str, number: RequestNumber) {
-        self.boxes.entry(name.into()).or_default().effects.retain(|message| message.number > number);
+        self.expected.entry(name.into()).or_default().messages.retain(|message| message.number > number);
     }
 
     /// Compares the data group's mailboxes with the model. Each sender may exceed the limit by one record.
-    pub fn compare(&self, mail: &Mail, senders: u64) -> CheckResult {
+    pub fn check_against(&self, mail: &Mail, senders: u64) -> CheckResult {
         for (name, mailbox) in mail.iter().filter(|(_, mailbox)| !mailbox.effects.is_empty()) {
-            let are_all_expected = self.boxes.get(name).is_some_and(|expected| expected.contains_all(&mailbox.effects));
-            require(are_all_expected, Invariant::EffectIsRecorded, || {
+            let are_all_expected =
+                self.expected.get(name).is_some_and(|expected| expected.contains_all(&mailbox.effects));
+            require(are_all_expected, Invariant::MessageIsRecorded, || {
                 format!("the mailbox of {name} contains an unexpected message")
             })?;
         }
-        for (name, expected) in self.boxes.iter().filter(|(_, expected)| !expected.effects.is_empty()) {
-            let is_complete = mail.get(name).is_some_and(|mailbox| mailbox.effects == expected.effects);
-            require(is_complete, Invariant::EffectRunsOnce, || format!("the mailbox of {name} lost a message"))?;
-            let max_bytes = 2 * self.limit + (senders + 1) * self.max_record_bytes;
+
+        for (name, expected) in self.expected.iter().filter(|(_, expected)| !expected.messages.is_empty()) {
+            let is_complete = mail.get(name).is_some_and(|mailbox| mailbox.effects == expected.messages);
+            require(is_complete, Invariant::MessageRunsOnce, || format!("the mailbox of {name} lost a message"))?;
+            let max_bytes = 2 * self.limit_bytes + (senders + 1) * self.max_record_bytes;
             require(self.queued_bytes(name) <= max_bytes, Invariant::MailboxFits, || {
-                format!("{} messages are queued for {name}", expected.effects.len())
+                format!("{} messages are queued for {name}", expected.messages.len())
             })?;
         }
         Ok(())
@@ -148,12 +152,12 @@ impl Mailboxes {
 
     /// Describes a mailbox that still holds a message from before the fault-free period, unless it is blocked by a
     /// receiver that is not running.
-    pub fn undelivered(&self, cluster: &ClusterState) -> Option<String> {
+    pub fn describe_undelivered(&self, cluster: &ClusterState) -> Option<String> {
         let holder = |name: &str| cluster.agents.get(&cluster.named(name)?)?.holder();
         let is_absent = |name: &str| name != DEVICE && holder(name).is_none();
-        for (name, expected) in &self.boxes {
-            let is_overdue = expected.effects.front().is_some_and(|first| first.number <= self.last_due);
-            if is_overdue && !is_absent(name) && !self.waits_for(name, self.boxes.len(), &is_absent) {
+        for (name, expected) in &self.expected {
+            let is_overdue = expected.messages.front().is_some_and(|first| first.number <= self.last_due);
+            if is_overdue && !is_absent(name) && !self.is_blocked_by(name, self.expected.len(), &is_absent) {
                 return Some(format!("a message was never delivered to {name}"));
             }
         }
@@ -161,7 +165,7 @@ impl Mailboxes {
     }
 
     /// Models a read by the device, which processes each message numbered higher than all that it has seen.
-    fn device_read(&mut self, messages: &VecDeque<QueuedMessage>) -> CheckResult {
+    fn on_device_read(&mut self, messages: &VecDeque<QueuedMessage>) -> CheckResult {
         for message in messages {
             if message.number <= self.device_position {
                 self.coverage.device_repeats += 1;
@@ -169,7 +173,7 @@ impl Mailboxes {
             }
             self.device_position = message.number;
             let expected = self.device_backlog.pop_front();
-            require(expected.as_ref() == Some(message), Invariant::EffectRunsOnce, || {
+            require(expected.as_ref() == Some(message), Invariant::MessageRunsOnce, || {
                 format!("the device received message {} out of order", message.number.0)
             })?;
         }
@@ -177,19 +181,19 @@ impl Mailboxes {
     }
 
     fn queued_bytes(&self, name: &str) -> u64 {
-        let Some(mailbox) = self.boxes.get(name) else { return 0 };
-        mailbox.effects.iter().map(|message| message_bytes(&message.bytes)).sum()
+        let Some(mailbox) = self.expected.get(name) else { return 0 };
+        mailbox.messages.iter().map(|message| message_bytes(&message.bytes)).sum()
     }
 
-    /// Whether a chain of at most `max_hops` full mailboxes leads from `name` to a mailbox that satisfies `is_wanted`.
-    fn waits_for(&self, name: &str, max_hops: usize, is_wanted: &dyn Fn(&str) -> bool) -> bool {
+    /// Whether a chain of at most `max_hops` full mailboxes leads from `name` to a mailbox that satisfies `is_blocker`.
+    fn is_blocked_by(&self, name: &str, max_hops: usize, is_blocker: &dyn Fn(&str) -> bool) -> bool {
         if max_hops == 0 {
             return false;
         }
-        let Some(mailbox) = self.boxes.get(name) else { return false };
+        let Some(mailbox) = self.expected.get(name) else { return false };
         let mut full_receivers =
-            mailbox.waits_for.iter().filter(|receiver| self.queued_bytes(receiver) >= 2 * self.limit);
-        full_receivers.any(|receiver| is_wanted(receiver) || self.waits_for(receiver, max_hops - 1, is_wanted))
+            mailbox.blocked_by.iter().filter(|receiver| self.queued_bytes(receiver) >= 2 * self.limit_bytes);
+        full_receivers.any(|receiver| is_blocker(receiver) || self.is_blocked_by(receiver, max_hops - 1, is_blocker))
     }
 }
 
@@ -199,7 +203,7 @@ fn require(holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) -
 
 impl World {
     /// Generates the payload of a write: a random number, preceded by a route if the agent is a relay.
-    pub fn request_to(&mut self, agent: AgentId) -> Bytes {
+    pub fn random_write_payload(&mut self, agent: AgentId) -> Bytes {
         let number = (1 + self.sim.rng.below(9)).to_le_bytes();
         let routes: Vec<_> = self.script.routes.iter().filter(|(relay, _)| *relay == agent).collect();
         let mut payload = Vec::new();
@@ -212,7 +216,7 @@ impl World {
     }
 
     /// Lets the device read its mailbox from a random replica and send an acknowledgement to the leader.
-    pub fn poll_effects(&mut self) {
+    pub fn poll_device(&mut self) {
         if self.script.routes.is_empty() {
             return;
         }
@@ -223,13 +227,13 @@ impl World {
             _ => checker.cluster.voters.counted(),
         };
         if self.sim.now < self.sim.fault_free_at + POLL_INTERVAL {
-            checker.mailboxes.last_due = checker.mailboxes.posted;
+            checker.mailboxes.last_due = checker.mailboxes.last_posted;
         }
 
         let voter = voters.get(self.sim.rng.below(voters.len() as u64) as usize).copied().unwrap_or_default();
-        let data = self.machine(voter).and_then(|machine| machine.host.state::<DataGroup>(Group::Data));
+        let data = self.machine_mut(voter).and_then(|machine| machine.host.state::<DataGroup>(Group::Data));
         let Some(mailbox) = data.and_then(|data| data.mail().get(DEVICE)) else { return };
-        let read_check = checker.mailboxes.device_read(&mailbox.effects);
+        let read_check = checker.mailboxes.on_device_read(&mailbox.effects);
         checker.violations.check(read_check);
 
         let operation = Operation::Acknowledge(DEVICE.into(), checker.mailboxes.device_position);

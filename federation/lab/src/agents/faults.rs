@@ -13,18 +13,22 @@ use super::machine::{Packet, SimHost};
 use super::named;
 use super::script::{Action, Invitation, READ_ONLY, Script, WRITE_ONLY};
 use super::world::{SimEvent, World};
-use crate::sim::{self, Drive, FOREVER, NodeSet, OUTSIDE};
+use crate::sim::{self, Drive, FOREVER, OUTSIDE};
 
 const EXACT_RATE_PPM: u64 = 1_000_000;
 /// The rates of the slowest, the exact and the fastest clock.
 const CLOCK_RATES_PPM: [u64; 3] = [EXACT_RATE_PPM - DRIFT_PPM, EXACT_RATE_PPM, EXACT_RATE_PPM + DRIFT_PPM];
+/// The validity of a join token, which outlasts every run.
+const TOKEN_LIFETIME: TimeDelta = TimeDelta::from_secs(12 * 3_600);
+/// The time by which a join postpones the fault-free period.
+const JOIN_TIME: TimeDelta = TimeDelta::from_secs(2);
 
 /// Derives a node's key from its id. Simulated keys need not be secret.
-fn signer(node: NodeId) -> Ed25519Signer {
+fn signer_for(node: NodeId) -> Ed25519Signer {
     Ed25519Signer::new(Identity::Node(node), Hash256::of(&node.0.to_le_bytes()).0)
 }
 
-fn applicant(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources)) -> Applicant {
+fn applicant_for(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources)) -> Applicant {
     let kind = if script.cluster_voters.contains(&node) || script.data_voters.contains(&node) {
         NodeKind::Voter
     } else if script.edges.contains(&node) {
@@ -34,14 +38,14 @@ fn applicant(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources))
     };
     Applicant {
         node,
-        key: signer(node).public_key(),
+        key: signer_for(node).public_key(),
         profile: NodeProfile { zone, kind, capacity },
         permissions: Permissions::ALL,
     }
 }
 
-pub(super) fn genesis(script: &Script) -> Genesis {
-    let founders = (1..).map(NodeId).zip(&script.founders).map(|(node, machine)| applicant(script, node, *machine));
+pub(super) fn genesis_for(script: &Script) -> Genesis {
+    let founders = (1..).map(NodeId).zip(&script.founders).map(|(node, machine)| applicant_for(script, node, *machine));
     Genesis { nonce: script.seed, founders: founders.collect(), topology: script.topology }
 }
 
@@ -50,9 +54,9 @@ fn disruption_time(action: Action) -> TimeDelta {
     match action {
         Action::Crash(_, duration) | Action::Isolate(_, duration) | Action::Pause { duration, .. } => duration,
         Action::Stall(_, fault) => fault.duration,
-        Action::Lie(..)
+        Action::Forge(..)
         | Action::Upgrade(_)
-        | Action::Skip(_)
+        | Action::AdvanceClocks(_)
         | Action::Promote(_)
         | Action::Demote(_)
         | Action::LoseDisk(_) => TimeDelta::from_secs(1),
@@ -60,12 +64,12 @@ fn disruption_time(action: Action) -> TimeDelta {
         | Action::Restart(_)
         | Action::Cut(_)
         | Action::Heal
-        | Action::Start { .. }
-        | Action::Jump(..)
+        | Action::StartAgent { .. }
+        | Action::JumpClock(..)
         | Action::Migrate(..)
-        | Action::Abort(_)
+        | Action::AbortMigration(_)
         | Action::Quarantine(_)
-        | Action::End(_)
+        | Action::EndAgent(_)
         | Action::Leave(_)
         | Action::Join(_) => TimeDelta(0),
     }
@@ -82,48 +86,49 @@ impl World {
         let config = Config { id, cluster_voters, data_voters, application, timing, rules, runtime };
 
         // Use only the extreme rates and the exact one, because drift does the most harm at its bounds.
-        let rate = if self.script.drift { CLOCK_RATES_PPM[self.sim.rng.below(3) as usize] } else { EXACT_RATE_PPM };
-        let drive = Drive::new(self.script.sync, self.script.seed ^ (u64::from(id.0) << 32));
-        self.machines.push(SimHost::new(config, rate as u32, drive));
+        let rate_ppm =
+            if self.script.clocks_drift { CLOCK_RATES_PPM[self.sim.rng.below(3) as usize] } else { EXACT_RATE_PPM };
+        let drive = Drive::new(self.script.sync_latency, self.script.seed ^ (u64::from(id.0) << 32));
+        self.machines.push(SimHost::new(config, rate_ppm as u32, drive));
         let start = self.sim.now + self.sim.rng.duration((TimeDelta(0), timing.detection.probe));
-        self.sim.at(start, SimEvent::Start(id));
+        self.sim.schedule_at(start, SimEvent::Start(id));
     }
 
     /// Requests the script's agents if they do not all exist yet.
-    pub fn spawn(&mut self) {
+    pub fn spawn_missing_agents(&mut self) {
         let spawned_count = self.cluster().born.0 % AgentId::GLOBAL.0;
         if spawned_count >= self.script.agents.len() as u64 {
             return;
         }
-        let is_program_ready = !self.script.uploads || self.upload();
+        let is_program_ready = !self.script.uploads_program || self.ensure_uploaded();
         if is_program_ready {
             self.send_operator_command(&Command::Spawn(self.script.agents.clone()));
         }
     }
 
-    pub fn act(&mut self, action: Action) {
+    pub fn execute_action(&mut self, action: Action) {
         let now = self.sim.now;
         let disruption = disruption_time(action);
-        self.sim.fault_lasts(if disruption == FOREVER { TimeDelta(0) } else { disruption });
+        self.sim.extend_fault_period(if disruption == FOREVER { TimeDelta(0) } else { disruption });
         match action {
             Action::Crash(node, duration) => {
-                let Some(machine) = self.machine(node) else { return };
+                let Some(machine) = self.machine_mut(node) else { return };
                 machine.crash();
                 if duration == FOREVER {
                     machine.is_permanently_down = true;
                 }
                 if !machine.is_permanently_down {
-                    self.sim.at(now + duration, SimEvent::Start(node));
+                    self.sim.schedule_at(now + duration, SimEvent::Start(node));
                 }
             }
             Action::Restart(node) => {
-                if let Some(machine) = self.machine(node)
+                if let Some(machine) = self.machine_mut(node)
                     && machine.process.is_none()
                     && !machine.is_rejected
                 {
                     machine.is_permanently_down = false;
                 }
-                self.sim.at(now, SimEvent::Start(node));
+                self.sim.schedule_at(now, SimEvent::Start(node));
             }
             Action::Cut(zones) => {
                 if !self.cuts.contains(&zones) {
@@ -139,16 +144,17 @@ impl World {
                 self.cuts.clear();
                 self.isolated.clear();
             }
-            Action::Start { replicas, zone } => {
+            Action::StartAgent { replicas, zone } => {
                 let number = self.script.agents.len() as u32 + 1;
-                self.script.agents.push(Spec { replicas, zone, data: Vec::new(), ..named::agent(number) });
-                self.spawn();
+                self.script.agents.push(Spec { replicas, zone, data: Vec::new(), ..named::counter_spec(number) });
+                self.spawn_missing_agents();
+                let is_caller = false;
                 for reads_ppm in [WRITE_ONLY, READ_ONLY] {
-                    self.add_client((AgentId(number.into()), reads_ppm), false, TimeDelta(0));
+                    self.add_client((AgentId(number.into()), reads_ppm), is_caller, TimeDelta(0));
                 }
             }
             Action::Pause { node, duration, timers_first } => {
-                if let Some(machine) = self.machine(node) {
+                if let Some(machine) = self.machine_mut(node) {
                     machine.paused_until = machine.paused_until.max(now + duration);
                     machine.timers_first = timers_first;
                 }
@@ -161,39 +167,39 @@ impl World {
                     }
                 }
             }
-            Action::Jump(node, millis) => {
-                if let Some(machine) = self.machine(node) {
-                    machine.host.wall_offset += i64::from(millis) * 1_000;
+            Action::JumpClock(node, millis) => {
+                if let Some(machine) = self.machine_mut(node) {
+                    machine.host.wall_offset_us += i64::from(millis) * 1_000;
                 }
             }
             Action::Migrate(agent, to, mode) => {
                 self.send_agent_command(agent, |epoch| Command::Migrate { agent, epoch, to, mode })
             }
-            Action::Abort(agent) => self.send_agent_command(agent, |epoch| Command::Abort(agent, epoch)),
+            Action::AbortMigration(agent) => self.send_agent_command(agent, |epoch| Command::Abort(agent, epoch)),
             Action::Quarantine(node) => self.send_operator_command(&Command::Quarantine(node)),
-            Action::Join(invitation) => self.join(invitation),
-            Action::End(agent) => self.send_operator_command(&Command::End(agent)),
+            Action::Join(invitation) => self.add_joining_node(invitation),
+            Action::EndAgent(agent) => self.send_operator_command(&Command::End(agent)),
             Action::Leave(node) => self.send_operator_command(&Command::Leave(node)),
             Action::Promote(node) => self.send_operator_command(&Command::Promote(node)),
             Action::Demote(node) => self.send_operator_command(&Command::Demote(node)),
             Action::LoseDisk(node) => self.lose_disk(node),
             Action::Stall(node, fault) => {
-                if let Some(machine) = self.machine(node) {
+                if let Some(machine) = self.machine_mut(node) {
                     machine.host.drive.stall(now, fault);
                 }
             }
-            Action::Lie(node, forgery) => self.send_forgery(node, forgery),
+            Action::Forge(node, forgery) => self.send_forgery(node, forgery),
             Action::Upgrade(node) => {
-                self.script.old.0 &= !NodeSet::of(&[node.0]).0;
-                let Some(machine) = self.machine(node) else { return };
+                self.script.outdated_nodes.remove(node);
+                let Some(machine) = self.machine_mut(node) else { return };
                 let was_running = machine.crash();
                 if was_running {
-                    self.sim.at(now, SimEvent::Start(node));
+                    self.sim.schedule_at(now, SimEvent::Start(node));
                 }
             }
-            Action::Skip(span) => {
+            Action::AdvanceClocks(duration) => {
                 for machine in &mut self.machines {
-                    machine.host.wall_offset = machine.host.wall_offset.saturating_add_unsigned(span.0);
+                    machine.host.wall_offset_us = machine.host.wall_offset_us.saturating_add_unsigned(duration.0);
                 }
             }
         }
@@ -206,7 +212,7 @@ impl World {
 
     /// Returns the group's leader with the highest term.
     pub fn leader(&self, group: Group) -> Option<NodeId> {
-        sim::leader(self.machines.iter().map(|machine| &machine.host), group)
+        sim::find_leader(self.machines.iter().map(|machine| &machine.host), group)
     }
 
     /// Sends an operator command to the current leader, without retries.
@@ -228,19 +234,20 @@ impl World {
         if !self.cluster().members.contains_key(&node) {
             return;
         }
-        let has_empty_disk =
-            |id: NodeId| id == node || self.machines.get(id.0 as usize - 1).is_some_and(|machine| machine.disk > 0);
+        let has_empty_disk = |id: NodeId| {
+            id == node || self.machines.get(id.0 as usize - 1).is_some_and(|machine| machine.lost_disk_count > 0)
+        };
         let would_bootstrap =
             |voters: &[NodeId]| 2 * voters.iter().filter(|id| has_empty_disk(**id)).count() > voters.len();
         let stays_down = would_bootstrap(&self.script.cluster_voters) || would_bootstrap(&self.script.data_voters);
 
-        let Some(machine) = self.machine(node) else { return };
+        let Some(machine) = self.machine_mut(node) else { return };
         machine.lose_disk();
         machine.is_diskless = stays_down;
-        self.sim.at(self.sim.now, SimEvent::Start(node));
+        self.sim.schedule_at(self.sim.now, SimEvent::Start(node));
     }
 
-    fn join(&mut self, invitation: Invitation) {
+    fn add_joining_node(&mut self, invitation: Invitation) {
         let node = NodeId(self.machines.len() as u32 + 1);
         let roster = self.cluster().roster.clone();
         let mut possible_issuers =
@@ -249,24 +256,26 @@ impl World {
         let Some(first_machine) = self.machines.first() else { return };
         let Some(&zone_and_capacity) = self.script.founders.last() else { return };
 
-        let wall = first_machine.host.now(self.sim.now).wall;
-        let expires =
-            if invitation == Invitation::Expired { WallTime(0) } else { wall + TimeDelta::from_secs(12 * 3_600) };
+        // Each kind of invalid invitation differs from a valid one in a single value.
+        let wall_time = first_machine.host.now(self.sim.now).wall;
+        let expires = if invitation == Invitation::Expired { WallTime(0) } else { wall_time + TOKEN_LIFETIME };
         let cluster = if invitation == Invitation::Foreign { Hash256::of(b"another") } else { self.genesis.id() };
         let grant = Grant { cluster, issuer, expires, permissions: Permissions::ALL };
+
         let secret = Hash256::of(&self.sim.rng.bits().to_le_bytes()).0;
         let signing_node = if invitation == Invitation::Forged { node } else { issuer };
-        let token = Token::issue(grant, &signer(signing_node), secret);
+        let token = Token::issue(grant, &signer_for(signing_node), secret);
+
         let presented_secret = if invitation == Invitation::Stolen { [0; 32] } else { secret };
-        let request = token.redeem(presented_secret, applicant(&self.script, node, zone_and_capacity));
+        let request = token.redeem(presented_secret, applicant_for(&self.script, node, zone_and_capacity));
         self.add_machine(Some(Box::new(request)));
 
         if invitation == Invitation::Valid {
-            self.checker.borrow_mut().invited.insert(node);
-        } else if let Some(machine) = self.machine(node) {
+            self.checker.borrow_mut().invited_nodes.insert(node);
+        } else if let Some(machine) = self.machine_mut(node) {
             machine.is_permanently_down = true;
             machine.is_rejected = true;
         }
-        self.sim.fault_lasts(TimeDelta::from_secs(2));
+        self.sim.extend_fault_period(JOIN_TIME);
     }
 }

@@ -22,6 +22,9 @@ use super::regions::LEVEL_ID_OFFSET;
 use super::world::World;
 use crate::sim::{Drive, RaftMessage, ReplicaHost, Traffic};
 
+/// Wall clocks start high enough to be able to jump back.
+const INITIAL_WALL_OFFSET_US: i64 = 1 << 40;
+
 /// A packet on the network.
 #[derive(Clone, Debug, Serialize)]
 pub enum Packet {
@@ -53,11 +56,11 @@ pub struct SimHost {
     config: Config,
     pub host: ReplicaHost<Group>,
     /// The number of disks that the machine has lost.
-    pub disk: u32,
+    pub lost_disk_count: u32,
     /// The process, while it runs.
     pub process: Option<Box<Process>>,
     /// The runtime of that process.
-    pub installed: Arc<HostRuntime>,
+    pub runtime: Arc<HostRuntime>,
     /// The end of the current pause.
     pub paused_until: Time,
     /// Whether timers fire before the queued packets when the pause ends.
@@ -72,15 +75,14 @@ pub struct SimHost {
 
 impl SimHost {
     pub fn new(config: Config, rate_ppm: u32, drive: Drive) -> Self {
-        // Wall clocks start high enough to be able to jump back.
-        let host = ReplicaHost::new(config.id, Clock::of(TimeDelta(0), rate_ppm), 1 << 40, drive);
-        let installed = HostRuntime::new(config.runtime.clone());
+        let host = ReplicaHost::new(config.id, Clock::of(TimeDelta(0), rate_ppm), INITIAL_WALL_OFFSET_US, drive);
+        let runtime = HostRuntime::new(config.runtime.clone());
         Self {
             config,
             host,
-            disk: 0,
+            lost_disk_count: 0,
             process: None,
-            installed,
+            runtime,
             paused_until: Time(0),
             timers_first: false,
             is_permanently_down: false,
@@ -91,11 +93,11 @@ impl SimHost {
 
     /// Starts a new incarnation and returns the configuration of its process.
     pub fn boot(&mut self, time: Time) -> Config {
-        self.host.starts.0 += 1;
+        self.host.incarnation.0 += 1;
         self.paused_until = time;
         self.timers_first = false;
-        self.installed = HostRuntime::new(self.config.runtime.clone());
-        Config { runtime: self.installed.clone(), ..self.config.clone() }
+        self.runtime = HostRuntime::new(self.config.runtime.clone());
+        Config { runtime: self.runtime.clone(), ..self.config.clone() }
     }
 
     /// Returns the running process's `AgentHost`.
@@ -112,9 +114,9 @@ impl SimHost {
     /// Kills the process and replaces the disk with an empty one.
     pub fn lose_disk(&mut self) {
         self.crash();
-        self.host.stores.clear();
-        self.host.starts = Incarnation(0);
-        self.disk += 1;
+        self.host.disk_images.clear();
+        self.host.incarnation = Incarnation(0);
+        self.lost_disk_count += 1;
         self.is_permanently_down = true;
         self.is_rejected = true;
     }
@@ -192,7 +194,7 @@ impl Platform for SimPlatform<'_> {
     }
 
     fn can_run(&self, program: &str) -> bool {
-        self.machine().installed.has(program)
+        self.machine().runtime.can_run(program)
     }
 }
 
@@ -242,7 +244,7 @@ impl HostStep<'_> {
     /// packets.
     fn poll_disks(&mut self) {
         let time = self.world.sim.now;
-        while let Some(group) = self.host().synced(time) {
+        while let Some(group) = self.host().group_with_finished_sync(time) {
             self.run_replica(group, None);
         }
     }
@@ -261,7 +263,7 @@ impl HostStep<'_> {
                     self.out.packets.push((to, Packet::Command(request)));
                 }
                 Output::Send(to, packet) => {
-                    self.out.packets.push((to, Packet::Peer(traffic(&packet, responding_group), packet)));
+                    self.out.packets.push((to, Packet::Peer(peer_traffic(&packet, responding_group), packet)));
                 }
                 Output::Submit(group, input @ (protocol::Input::Propose(_) | protocol::Input::Read(_)))
                     if !is_peer_request =>
@@ -286,14 +288,14 @@ impl HostStep<'_> {
     fn run_replica(&mut self, group: Group, input: Option<protocol::Input<RaftMessage>>) {
         let time = self.world.sim.now;
         let id = self.id;
-        let applied_before = self.host().applied(group);
+        let applied_before = self.host().applied_index(group);
         let (outputs, stop_reason) = self.host().step(time, group, input);
 
         let has_term = self.host().raft(group).is_some_and(|raft| raft.current_term() > Term(0));
         let violations = &self.world.sim.violations;
-        let has_lost_disk = self.world.machines[id.0 as usize - 1].disk > 0;
+        let has_lost_disk = self.world.machines[id.0 as usize - 1].lost_disk_count > 0;
         if let Some(reason) = stop_reason {
-            violations.require(false, Invariant::RaftRuns, || reason);
+            violations.require(false, Invariant::NoRaftHalt, || reason);
         }
         violations.require(!(has_lost_disk && has_term), Invariant::LostDisk, || {
             format!("{id} has a term in the {group:?} group")
@@ -308,13 +310,13 @@ impl HostStep<'_> {
                 ReplicaOutput::Operator(_) => {}
             }
         }
-        if self.host().applied(group) > applied_before {
+        if self.host().applied_index(group) > applied_before {
             self.run_process(Input::Applied(group), None);
         }
     }
 }
 
-pub fn traffic_of(request: &GroupRequest) -> Traffic {
+pub fn request_traffic(request: &GroupRequest) -> Traffic {
     match request.group {
         Group::Cluster if request.read => Traffic::Views,
         Group::Cluster => Traffic::Commands,
@@ -322,10 +324,10 @@ pub fn traffic_of(request: &GroupRequest) -> Traffic {
     }
 }
 
-fn traffic(packet: &process::Packet, responding_group: Option<Group>) -> Traffic {
+fn peer_traffic(packet: &process::Packet, responding_group: Option<Group>) -> Traffic {
     use process::Packet::{Ask, Call, Fetch, Leads, Node, Program, Relayed, Reply};
     match packet {
-        Ask(request) => traffic_of(request),
+        Ask(request) => request_traffic(request),
         Node(Message::Probe(_)) => Traffic::Probes,
         Node(Message::Response { .. }) if responding_group != Some(Group::Cluster) => Traffic::Data,
         Node(Message::Response { .. } | Message::Hint | Message::Voters(_)) => Traffic::Views,

@@ -93,9 +93,8 @@ impl Runtime for NativePrograms {
         // A relay's request is a comma-separated list of receivers, a space, and the payload.
         if is_relay && let Some(space) = request.iter().position(|byte| *byte == b' ') {
             for name in request[..space].split(|byte| *byte == b',') {
-                result
-                    .messages
-                    .push(AgentMessage { to: String::from_utf8_lossy(name).into(), bytes: request.slice(space + 1..) });
+                let to = String::from_utf8_lossy(name).into();
+                result.messages.push(AgentMessage { to, bytes: request.slice(space + 1..) });
             }
         }
         result
@@ -175,11 +174,12 @@ counters! {
 }
 
 impl Coverage {
-    fn count(&mut self, line: &TimelineEntry) {
-        let counter = match line {
+    /// Increments the counter, if any, that corresponds to a timeline entry.
+    fn count(&mut self, entry: &TimelineEntry) {
+        let counter = match entry {
             TimelineEntry::Node(_, Event::Fenced(..)) => &mut self.fenced,
             TimelineEntry::Node(_, Event::Rejected(ClusterRejection::OtherDisk(_))) => &mut self.disks_rejected,
-            TimelineEntry::Action(script::Action::Lie(..)) => &mut self.lies,
+            TimelineEntry::Action(script::Action::Forge(..)) => &mut self.lies,
             TimelineEntry::Action(_)
             | TimelineEntry::Node(..)
             | TimelineEntry::Rejected(_)
@@ -253,10 +253,10 @@ pub fn run_metered(script: &Script, options: &Options, window: Range<Time>) -> (
 /// Removes every step that is not needed to violate the same invariant. A passing script is returned unchanged.
 #[must_use]
 pub fn shrink(mut script: Script, options: &Options) -> Script {
-    let run = |script: &Script| run(script, options).violation;
-    sim::shrink(&mut script, |script| &mut script.steps, run);
+    let find_violation = |script: &Script| run(script, options).violation;
+    sim::shrink(&mut script, |script| &mut script.steps, find_violation);
     for region in 0..script.regions.len() {
-        sim::shrink(&mut script, |script| &mut script.regions[region].steps, run);
+        sim::shrink(&mut script, |script| &mut script.regions[region].steps, find_violation);
     }
     script
 }

@@ -24,39 +24,39 @@ const HASH_NAME_LENGTH: usize = 64;
 /// The runtime of one process.
 #[derive(Debug)]
 pub struct HostRuntime {
-    shipped: Arc<dyn Runtime>,
+    built_in: Arc<dyn Runtime>,
     has_upload: AtomicBool,
 }
 
 impl HostRuntime {
-    pub fn new(shipped: Arc<dyn Runtime>) -> Arc<Self> {
-        Arc::new(Self { shipped, has_upload: AtomicBool::new(false) })
+    pub fn new(built_in: Arc<dyn Runtime>) -> Arc<Self> {
+        Arc::new(Self { built_in, has_upload: AtomicBool::new(false) })
     }
 
-    pub fn has(&self, program: &str) -> bool {
-        shipped(program) == program || self.has_upload.load(Ordering::Relaxed)
+    pub fn can_run(&self, program: &str) -> bool {
+        built_in_name(program) == program || self.has_upload.load(Ordering::Relaxed)
     }
 
-    pub fn add_upload(&self) {
+    pub fn mark_upload_installed(&self) {
         self.has_upload.store(true, Ordering::Relaxed);
     }
 }
 
 impl Runtime for HostRuntime {
     fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
-        if !self.has(program) {
+        if !self.can_run(program) {
             return RunResult::with_response(Err(Fault::NoProgram));
         }
-        self.shipped.call(shipped(program), state, request)
+        self.built_in.call(built_in_name(program), state, request)
     }
 
     fn is_fetching(&self, program: &str) -> bool {
-        !self.has(program)
+        !self.can_run(program)
     }
 }
 
 /// Maps a program name to a built-in program.
-pub(super) fn shipped(program: &str) -> &str {
+pub(super) fn built_in_name(program: &str) -> &str {
     if program.len() == HASH_NAME_LENGTH { PROGRAM } else { program }
 }
 
@@ -69,12 +69,12 @@ pub(super) fn with_upload(mut script: Script) -> Script {
     for spec in script.agents.iter_mut().filter(|spec| spec.program == PROGRAM) {
         spec.program = upload_name();
     }
-    Script { uploads: true, data_voters: script.cluster_voters.clone(), ..script }
+    Script { uploads_program: true, data_voters: script.cluster_voters.clone(), ..script }
 }
 
 impl World {
     /// Uploads the program unless it is already stored. Returns whether it is stored.
-    pub fn upload(&mut self) -> bool {
+    pub fn ensure_uploaded(&mut self) -> bool {
         let Some(leader) = self.leader(Group::Programs) else { return false };
         let is_stored = self.platform(leader).programs().is_some_and(|programs| !programs.0.is_empty());
         if !is_stored {
@@ -83,17 +83,17 @@ impl World {
         is_stored
     }
 
-    pub fn install(&mut self, id: NodeId, name: &str) {
+    pub fn begin_install(&mut self, id: NodeId, name: &str) {
         self.sim.violations.require(name == upload_name(), Invariant::Programs, || {
             format!("{id} installed a program that no agent uses")
         });
-        if let Some(installed) = self.machine(id).map(|machine| machine.installed.clone()) {
-            self.sim.after(COMPILE_TIME, SimEvent::Compiled(installed));
+        if let Some(runtime) = self.machine_mut(id).map(|machine| machine.runtime.clone()) {
+            self.sim.schedule_after(COMPILE_TIME, SimEvent::Compiled(runtime));
         }
     }
 
     /// Checks that a voter does not send a program to a quarantined node.
-    pub fn check_receiver(&self, from: NodeId, to: NodeId) {
+    pub fn check_program_receiver(&self, from: NodeId, to: NodeId) {
         let platform = self.platform(from);
         let admission = platform.cluster().and_then(|cluster| cluster.roster.members().get(&to));
         let is_banned = admission.is_some_and(|admission| admission.quarantined);

@@ -16,10 +16,10 @@ pub(super) struct RateLimitCheck {
 
 impl RateLimitCheck {
     /// Compares the states before and after one entry. Returns the limit that the entry violated, if any.
-    pub fn applied(&mut self, old_state: &ClusterState, new_state: &ClusterState) -> Option<String> {
+    pub fn check_entry(&mut self, old_state: &ClusterState, new_state: &ClusterState) -> Option<String> {
         let now = new_state.log_time;
         for (node, member) in &new_state.members {
-            let has_restarted = old_state.members.get(node).is_some_and(|previous| previous.process != member.process);
+            let has_restarted = old_state.members.get(node).is_some_and(|old| old.process != member.process);
             if !old_state.is_up(*node) || has_restarted {
                 self.up_since.insert(*node, now);
             }
@@ -28,13 +28,13 @@ impl RateLimitCheck {
         let migration_count = new_state.agents.values().filter(|agent| agent.moving.is_some()).count();
         let mut violation = None;
         for (id, agent) in &new_state.agents {
-            let previous = old_state.agents.get(id).filter(|previous| previous.epoch == agent.epoch);
-            if previous.is_none() {
+            let agent_in_same_epoch = old_state.agents.get(id).filter(|old| old.epoch == agent.epoch);
+            if agent_in_same_epoch.is_none() {
                 self.epoch_since.insert(*id, now);
             }
 
             let is_rebalancing = agent.moving.is_some_and(|moving| moving.reason == MigrationReason::Balance);
-            let starts_rebalancing = is_rebalancing && previous.is_none_or(|previous| previous.moving.is_none());
+            let starts_rebalancing = is_rebalancing && agent_in_same_epoch.is_none_or(|old| old.moving.is_none());
             if !starts_rebalancing {
                 continue;
             }

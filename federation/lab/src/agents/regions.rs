@@ -6,7 +6,7 @@
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_federation::node::{AgentHost, GlobalConfig, Message, Reply};
-use quorumscope_federation::process::{Level, Origin, Packet as Peer};
+use quorumscope_federation::process::{Level, Origin, Packet as PeerPacket};
 use quorumscope_federation::types::{AgentId, ProcessId, digest};
 
 use super::machine::Packet;
@@ -18,9 +18,12 @@ use crate::sim::{OUTSIDE, World as _};
 /// gateway n as 10,000 + n. Clients of global agents have ids above this value.
 pub(super) const LEVEL_ID_OFFSET: u32 = 10_000;
 
+/// The level number under which a region knows the gateways.
+pub(super) const GLOBAL_LEVEL: u32 = 1;
+
 /// A world's knowledge of the other level.
 #[derive(Debug, Default)]
-pub struct Border {
+pub struct CrossLevelState {
     /// In a region: the global level.
     pub global: Option<GlobalConfig>,
     /// In a region: all gateways.
@@ -36,7 +39,7 @@ pub(super) fn other_level_id(level: u32, node: NodeId) -> NodeId {
 }
 
 /// Returns the gateway of a region's node. Any other node maps to itself.
-pub(super) fn gateway(node: NodeId) -> NodeId {
+pub(super) fn gateway_of(node: NodeId) -> NodeId {
     if node.0 >= LEVEL_ID_OFFSET { NodeId(node.0 / LEVEL_ID_OFFSET) } else { node }
 }
 
@@ -44,8 +47,8 @@ pub(super) fn gateway(node: NodeId) -> NodeId {
 fn translate_hint(mut packet: Packet, level: u32) -> Packet {
     if let Packet::Peer(
         _,
-        Peer::Node(Message::Response { outcome: Outcome::NotLeader { leader: Some(node) }, .. })
-        | Peer::Reply(_, _, Reply::Elsewhere(Some(node))),
+        PeerPacket::Node(Message::Response { outcome: Outcome::NotLeader { leader: Some(node) }, .. })
+        | PeerPacket::Reply(_, _, Reply::Elsewhere(Some(node))),
     ) = &mut packet
     {
         *node = other_level_id(level, *node);
@@ -55,9 +58,9 @@ fn translate_hint(mut packet: Packet, level: u32) -> Packet {
 
 impl World {
     /// Returns a node's role in the two-level hierarchy.
-    pub fn level(&self, id: NodeId) -> Level {
-        match (&self.border.global, self.script.regions.get((id.0 as usize).wrapping_sub(1))) {
-            (Some(global), _) => Level::Region(global.clone(), self.border.gateways.clone()),
+    pub fn level_of(&self, id: NodeId) -> Level {
+        match (&self.cross_level.global, self.script.regions.get((id.0 as usize).wrapping_sub(1))) {
+            (Some(global), _) => Level::Region(global.clone(), self.cross_level.gateways.clone()),
             (None, Some(region)) => {
                 Level::Gateway(region.cluster_voters.iter().map(|voter| other_level_id(id.0, *voter)).collect())
             }
@@ -69,10 +72,10 @@ impl World {
     pub fn origin(&self, node: NodeId) -> Origin {
         if node.0 < LEVEL_ID_OFFSET {
             Origin::Home
-        } else if self.border.global.is_some() {
+        } else if self.cross_level.global.is_some() {
             Origin::Gateway(NodeId(node.0 % LEVEL_ID_OFFSET))
         } else {
-            Origin::Region(gateway(node))
+            Origin::Region(gateway_of(node))
         }
     }
 
@@ -80,13 +83,13 @@ impl World {
     pub fn is_for_other_level(&self, to: NodeId, packet: &Packet) -> bool {
         let is_for_gateway = to.0 > LEVEL_ID_OFFSET;
         let is_global_reply =
-            matches!(packet, Packet::Peer(_, Peer::Reply(client, ..)) if client.0 > LEVEL_ID_OFFSET.into());
-        self.border.global.is_some() && (is_for_gateway || (to == OUTSIDE && is_global_reply))
+            matches!(packet, Packet::Peer(_, PeerPacket::Reply(client, ..)) if client.0 > LEVEL_ID_OFFSET.into());
+        self.cross_level.global.is_some() && (is_for_gateway || (to == OUTSIDE && is_global_reply))
     }
 
-    pub fn export(&mut self, from: NodeId, to: NodeId, packet: Packet) {
-        let process = self.machine(from).and_then(|machine| machine.node()).map(AgentHost::process);
-        self.border.outgoing.push(((from, process.unwrap_or_default()), to, packet));
+    pub fn send_to_other_level(&mut self, from: NodeId, to: NodeId, packet: Packet) {
+        let process = self.machine_mut(from).and_then(|machine| machine.node()).map(AgentHost::process);
+        self.cross_level.outgoing.push(((from, process.unwrap_or_default()), to, packet));
     }
 }
 
@@ -94,20 +97,21 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
     let mut global = World::new(script, options);
     let mut regions: Vec<World> =
         (1..).zip(&script.regions).map(|(number, region)| new_region(number, region, &global)).collect();
-    global.sim.endless = true;
+    global.sim.is_endless = true;
 
     let mut next_poll = Time(0);
     while let Some(now) = regions.iter().chain([&global]).filter_map(|world| world.sim.next_time()).min() {
         global.run_until(now);
         global.sim.now = now;
-        for ((from, _), to, packet) in global.border.outgoing.drain(..) {
-            let from = if from == OUTSIDE { from } else { other_level_id(1, from) };
-            if let Some(region) = regions.get_mut(gateway(to).0 as usize - 1) {
-                region.sim.at(now, SimEvent::Packet(from, NodeId(to.0 % LEVEL_ID_OFFSET), translate_hint(packet, 1)));
+        for ((from, _), to, packet) in global.cross_level.outgoing.drain(..) {
+            let from = if from == OUTSIDE { from } else { other_level_id(GLOBAL_LEVEL, from) };
+            if let Some(region) = regions.get_mut(gateway_of(to).0 as usize - 1) {
+                let receiver = NodeId(to.0 % LEVEL_ID_OFFSET);
+                region.sim.schedule_at(now, SimEvent::Packet(from, receiver, translate_hint(packet, GLOBAL_LEVEL)));
             }
         }
         for (number, region) in (1..).zip(&mut regions) {
-            advance(number, region, &mut global);
+            advance_region(number, region, &mut global);
         }
 
         if regions.iter().chain([&global]).any(|world| world.sim.violation().is_some()) {
@@ -115,7 +119,7 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
         }
         if now >= next_poll {
             next_poll = now + POLL_INTERVAL;
-            if is_over(&mut global, &mut regions) {
+            if have_all_settled(&mut global, &mut regions) {
                 break;
             }
         }
@@ -127,62 +131,61 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
         report.digest = digest(&(report.digest, region.digest));
         report.events += region.events;
         report.coverage.add(&region.coverage);
-        report.regions.push(region.lines);
+        report.regions.push(region.timeline);
     }
     report
 }
 
 /// Creates the world of region `number`, connected to all gateways and starting with its own.
 fn new_region(number: u32, script: &Script, global: &World) -> World {
-    let remote_ids = |nodes: &[NodeId]| -> Vec<NodeId> { nodes.iter().map(|node| other_level_id(1, *node)).collect() };
+    let remote_ids =
+        |nodes: &[NodeId]| -> Vec<NodeId> { nodes.iter().map(|node| other_level_id(GLOBAL_LEVEL, *node)).collect() };
     let mut world = World::new(script, &global.options);
-    world.border.global = Some(GlobalConfig {
+    world.cross_level.global = Some(GlobalConfig {
         region: NodeId(number),
         cluster_voters: remote_ids(&global.script.cluster_voters),
         data_voters: remote_ids(&global.script.data_voters),
         timing: global.genesis.timing(),
     });
     let region_count = global.script.regions.len() as u32;
-    world.border.gateways = (1..=region_count).map(|node| other_level_id(1, NodeId(node))).collect();
-    world.border.gateways.rotate_left(number as usize - 1);
-    world.sim.endless = true;
+    world.cross_level.gateways = (1..=region_count).map(|node| other_level_id(GLOBAL_LEVEL, NodeId(node))).collect();
+    world.cross_level.gateways.rotate_left(number as usize - 1);
+    world.sim.is_endless = true;
     world
 }
 
 /// Runs a region up to the global world's time, and reports its epochs and replies to the global checker.
-fn advance(number: u32, region: &mut World, global: &mut World) {
+fn advance_region(number: u32, region: &mut World, global: &mut World) {
     let applied_before = region.cluster().index;
     region.run_until(global.sim.now);
+
     let checker = &region.checker.borrow();
     if checker.cluster.index > applied_before {
         for (id, agent) in checker.cluster.agents.range(AgentId::GLOBAL..) {
-            if let Some((host, member)) = agent.holder().and_then(|host| checker.cluster.members.get_key_value(&host)) {
-                global.checker.borrow_mut().record_owner(
-                    (other_level_id(number, *host), member.process),
-                    *id,
-                    agent.epoch,
-                );
+            if let Some(host) = agent.holder()
+                && let Some(member) = checker.cluster.members.get(&host)
+            {
+                let owner = (other_level_id(number, host), member.process);
+                global.checker.borrow_mut().record_owner(owner, *id, agent.epoch);
             }
         }
     }
-    for ((from, process), to, packet) in region.border.outgoing.drain(..) {
-        if let Packet::Peer(_, Peer::Reply(client, request_number, reply)) = &packet {
-            global.checker.borrow_mut().on_reply_sent(
-                (other_level_id(number, from), process),
-                (*client, *request_number),
-                reply,
-            );
+
+    for ((from, process), to, packet) in region.cross_level.outgoing.drain(..) {
+        let sender = other_level_id(number, from);
+        if let Packet::Peer(_, PeerPacket::Reply(client, request_number, reply)) = &packet {
+            global.checker.borrow_mut().on_reply_sent((sender, process), (*client, *request_number), reply);
         }
-        global.send(other_level_id(number, from), NodeId(to.0 % LEVEL_ID_OFFSET), translate_hint(packet, number));
+        global.send(sender, NodeId(to.0 % LEVEL_ID_OFFSET), translate_hint(packet, number));
     }
 }
 
 /// Whether all worlds have settled. A region without a majority need not make progress, but the global group must
 /// declare it down.
-fn is_over(global: &mut World, regions: &mut [World]) -> bool {
+fn have_all_settled(global: &mut World, regions: &mut [World]) -> bool {
     let fault_free_at = regions.iter().map(|region| region.sim.fault_free_at).fold(global.sim.fault_free_at, Time::max);
     global.sim.fault_free_at = fault_free_at;
-    global.border.hosts = Vec::new();
+    global.cross_level.hosts = Vec::new();
 
     let mut has_steps_left = false;
     let mut unsettled_reason = None;
@@ -191,9 +194,10 @@ fn is_over(global: &mut World, regions: &mut [World]) -> bool {
         if region.sim.steps.iter().any(Option::is_some) {
             has_steps_left = true;
         }
-        global.border.hosts.extend((1..=region.machines.len() as u32).map(|node| other_level_id(number, NodeId(node))));
+        let host_ids = (1..=region.machines.len() as u32).map(|node| other_level_id(number, NodeId(node)));
+        global.cross_level.hosts.extend(host_ids);
         if region.is_exempt_from_progress() {
-            if let Some(gateway) = global.machine(NodeId(number)) {
+            if let Some(gateway) = global.machine_mut(NodeId(number)) {
                 gateway.is_permanently_down = true;
             }
             continue;
@@ -214,7 +218,8 @@ fn is_over(global: &mut World, regions: &mut [World]) -> bool {
         return false;
     }
     let unsettled_reason = unsettled_reason.or_else(|| global.unsettled_reason());
-    global.sim.has_settled(unsettled_reason, RECOVERY_TIMEOUT, Invariant::Progress) || global.sim.violation().is_some()
+    global.sim.check_settled(unsettled_reason, RECOVERY_TIMEOUT, Invariant::Progress)
+        || global.sim.violation().is_some()
 }
 
 /// Whether region `number` runs exactly the agents that the global group has assigned to it, in the same epochs.

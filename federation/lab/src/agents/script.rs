@@ -37,21 +37,21 @@ pub struct Script {
     /// ends.
     pub loss_ppm: u32,
     /// The minimum and maximum duration of an fsync.
-    pub sync: (TimeDelta, TimeDelta),
+    pub sync_latency: (TimeDelta, TimeDelta),
     /// Whether clocks drift by the maximum that the leases tolerate.
-    pub drift: bool,
+    pub clocks_drift: bool,
     /// The agents a1, a2, …. They run the program `counter` or `relay`.
     pub agents: Vec<Spec>,
     /// Whether the operator uploads the counter's program. The programs group runs only in that case.
-    pub uploads: bool,
+    pub uploads_program: bool,
     /// Each client's agent and its share of reads, in parts per million. These clients choose their hosts themselves.
     pub clients: Vec<(AgentId, u32)>,
     /// Like `clients`, but for clients that send their requests through a voter.
     pub callers: Vec<(AgentId, u32)>,
     /// The nodes that support only the first scheduler version until their [`Action::Upgrade`].
-    pub old: NodeSet,
+    pub outdated_nodes: NodeSet,
     /// Whether a client without a hint looks up the holder. Otherwise it tries the hosts in turn.
-    pub directory: bool,
+    pub has_directory: bool,
     /// The maximum number of sessions per agent.
     pub sessions: usize,
     /// Pairs of a relay and a route that its clients prepend to their writes, such as `"relay-2 counter-1,device "`.
@@ -74,9 +74,9 @@ pub type When = sim::When<MigrationStep>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DetectorAssertion {
     /// The log never marks the node as suspect.
-    Unsuspected(NodeId),
+    NeverSuspected(NodeId),
     /// From this time on, no node requests an indirect probe of the node.
-    Undoubted(NodeId, Time),
+    NoIndirectProbe(NodeId, Time),
     /// The node's disk hangs, and the log marks it as down at this time.
     Down(NodeId, Time),
 }
@@ -88,13 +88,17 @@ pub struct Zones(pub u32);
 impl Zones {
     /// Creates a set from these zones.
     pub fn of(zones: impl IntoIterator<Item = Zone>) -> Self {
-        Self(zones.into_iter().filter_map(|zone| 1_u32.checked_shl(zone.0)).fold(0, |set, bit| set | bit))
+        let mut bits = 0;
+        for zone in zones {
+            bits |= 1_u32.checked_shl(zone.0).unwrap_or(0);
+        }
+        Self(bits)
     }
 
     /// Whether the zone is in the set.
     #[must_use]
     pub fn contains(self, zone: Zone) -> bool {
-        self.0.checked_shr(zone.0).is_some_and(|rest| rest & 1 == 1)
+        self.0.checked_shr(zone.0).is_some_and(|shifted| shifted & 1 == 1)
     }
 
     /// Iterates over the zones in ascending order.
@@ -135,7 +139,7 @@ pub enum Action {
     /// Ends every [`Action::Cut`] and [`Action::Isolate`].
     Heal,
     /// The operator starts another counter, with one writing and one reading client.
-    Start {
+    StartAgent {
         /// The number of copies.
         replicas: u8,
         /// The preferred zone.
@@ -153,23 +157,23 @@ pub enum Action {
     /// The network loses or delays messages.
     Disturb(Disturbance),
     /// A node's wall clock jumps by this many milliseconds.
-    Jump(NodeId, i32),
+    JumpClock(NodeId, i32),
     /// The operator migrates an agent to this node, or to one chosen by the scheduler if `None`.
     Migrate(AgentId, Option<NodeId>, MigrationMode),
     /// The operator aborts an agent's migration.
-    Abort(AgentId),
+    AbortMigration(AgentId),
     /// The operator quarantines a node.
     Quarantine(NodeId),
     /// A new node requests to join with a token from the first member that is allowed to invite.
     Join(Invitation),
     /// The operator ends an agent.
-    End(AgentId),
+    EndAgent(AgentId),
     /// The operator removes a node from the cluster.
     Leave(NodeId),
     /// A node restarts immediately with the latest software version.
     Upgrade(NodeId),
     /// All wall clocks advance by this duration, which simulates a long fault-free period.
-    Skip(TimeDelta),
+    AdvanceClocks(TimeDelta),
     /// The operator promotes a node to voter.
     Promote(NodeId),
     /// The operator demotes a voter.
@@ -180,12 +184,12 @@ pub enum Action {
     /// A node's disk is slow or hangs. Only a voter writes to its disk.
     Stall(NodeId, Stall),
     /// A node forges packets. It may be a non-member or a node of the other level.
-    Lie(NodeId, Forgery),
+    Forge(NodeId, Forgery),
 }
 
 impl Action {
     /// Returns the action's node field if it holds the [`LEADER`] placeholder.
-    pub(crate) fn leader(&mut self) -> Option<&mut NodeId> {
+    pub(crate) fn leader_placeholder_mut(&mut self) -> Option<&mut NodeId> {
         let (Self::Crash(node, _)
         | Self::Isolate(node, _)
         | Self::Pause { node, .. }

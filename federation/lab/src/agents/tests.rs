@@ -7,7 +7,7 @@ use super::*;
 use crate::sim::FOREVER;
 use crate::{golden, sweep};
 
-fn without(rule: Rule) -> Options {
+fn options_without(rule: Rule) -> Options {
     Options { rules: Rules::default().without(rule), ..Options::default() }
 }
 
@@ -19,17 +19,18 @@ fn run_expecting_success(script: &Script, replay: &str) -> Report {
 
 #[test]
 fn witnesses_fail_only_without_their_rule() {
-    let mut lines = String::new();
+    let mut golden_lines = String::new();
     for rule in Rule::ALL.iter().step_by(sweep::stride()) {
         let (script, invariant) = named::witness(*rule);
         let report = run_expecting_success(&script, rule.name());
-        lines += &golden::line(rule.name(), &report);
-        let report = run(&script, &without(*rule));
-        lines += &golden::line(&format!("without-{rule}"), &report);
+        golden_lines += &golden::format_line(rule.name(), &report);
+
+        let report = run(&script, &options_without(*rule));
+        golden_lines += &golden::format_line(&format!("without-{rule}"), &report);
         let violated_invariant = report.violation.map(|violation| violation.invariant);
         assert_eq!(violated_invariant, Some(invariant), "replay: quorumscope federation run {rule} --rule-off {rule}");
     }
-    golden::check("federation-witnesses", &lines);
+    golden::assert_matches_file("federation-witnesses", &golden_lines);
 }
 
 #[test]
@@ -46,12 +47,12 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
     }
 
     let mut coverage = Coverage::default();
-    let mut lines = String::new();
+    let mut golden_lines = String::new();
     for (name, report) in runs {
         coverage.add(&report.coverage);
-        lines += &golden::line(&name, &report);
+        golden_lines += &golden::format_line(&name, &report);
     }
-    golden::check("federation", &lines);
+    golden::assert_matches_file("federation", &golden_lines);
     assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
@@ -76,7 +77,7 @@ fn wasm_runtime_and_timeline_do_not_change_run() {
         let report =
             run(&script, &Options { timeline: true, runtime: Arc::new(Wasm::builtin()), ..Options::default() });
         assert!(report.coverage.records > 10);
-        assert_eq!(Report { lines: Vec::new(), ..report }, run(&script, &Options::default()));
+        assert_eq!(Report { timeline: Vec::new(), ..report }, run(&script, &Options::default()));
     }
 }
 
@@ -96,16 +97,16 @@ fn example_timelines_explain_placements() {
     for (name, reason) in named::EXAMPLES.into_iter().zip(reasons) {
         let report = run(&named::script(name).unwrap(), &Options { timeline: true, ..Options::default() });
         assert_eq!(report.violation, None);
-        assert!(report.lines.iter().any(|(_, line)| line.to_string().contains(reason)), "{name}");
+        assert!(report.timeline.iter().any(|(_, line)| line.to_string().contains(reason)), "{name}");
     }
 }
 
 #[test]
 fn shrink_keeps_only_necessary_step() {
-    let minimal_script = named::witness(Rule::RestartNewEpoch).0;
-    let mut padded_script = named::witness(Rule::TokenProof).0;
+    let (minimal_script, _) = named::witness(Rule::RestartNewEpoch);
+    let (mut padded_script, _) = named::witness(Rule::TokenProof);
     padded_script.steps.extend(&minimal_script.steps);
-    assert_eq!(shrink(padded_script, &without(Rule::RestartNewEpoch)), minimal_script);
+    assert_eq!(shrink(padded_script, &options_without(Rule::RestartNewEpoch)), minimal_script);
 }
 
 #[test]
@@ -133,11 +134,16 @@ fn quarantined_leader_still_detects_dead_node() {
 #[test]
 fn partitioned_region_keeps_only_its_own_agents() {
     let report = run(&named::script("split-region").unwrap(), &Options { timeline: true, ..Options::default() });
-    let during_cut = |region: usize| {
-        let lines = report.regions[region].iter().filter(|(time, _)| (3_000_000..9_000_000).contains(&time.0));
-        lines.map(|(_, line)| line.to_string()).collect::<Vec<_>>()
+    let partition_us = 3_000_000..9_000_000;
+    let events_during_partition = |region: usize| {
+        let entries = report.regions[region].iter().filter(|(time, _)| partition_us.contains(&time.0));
+        entries.map(|(_, line)| line.to_string()).collect::<Vec<_>>()
     };
-    assert_eq!(during_cut(0), [""; 0], "no suspicion and no new epoch");
-    assert!(during_cut(1).iter().any(|line| line.contains("serves g1 in epoch 2.1")), "{:?}", during_cut(1));
+    assert_eq!(events_during_partition(0), [""; 0], "no suspicion and no new epoch");
+    assert!(
+        events_during_partition(1).iter().any(|line| line.contains("serves g1 in epoch 2.1")),
+        "{:?}",
+        events_during_partition(1)
+    );
     assert!(report.coverage.stale_reads > 0);
 }

@@ -18,20 +18,20 @@ pub const SHARDS: &str = "name = \"Keys in many groups\"\nseed = 1\n\n[shards]\n
 
 /// Returns a scenario without steps for a cluster of this size. A quarter of the nodes are edge nodes.
 #[must_use]
-pub fn sandbox(nodes: u32) -> String {
-    let (zones, regions) = match nodes {
+pub fn sandbox(node_count: u32) -> String {
+    let (zone_count, regions) = match node_count {
         0..50 => (3, ""),
         50.. => (5, "regions = [[\"z1\", \"z2\", \"z3\"], [\"z4\", \"z5\"]]\n"),
     };
-    let edges = nodes / 4 / zones * zones;
+    let edge_count = node_count / 4 / zone_count * zone_count;
     let mut text = format!(
-        "name = \"Agents that survive their machines\"\nseed = 1\nnodes = {nodes}\nzones = {zones}\n{regions}\
-         voters = {zones}\nedges = {edges}\n"
+        "name = \"Agents that survive their machines\"\nseed = 1\nnodes = {node_count}\nzones = {zone_count}\n{regions}\
+         voters = {zone_count}\nedges = {edge_count}\n"
     );
-    for agent in 0..(nodes / 4).clamp(3, 15) {
+    for agent in 0..(node_count / 4).clamp(3, 15) {
         let replicas = if agent % 3 == 1 { "replicas = 2\n" } else { "" };
-        let kind = if agent % 3 == 2 && edges > 0 { "kind = \"edge\"\n" } else { "" };
-        text += &format!("\n[[agent]]\nzone = \"z{}\"\n{replicas}{kind}", agent % zones + 1);
+        let kind = if agent % 3 == 2 && edge_count > 0 { "kind = \"edge\"\n" } else { "" };
+        text += &format!("\n[[agent]]\nzone = \"z{}\"\n{replicas}{kind}", agent % zone_count + 1);
     }
     text
 }

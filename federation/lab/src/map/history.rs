@@ -49,7 +49,8 @@ pub struct Procedure {
     /// `done`, `aborted`, `refuted` or `lost`, once it has ended.
     pub outcome: Option<&'static str>,
     /// The time of the latest progress.
-    pub changed: u32,
+    #[serde(rename = "changed")]
+    pub changed_at_ms: u32,
     /// The decisions that led to the current state.
     #[serde(skip)]
     timeline: Vec<Entry>,
@@ -62,11 +63,14 @@ pub struct Procedure {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct PlacementReasons {
     /// The decision that chose the agent's host, or found none.
-    pub here: Option<Entry>,
+    #[serde(rename = "here")]
+    pub placement: Option<Entry>,
     /// The scheduler's evaluation of the nodes when this host got its copy. `None` if the operator chose the host.
-    pub judgement: Option<PlacementScores>,
+    #[serde(rename = "judgement")]
+    pub evaluation: Option<PlacementScores>,
     /// The decisions that led to the agent's last change of host.
-    pub moved: Vec<Entry>,
+    #[serde(rename = "moved")]
+    pub last_move: Vec<Entry>,
 }
 
 /// The scheduler's view of all nodes at one placement.
@@ -75,7 +79,8 @@ pub struct PlacementScores {
     /// The best nodes, each with its data, zone, affinity and load scores and the number of copies in its zone.
     pub scores: Vec<(u32, [u32; 5])>,
     /// The number of other eligible nodes.
-    pub others: usize,
+    #[serde(rename = "others")]
+    pub other_node_count: usize,
     /// The ineligible nodes, grouped by reason.
     pub filtered: Vec<(String, Vec<u32>)>,
 }
@@ -86,14 +91,14 @@ impl From<&Explanation> for PlacementScores {
         for (node, reason) in filtered {
             reasons.entry(*reason).or_default().push(node.0);
         }
-        let best = ranked.iter().take(MAX_SCORES);
+        let best_nodes = ranked.iter().take(MAX_SCORES);
         Self {
-            scores: best
+            scores: best_nodes
                 .map(|(node, score)| {
                     (node.0, [score.data, score.zone, score.affinity, score.load, score.copies_in_zone])
                 })
                 .collect(),
-            others: ranked.len().saturating_sub(MAX_SCORES),
+            other_node_count: ranked.len().saturating_sub(MAX_SCORES),
             filtered: reasons.into_iter().map(|(reason, nodes)| (reason.to_string(), nodes)).collect(),
         }
     }
@@ -124,30 +129,30 @@ impl Procedure {
             to: None,
             steps,
             outcome: None,
-            changed: now,
+            changed_at_ms: now,
             timeline: Vec::new(),
             serves_after: None,
         }
     }
 
-    pub(crate) fn is_hurried(&self, now: u32) -> bool {
-        self.outcome.is_none() && self.to.is_some() && now - self.changed < SLOW_MOTION_MS
+    pub(crate) fn needs_slow_motion(&self, now: u32) -> bool {
+        self.outcome.is_none() && self.to.is_some() && now - self.changed_at_ms < SLOW_MOTION_MS
     }
 
     fn has_reached(&self, step: &str) -> bool {
         self.steps.iter().any(|(name, time)| name == step && time.is_some())
     }
 
-    fn reach(&mut self, step: &str, now: u32) {
+    fn mark_reached(&mut self, step: &str, now: u32) {
         if let Some((_, time)) = self.steps.iter_mut().find(|(name, _)| name == step) {
             *time = Some(now);
-            self.changed = now;
+            self.changed_at_ms = now;
         }
     }
 
     fn end(&mut self, outcome: &'static str, now: u32) {
         self.outcome = Some(outcome);
-        self.changed = now;
+        self.changed_at_ms = now;
     }
 }
 
@@ -158,7 +163,7 @@ struct AgentTracker {
     host: Option<NodeId>,
     /// The decision that triggers the next migration.
     cause: Option<Entry>,
-    moving: Option<Procedure>,
+    migration: Option<Procedure>,
     recovery: Option<Procedure>,
     /// The scheduler's reasons for each node's latest copy.
     scores: BTreeMap<NodeId, PlacementScores>,
@@ -166,27 +171,27 @@ struct AgentTracker {
 }
 
 /// Returns the procedure unless it has ended.
-fn ongoing(procedure: &mut Option<Procedure>) -> Option<&mut Procedure> {
+fn if_ongoing(procedure: &mut Option<Procedure>) -> Option<&mut Procedure> {
     procedure.as_mut().filter(|procedure| procedure.outcome.is_none())
 }
 
 impl AgentTracker {
     /// Returns the ongoing recovery from the current host, starting one if there is none.
-    fn recovery(&mut self, agent: AgentId, now: u32) -> Option<&mut Procedure> {
+    fn ongoing_or_new_recovery(&mut self, agent: AgentId, now: u32) -> Option<&mut Procedure> {
         let host = self.host?;
-        if ongoing(&mut self.recovery).is_none_or(|procedure| procedure.to.is_some()) {
+        if if_ongoing(&mut self.recovery).is_none_or(|procedure| procedure.to.is_some()) {
             self.recovery = Some(Procedure::new(agent, host, None, now));
         }
         self.recovery.as_mut()
     }
 
-    fn arrive(&mut self, node: NodeId, entry: &Entry, timeline: Option<Vec<Entry>>) {
+    fn set_host(&mut self, node: NodeId, entry: &Entry, timeline: Option<Vec<Entry>>) {
         let old_host = self.host.replace(node);
         if old_host.is_some_and(|old_host| old_host != node) {
-            self.reasons.moved = timeline.unwrap_or_default();
+            self.reasons.last_move = timeline.unwrap_or_default();
         }
-        self.reasons.here = Some(entry.clone());
-        self.reasons.judgement = self.scores.get(&node).cloned();
+        self.reasons.placement = Some(entry.clone());
+        self.reasons.evaluation = self.scores.get(&node).cloned();
     }
 
     /// Handles a decision about a node's health.
@@ -195,7 +200,7 @@ impl AgentTracker {
         // A source that dies after the fourth step has nothing left to delete.
         if has_lost_copies
             && self.host != Some(node)
-            && let Some(migration) = ongoing(&mut self.moving)
+            && let Some(migration) = if_ongoing(&mut self.migration)
             && migration.from == node.0
         {
             migration.end("done", entry.time);
@@ -206,13 +211,13 @@ impl AgentTracker {
         if self.host != Some(node) || is_pending {
             return;
         }
-        let Some(recovery) = self.recovery(agent, entry.time) else { return };
+        let Some(recovery) = self.ongoing_or_new_recovery(agent, entry.time) else { return };
         recovery.timeline.push(entry.clone());
         match decision {
             Decision::Refuted(_) => recovery.end("refuted", entry.time),
             // A restart confirms the failure just as the timeout does.
-            _ if has_lost_copies => recovery.reach("confirm", entry.time),
-            _ => recovery.reach("suspend", entry.time),
+            _ if has_lost_copies => recovery.mark_reached("confirm", entry.time),
+            _ => recovery.mark_reached("suspend", entry.time),
         }
     }
 
@@ -221,53 +226,53 @@ impl AgentTracker {
             let mut timeline = Vec::from_iter(self.cause.take());
             timeline.push(entry.clone());
             let mode = mode.unwrap_or(MigrationMode::Live);
-            self.moving = self.host.map(|from| Procedure {
+            self.migration = self.host.map(|from| Procedure {
                 to: Some(node.0),
                 timeline,
                 ..Procedure::new(agent, from, Some(mode), entry.time)
             });
         } else if role == Role::Holder {
-            if let Some(migration) = ongoing(&mut self.moving) {
+            if let Some(migration) = if_ongoing(&mut self.migration) {
                 migration.end("lost", entry.time);
             }
             let mut timeline = None;
-            if let Some(recovery) = self.recovery(agent, entry.time) {
+            if let Some(recovery) = self.ongoing_or_new_recovery(agent, entry.time) {
                 recovery.to = Some(node.0);
-                recovery.reach("reassign", entry.time);
+                recovery.mark_reached("reassign", entry.time);
                 recovery.timeline.push(entry.clone());
                 timeline = Some(recovery.timeline.clone());
             }
-            self.arrive(node, entry, timeline);
+            self.set_host(node, entry, timeline);
         }
     }
 
     fn on_resumed(&mut self, node: NodeId, entry: &Entry) {
         // The source was suspect, but it had stopped serving already.
         self.recovery.take_if(|procedure| procedure.outcome.is_none());
-        let mut timeline = self.moving.as_ref().map(|migration| migration.timeline.clone()).unwrap_or_default();
+        let mut timeline = self.migration.as_ref().map(|migration| migration.timeline.clone()).unwrap_or_default();
         let placement = timeline.last().unwrap_or(entry).clone();
         timeline.push(entry.clone());
-        self.arrive(node, &placement, Some(timeline));
+        self.set_host(node, &placement, Some(timeline));
     }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
     /// Log entries up to this time are omitted as startup noise, except for agent placements.
-    start: u32,
+    start_ms: u32,
     /// The number of timeline lines that have been processed.
     processed_lines: usize,
     log: Vec<Entry>,
     leaders: [Option<NodeId>; 2],
-    tracks: BTreeMap<AgentId, AgentTracker>,
+    trackers: BTreeMap<AgentId, AgentTracker>,
 }
 
 impl History {
-    pub fn new(start: u32) -> Self {
-        Self { start, ..Self::default() }
+    pub fn new(start_ms: u32) -> Self {
+        Self { start_ms, ..Self::default() }
     }
 
-    pub fn unread(&self) -> usize {
+    pub fn unread_count(&self) -> usize {
         self.log.len()
     }
 
@@ -276,36 +281,41 @@ impl History {
     }
 
     pub fn procedures(&self) -> impl Iterator<Item = &Procedure> {
-        self.tracks.values().flat_map(|track| track.moving.iter().chain(&track.recovery))
+        self.trackers.values().flat_map(|tracker| tracker.migration.iter().chain(&tracker.recovery))
     }
 
     pub fn placement_reasons(&self, agent: AgentId) -> Option<&PlacementReasons> {
-        self.tracks.get(&agent).map(|track| &track.reasons)
+        self.trackers.get(&agent).map(|tracker| &tracker.reasons)
     }
 
     /// Processes everything that has happened since the last call.
-    pub fn follow(&mut self, live: &World) {
-        let now = millis(live.sim.now);
-        for (_, line) in live.sim.lines.iter().skip(self.processed_lines) {
-            let entry = entry(now, line);
+    pub fn catch_up(&mut self, world: &World) {
+        let now = millis(world.sim.now);
+        for (_, line) in world.sim.timeline.iter().skip(self.processed_lines) {
+            let entry = to_log_entry(now, line);
             let is_shown = match line {
                 TimelineEntry::Decided(decision) => {
-                    self.on_decision(decision, &entry, live);
-                    now > self.start || matches!(decision, Decision::Placed { .. } | Decision::Pending(..))
+                    self.on_decision(decision, &entry, world);
+                    now > self.start_ms || matches!(decision, Decision::Placed { .. } | Decision::Pending(..))
                 }
-                TimelineEntry::Node(node, event) => self.on_event(*node, event, now) && now > self.start,
+                TimelineEntry::Node(node, event) => self.on_event(*node, event, now) && now > self.start_ms,
                 TimelineEntry::Action(_) | TimelineEntry::Rejected(_) | TimelineEntry::NoLeader => true,
             };
             if is_shown {
                 self.log.push(entry);
             }
         }
-        self.processed_lines = live.sim.lines.len();
+        self.processed_lines = world.sim.timeline.len();
 
+        self.log_leader_changes(world, now);
+        self.finish_recoveries(world, now);
+    }
+
+    fn log_leader_changes(&mut self, world: &World, now: u32) {
         for (known_leader, (group, name)) in
             self.leaders.iter_mut().zip([(Group::Cluster, "cluster"), (Group::Data, "data")])
         {
-            let leader = live.leader(group);
+            let leader = world.leader(group);
             if leader != *known_leader
                 && let Some(node) = leader
             {
@@ -313,23 +323,26 @@ impl History {
             }
             *known_leader = leader;
         }
+    }
 
-        for (agent, track) in &mut self.tracks {
-            if let Some(recovery) = ongoing(&mut track.recovery)
+    /// Ends each recovery whose new host has had a record accepted.
+    fn finish_recoveries(&mut self, world: &World, now: u32) {
+        for (agent, tracker) in &mut self.trackers {
+            if let Some(recovery) = if_ongoing(&mut tracker.recovery)
                 && let Some(last_old_seq) = recovery.serves_after
-                && live.checker.borrow().latest(*agent).is_some_and(|(seq, _)| seq > last_old_seq)
+                && world.checker.borrow().latest_record(*agent).is_some_and(|(seq, _)| seq > last_old_seq)
             {
-                recovery.reach("resume", now);
+                recovery.mark_reached("resume", now);
                 recovery.end("done", now);
                 self.log.push(Entry { time: now, kind: "event", text: format!("{agent} accepts writes again") });
             }
         }
     }
 
-    fn on_decision(&mut self, decision: &Decision, entry: &Entry, live: &World) {
+    fn on_decision(&mut self, decision: &Decision, entry: &Entry, world: &World) {
         let mut on_health = |node: NodeId| {
-            for (agent, track) in &mut self.tracks {
-                track.on_health(*agent, node, decision, entry);
+            for (agent, tracker) in &mut self.trackers {
+                tracker.on_health(*agent, node, decision, entry);
             }
         };
         match decision {
@@ -342,25 +355,25 @@ impl History {
                 on_health(*node);
             }
             Decision::Placed { agent, node, role, choice, .. } => {
-                let track = self.tracks.entry(*agent).or_default();
+                let tracker = self.trackers.entry(*agent).or_default();
                 match choice {
                     PlacementReason::Scheduled(Some(explanation)) => {
-                        track.scores.insert(*node, explanation.into());
+                        tracker.scores.insert(*node, explanation.into());
                     }
                     PlacementReason::Scheduled(None) | PlacementReason::Named => {
-                        track.scores.remove(node);
+                        tracker.scores.remove(node);
                     }
                     PlacementReason::Promoted(_) => {}
                 }
-                let mode = live.cluster().agents.get(agent).and_then(|agent| Some(agent.moving?.mode));
-                track.on_placed(*agent, *node, *role, mode, entry);
+                let mode = world.cluster().agents.get(agent).and_then(|agent| Some(agent.moving?.mode));
+                tracker.on_placed(*agent, *node, *role, mode, entry);
             }
             Decision::Pending(agent, explanation) => {
-                let reasons = &mut self.tracks.entry(*agent).or_default().reasons;
-                reasons.here = Some(entry.clone());
-                reasons.judgement = explanation.as_ref().map(PlacementScores::from);
+                let reasons = &mut self.trackers.entry(*agent).or_default().reasons;
+                reasons.placement = Some(entry.clone());
+                reasons.evaluation = explanation.as_ref().map(PlacementScores::from);
             }
-            Decision::Resumed(node, agent, _) => self.tracks.entry(*agent).or_default().on_resumed(*node, entry),
+            Decision::Resumed(node, agent, _) => self.trackers.entry(*agent).or_default().on_resumed(*node, entry),
             Decision::Aborted(agent, ..) => {
                 if let Some(migration) = self.ongoing_migration(*agent) {
                     migration.end("aborted", entry.time);
@@ -374,12 +387,12 @@ impl History {
                 }
             }
             Decision::Ended(agent) => {
-                self.tracks.remove(agent);
+                self.trackers.remove(agent);
             }
-            Decision::Rebalanced(agent, _) => self.tracks.entry(*agent).or_default().cause = Some(entry.clone()),
+            Decision::Rebalanced(agent, _) => self.trackers.entry(*agent).or_default().cause = Some(entry.clone()),
             Decision::Departed(node, _) => {
-                for track in self.tracks.values_mut().filter(|track| track.host == Some(*node)) {
-                    track.cause = Some(entry.clone());
+                for tracker in self.trackers.values_mut().filter(|tracker| tracker.host == Some(*node)) {
+                    tracker.cause = Some(entry.clone());
                 }
             }
             Decision::Joined(_)
@@ -399,13 +412,13 @@ impl History {
             Event::Detected(_) | Event::Gossiped(_) => return false,
             Event::Began(agent, step) => {
                 if let Some(migration) = self.ongoing_migration(*agent) {
-                    migration.reach(&step.to_string(), now);
+                    migration.mark_reached(&step.to_string(), now);
                 }
             }
             Event::Serving(agent, _, seq) => {
-                let recovery = self.tracks.get_mut(agent).and_then(|track| ongoing(&mut track.recovery));
+                let recovery = self.trackers.get_mut(agent).and_then(|tracker| if_ongoing(&mut tracker.recovery));
                 if let Some(recovery) = recovery.filter(|procedure| procedure.to == Some(node.0)) {
-                    recovery.reach("recover", now);
+                    recovery.mark_reached("recover", now);
                     recovery.serves_after = Some(*seq);
                 }
             }
@@ -415,12 +428,12 @@ impl History {
     }
 
     fn ongoing_migration(&mut self, agent: AgentId) -> Option<&mut Procedure> {
-        ongoing(&mut self.tracks.get_mut(&agent)?.moving)
+        if_ongoing(&mut self.trackers.get_mut(&agent)?.migration)
     }
 }
 
 /// Converts a timeline line to a log entry, omitting a placement's scores.
-fn entry(time: u32, line: &TimelineEntry) -> Entry {
+fn to_log_entry(time: u32, line: &TimelineEntry) -> Entry {
     let (kind, text) = match line {
         // Do not say "forever", because a later step may restart the node.
         TimelineEntry::Action(Action::Crash(node, FOREVER)) => ("action", format!("{node} loses power")),

@@ -34,7 +34,7 @@ pub trait Run {
     fn tick(&mut self);
 
     /// Returns the number of log entries that no frame has consumed yet.
-    fn unread(&self) -> usize;
+    fn unread_count(&self) -> usize;
 
     /// Continues with `text`, which must be the current scenario plus additional steps in the future.
     ///
@@ -51,8 +51,8 @@ pub trait Run {
 
     /// Runs until the log has a new entry, but not past time `end`.
     fn step(&mut self, end: u32) {
-        let entries = self.unread();
-        while self.unread() == entries && self.now() < end && !self.is_over() {
+        let entries = self.unread_count();
+        while self.unread_count() == entries && self.now() < end && !self.is_over() {
             self.tick();
         }
     }
@@ -86,25 +86,25 @@ impl Map {
     /// Fails if `text` is not a valid scenario.
     pub fn new(text: &str, runtime: Arc<dyn Runtime>) -> Result<Self, ScenarioError> {
         let player = Player::new(Scenario::read(text)?, runtime);
-        let history = History::new(scene::start(player.scenario()));
+        let history = History::new(scene::start_time_ms(player.scenario()));
         Ok(Self { player, history, layout: Layout::default() })
     }
 
     /// Returns the data that is constant during the run.
     #[must_use]
     pub fn setup(&self) -> Setup<'_> {
-        Setup::of(self.player.scenario())
+        Setup::new(self.player.scenario())
     }
 
     /// Returns the current frame, with the new log entries and, if it has changed, the layout.
     pub fn frame(&mut self) -> Frame<'_> {
-        let layout = Layout::of(&self.player.live);
-        let over = self.is_over();
+        let layout = Layout::new(&self.player.live);
+        let is_over = self.is_over();
         let has_changed = layout != self.layout;
         self.layout = layout;
         let log = self.history.take_log();
         let layout = if has_changed { Some(&self.layout) } else { None };
-        Frame { layout, log, over, ..Frame::of(&self.player, &self.history) }
+        Frame { layout, log, is_over, ..Frame::new(&self.player, &self.history) }
     }
 
     /// Explains an agent's current placement and its last move.
@@ -125,11 +125,11 @@ impl Run for Map {
 
     fn tick(&mut self) {
         self.player.run_until(self.player.live.now() + TICK);
-        self.history.follow(&self.player.live);
+        self.history.catch_up(&self.player.live);
     }
 
-    fn unread(&self) -> usize {
-        self.history.unread()
+    fn unread_count(&self) -> usize {
+        self.history.unread_count()
     }
 
     fn extend(&mut self, text: &str) -> Result<(), ScenarioError> {

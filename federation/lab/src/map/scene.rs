@@ -14,6 +14,9 @@ use crate::map::history::{Entry, History, Procedure};
 use crate::map::millis;
 use crate::scenario::{Player, Scenario, Status};
 
+/// A `Phi` counts thousandths, and the map shows tenths.
+const PHI_UNITS_PER_TENTH: u16 = 100;
+
 /// The data that is constant during a run.
 #[derive(Debug, Default, Serialize)]
 pub struct Setup<'a> {
@@ -24,22 +27,28 @@ pub struct Setup<'a> {
     /// The time in milliseconds at which the page starts to show the run.
     pub start: u32,
     /// Whether the run's frames are those of [`crate::map::shards`].
-    pub(crate) shards: bool,
+    #[serde(rename = "shards")]
+    pub(crate) is_sharded: bool,
     pub(crate) regions: Vec<Vec<u32>>,
-    pub(crate) without: Vec<&'static str>,
+    #[serde(rename = "without")]
+    pub(crate) disabled_rules: Vec<&'static str>,
     pub(crate) expectations: Vec<String>,
     pub(crate) questions: Vec<Question<'a>>,
 }
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Question<'a> {
-    at: u32,
+    #[serde(rename = "at")]
+    asked_at_ms: u32,
     /// The last time at which a choice can come true.
-    by: u32,
+    #[serde(rename = "by")]
+    deadline_ms: u32,
     text: &'a str,
-    ask: &'a str,
+    #[serde(rename = "ask")]
+    prompt: &'a str,
     choices: Vec<&'a str>,
-    why: &'a str,
+    #[serde(rename = "why")]
+    explanation: &'a str,
     source: &'a str,
     /// The verdict texts, indexed by the correct answer and then by the prediction. The last index of each means
     /// "none".
@@ -54,7 +63,8 @@ pub struct Layout {
     links: Vec<(u32, u32)>,
     cuts: Vec<Vec<u32>>,
     /// The isolated nodes.
-    alone: Vec<u32>,
+    #[serde(rename = "alone")]
+    isolated_nodes: Vec<u32>,
     topology: &'static str,
 }
 
@@ -63,7 +73,8 @@ struct Site {
     zone: u32,
     kind: &'static str,
     /// The number of copies that fit.
-    room: u32,
+    #[serde(rename = "room")]
+    capacity: u32,
 }
 
 /// The state of a run at one instant.
@@ -72,9 +83,11 @@ pub struct Frame<'a> {
     pub(crate) time: u32,
     /// The scenario's end time. The run continues past it.
     pub(crate) end: u32,
-    pub(crate) over: bool,
+    #[serde(rename = "over")]
+    pub(crate) is_over: bool,
     /// Whether a procedure is advancing too quickly to follow at normal speed.
-    pub(crate) hurried: bool,
+    #[serde(rename = "hurried")]
+    pub(crate) needs_slow_motion: bool,
     pub(crate) layout: Option<&'a Layout>,
     /// The leaders of the cluster group and of the data group.
     pub(crate) leaders: [Option<u32>; 2],
@@ -85,7 +98,8 @@ pub struct Frame<'a> {
     /// The violated invariant and the details.
     pub(crate) violation: Option<(String, String)>,
     /// For each expectation: whether it was met, once that is known.
-    pub(crate) met: Vec<Option<bool>>,
+    #[serde(rename = "met")]
+    pub(crate) expectations_met: Vec<Option<bool>>,
     /// For each question: the choice that came true first.
     pub(crate) answers: Vec<Option<usize>>,
 }
@@ -114,12 +128,12 @@ pub(crate) struct AgentView {
 }
 
 /// Returns a time by which the nodes are up and the agents are serving. Large clusters take longer.
-pub(crate) fn start(scenario: &Scenario) -> u32 {
+pub(crate) fn start_time_ms(scenario: &Scenario) -> u32 {
     let settled_ms = if scenario.script.founders.len() < 50 { 1_900 } else { 4_000 };
     scenario.questions.first().map_or(settled_ms, |question| millis(question.at).min(settled_ms))
 }
 
-fn verdicts(page: &quorumscope_lesson::Page) -> Vec<Vec<String>> {
+fn verdict_table(page: &quorumscope_lesson::Page) -> Vec<Vec<String>> {
     let choices = || (0..page.choices.len()).map(Some).chain([None]);
     choices().map(|answer| choices().map(|chosen| page.verdict(chosen, answer)).collect()).collect()
 }
@@ -129,25 +143,25 @@ fn zone_numbers(zones: &Zones) -> Vec<u32> {
 }
 
 impl<'a> Setup<'a> {
-    pub(crate) fn of(scenario: &'a Scenario) -> Self {
+    pub(crate) fn new(scenario: &'a Scenario) -> Self {
         let questions = scenario.questions.iter().map(|question| Question {
-            at: millis(question.at),
-            by: question.choices.iter().map(|choice| millis(choice.by)).max().unwrap_or_default(),
+            asked_at_ms: millis(question.at),
+            deadline_ms: question.choices.iter().map(|choice| millis(choice.by)).max().unwrap_or_default(),
             text: &question.page.text.text,
-            ask: &question.page.question.text,
+            prompt: &question.page.question.text,
             choices: question.page.choices.iter().map(|choice| choice.statement.as_str()).collect(),
-            why: &question.page.explanation.text,
+            explanation: &question.page.explanation.text,
             source: &question.page.source,
-            verdicts: verdicts(&question.page),
+            verdicts: verdict_table(&question.page),
         });
         Self {
             name: &scenario.name,
             about: &scenario.about,
             seed: scenario.script.seed.to_string(),
-            start: start(scenario),
-            shards: false,
+            start: start_time_ms(scenario),
+            is_sharded: false,
             regions: scenario.regions.iter().map(zone_numbers).collect(),
-            without: scenario.without.iter().map(|rule| rule.name()).collect(),
+            disabled_rules: scenario.disabled_rules.iter().map(|rule| rule.name()).collect(),
             expectations: scenario.expectations.iter().map(ToString::to_string).collect(),
             questions: questions.collect(),
         }
@@ -155,52 +169,52 @@ impl<'a> Setup<'a> {
 }
 
 impl Layout {
-    pub(crate) fn of(live: &World) -> Self {
-        let cluster = live.cluster();
-        let sites = (1..=live.machines.len() as u32).map(NodeId).map(|node| {
-            let (zone, capacity) = live.site(node).unwrap_or_default();
+    pub(crate) fn new(world: &World) -> Self {
+        let cluster = world.cluster();
+        let sites = (1..=world.machines.len() as u32).map(NodeId).map(|node| {
+            let (zone, capacity) = world.zone_and_capacity(node).unwrap_or_default();
             let kind = match cluster.roster.members().get(&node).map(|admission| admission.applicant.profile.kind) {
                 Some(NodeKind::Voter) => "voter",
                 Some(NodeKind::Observer) | None => "observer",
                 Some(NodeKind::Edge) => "edge",
             };
-            Site { zone: zone.0, kind, room: capacity.cpu_milli / named::resources_for(1).cpu_milli }
+            Site { zone: zone.0, kind, capacity: capacity.cpu_milli / named::resources_for(1).cpu_milli }
         });
         Self {
             sites: sites.collect(),
-            links: watches(live).map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
-            cuts: live.cuts.iter().map(zone_numbers).collect(),
-            alone: live.isolated_nodes().map(|node| node.0).collect(),
+            links: probe_links(world).map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
+            cuts: world.cuts.iter().map(zone_numbers).collect(),
+            isolated_nodes: world.isolated_nodes().map(|node| node.0).collect(),
             topology: cluster.topology().into(),
         }
     }
 }
 
 impl<'a> Frame<'a> {
-    pub(crate) fn of(player: &'a Player, history: &'a History) -> Self {
-        let live = &player.live;
+    pub(crate) fn new(player: &'a Player, history: &'a History) -> Self {
+        let world = &player.live;
         let scenario = player.scenario();
-        let met = player.expectations().map(|(expectation, met_at)| match met_at {
+        let expectations_met = player.expectations().map(|(expectation, met_at)| match met_at {
             Some(_) => Some(true),
-            None if live.now() >= expectation.by => Some(false),
+            None if world.now() >= expectation.by => Some(false),
             None => None,
         });
-        let cluster = live.cluster();
+        let cluster = world.cluster();
         let live_agents = cluster.agents.iter().filter(|(_, agent)| !agent.ended);
-        let agents = live_agents.map(|(id, agent)| agent_view(live, *id, agent)).collect();
+        let agents = live_agents.map(|(id, agent)| agent_view(world, *id, agent)).collect();
         Self {
-            time: millis(live.now()),
+            time: millis(world.now()),
             end: millis(scenario.end),
-            over: false,
-            hurried: history.procedures().any(|procedure| procedure.is_hurried(millis(live.now()))),
+            is_over: false,
+            needs_slow_motion: history.procedures().any(|procedure| procedure.needs_slow_motion(millis(world.now()))),
             layout: None,
-            leaders: [Group::Cluster, Group::Data].map(|group| live.leader(group).map(|node| node.0)),
-            nodes: node_views(live),
+            leaders: [Group::Cluster, Group::Data].map(|group| world.leader(group).map(|node| node.0)),
+            nodes: node_views(world),
             agents,
             procedures: history.procedures().collect(),
             log: Vec::new(),
-            violation: live.violation().map(|violation| (violation.invariant.to_string(), violation.detail.clone())),
-            met: met.collect(),
+            violation: world.violation().map(|violation| (violation.invariant.to_string(), violation.detail.clone())),
+            expectations_met: expectations_met.collect(),
             answers: (0..scenario.questions.len())
                 .map(|question| player.answer(question).map(|(choice, _)| choice))
                 .collect(),
@@ -209,9 +223,9 @@ impl<'a> Frame<'a> {
 }
 
 /// Each running watcher, each node that it probes, and its φ for that node.
-fn watches(live: &World) -> impl Iterator<Item = (NodeId, NodeId, Phi)> {
-    (1..).map(NodeId).zip(&live.machines).flat_map(|(id, machine)| {
-        let now = machine.host.now(live.sim.now).mono;
+fn probe_links(world: &World) -> impl Iterator<Item = (NodeId, NodeId, Phi)> {
+    (1..).map(NodeId).zip(&world.machines).flat_map(|(id, machine)| {
+        let now = machine.host.now(world.sim.now).mono;
         let levels = machine.node().into_iter().flat_map(move |node| node.detector().levels(now));
         levels.map(move |(watched, phi)| (id, watched, phi))
     })
@@ -227,20 +241,20 @@ struct Suspicion {
 
 /// Builds the nodes' view models. Each watcher has its own φ; the map shows the leader's, or else the highest among the
 /// watchers that are up and not partitioned from the leader.
-fn node_views(live: &World) -> Vec<MapNode> {
-    let cluster = live.cluster();
-    let leader = live.leader(Group::Cluster);
-    let now = live.sim.now;
+fn node_views(world: &World) -> Vec<MapNode> {
+    let cluster = world.cluster();
+    let leader = world.leader(Group::Cluster);
+    let now = world.sim.now;
     let index_of = |node: NodeId| (node.0 as usize).wrapping_sub(1);
 
     let mut is_valid_watcher = Vec::new();
-    for (id, machine) in (1..).map(NodeId).zip(&live.machines) {
-        let reaches_leader = leader.is_none_or(|leader| !live.are_partitioned(id, leader));
+    for (id, machine) in (1..).map(NodeId).zip(&world.machines) {
+        let reaches_leader = leader.is_none_or(|leader| !world.are_partitioned(id, leader));
         is_valid_watcher.push(now >= machine.paused_until && cluster.is_up(id) && reaches_leader);
     }
 
-    let mut suspicions: Vec<Option<Suspicion>> = vec![None; live.machines.len()];
-    for (watcher, watched, phi) in watches(live) {
+    let mut suspicions: Vec<Option<Suspicion>> = vec![None; world.machines.len()];
+    for (watcher, watched, phi) in probe_links(world) {
         if is_valid_watcher[index_of(watcher)]
             && let Some(highest) = suspicions.get_mut(index_of(watched))
         {
@@ -250,7 +264,7 @@ fn node_views(live: &World) -> Vec<MapNode> {
     }
 
     let mut views = Vec::new();
-    for ((id, machine), suspicion) in (1..).map(NodeId).zip(&live.machines).zip(suspicions) {
+    for ((id, machine), suspicion) in (1..).map(NodeId).zip(&world.machines).zip(suspicions) {
         let power = match machine.node() {
             Some(_) if now < machine.paused_until => "paused",
             Some(_) => "on",
@@ -260,22 +274,22 @@ fn node_views(live: &World) -> Vec<MapNode> {
             Some(node) => millis(Time(0) + (node.lease_end() - machine.host.now(now).mono)),
             None => 0,
         };
-        let phi = suspicion.map(|Suspicion { watcher, phi, .. }| (watcher.0, phi.0 / 100));
+        let phi = suspicion.map(|Suspicion { watcher, phi, .. }| (watcher.0, phi.0 / PHI_UNITS_PER_TENTH));
         views.push(MapNode { status: Status::of(&cluster, id), power, phi, lease });
     }
     views
 }
 
-fn agent_view(live: &World, id: AgentId, agent: &Agent) -> AgentView {
-    let latest = live.checker.borrow().latest(id);
+fn agent_view(world: &World, id: AgentId, agent: &Agent) -> AgentView {
+    let latest = world.checker.borrow().latest_record(id);
     let count = latest.and_then(|(_, state)| counter_value(&state));
     AgentView {
         id: id.0,
         epoch: agent.epoch.0,
         count: count.unwrap_or(0),
         copies: agent.copies.iter().map(|(node, copy)| (node.0, copy.role.into())).collect(),
-        writes: live.service(id, false),
-        reads: live.service(id, true),
+        writes: world.service_level(id, false),
+        reads: world.service_level(id, true),
     }
 }
 

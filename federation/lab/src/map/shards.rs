@@ -16,7 +16,7 @@ const START_MS: u32 = 1_900;
 /// A move that makes no progress for this long counts as waiting and is not shown in slow motion.
 const SLOW_MOTION_TIME: TimeDelta = TimeDelta::from_millis(120);
 /// A request that has been pending for this long counts as waiting.
-const WAITING_AFTER: TimeDelta = TimeDelta::from_millis(600);
+const WAITING_THRESHOLD: TimeDelta = TimeDelta::from_millis(600);
 
 /// One run of a scenario with the table `[shards]`.
 pub struct Shards {
@@ -30,8 +30,10 @@ pub struct Shards {
 pub struct Frame {
     time: u32,
     end: u32,
-    over: bool,
-    hurried: bool,
+    #[serde(rename = "over")]
+    is_over: bool,
+    #[serde(rename = "hurried")]
+    needs_slow_motion: bool,
     pub(crate) log: Vec<Entry>,
     pub(crate) violation: Option<(String, String)>,
     /// Whether each of n1, n2, … is running.
@@ -68,7 +70,7 @@ pub(crate) struct MoveView {
 }
 
 impl GroupView {
-    fn of(world: &World, id: GroupId, voters: &[NodeId], store: &Store) -> Self {
+    fn new(world: &World, id: GroupId, voters: &[NodeId], store: &Store) -> Self {
         let mut parts: Vec<_> = store.served().map(|range| (slot_bounds(range), "served")).collect();
         let (frozen_range, arriving_range) = store.in_transit();
         if let Some(range) = frozen_range {
@@ -80,7 +82,7 @@ impl GroupView {
         Self {
             name: id.to_string(),
             voters: voters.iter().map(|node| node.0).collect(),
-            leader: sim::leader(world.hosts.values(), id).map(|node| node.0),
+            leader: sim::find_leader(world.hosts.values(), id).map(|node| node.0),
             parts,
             keys: store.keys.iter().map(|((slot, key), value)| (key.clone(), slot.0, value.revision)).collect(),
         }
@@ -88,7 +90,7 @@ impl GroupView {
 }
 
 impl MoveView {
-    fn of(active: &ActiveMove, outcome: Option<&'static str>) -> Self {
+    fn new(active: &ActiveMove, outcome: Option<&'static str>) -> Self {
         let RangeMove { range, from, to, .. } = active.range_move;
         Self { range: slot_bounds(range), from, to, driver: active.driver.0, stage: active.stage.name(), outcome }
     }
@@ -111,10 +113,10 @@ impl Shards {
     /// Returns the data that is constant during the run.
     #[must_use]
     pub fn setup(&self) -> Setup<'_> {
-        let ShardScenario { name, about, script, without, .. } = &self.scenario;
+        let ShardScenario { name, about, script, disabled_rules, .. } = &self.scenario;
         let seed = script.seed.to_string();
-        let without = without.iter().map(|rule| rule.name()).collect();
-        Setup { name, about, seed, start: START_MS, without, shards: true, ..Setup::default() }
+        let disabled_rules = disabled_rules.iter().map(|rule| rule.name()).collect();
+        Setup { name, about, seed, start: START_MS, disabled_rules, is_sharded: true, ..Setup::default() }
     }
 
     /// Returns the current frame, with the new log entries.
@@ -130,10 +132,10 @@ impl Shards {
             .values()
             .find(|active| moves_in_map.iter().any(|listed| listed.id == active.range_move.id));
         let moving = if let Some(active) = ongoing_move {
-            Some(MoveView::of(active, None))
+            Some(MoveView::new(active, None))
         } else if let Some(latest) = live.active_moves.values().next_back() {
-            let outcome = if checker.installed.contains(&latest.range_move.id) { "done" } else { "rejected" };
-            Some(MoveView::of(latest, Some(outcome)))
+            let outcome = if checker.installed_moves.contains(&latest.range_move.id) { "done" } else { "rejected" };
+            Some(MoveView::new(latest, Some(outcome)))
         } else {
             None
         };
@@ -141,16 +143,17 @@ impl Shards {
         let groups = script
             .groups
             .iter()
-            .filter_map(|(id, voters)| Some(GroupView::of(live, *id, voters, &checker.group(*id)?.store)));
-        let waiting_clients =
-            live.clients().filter(|client| client.began().is_some_and(|began| began + WAITING_AFTER <= live.now()));
+            .filter_map(|(id, voters)| Some(GroupView::new(live, *id, voters, &checker.group(*id)?.store)));
+        let waiting_clients = live.clients().filter(|client| {
+            client.invoked_at().is_some_and(|invoked_at| invoked_at + WAITING_THRESHOLD <= live.now())
+        });
         Frame {
             time: self.now(),
             end: millis(self.scenario.end),
-            over: self.is_over(),
-            hurried: ongoing_move.is_some_and(|active| live.now() < active.since + SLOW_MOTION_TIME),
+            is_over: self.is_over(),
+            needs_slow_motion: ongoing_move.is_some_and(|active| live.now() < active.since + SLOW_MOTION_TIME),
             violation: live.violation().map(|violation| (violation.invariant.to_string(), violation.detail.clone())),
-            up: (1..=script.nodes())
+            up: (1..=script.node_count())
                 .map(|node| live.hosts.get(&NodeId(node)).is_some_and(ReplicaHost::is_up))
                 .collect(),
             ranges: map
@@ -176,14 +179,14 @@ impl Run for Shards {
     }
 
     fn tick(&mut self) {
-        let old_line_count = self.live.sim.lines.len();
+        let old_line_count = self.live.sim.timeline.len();
         self.live.run_until(self.live.now() + TICK);
-        for (_, line) in &self.live.sim.lines[old_line_count..] {
-            let (kind, text) = match line {
+        for (_, entry) in &self.live.sim.timeline[old_line_count..] {
+            let (kind, text) = match entry {
                 TimelineEntry::Action(action) => ("action", format!("{action:#}")),
-                TimelineEntry::Drives(node, move_id) => ("event", format!("{node} coordinates {move_id}")),
+                TimelineEntry::MoverStarted(node, move_id) => ("event", format!("{node} coordinates {move_id}")),
                 TimelineEntry::Decided(group, decision) => {
-                    let kind = if matches!(decision, Decision::Declined(_)) { "rejection" } else { "decision" };
+                    let kind = if matches!(decision, Decision::CommandRejected(_)) { "rejection" } else { "decision" };
                     let group_name =
                         if *group == GroupId::Global { "the global group".into() } else { group.to_string() };
                     (kind, format!("{group_name} {decision}"))
@@ -193,7 +196,7 @@ impl Run for Shards {
         }
     }
 
-    fn unread(&self) -> usize {
+    fn unread_count(&self) -> usize {
         self.log.len()
     }
 

@@ -8,18 +8,18 @@ use crate::agents::{Options, named};
 use crate::map::history::Procedure;
 use crate::map::shards::Shards;
 
-fn map(text: &str) -> Map {
+fn new_map(text: &str) -> Map {
     Map::new(text, Options::default().runtime).unwrap()
 }
 
 fn started_map() -> Map {
-    let mut map = map(&examples::sandbox(12));
+    let mut map = new_map(&examples::sandbox(12));
     map.run_until(map.setup().start);
     map
 }
 
 /// The agent's procedure of this kind, and its steps in the order in which they were reached.
-fn procedure(map: &Map, agent: u64, kind: &str) -> (Procedure, String) {
+fn find_procedure(map: &Map, agent: u64, kind: &str) -> (Procedure, String) {
     let procedure =
         map.history.procedures().find(|procedure| (procedure.agent, procedure.kind) == (agent, kind)).unwrap().clone();
     let mut reached: Vec<_> = procedure.steps.iter().filter(|(_, time)| time.is_some()).collect();
@@ -28,13 +28,15 @@ fn procedure(map: &Map, agent: u64, kind: &str) -> (Procedure, String) {
     (procedure, reached)
 }
 
-fn answers(lesson: &str) -> Vec<String> {
-    let mut map = map(examples::LESSONS.iter().find(|(name, _)| *name == lesson).unwrap().1);
+fn correct_answers(lesson: &str) -> Vec<String> {
+    let (_, text) = examples::LESSONS.iter().find(|(name, _)| *name == lesson).unwrap();
+    let mut map = new_map(text);
     let end = map.player.scenario().end;
     let questions = map.player.scenario().questions.clone();
-    map.run_until(
-        questions.iter().flat_map(|question| &question.choices).map(|choice| millis(choice.by)).max().unwrap(),
-    );
+    let choices = questions.iter().flat_map(|question| &question.choices);
+    let last_deadline = choices.map(|choice| millis(choice.by)).max().unwrap();
+
+    map.run_until(last_deadline);
     assert_eq!(map.player.live.violation(), None);
     for (event, met) in map.player.expectations() {
         assert!(met.is_some(), "an event that the lesson names does not occur: {event}");
@@ -58,25 +60,34 @@ fn answers(lesson: &str) -> Vec<String> {
 /// A node loses its agent only if it is silent for longer than its lease.
 #[test]
 fn declared_dead_lesson_has_expected_answers() {
-    assert_eq!(answers("declared-dead"), ["It stays up", "a1 stays on n4", "It is down", "a1 stays on its new host"]);
+    assert_eq!(
+        correct_answers("declared-dead"),
+        ["It stays up", "a1 stays on n4", "It is down", "a1 stays on its new host"]
+    );
 }
 
 /// Agents are placed by score or on their standby, and do not move back at once.
 #[test]
 fn agent_moved_lesson_has_expected_answers() {
-    assert_eq!(answers("agent-moved"), ["n9, in z3", "It stays on n9", "Still on n9", "To its standby"]);
+    assert_eq!(correct_answers("agent-moved"), ["n9, in z3", "It stays on n9", "Still on n9", "To its standby"]);
 }
 
 /// Only the region with the majority makes decisions.
 #[test]
 fn split_region_lesson_has_expected_answers() {
-    assert_eq!(answers("split-region"), ["They wait", "Answers marked as stale", "a1, in r1", "The new one in r1"]);
+    assert_eq!(
+        correct_answers("split-region"),
+        ["They wait", "Answers marked as stale", "a1, in r1", "The new one in r1"]
+    );
 }
 
 /// Agents outlive their hub.
 #[test]
 fn bad_update_lesson_has_expected_answers() {
-    assert_eq!(answers("bad-update"), ["It answers writes", "Only stale reads", "It leaves the agents where they are"]);
+    assert_eq!(
+        correct_answers("bad-update"),
+        ["It answers writes", "Only stale reads", "It leaves the agents where they are"]
+    );
 }
 
 #[test]
@@ -84,17 +95,18 @@ fn crash_raises_phi_and_recovery_is_explained() {
     let mut map = started_map();
     map.act(&mut examples::sandbox(12), "crash = 'n4'").unwrap();
     map.run_until(map.now() + 800);
-    let phi = |map: &mut Map, node: usize| map.frame().nodes[node - 1].phi.unwrap().1;
-    assert!(phi(&mut map, 4) >= 80 && phi(&mut map, 5) == 0);
+    let phi_tenths = |map: &mut Map, node: usize| map.frame().nodes[node - 1].phi.unwrap().1;
+    assert!(phi_tenths(&mut map, 4) >= 80);
+    assert_eq!(phi_tenths(&mut map, 5), 0);
     map.run_until(map.now() + 3_500);
 
-    let (recovery, reached) = procedure(&map, 1, "recovery");
+    let (recovery, reached) = find_procedure(&map, 1, "recovery");
     assert_eq!((recovery.from, recovery.outcome), (4, Some("done")));
     assert_eq!(reached, "suspend confirm reassign recover resume");
     let reasons = map.placement_reasons(1).unwrap();
-    let timeline: Vec<_> = reasons.moved.iter().map(|entry| &entry.text[..10]).collect();
+    let timeline: Vec<_> = reasons.last_move.iter().map(|entry| &entry.text[..10]).collect();
     assert_eq!(timeline, ["n4 is susp", "n4 is down", "a1 is plac"]);
-    let scores = reasons.judgement.as_ref().unwrap();
+    let scores = reasons.evaluation.as_ref().unwrap();
     assert_eq!(Some(scores.scores[0].0), recovery.to);
     assert!(scores.filtered.contains(&("is not up".into(), vec![4])));
 }
@@ -105,22 +117,22 @@ fn migration_step_order_depends_on_mode() {
         let mut map = started_map();
         map.act(&mut examples::sandbox(12), &format!("move = {{ agent = 'a1', to = 'n9', mode = '{mode}' }}")).unwrap();
         map.run_until(map.now() + 600);
-        let (moved, reached) = procedure(&map, 1, mode);
-        assert!(reached.starts_with(order) && moved.steps.iter().all(|(_, time)| time.is_some()), "{reached}");
-        assert_eq!((moved.to, moved.outcome), (Some(9), Some("done")));
+
+        let (migration, reached) = find_procedure(&map, 1, mode);
+        assert!(reached.starts_with(order) && migration.steps.iter().all(|(_, time)| time.is_some()), "{reached}");
+        assert_eq!((migration.to, migration.outcome), (Some(9), Some("done")));
         let reasons = map.placement_reasons(1).unwrap();
-        assert!(
-            reasons.judgement.is_none() && reasons.here.as_ref().unwrap().text.ends_with("at the operator's request")
-        );
+        assert!(reasons.evaluation.is_none());
+        assert!(reasons.placement.as_ref().unwrap().text.ends_with("at the operator's request"));
     }
 }
 
 #[test]
 fn automatic_migration_reports_its_cause() {
     for (script, cause) in [("node-leaves", "n4"), ("host-returns", "a1")] {
-        let mut map = map(&format!("script = '{script}'"));
+        let mut map = new_map(&format!("script = '{script}'"));
         map.run_until(12_000);
-        let moved = &map.placement_reasons(1).unwrap().moved;
+        let moved = &map.placement_reasons(1).unwrap().last_move;
         assert!(moved.len() == 3 && moved[0].text.contains(cause) && moved[2].text.contains("has moved"), "{moved:?}");
     }
 }
@@ -128,23 +140,24 @@ fn automatic_migration_reports_its_cause() {
 /// The scenario text reproduces the run, and a rejected action changes neither.
 #[test]
 fn scenario_text_reproduces_interactive_run() {
-    let mut first = started_map();
+    let mut original = started_map();
     let mut text = examples::sandbox(12);
     for step in ["cut = 'z2'", "start = {}", "join = 'valid'", "crash = 'z3'", "heal = true"] {
-        first.act(&mut text, step).unwrap();
-        first.step(first.now() + 1_000);
+        original.act(&mut text, step).unwrap();
+        original.step(original.now() + 1_000);
     }
-    assert!(first.act(&mut text, "crash = 'n14'").is_err());
-    let mut second = map(&text);
-    second.run_until(first.now());
-    assert_eq!(second.history.take_log(), first.history.take_log());
-    assert_eq!(second.player.report(), first.player.report());
+    assert!(original.act(&mut text, "crash = 'n14'").is_err());
+
+    let mut replayed = new_map(&text);
+    replayed.run_until(original.now());
+    assert_eq!(replayed.history.take_log(), original.history.take_log());
+    assert_eq!(replayed.player.report(), original.player.report());
 }
 
 #[test]
 fn witnesses_violate_their_invariants_on_map() {
     for rule in examples::rules().step_by(crate::sweep::stride()) {
-        let mut map = map(&examples::witness(rule.name()));
+        let mut map = new_map(&examples::witness(rule.name()));
         map.run_until(millis(map.player.scenario().end));
         assert_eq!(
             map.player.live.violation().map(|violation| violation.invariant),
@@ -163,6 +176,7 @@ fn range_move_survives_driver_crash_and_replays() {
         run.act(&mut text, step).unwrap();
         run.run_until(run.now() + 50);
     }
+
     let mut log = Vec::new();
     let mut run_until_frame = |run: &mut Shards, predicate: &dyn Fn(&shards::Frame) -> bool| loop {
         assert!(run.now() < 20_000 && !run.is_over());
@@ -173,8 +187,12 @@ fn range_move_survives_driver_crash_and_replays() {
             return frame;
         }
     };
+
+    // The source freezes the range, and the target expects it.
     let frame = run_until_frame(&mut run, &|frame| frame.groups[0].parts.contains(&([10_000, 21_845], "frozen")));
     assert!(frame.groups[2].parts.contains(&([10_000, 21_845], "arriving")));
+
+    // The move finishes although its driver crashes.
     run.act(&mut text, &format!("crash = 'n{}'", frame.moving.unwrap().driver)).unwrap();
     let frame = run_until_frame(&mut run, &|frame| {
         frame.moving.as_ref().is_some_and(|range_move| range_move.outcome == Some("done"))
@@ -182,6 +200,7 @@ fn range_move_survives_driver_crash_and_replays() {
     assert_eq!((frame.ranges[1].1.as_str(), frame.up.iter().filter(|up| **up).count()), ("g3", 2));
     assert_eq!(frame.groups[0].parts, [([0, 10_000], "served")]);
 
+    // The scenario text reproduces the run.
     let mut replay = Shards::new(&text).unwrap();
     replay.run_until(run.now());
     assert_eq!(replay.frame().log, log);

@@ -20,11 +20,12 @@ pub(super) struct File {
     pub zones: Option<Spanned<u32>>,
     pub voters: Option<Spanned<u32>>,
     pub edges: Option<Spanned<u32>>,
-    pub room: Option<Spanned<u32>>,
+    #[serde(rename = "room")]
+    pub agents_per_node: Option<Spanned<u32>>,
     pub regions: Vec<Spanned<Vec<SpannedString>>>,
     pub topology: Option<SpannedString>,
     #[serde(rename = "rule-off", alias = "without")]
-    pub without: Vec<SpannedString>,
+    pub disabled_rules: Vec<SpannedString>,
     pub until: Option<SpannedString>,
     pub agent: Vec<Spanned<Agent>>,
     pub step: Vec<Spanned<Step>>,

@@ -6,7 +6,7 @@
 use quorumscope_lesson::{Lesson, Page};
 use toml::Spanned;
 
-use super::read::{ParseError, ParseResult, parse, scenario, time};
+use super::read::{ParseError, ParseResult, build_scenario, parse, parse_time};
 use super::{Question, Scenario, TICK};
 
 pub(super) fn read(text: &str) -> ParseResult<Scenario> {
@@ -30,7 +30,7 @@ pub(super) fn read(text: &str) -> ParseResult<Scenario> {
 
     // An error's offset is in the generated script, so translate it to the lesson file.
     let mut scenario =
-        parse(&script.text).and_then(|file| scenario(&file)).map_err(|ParseError(offset, message)| {
+        parse(&script.text).and_then(|file| build_scenario(&file)).map_err(|ParseError(offset, message)| {
             let line = script.text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
             ParseError(script.offset(line), message)
         })?;
@@ -39,19 +39,19 @@ pub(super) fn read(text: &str) -> ParseResult<Scenario> {
     let first_choice = scenario.expectations.len().saturating_sub(all_choices.count());
     let mut expectations = scenario.expectations.split_off(first_choice).into_iter();
     for page in &lesson.pages {
-        let at = time(&Spanned::new(page.at.offset..page.at.offset, page.at.text.clone()))?;
-        if scenario.questions.last().is_some_and(|previous| previous.at > at) {
+        let asked_at = parse_time(&Spanned::new(page.at.offset..page.at.offset, page.at.text.clone()))?;
+        if scenario.questions.last().is_some_and(|previous| previous.at > asked_at) {
             return Err(ParseError(page.at.offset, "this time must be later than the previous page's".into()));
         }
         let mut choices = Vec::new();
         for (choice, mut expectation) in page.choices.iter().zip(&mut expectations) {
-            if expectation.by <= at {
+            if expectation.by <= asked_at {
                 return Err(ParseError(choice.offset, "this time must be later than the question's".into()));
             }
-            expectation.from = expectation.from.max(at + TICK);
+            expectation.from = expectation.from.max(asked_at + TICK);
             choices.push(expectation);
         }
-        scenario.questions.push(Question { at, page: page.clone(), choices });
+        scenario.questions.push(Question { at: asked_at, page: page.clone(), choices });
     }
     Ok(scenario)
 }

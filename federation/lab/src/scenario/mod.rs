@@ -48,7 +48,7 @@ pub struct Scenario {
     /// The zones of the regions r1, r2, ….
     pub regions: Vec<Zones>,
     /// The disabled rules.
-    pub without: Vec<Rule>,
+    pub disabled_rules: Vec<Rule>,
     /// The expectations that the run must meet.
     pub expectations: Vec<Expectation>,
     /// The lesson's questions, in chronological order.
@@ -166,20 +166,22 @@ impl Location {
 }
 
 impl Expectation {
-    fn is_met(&self, now: Time, live: &World) -> bool {
-        (self.from..=self.by).contains(&now) && self.facts.iter().all(|fact| fact.holds(live))
+    fn is_met(&self, now: Time, world: &World) -> bool {
+        (self.from..=self.by).contains(&now) && self.facts.iter().all(|fact| fact.holds(world))
     }
 }
 
 impl Fact {
-    fn holds(&self, live: &World) -> bool {
+    fn holds(&self, world: &World) -> bool {
         match self {
-            Self::Status(node, status) => Status::of(&live.cluster(), *node) == *status,
-            Self::Holder(agent, location) => location.matches(live.cluster().agents.get(agent).and_then(Agent::holder)),
-            Self::Epoch(agent, epoch) => live.cluster().agents.get(agent).is_some_and(|agent| agent.epoch == *epoch),
-            Self::Writes(agent, service) => live.has_service(*agent, false, *service),
-            Self::Reads(agent, service) => live.has_service(*agent, true, *service),
-            Self::Leader(location) => location.matches(live.leader(Group::Cluster)),
+            Self::Status(node, status) => Status::of(&world.cluster(), *node) == *status,
+            Self::Holder(agent, location) => {
+                location.matches(world.cluster().agents.get(agent).and_then(Agent::holder))
+            }
+            Self::Epoch(agent, epoch) => world.cluster().agents.get(agent).is_some_and(|agent| agent.epoch == *epoch),
+            Self::Writes(agent, service) => world.has_service_level(*agent, false, *service),
+            Self::Reads(agent, service) => world.has_service_level(*agent, true, *service),
+            Self::Leader(location) => location.matches(world.leader(Group::Cluster)),
         }
     }
 }
@@ -213,7 +215,7 @@ pub struct Player {
     scenario: Scenario,
     pub(crate) live: LiveRun<World>,
     /// When each expectation was met.
-    met: Vec<Option<Time>>,
+    met_at: Vec<Option<Time>>,
     /// Whether each expectation has been unmet. Until then only its deadline counts, because every run starts with no
     /// leader, no agent, and all nodes down.
     was_unmet: Vec<bool>,
@@ -225,11 +227,11 @@ impl Player {
     /// Creates a run at time zero that records a timeline.
     #[must_use]
     pub fn new(scenario: Scenario, runtime: Arc<dyn Runtime>) -> Self {
-        let rules = scenario.without.iter().copied().fold(Rules::default(), Rules::without);
+        let rules = scenario.disabled_rules.iter().copied().fold(Rules::default(), Rules::without);
         let live = LiveRun::new(World::new(&scenario.script, &Options { rules, timeline: true, runtime }));
-        let met = vec![None; scenario.expectations.len()];
+        let met_at = vec![None; scenario.expectations.len()];
         let answers = vec![None; scenario.questions.len()];
-        Self { scenario, live, was_unmet: vec![false; met.len()], met, answers }
+        Self { scenario, live, was_unmet: vec![false; met_at.len()], met_at, answers }
     }
 
     /// Returns the scenario being run.
@@ -249,32 +251,40 @@ impl Player {
     pub fn run_until(&mut self, end: Time) {
         while self.live.now() + TICK <= end.min(MAX_TIME) && self.live.violation().is_none() {
             self.live.run_until(self.live.now() + TICK);
-            let now = self.live.now();
-            let live = &self.live;
+            self.evaluate_expectations();
+            self.evaluate_questions();
+        }
+    }
 
-            for (index, expectation) in self.scenario.expectations.iter().enumerate() {
-                if self.met[index].is_some() {
-                    continue;
-                }
-                if !expectation.is_met(now, live) {
-                    self.was_unmet[index] = true;
-                } else if self.was_unmet[index] || now == expectation.by {
-                    self.met[index] = Some(now);
-                }
+    fn evaluate_expectations(&mut self) {
+        let now = self.live.now();
+
+        for (index, expectation) in self.scenario.expectations.iter().enumerate() {
+            if self.met_at[index].is_some() {
+                continue;
             }
-            for (answer, question) in self.answers.iter_mut().zip(&self.scenario.questions) {
-                if answer.is_none()
-                    && let Some(choice) = question.choices.iter().position(|choice| choice.is_met(now, live))
-                {
-                    *answer = Some((choice, now));
-                }
+            if !expectation.is_met(now, &self.live) {
+                self.was_unmet[index] = true;
+            } else if self.was_unmet[index] || now == expectation.by {
+                self.met_at[index] = Some(now);
+            }
+        }
+    }
+
+    fn evaluate_questions(&mut self) {
+        let now = self.live.now();
+        for (answer, question) in self.answers.iter_mut().zip(&self.scenario.questions) {
+            if answer.is_none()
+                && let Some(choice) = question.choices.iter().position(|choice| choice.is_met(now, &self.live))
+            {
+                *answer = Some((choice, now));
             }
         }
     }
 
     /// Returns each expectation with the time at which it was first met, if any.
     pub fn expectations(&self) -> impl Iterator<Item = (&Expectation, Option<Time>)> {
-        self.scenario.expectations.iter().zip(self.met.iter().copied())
+        self.scenario.expectations.iter().zip(self.met_at.iter().copied())
     }
 
     /// Returns the choice of `question` that came true first, and when. Questions and choices are indexed from 0.
@@ -286,7 +296,7 @@ impl Player {
     /// Whether the cluster has converged after its last fault. If not, and without a violation, progress is unchecked.
     #[must_use]
     pub fn has_settled(&self) -> bool {
-        self.live.sim.settled
+        self.live.sim.is_settled
     }
 
     /// Ends the run and returns its report.

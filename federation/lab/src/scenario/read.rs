@@ -24,6 +24,16 @@ const MAX_MESH: usize = 50;
 const MAX_ZONES: u32 = 6;
 const MAX_AGENTS: usize = 32;
 const MAX_STEPS: usize = 10_000;
+const MAX_VOTERS: u32 = 7;
+const MAX_AGENTS_PER_NODE: u32 = 4;
+
+/// The default voters and one host.
+const MIN_NODES: u32 = 4;
+const DEFAULT_NODES: u32 = 9;
+const DEFAULT_ZONES: u32 = 3;
+const DEFAULT_VOTERS: u32 = 3;
+const DEFAULT_AGENTS_PER_NODE: u32 = 2;
+
 /// If `until` is not set, a run continues for this long after its last step.
 pub(super) const DEFAULT_TAIL: TimeDelta = TimeDelta::from_secs(10);
 
@@ -44,8 +54,8 @@ pub(super) struct ParseError(pub usize, pub String);
 
 pub(super) type ParseResult<T> = Result<T, ParseError>;
 
-pub(super) fn error_at<T>(at: &Spanned<T>, message: impl Into<String>) -> ParseError {
-    ParseError(at.span().start, message.into())
+pub(super) fn error_at<T>(value: &Spanned<T>, message: impl Into<String>) -> ParseError {
+    ParseError(value.span().start, message.into())
 }
 
 impl Scenario {
@@ -54,15 +64,18 @@ impl Scenario {
     /// # Errors
     /// Returns the first error in the file, with its position.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
-        let read =
-            if Lesson::is_lesson(text) { lesson::read(text) } else { parse(text).and_then(|file| scenario(&file)) };
-        read.map_err(|error| locate_error(text, error))
+        let result = if Lesson::is_lesson(text) {
+            lesson::read(text)
+        } else {
+            parse(text).and_then(|file| build_scenario(&file))
+        };
+        result.map_err(|error| locate_error(text, error))
     }
 }
 
 pub(super) fn locate_error(text: &str, ParseError(offset, message): ParseError) -> ScenarioError {
     let before = text.get(..offset).unwrap_or_default();
-    let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
+    let column = before.chars().rev().take_while(|character| *character != '\n').count() + 1;
     ScenarioError { line: before.matches('\n').count() + 1, column, message }
 }
 
@@ -76,14 +89,14 @@ pub(super) fn parse<T: DeserializeOwned>(text: &str) -> ParseResult<T> {
     toml::from_str(text).map_err(|error| ParseError(error.span().map_or(0, |span| span.start), error.message().into()))
 }
 
-pub(super) fn scenario(file: &File) -> ParseResult<Scenario> {
+pub(super) fn build_scenario(file: &File) -> ParseResult<Scenario> {
     let mut script = match &file.script {
         Some(name) => named_script(file, name)?,
-        None => cluster(file)?,
+        None => cluster_script(file)?,
     };
     script.seed = file.seed.unwrap_or(script.seed);
     if let Some(name) = &file.topology {
-        script.topology = Some(one_of(name, &TOPOLOGIES)?);
+        script.topology = Some(parse_keyword(name, &TOPOLOGIES)?);
         if script.topology == Some(Topology::Mesh) && script.founders.len() > MAX_MESH {
             return Err(error_at(name, format!("a mesh can have at most {MAX_MESH} nodes: choose another topology")));
         }
@@ -96,25 +109,26 @@ pub(super) fn scenario(file: &File) -> ParseResult<Scenario> {
     }
 
     let zones = script.founders.iter().map(|(zone, _)| *zone).collect();
-    let mut names = NameResolver { zones, regions: Vec::new(), agents: script.agents.len() + new_agents.count() };
+    let mut resolver =
+        NameResolver { zones, regions: Vec::new(), agent_count: script.agents.len() + new_agents.count() };
     for region in &file.regions {
-        names.add_region(region)?;
+        resolver.add_region(region)?;
     }
     for agent in &file.agent {
         let number = script.agents.len() as u32 + 1;
-        script.agents.push(names.spec(number, agent.get_ref())?);
+        script.agents.push(resolver.parse_spec(number, agent.get_ref())?);
         script.clients.extend([WRITE_ONLY, READ_ONLY].map(|reads_ppm| (AgentId(number.into()), reads_ppm)));
     }
 
     for step in &file.step {
-        let when = when(step.get_ref())?;
-        script.steps.extend(names.actions(step)?.into_iter().map(|action| (when, action)));
+        let when = parse_trigger(step.get_ref())?;
+        script.steps.extend(resolver.parse_actions(step)?.into_iter().map(|action| (when, action)));
         if step.get_ref().join.is_some() {
             // A new node joins the zone of the last one.
-            if let Some(&zone) = names.zones.last() {
-                names.zones.push(zone);
+            if let Some(&zone) = resolver.zones.last() {
+                resolver.zones.push(zone);
             }
-            if names.zones.len() > MAX_NODES as usize {
+            if resolver.zones.len() > MAX_NODES as usize {
                 return Err(error_at(step, format!("a scenario can have at most {MAX_NODES} nodes")));
             }
         }
@@ -126,20 +140,33 @@ pub(super) fn scenario(file: &File) -> ParseResult<Scenario> {
         }
     }
     let expectations: Vec<_> =
-        file.expect.iter().map(|expect| names.expectation(expect)).collect::<ParseResult<_>>()?;
+        file.expect.iter().map(|expect| resolver.parse_expectation(expect)).collect::<ParseResult<_>>()?;
 
     let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
-    let requested_end = optional(&file.until, time)?.unwrap_or(last_step + DEFAULT_TAIL);
-    let end = expectations.iter().map(|expect| expect.by).fold(requested_end.max(last_step), Time::max).min(MAX_TIME);
-    let rule = |name: &SpannedString| name.get_ref().parse().map_err(|error| error_at(name, format!("{error}")));
-    let without = file.without.iter().map(rule).collect::<ParseResult<_>>()?;
+    let requested_end = parse_optional(&file.until, parse_time)?.unwrap_or(last_step + DEFAULT_TAIL);
+    let deadlines = expectations.iter().map(|expectation| expectation.by);
+    let end = deadlines.fold(requested_end.max(last_step), Time::max).min(MAX_TIME);
+
+    let parse_rule = |name: &SpannedString| name.get_ref().parse().map_err(|error| error_at(name, format!("{error}")));
+    let disabled_rules = file.disabled_rules.iter().map(parse_rule).collect::<ParseResult<_>>()?;
     let name = file.name.clone();
     let about = file.about.clone();
-    Ok(Scenario { name, about, script, regions: names.regions, without, expectations, questions: Vec::new(), end })
+    Ok(Scenario {
+        name,
+        about,
+        script,
+        regions: resolver.regions,
+        disabled_rules,
+        expectations,
+        questions: Vec::new(),
+        end,
+    })
 }
 
 fn named_script(file: &File, name: &SpannedString) -> ParseResult<Script> {
-    if let Some(size) = [&file.nodes, &file.zones, &file.voters, &file.edges, &file.room].into_iter().flatten().next() {
+    if let Some(size) =
+        [&file.nodes, &file.zones, &file.voters, &file.edges, &file.agents_per_node].into_iter().flatten().next()
+    {
         return Err(error_at(size, "`script` defines its own cluster: remove this key"));
     }
     let unknown = || error_at(name, format!("unknown script: expected a rule name, or {}", named::EXAMPLES.join(", ")));
@@ -155,12 +182,12 @@ fn named_script(file: &File, name: &SpannedString) -> ParseResult<Script> {
 
 /// Builds the cluster, assigning nodes to zones round-robin. The first nodes are voters and host no agents; the last
 /// are edge nodes.
-fn cluster(file: &File) -> ParseResult<Script> {
-    let nodes = number(&file.nodes, 9, 4..=MAX_NODES)?;
-    let zones = number(&file.zones, 3, 1..=MAX_ZONES.min(nodes))?;
-    let voters = number(&file.voters, 3, 1..=7.min(nodes - 1))?;
-    let edges = number(&file.edges, 0, 0..=nodes - voters)?;
-    let agents_per_node = number(&file.room, 2, 1..=4)?;
+fn cluster_script(file: &File) -> ParseResult<Script> {
+    let nodes = number_in_range(&file.nodes, DEFAULT_NODES, MIN_NODES..=MAX_NODES)?;
+    let zones = number_in_range(&file.zones, DEFAULT_ZONES, 1..=MAX_ZONES.min(nodes))?;
+    let voters = number_in_range(&file.voters, DEFAULT_VOTERS, 1..=MAX_VOTERS.min(nodes - 1))?;
+    let edges = number_in_range(&file.edges, 0, 0..=nodes - voters)?;
+    let agents_per_node = number_in_range(&file.agents_per_node, DEFAULT_AGENTS_PER_NODE, 1..=MAX_AGENTS_PER_NODE)?;
     let founder =
         |index| (Zone(index % zones + 1), named::resources_for(if index < voters { 0 } else { agents_per_node }));
     Ok(Script {
@@ -171,12 +198,16 @@ fn cluster(file: &File) -> ParseResult<Script> {
         latency: (TimeDelta::from_millis(2), TimeDelta::from_millis(10)),
         agents: Vec::new(),
         clients: Vec::new(),
-        directory: true,
+        has_directory: true,
         ..named::fault_free()
     })
 }
 
-pub(super) fn number(value: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>) -> ParseResult<u32> {
+pub(super) fn number_in_range(
+    value: &Option<Spanned<u32>>,
+    default: u32,
+    range: RangeInclusive<u32>,
+) -> ParseResult<u32> {
     match value {
         None => Ok(default),
         Some(number) if range.contains(number.get_ref()) => Ok(*number.get_ref()),
@@ -184,7 +215,7 @@ pub(super) fn number(value: &Option<Spanned<u32>>, default: u32, range: RangeInc
     }
 }
 
-pub(super) fn one_of<T: Copy>(word: &SpannedString, choices: &[(impl AsRef<str>, T)]) -> ParseResult<T> {
+pub(super) fn parse_keyword<T: Copy>(word: &SpannedString, choices: &[(impl AsRef<str>, T)]) -> ParseResult<T> {
     if let Some((_, value)) = choices.iter().find(|(name, _)| name.as_ref() == word.get_ref()) {
         return Ok(*value);
     }
@@ -192,7 +223,7 @@ pub(super) fn one_of<T: Copy>(word: &SpannedString, choices: &[(impl AsRef<str>,
     Err(error_at(word, format!("expected one of: {}", names.join(", "))))
 }
 
-pub(super) fn time(word: &SpannedString) -> ParseResult<Time> {
+pub(super) fn parse_time(word: &SpannedString) -> ParseResult<Time> {
     if let Ok(span) = word.get_ref().trim_start_matches('+').parse::<TimeDelta>()
         && span.0.is_multiple_of(TICK.0)
         && (TICK.0..=MAX_TIME.0).contains(&span.0)
@@ -202,12 +233,12 @@ pub(super) fn time(word: &SpannedString) -> ParseResult<Time> {
     Err(error_at(word, "expected a time from \"1ms\" to \"600s\", in whole milliseconds"))
 }
 
-fn when(step: &file::Step) -> ParseResult<When> {
+fn parse_trigger(step: &file::Step) -> ParseResult<When> {
     let steps = MigrationStep::ALL.map(|step| (step.to_string(), step));
-    Ok(When::new(time(&step.at)?, optional(&step.during, |during| one_of(during, &steps))?))
+    Ok(When::new(parse_time(&step.at)?, parse_optional(&step.during, |during| parse_keyword(during, &steps))?))
 }
 
-pub(super) fn optional<T>(
+pub(super) fn parse_optional<T>(
     word: &Option<SpannedString>,
     read: impl FnOnce(&SpannedString) -> ParseResult<T>,
 ) -> ParseResult<Option<T>> {
@@ -215,16 +246,19 @@ pub(super) fn optional<T>(
 }
 
 /// Parses the extra sync latency of a stalled disk. `None` means that the disk hangs.
-pub(super) fn delay(stall: &Option<SpannedString>, delay: &Option<SpannedString>) -> ParseResult<Option<TimeDelta>> {
-    optional(delay, |delay| match stall {
-        Some(_) => Ok(TimeDelta(time(delay)?.0)),
+pub(super) fn parse_stall_delay(
+    stall: &Option<SpannedString>,
+    delay: &Option<SpannedString>,
+) -> ParseResult<Option<TimeDelta>> {
+    parse_optional(delay, |delay| match stall {
+        Some(_) => Ok(TimeDelta(parse_time(delay)?.0)),
         None => Err(error_at(delay, "only `stall` takes a delay: remove this key")),
     })
 }
 
 /// Parses the number in a name such as `n4`. Returns `None` unless it is in `1..=count`.
-pub(super) fn parse_numbered_name(word: &SpannedString, letter: char, count: usize) -> Option<u32> {
-    let number: u32 = word.get_ref().strip_prefix(letter)?.parse().ok()?;
+pub(super) fn parse_numbered_name(word: &SpannedString, prefix: char, count: usize) -> Option<u32> {
+    let number: u32 = word.get_ref().strip_prefix(prefix)?.parse().ok()?;
     if (1..=count).contains(&(number as usize)) { Some(number) } else { None }
 }
 
@@ -233,11 +267,11 @@ struct NameResolver {
     /// The zone of each node.
     zones: Vec<Zone>,
     regions: Vec<Zones>,
-    agents: usize,
+    agent_count: usize,
 }
 
 impl NameResolver {
-    fn node(&self, word: &SpannedString) -> ParseResult<NodeId> {
+    fn resolve_node(&self, word: &SpannedString) -> ParseResult<NodeId> {
         let count = self.zones.len();
         parse_numbered_name(word, 'n', count)
             .map(NodeId)
@@ -245,19 +279,22 @@ impl NameResolver {
     }
 
     /// Resolves a node name, or `leader` for whichever node is leader when the step runs.
-    fn node_or_leader(&self, word: &SpannedString) -> ParseResult<NodeId> {
+    fn resolve_node_or_leader(&self, word: &SpannedString) -> ParseResult<NodeId> {
         match word.get_ref().as_str() {
             "leader" => Ok(LEADER),
-            _ => self.node(word).map_err(|ParseError(offset, message)| ParseError(offset, message + ", or leader")),
+            _ => self
+                .resolve_node(word)
+                .map_err(|ParseError(offset, message)| ParseError(offset, message + ", or leader")),
         }
     }
 
-    fn agent(&self, word: &SpannedString) -> ParseResult<AgentId> {
-        let unknown = || error_at(word, format!("unknown agent: the scenario has {}, numbered from a1", self.agents));
-        parse_numbered_name(word, 'a', self.agents).map(|number| AgentId(number.into())).ok_or_else(unknown)
+    fn resolve_agent(&self, word: &SpannedString) -> ParseResult<AgentId> {
+        let unknown =
+            || error_at(word, format!("unknown agent: the scenario has {}, numbered from a1", self.agent_count));
+        parse_numbered_name(word, 'a', self.agent_count).map(|number| AgentId(number.into())).ok_or_else(unknown)
     }
 
-    fn zone(&self, word: &SpannedString) -> ParseResult<Zone> {
+    fn resolve_zone(&self, word: &SpannedString) -> ParseResult<Zone> {
         let count = self.zones.iter().max().map_or(0, |zone| zone.0 as usize);
         parse_numbered_name(word, 'z', count)
             .map(Zone)
@@ -265,9 +302,9 @@ impl NameResolver {
     }
 
     /// Resolves a zone or region name to its zones.
-    fn area(&self, word: &SpannedString) -> ParseResult<Zones> {
+    fn resolve_area(&self, word: &SpannedString) -> ParseResult<Zones> {
         if !word.get_ref().starts_with('r') {
-            return Ok(Zones::of([self.zone(word)?]));
+            return Ok(Zones::of([self.resolve_zone(word)?]));
         }
         let region =
             parse_numbered_name(word, 'r', self.regions.len()).and_then(|number| self.regions.get(number as usize - 1));
@@ -275,49 +312,51 @@ impl NameResolver {
     }
 
     /// Resolves a node, zone or region name to its nodes.
-    fn nodes(&self, word: &SpannedString) -> ParseResult<Vec<NodeId>> {
+    fn resolve_nodes(&self, word: &SpannedString) -> ParseResult<Vec<NodeId>> {
         if !is_area(word) {
-            return Ok(vec![self.node(word)?]);
+            return Ok(vec![self.resolve_node(word)?]);
         }
-        let area = self.area(word)?;
+        let area = self.resolve_area(word)?;
         Ok((1..).map(NodeId).zip(&self.zones).filter(|(_, zone)| area.contains(**zone)).map(|(id, _)| id).collect())
     }
 
-    fn location(&self, word: &SpannedString) -> ParseResult<Location> {
+    fn resolve_location(&self, word: &SpannedString) -> ParseResult<Location> {
         let name = word.get_ref().clone();
-        Ok(Location { nodes: if name == "none" { Vec::new() } else { self.nodes(word)? }, name })
+        Ok(Location { nodes: if name == "none" { Vec::new() } else { self.resolve_nodes(word)? }, name })
     }
 
     fn add_region(&mut self, region: &Spanned<Vec<SpannedString>>) -> ParseResult<()> {
-        let zones = Zones::of(region.get_ref().iter().map(|zone| self.zone(zone)).collect::<ParseResult<Vec<_>>>()?);
-        if zones.0 == 0 || self.regions.iter().any(|other| other.0 & zones.0 != 0) {
+        let zones =
+            Zones::of(region.get_ref().iter().map(|zone| self.resolve_zone(zone)).collect::<ParseResult<Vec<_>>>()?);
+        if zones.0 == 0 || self.regions.iter().any(|earlier_region| earlier_region.0 & zones.0 != 0) {
             return Err(error_at(region, "a region needs at least one zone, and a zone can be in only one region"));
         }
         self.regions.push(zones);
         Ok(())
     }
 
-    fn spec(&self, number: u32, agent: &file::Agent) -> ParseResult<Spec> {
+    fn parse_spec(&self, number: u32, agent: &file::Agent) -> ParseResult<Spec> {
         Ok(Spec {
-            replicas: replicas(&agent.replicas)?,
-            zone: optional(&agent.zone, |zone| self.zone(zone))?,
-            kind: optional(&agent.kind, |kind| one_of(kind, &KINDS))?,
-            data: optional(&agent.data, |node| self.node(node))?.into_iter().collect(),
-            related: optional(&agent.beside, |agent| self.agent(agent))?.into_iter().collect(),
-            ..named::agent(number)
+            replicas: parse_replicas(&agent.replicas)?,
+            zone: parse_optional(&agent.zone, |zone| self.resolve_zone(zone))?,
+            kind: parse_optional(&agent.kind, |kind| parse_keyword(kind, &KINDS))?,
+            data: parse_optional(&agent.data, |node| self.resolve_node(node))?.into_iter().collect(),
+            related: parse_optional(&agent.beside, |agent| self.resolve_agent(agent))?.into_iter().collect(),
+            ..named::counter_spec(number)
         })
     }
 
-    fn actions(&self, table: &Spanned<file::Step>) -> ParseResult<Vec<Action>> {
+    fn parse_actions(&self, table: &Spanned<file::Step>) -> ParseResult<Vec<Action>> {
         let step = table.get_ref();
-        let duration = optional(&step.duration, time)?.map(|time| TimeDelta(time.0));
+        let duration = parse_optional(&step.duration, parse_time)?.map(|time| TimeDelta(time.0));
         let per_node = |word: &SpannedString, action: &dyn Fn(NodeId) -> Action| -> ParseResult<Vec<Action>> {
-            let nodes = if is_area(word) { self.nodes(word)? } else { vec![self.node_or_leader(word)?] };
+            let nodes =
+                if is_area(word) { self.resolve_nodes(word)? } else { vec![self.resolve_node_or_leader(word)?] };
             Ok(nodes.into_iter().map(action).collect())
         };
         let cut = |word: &SpannedString| {
             if is_area(word) {
-                return Ok(vec![Action::Cut(self.area(word)?)]);
+                return Ok(vec![Action::Cut(self.resolve_area(word)?)]);
             }
             per_node(word, &|node| Action::Isolate(node, duration.unwrap_or(FOREVER)))
         };
@@ -325,39 +364,43 @@ impl NameResolver {
             let duration = duration.ok_or_else(|| error_at(word, "a pause needs a duration, such as for = \"2s\""))?;
             per_node(word, &|node| Action::Pause { node, duration, timers_first: false })
         };
-        let delay = delay(&step.stall, &step.delay)?;
+        let delay = parse_stall_delay(&step.stall, &step.delay)?;
         let stall = |word: &SpannedString| {
             let duration = duration.ok_or_else(|| error_at(word, "a stall needs a duration, such as for = \"5s\""))?;
             per_node(word, &|node| Action::Stall(node, Stall { delay, duration }))
         };
         let migrate = |table: &file::Move| -> ParseResult<Vec<Action>> {
-            let mode = optional(&table.mode, |mode| one_of(mode, &MODES))?.unwrap_or(MigrationMode::Live);
-            let agent = self.agent(&table.agent)?;
-            let target = optional(&table.to, |node| self.node(node))?;
+            let mode = parse_optional(&table.mode, |mode| parse_keyword(mode, &MODES))?.unwrap_or(MigrationMode::Live);
+            let agent = self.resolve_agent(&table.agent)?;
+            let target = parse_optional(&table.to, |node| self.resolve_node(node))?;
             Ok(vec![Action::Migrate(agent, target, mode)])
         };
         let start = |table: &file::Start| -> ParseResult<Vec<Action>> {
-            let replicas = replicas(&table.replicas)?;
-            let zone = optional(&table.zone, |zone| self.zone(zone))?;
-            Ok(vec![Action::Start { replicas, zone }])
+            let replicas = parse_replicas(&table.replicas)?;
+            let zone = parse_optional(&table.zone, |zone| self.resolve_zone(zone))?;
+            Ok(vec![Action::StartAgent { replicas, zone }])
         };
 
         let candidates = [
-            optional(&step.crash, |word| per_node(word, &|node| Action::Crash(node, duration.unwrap_or(FOREVER))))?,
-            optional(&step.restart, |word| Ok(self.nodes(word)?.into_iter().map(Action::Restart).collect()))?,
-            optional(&step.pause, pause)?,
-            optional(&step.stall, stall)?,
-            optional(&step.cut, cut)?,
+            parse_optional(&step.crash, |word| {
+                per_node(word, &|node| Action::Crash(node, duration.unwrap_or(FOREVER)))
+            })?,
+            parse_optional(&step.restart, |word| {
+                Ok(self.resolve_nodes(word)?.into_iter().map(Action::Restart).collect())
+            })?,
+            parse_optional(&step.pause, pause)?,
+            parse_optional(&step.stall, stall)?,
+            parse_optional(&step.cut, cut)?,
             if step.heal { Some(vec![Action::Heal]) } else { None },
             step.migrate.as_ref().map(migrate).transpose()?,
             step.start.as_ref().map(start).transpose()?,
-            optional(&step.end, |word| Ok(vec![Action::End(self.agent(word)?)]))?,
-            optional(&step.leave, |word| Ok(vec![Action::Leave(self.node_or_leader(word)?)]))?,
-            optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.node_or_leader(word)?)]))?,
-            optional(&step.join, |word| Ok(vec![Action::Join(one_of(word, &INVITATIONS)?)]))?,
-            optional(&step.promote, |word| Ok(vec![Action::Promote(self.node(word)?)]))?,
-            optional(&step.demote, |word| Ok(vec![Action::Demote(self.node_or_leader(word)?)]))?,
-            optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.node_or_leader(word)?)]))?,
+            parse_optional(&step.end, |word| Ok(vec![Action::EndAgent(self.resolve_agent(word)?)]))?,
+            parse_optional(&step.leave, |word| Ok(vec![Action::Leave(self.resolve_node_or_leader(word)?)]))?,
+            parse_optional(&step.quarantine, |word| Ok(vec![Action::Quarantine(self.resolve_node_or_leader(word)?)]))?,
+            parse_optional(&step.join, |word| Ok(vec![Action::Join(parse_keyword(word, &INVITATIONS)?)]))?,
+            parse_optional(&step.promote, |word| Ok(vec![Action::Promote(self.resolve_node(word)?)]))?,
+            parse_optional(&step.demote, |word| Ok(vec![Action::Demote(self.resolve_node_or_leader(word)?)]))?,
+            parse_optional(&step.lose_disk, |word| Ok(vec![Action::LoseDisk(self.resolve_node_or_leader(word)?)]))?,
         ];
 
         let cuts_node = step.cut.as_ref().is_some_and(|word| !is_area(word));
@@ -381,9 +424,9 @@ impl NameResolver {
     }
 
     /// Parses an expectation. One with `at` must hold at that instant; one with `by` may be met from time zero on.
-    fn expectation(&self, table: &Spanned<file::Expect>) -> ParseResult<Expectation> {
+    fn parse_expectation(&self, table: &Spanned<file::Expect>) -> ParseResult<Expectation> {
         let expect = table.get_ref();
-        let (from, by) = match (optional(&expect.at, time)?, optional(&expect.by, time)?) {
+        let (from, by) = match (parse_optional(&expect.at, parse_time)?, parse_optional(&expect.by, parse_time)?) {
             (Some(at), None) => (at, at),
             (None, Some(by)) => (Time(0), by),
             (Some(_), Some(_)) | (None, None) => {
@@ -398,7 +441,7 @@ impl NameResolver {
         if let Some(node) = &expect.node
             && let Some(status) = expect.is
         {
-            facts.push(Fact::Status(self.node(node)?, status));
+            facts.push(Fact::Status(self.resolve_node(node)?, status));
         }
 
         let has_agent_fact =
@@ -407,9 +450,9 @@ impl NameResolver {
             return Err(error_at(table, "`agent` must be used together with `on`, `epoch`, `writes` or `reads`"));
         }
         if let Some(agent) = &expect.agent {
-            let agent = self.agent(agent)?;
+            let agent = self.resolve_agent(agent)?;
             if let Some(location) = &expect.on {
-                facts.push(Fact::Holder(agent, self.location(location)?));
+                facts.push(Fact::Holder(agent, self.resolve_location(location)?));
             }
             if let Some(epoch) = expect.epoch {
                 facts.push(Fact::Epoch(agent, Epoch(epoch)));
@@ -423,7 +466,7 @@ impl NameResolver {
         }
 
         if let Some(location) = &expect.leader {
-            facts.push(Fact::Leader(self.location(location)?));
+            facts.push(Fact::Leader(self.resolve_location(location)?));
         }
         if facts.is_empty() {
             return Err(error_at(table, "an expectation needs `node`, `agent` or `leader`"));
@@ -437,6 +480,6 @@ fn is_area(word: &SpannedString) -> bool {
     word.get_ref().starts_with(['z', 'r'])
 }
 
-fn replicas(value: &Option<Spanned<u32>>) -> ParseResult<u8> {
-    number(value, 1, 1..=3).map(|count| count as u8)
+fn parse_replicas(value: &Option<Spanned<u32>>) -> ParseResult<u8> {
+    number_in_range(value, 1, 1..=3).map(|count| count as u8)
 }

@@ -7,8 +7,8 @@ use toml::Spanned;
 
 use super::file::SpannedString;
 use super::read::{
-    DEFAULT_TAIL, ParseResult, delay, error_at, locate_error, number, one_of, optional, parse, parse_numbered_name,
-    time,
+    DEFAULT_TAIL, ParseResult, error_at, locate_error, number_in_range, parse, parse_keyword, parse_numbered_name,
+    parse_optional, parse_stall_delay, parse_time,
 };
 use super::{MAX_TIME, ScenarioError};
 use crate::shards::{self, Action, Script};
@@ -29,7 +29,7 @@ pub struct ShardScenario {
     /// The groups and the steps.
     pub script: Script,
     /// The disabled rules.
-    pub without: Vec<Rule>,
+    pub disabled_rules: Vec<Rule>,
     /// The end of the run. No step is later than this.
     pub end: Time,
 }
@@ -41,7 +41,7 @@ struct File {
     about: String,
     seed: Option<u64>,
     #[serde(rename = "rule-off", alias = "without")]
-    without: Vec<SpannedString>,
+    disabled_rules: Vec<SpannedString>,
     shards: Shards,
     step: Vec<Spanned<Step>>,
 }
@@ -82,45 +82,46 @@ impl ShardScenario {
     /// # Errors
     /// Returns the first error in the file, with its position.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
-        parse(text).and_then(scenario).map_err(|error| locate_error(text, error))
+        parse(text).and_then(build_scenario).map_err(|error| locate_error(text, error))
     }
 }
 
-fn scenario(file: File) -> ParseResult<ShardScenario> {
+fn build_scenario(file: File) -> ParseResult<ShardScenario> {
     let mut script = match (&file.shards.script, &file.shards.groups) {
         (Some(_), Some(groups)) => return Err(error_at(groups, "`script` defines its own groups: remove this key")),
         (Some(name), None) => shards::named(name.get_ref())
             .ok_or_else(|| error_at(name, format!("unknown script: expected a rule name, or {}", shards::EXAMPLE)))?,
-        (None, groups) => shards::small_chunks(1, number(groups, 3, 2..=MAX_GROUPS)? as u16),
+        (None, groups) => shards::small_chunks(1, number_in_range(groups, 3, 2..=MAX_GROUPS)? as u16),
     };
 
     let rules: Vec<_> = Rule::ALL.iter().map(|rule| (rule.name(), *rule)).collect();
-    let without: Vec<_> = file.without.iter().map(|name| one_of(name, &rules)).collect::<ParseResult<_>>()?;
+    let disabled_rules: Vec<_> =
+        file.disabled_rules.iter().map(|name| parse_keyword(name, &rules)).collect::<ParseResult<_>>()?;
     script.seed = file.seed.unwrap_or(script.seed);
-    script.settings.rules = without.iter().copied().fold(Rules::default(), Rules::without);
+    script.settings.rules = disabled_rules.iter().copied().fold(Rules::default(), Rules::without);
     for step in &file.step {
         let stages = Stage::ALL.map(|stage| (stage.name(), stage));
-        let during = optional(&step.get_ref().during, |stage| one_of(stage, &stages))?;
-        script.steps.push((When::new(time(&step.get_ref().at)?, during), action(step, &script)?));
+        let during = parse_optional(&step.get_ref().during, |stage| parse_keyword(stage, &stages))?;
+        script.steps.push((When::new(parse_time(&step.get_ref().at)?, during), parse_action(step, &script)?));
     }
 
     let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
     let name = file.name;
     let about = file.about;
     let end = (last_step + DEFAULT_TAIL).min(MAX_TIME);
-    Ok(ShardScenario { name, about, script, without, end })
+    Ok(ShardScenario { name, about, script, disabled_rules, end })
 }
 
-fn action(table: &Spanned<Step>, script: &Script) -> ParseResult<Action> {
+fn parse_action(table: &Spanned<Step>, script: &Script) -> ParseResult<Action> {
     let step = table.get_ref();
-    let nodes = script.nodes();
-    let duration = optional(&step.duration, time)?.map_or(DEFAULT_FAULT_DURATION, |time| TimeDelta(time.0));
-    let node = |word: &SpannedString| {
-        parse_numbered_name(word, 'n', nodes as usize)
-            .ok_or_else(|| error_at(word, format!("expected a node from n1 to n{nodes}")))
+    let node_count = script.node_count();
+    let duration = parse_optional(&step.duration, parse_time)?.map_or(DEFAULT_FAULT_DURATION, |time| TimeDelta(time.0));
+    let parse_node = |word: &SpannedString| {
+        parse_numbered_name(word, 'n', node_count as usize)
+            .ok_or_else(|| error_at(word, format!("expected a node from n1 to n{node_count}")))
     };
-    let slot = |slot: &Option<Spanned<u32>>| number(slot, 0, 0..=SLOTS - 1).map(Slot);
-    let delay = delay(&step.stall, &step.delay)?;
+    let parse_slot = |slot: &Option<Spanned<u32>>| number_in_range(slot, 0, 0..=SLOTS - 1).map(Slot);
+    let delay = parse_stall_delay(&step.stall, &step.delay)?;
 
     let action_keys =
         [step.crash.is_some(), step.cut.is_some(), step.stall.is_some(), step.split.is_some(), step.slot.is_some()];
@@ -135,20 +136,22 @@ fn action(table: &Spanned<Step>, script: &Script) -> ParseResult<Action> {
     }
 
     if let Some(word) = &step.stall {
-        Ok(Action::Stall(NodeId(node(word)?), Stall { delay, duration }))
+        Ok(Action::Stall(NodeId(parse_node(word)?), Stall { delay, duration }))
     } else if let Some(word) = &step.crash {
-        Ok(Action::Crash(NodeSet::of(&[node(word)?]), duration))
+        Ok(Action::Crash(NodeSet::of(&[parse_node(word)?]), duration))
     } else if let Some(word) = &step.cut {
-        let isolated_node = node(word)?;
-        let other_nodes: Vec<u32> = (1..=nodes).filter(|number| *number != isolated_node).collect();
+        let isolated_node = parse_node(word)?;
+        let other_nodes: Vec<u32> = (1..=node_count).filter(|number| *number != isolated_node).collect();
         let from = NodeSet::of(&[isolated_node]);
         let to = NodeSet::of(&other_nodes);
         Ok(Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Any, delay: None, duration }))
     } else if let Some(to) = &step.to {
         let last_group = script.settings.shards;
         let unknown = || error_at(to, format!("expected a group from g1 to {}", GroupId::Shard(last_group)));
-        Ok(Action::Move(slot(&step.slot)?, parse_numbered_name(to, 'g', last_group.into()).ok_or_else(unknown)? as u16))
+        let slot = parse_slot(&step.slot)?;
+        let group = parse_numbered_name(to, 'g', last_group.into()).ok_or_else(unknown)?;
+        Ok(Action::Move(slot, group as u16))
     } else {
-        Ok(Action::Split(slot(&step.split)?))
+        Ok(Action::Split(parse_slot(&step.split)?))
     }
 }

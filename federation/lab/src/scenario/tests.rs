@@ -3,14 +3,19 @@
 use super::*;
 use crate::agents::Invariant;
 
-fn player(text: &str) -> Player {
+fn new_player(text: &str) -> Player {
     Player::new(Scenario::read(text).unwrap(), Options::default().runtime)
 }
 
 fn run_to_end(text: &str) -> Player {
-    let mut player = player(text);
+    let mut player = new_player(text);
     player.run_until(player.scenario().end);
     player
+}
+
+fn unmet_expectations(player: &Player) -> Vec<String> {
+    let unmet = player.expectations().filter(|(_, met_at)| met_at.is_none());
+    unmet.map(|(expectation, _)| expectation.to_string()).collect()
 }
 
 #[test]
@@ -42,12 +47,8 @@ fn each_step_kind_takes_effect() {
             { by = "12s", node = "n6", is = "left", agent = "a1", on = "none" },
         ]"#,
     );
-    let unmet: Vec<_> = player
-        .expectations()
-        .filter(|(_, met)| met.is_none())
-        .map(|(expectation, _)| expectation.to_string())
-        .collect();
-    assert_eq!((unmet, player.live.violation()), (Vec::new(), None));
+    assert_eq!(unmet_expectations(&player), Vec::<String>::new());
+    assert_eq!(player.live.violation(), None);
 }
 
 #[test]
@@ -89,7 +90,8 @@ fn join_requires_valid_invitation() {
         expect = [{ at = "9s", node = "n9", is = "up", agent = "a1", writes = "answered" }]"#,
     );
     assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live.violation().is_none());
-    let lines: String = player.live.sim.lines.iter().map(|(_, line)| format!("{line}\n")).collect();
+
+    let lines: String = player.live.sim.timeline.iter().map(|(_, line)| format!("{line}\n")).collect();
     for (node, reason) in
         [(5, "token's secret"), (6, "has expired"), (7, "not signed by a member"), (8, "another cluster")]
     {
@@ -102,20 +104,24 @@ fn steps_can_target_leader_or_isolate_node() {
     let cluster = "nodes = 6\nuntil = '1s'\nagent = [{ data = 'n4' }]\n";
     let leader = |player: &Player| player.live.leader(Group::Cluster).unwrap();
     for fault in ["crash = 'leader', for = '3s'", "pause = 'leader', for = '3s'", "cut = 'leader'"] {
-        let mut player = player(&format!("{cluster}step = [{{ at = '3s', {fault} }}]"));
+        let mut player = new_player(&format!("{cluster}step = [{{ at = '3s', {fault} }}]"));
         player.run_until(Time(2_999_000));
         let old_leader = leader(&player);
         player.run_until(Time(5_900_000));
         assert_ne!(leader(&player), old_leader, "{fault}");
     }
+
+    // An isolated node is declared down, and returns when its isolation ends.
     let expect = "expect = [{ at = '6900ms', node = 'n4', is = 'down' }, { at = '6900ms', node = 'n1', is = 'up' }, \
                   { at = '9s', node = 'n4', is = 'up', agent = 'a1', writes = 'answered' }]";
     for steps in ["{ at = '3s', cut = 'n4', for = '4s' }", "{ at = '3s', cut = 'n4' }, { at = '7s', heal = true }"] {
         let player = run_to_end(&format!("{cluster}step = [{steps}]\n{expect}"));
         assert!(player.expectations().all(|(_, met)| met.is_some()) && player.live.violation().is_none(), "{steps}");
     }
+
+    // A step that targets the leader is skipped before the first election.
     let early_crash = run_to_end(&format!("{cluster}step = [{{ at = '1ms', crash = 'leader' }}]"));
-    assert!(early_crash.live.sim.lines.iter().any(|(_, line)| line.to_string().contains("there is no leader")));
+    assert!(early_crash.live.sim.timeline.iter().any(|(_, line)| line.to_string().contains("there is no leader")));
 }
 
 #[test]
@@ -136,12 +142,8 @@ fn disk_stall_delays_writes_or_expires_lease() {
             { at = "15s", node = "n1", is = "up" },
         ]"#,
     );
-    let unmet: Vec<_> = player
-        .expectations()
-        .filter(|(_, met)| met.is_none())
-        .map(|(expectation, _)| expectation.to_string())
-        .collect();
-    assert_eq!((unmet, player.live.violation()), (Vec::new(), None));
+    assert_eq!(unmet_expectations(&player), Vec::<String>::new());
+    assert_eq!(player.live.violation(), None);
 }
 
 #[test]
@@ -175,21 +177,22 @@ fn expectation_is_unmet_outside_its_interval() {
 #[test]
 fn extending_run_matches_longer_scenario() {
     let mut text = String::from("nodes = 5\nuntil = '3s'\n[[agent]]\n");
-    let mut live = player(&text);
+    let mut extended = new_player(&text);
     // The simulation's periodic review is also due at 2 s, and it also requests missing agents.
     for (ms, step) in [(2_000, "start = {}"), (2_250, "crash = 'n1'")] {
-        live.run_until(Time((ms - 1) * 1_000));
+        extended.run_until(Time((ms - 1) * 1_000));
         text += &format!("[[step]]\nat = '{ms}ms'\n{step}\n");
-        live.extend(Scenario::read(&text).unwrap());
+        extended.extend(Scenario::read(&text).unwrap());
     }
-    live.run_until(live.scenario().end);
-    assert_eq!(live.report(), run_to_end(&text).report());
+    extended.run_until(extended.scenario().end);
+    assert_eq!(extended.report(), run_to_end(&text).report());
 }
 
 #[test]
 fn liveness_requires_majority_and_no_partition() {
-    let violated_invariant =
-        |rest| run_to_end(&format!("until = '95s'\n{rest}")).live.violation().map(|violation| violation.invariant);
+    let violated_invariant = |settings| {
+        run_to_end(&format!("until = '95s'\n{settings}")).live.violation().map(|violation| violation.invariant)
+    };
     assert_eq!(violated_invariant("nodes = 4\nvoters = 1\nstep = [{ at = '2s', crash = 'z1' }]"), None);
     assert_eq!(
         violated_invariant("script = 'no-lease-is-suspect'\nrule-off = ['no-lease-is-suspect']"),

@@ -44,7 +44,7 @@ pub enum Invariant {
     Progress,
     /// No internal invariant check of the Raft implementation fails.
     #[error("no Raft node halts on an internal invariant")]
-    RaftRuns,
+    NoRaftHalt,
 }
 
 /// A key with its group, or with `None` if it is sharded.
@@ -64,7 +64,7 @@ struct History {
     values: Vec<Option<Value>>,
     revision: u64,
     /// The number of writes that any client has observed.
-    seen: usize,
+    observed_writes: usize,
 }
 
 impl History {
@@ -104,16 +104,16 @@ pub struct Checker {
     violations: ViolationSink<Invariant>,
     pub coverage: Coverage,
     /// Timeline entries that the world has not collected yet.
-    pub lines: Vec<TimelineEntry>,
+    pub timeline: Vec<TimelineEntry>,
     /// The moves whose target has installed the range.
-    pub installed: BTreeSet<MoveId>,
+    pub installed_moves: BTreeSet<MoveId>,
     groups: BTreeMap<GroupId, GroupState>,
     histories: BTreeMap<Key, History>,
     executions: BTreeMap<(Session, RequestNumber), Execution>,
 }
 
 /// Returns the key space of a group: its own, or `None` for the one that all shard groups share.
-fn scope(group: GroupId) -> Option<GroupId> {
+fn key_space_of(group: GroupId) -> Option<GroupId> {
     match group {
         GroupId::Global | GroupId::Local(_) => Some(group),
         GroupId::Shard(_) => None,
@@ -126,8 +126,8 @@ impl Checker {
         Self {
             violations,
             coverage: Coverage::default(),
-            lines: Vec::new(),
-            installed: BTreeSet::new(),
+            timeline: Vec::new(),
+            installed_moves: BTreeSet::new(),
             groups: script.groups.iter().map(|(id, _)| (*id, initial_state(*id))).collect(),
             histories: BTreeMap::new(),
             executions: BTreeMap::new(),
@@ -148,7 +148,7 @@ impl Checker {
     }
 
     /// Checks and records an entry that a replica has applied.
-    pub fn applied(&mut self, id: GroupId, entry: EntryRef<'_>, group: &Group, applied: Option<&ApplyResult>) {
+    pub fn on_entry_applied(&mut self, id: GroupId, entry: EntryRef<'_>, group: &Group, applied: Option<&ApplyResult>) {
         let Some(GroupState { latest, digests }) = self.groups.get_mut(&id) else { return };
         let digest = group.digest();
         if let Some(first_digest) = digests.get(entry.index.previous().0 as usize).copied() {
@@ -162,15 +162,15 @@ impl Checker {
         let has_new_revision = group.store.revision != old_group.store.revision;
         let response = applied.and_then(|applied| decode(&applied.result));
         match (decode(entry.payload), response) {
-            (Some(Command::Write(Write { key, value, request })), Some(ShardResponse::Written(written))) => {
+            (Some(Command::Write(Write { key, value, request })), Some(ShardResponse::Written(write_result))) => {
                 let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
-                self.check_write(id, Update { action, ..Update::delete(key) }, request, written, has_new_revision);
+                self.check_write(id, Update { action, ..Update::delete(key) }, request, write_result, has_new_revision);
             }
-            (Some(Command::Update(update, request)), Some(ShardResponse::Written(written))) => {
-                self.check_write(id, *update, request, written, has_new_revision);
+            (Some(Command::Update(update, request)), Some(ShardResponse::Written(write_result))) => {
+                self.check_write(id, *update, request, write_result, has_new_revision);
             }
             (Some(command), Some(response)) if has_changed || matches!(response, ShardResponse::Rejected(_)) => {
-                self.describe(id, group, &command, &response);
+                self.record_decision(id, group, &command, &response);
             }
             _ => {}
         }
@@ -181,7 +181,11 @@ impl Checker {
 
     /// Records the invocation of a client request.
     pub fn on_request_invoked(&self, key: Key, operation: ShardRequest) -> Request {
-        Request { seen_at_invocation: self.histories.get(&key).map_or(0, |history| history.seen), key, operation }
+        Request {
+            seen_at_invocation: self.histories.get(&key).map_or(0, |history| history.observed_writes),
+            key,
+            operation,
+        }
     }
 
     /// Checks the response to a client request for linearizability.
@@ -197,11 +201,11 @@ impl Checker {
                 .find(|writes| history.value_after(*writes) == value.as_ref()),
             (
                 ShardRequest::Command(Command::Write(Write { request, .. }) | Command::Update(_, request)),
-                ShardResponse::Written(written),
+                ShardResponse::Written(write_result),
             ) => {
                 let execution = request.and_then(|request| self.executions.get(&request));
                 match execution {
-                    Some(execution) if execution.result == *written && execution.is_after(*seen_at_invocation) => {
+                    Some(execution) if execution.result == *write_result && execution.is_after(*seen_at_invocation) => {
                         Some(execution.write_count)
                     }
                     Some(_) | None => None,
@@ -209,7 +213,7 @@ impl Checker {
             }
             _ => None,
         };
-        history.seen = history.seen.max(observed_writes.unwrap_or(0));
+        history.observed_writes = history.observed_writes.max(observed_writes.unwrap_or(0));
         let (_, key_name) = key;
         self.require(observed_writes.is_some(), Invariant::Linearizable, || {
             format!("a client got {response:?} for {key_name} after {seen_at_invocation} of its writes were seen")
@@ -240,7 +244,7 @@ impl Checker {
         id: GroupId,
         Update { key, action, condition }: Update,
         request: Option<(Session, RequestNumber)>,
-        written: WriteResult,
+        write_result: WriteResult,
         has_new_revision: bool,
     ) {
         let Some(request) = request else { return };
@@ -250,32 +254,36 @@ impl Checker {
                 self.coverage.recalled_after_a_move += 1;
             }
             let (session, number) = request;
-            return self.require(!has_new_revision && result == written, Invariant::AtMostOnce, || {
+            return self.require(!has_new_revision && result == write_result, Invariant::AtMostOnce, || {
                 format!("{first_group} and then {id} both executed request {number} of session {}", session.opened)
             });
         }
 
         let slot = Slot::of(&key);
-        if let Some(other) = self.find_other_group(id, |group| group.store.serves(slot)) {
-            self.require(false, Invariant::OneGroup, || format!("{id} wrote {key}, which {other} serves"));
+        if let Some(other_group) = self.find_other_group(id, |group| group.store.serves(slot)) {
+            self.require(false, Invariant::OneGroup, || format!("{id} wrote {key}, which {other_group} serves"));
         }
 
-        let history = self.histories.entry((scope(id), key.clone())).or_default();
+        let history = self.histories.entry((key_space_of(id), key.clone())).or_default();
         let current_revision = history.value_after(history.values.len()).map(|value| value.revision);
-        let is_unmet = written == WriteResult::Unmet { current: current_revision };
+        let is_unmet = write_result == WriteResult::Unmet { current: current_revision };
         if is_unmet {
             self.coverage.conditions_unmet += 1;
         }
-        let mut is_consistent =
-            if condition.holds(current_revision) { !matches!(written, WriteResult::Unmet { .. }) } else { is_unmet };
-        if let WriteResult::Done { revision, existed } = written {
+        let mut is_consistent = if condition.holds(current_revision) {
+            !matches!(write_result, WriteResult::Unmet { .. })
+        } else {
+            is_unmet
+        };
+        if let WriteResult::Done { revision, existed } = write_result {
             is_consistent &= revision > history.revision && existed == current_revision.is_some();
             let value = if let Action::Set { value, .. } = action { Some(value) } else { None };
             history.values.push(value.map(|bytes| Value { bytes, revision }));
             history.revision = revision;
             self.coverage.writes += 1;
         }
-        self.executions.insert(request, Execution { group: id, result: written, write_count: history.values.len() });
+        self.executions
+            .insert(request, Execution { group: id, result: write_result, write_count: history.values.len() });
         self.require(is_consistent, Invariant::Linearizable, || {
             format!("a write in {id} does not follow the latest write to {key}")
         });
@@ -283,17 +291,18 @@ impl Checker {
 
     fn check_state(&mut self, id: GroupId, group: &Group) {
         for range in group.store.served() {
-            let overlaps =
-                |other: &Group| other.store.served().any(|served| served.start < range.end && range.start < served.end);
-            if let Some(other) = self.find_other_group(id, overlaps) {
+            let overlaps = |other_group: &Group| {
+                other_group.store.served().any(|served| served.start < range.end && range.start < served.end)
+            };
+            if let Some(other_group) = self.find_other_group(id, overlaps) {
                 self.require(false, Invariant::OneGroup, || {
-                    format!("{id} serves {range}, but {other} also serves some of them")
+                    format!("{id} serves {range}, but {other_group} also serves some of them")
                 });
             }
         }
 
         for ((key_scope, key), history) in &self.histories {
-            if *key_scope != scope(id) {
+            if *key_scope != key_space_of(id) {
                 continue;
             }
             let latest_value = history.value_after(history.values.len());
@@ -307,20 +316,23 @@ impl Checker {
 
     /// Finds another group that shares the key space of `id` and satisfies `predicate`.
     fn find_other_group(&self, id: GroupId, predicate: impl Fn(&Group) -> bool) -> Option<GroupId> {
-        let mut others = self.groups.iter().filter(|(other, _)| **other != id && scope(**other) == scope(id));
-        others.find(|(_, state)| predicate(&state.latest)).map(|(other, _)| *other)
+        let mut others = self
+            .groups
+            .iter()
+            .filter(|(other_group, _)| **other_group != id && key_space_of(**other_group) == key_space_of(id));
+        others.find(|(_, state)| predicate(&state.latest)).map(|(other_group, _)| *other_group)
     }
 
-    fn describe(&mut self, id: GroupId, group: &Group, command: &Command, response: &ShardResponse) {
+    fn record_decision(&mut self, id: GroupId, group: &Group, command: &Command, response: &ShardResponse) {
         let decision = match (command, response) {
-            (_, ShardResponse::Rejected(rejection)) => Decision::Declined(*rejection),
+            (_, ShardResponse::Rejected(rejection)) => Decision::CommandRejected(*rejection),
             (Command::Split(slot), _) => {
                 self.coverage.splits += 1;
                 Decision::Split(*slot)
             }
             (Command::Move(..), _) => {
                 let Some(range_move) = group.map().and_then(|map| map.moves().last()) else { return };
-                Decision::Ordered(*range_move)
+                Decision::MoveStarted(*range_move)
             }
             (Command::Expect(move_id, _), _) => Decision::Expected(*move_id),
             (Command::Freeze(move_id, range), _) => Decision::Frozen(*move_id, *range),
@@ -336,9 +348,9 @@ impl Checker {
                 let is_last = chunk.next.is_none();
                 if is_last {
                     self.coverage.moves_done += 1;
-                    self.installed.insert(*move_id);
+                    self.installed_moves.insert(*move_id);
                 }
-                Decision::Took(*move_id, [chunk.keys.len(), chunk.sessions.len()], is_last)
+                Decision::ChunkInstalled(*move_id, [chunk.keys.len(), chunk.sessions.len()], is_last)
             }
             (Command::Record(move_id, verdict), _) => Decision::Recorded(*move_id, *verdict),
             (Command::Release(move_id, verdict), _) => Decision::Released(*move_id, *verdict),
@@ -355,6 +367,6 @@ impl Checker {
                 return;
             }
         };
-        self.lines.push(TimelineEntry::Decided(id, decision));
+        self.timeline.push(TimelineEntry::Decided(id, decision));
     }
 }

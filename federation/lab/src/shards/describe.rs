@@ -14,7 +14,7 @@ pub enum TimelineEntry {
     /// A step of the script.
     Action(Action),
     /// A node starts to drive a move.
-    Drives(NodeId, MoveId),
+    MoverStarted(NodeId, MoveId),
     /// A group applied a log entry.
     Decided(GroupId, Decision),
 }
@@ -23,11 +23,11 @@ pub enum TimelineEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// The global group rejects an operator command.
-    Declined(MapRejection),
+    CommandRejected(MapRejection),
     /// The shard map has a new range that starts at this slot.
     Split(Slot),
     /// A new move is added to the shard map.
-    Ordered(RangeMove),
+    MoveStarted(RangeMove),
     /// The target prepares to receive the range.
     Expected(MoveId),
     /// The source stops serving the range.
@@ -35,7 +35,7 @@ pub enum Decision {
     /// The target rejects the range.
     Rejected(MoveId),
     /// The target accepts a chunk. The array holds the numbers of keys and sessions; the flag marks the last chunk.
-    Took(MoveId, [usize; 2], bool),
+    ChunkInstalled(MoveId, [usize; 2], bool),
     /// The target's verdict is recorded in the shard map.
     Recorded(MoveId, MoveOutcome),
     /// The source drops the range or resumes serving it, depending on the verdict.
@@ -48,7 +48,7 @@ impl Display for TimelineEntry {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Action(action) => write!(f, "script  {action}"),
-            Self::Drives(node, move_id) => write!(f, "{:<7} coordinates {move_id}", node.to_string()),
+            Self::MoverStarted(node, move_id) => write!(f, "{:<7} coordinates {move_id}", node.to_string()),
             Self::Decided(group, decision) => write!(f, "{:<7} {decision}", group.to_string()),
         }
     }
@@ -58,7 +58,7 @@ impl Display for Action {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Crash(nodes, duration) => {
-                write!(f, "a crash stops {} for {}", nodes.names(f), format_duration(*duration))
+                write!(f, "a crash stops {} for {}", nodes.format_names(f), format_duration(*duration))
             }
             Self::Disturb(fault) => fault.fmt(f),
             Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
@@ -71,17 +71,17 @@ impl Display for Action {
 impl Display for Decision {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Declined(rejection) => write!(f, "rejects the operator's command: {rejection}"),
+            Self::CommandRejected(rejection) => write!(f, "rejects the operator's command: {rejection}"),
             Self::Split(slot) => write!(f, "starts a new range at slot {}", slot.0),
-            Self::Ordered(RangeMove { id, range, from, to, .. }) => {
+            Self::MoveStarted(RangeMove { id, range, from, to, .. }) => {
                 write!(f, "starts {id}: {range} from g{from} to g{to}")
             }
             Self::Expected(move_id) => write!(f, "prepares to receive {move_id}"),
             Self::Frozen(move_id, range) => write!(f, "freezes {range} for {move_id}"),
             Self::Rejected(move_id) => write!(f, "rejects {move_id}"),
-            Self::Took(move_id, [keys, sessions], is_last) => {
-                let end = if *is_last { ", and serves the range" } else { "" };
-                write!(f, "receives a chunk of {move_id} (keys: {keys}, sessions: {sessions}){end}")
+            Self::ChunkInstalled(move_id, [keys, sessions], is_last) => {
+                let suffix = if *is_last { ", and serves the range" } else { "" };
+                write!(f, "receives a chunk of {move_id} (keys: {keys}, sessions: {sessions}){suffix}")
             }
             Self::Recorded(move_id, MoveOutcome::Installed) => {
                 write!(f, "assigns the range of {move_id} to the target")

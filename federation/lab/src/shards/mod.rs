@@ -38,13 +38,13 @@ pub struct Script {
     /// ends.
     pub loss_ppm: u32,
     /// The minimum and maximum disk sync latency.
-    pub sync: (TimeDelta, TimeDelta),
+    pub sync_latency: (TimeDelta, TimeDelta),
     /// The number of keys. Clients use k0, k1 and so on.
     pub keys: u64,
     /// For each client: its group (`None` for sharded keys) and its share of reads in parts per million.
     pub clients: Vec<(Option<GroupId>, u32)>,
     /// Whether clients issue conditional writes, such as compare-and-swap.
-    pub swaps: bool,
+    pub has_conditional_writes: bool,
     /// The faults and operator commands. A step that waits for a stage fires when a mover sends that stage's request.
     pub steps: Vec<(When<Stage>, Action)>,
 }
@@ -52,7 +52,7 @@ pub struct Script {
 impl Script {
     /// Returns the highest node ID.
     #[must_use]
-    pub fn nodes(&self) -> u32 {
+    pub fn node_count(&self) -> u32 {
         self.groups.iter().flat_map(|(_, voters)| voters).map(|node| node.0).max().unwrap_or(0)
     }
 }

@@ -7,7 +7,7 @@ use quorumscope_core::types::{LogIndex, RequestNumber};
 use quorumscope_federation::shard::{Command, Group, Rule, Session};
 use quorumscope_federation::types::encode;
 
-use super::scripts::{at, fault_free, move_with_crash};
+use super::scripts::{at_ms, fault_free, move_with_crash};
 use super::*;
 use crate::{golden, sweep};
 
@@ -27,33 +27,34 @@ fn longest_waits(script: &Script) -> Vec<TimeDelta> {
 
 #[test]
 fn witnesses_fail_only_without_their_rule() {
-    let mut lines = String::new();
+    let mut golden_lines = String::new();
     for rule in Rule::ALL {
         let (mut script, invariant) = witness(*rule);
         let name = rule.name();
         let report = run_expecting_success(&script, name);
         assert_eq!(report.coverage.moves_done, 1);
-        lines += &golden::line(name, &report);
+        golden_lines += &golden::format_line(name, &report);
+
         script.settings.rules = script.settings.rules.without(*rule);
         let report = run(&script);
-        lines += &golden::line(&format!("without-{name}"), &report);
+        golden_lines += &golden::format_line(&format!("without-{name}"), &report);
         let violated_invariant = report.violation.map(|violation| violation.invariant);
         assert_eq!(violated_invariant, Some(invariant), "replay: quorumscope federation run {name} --rule-off {name}");
     }
-    golden::check("shards-witnesses", &lines);
+    golden::assert_matches_file("shards-witnesses", &golden_lines);
 }
 
 #[test]
 fn heavy_seeds_keep_invariants_and_cover_counters() {
     let mut coverage = Coverage::default();
-    let mut lines = String::new();
+    let mut golden_lines = String::new();
     for seed in golden::seeds(30) {
         let report =
             run_expecting_success(&heavy(seed), &format!("replay: quorumscope federation run --sharded --seed {seed}"));
         coverage.add(&report.coverage);
-        lines += &golden::line(&format!("heavy-{seed}"), &report);
+        golden_lines += &golden::format_line(&format!("heavy-{seed}"), &report);
     }
-    golden::check("shards", &lines);
+    golden::assert_matches_file("shards", &golden_lines);
     assert!(!sweep::is_whole() || coverage.counters().iter().all(|(_, count)| *count > 0), "{coverage:?}");
 }
 
@@ -72,11 +73,12 @@ fn move_survives_crashes_at_every_stage() {
 #[test]
 fn local_keys_stay_available_while_peers_are_down() {
     let outage = TimeDelta::from_secs(3);
-    let script = Script { steps: vec![(at(2_000), Action::Crash(NodeSet::of(&[1, 2]), outage))], ..fault_free(1, 2) };
+    let script =
+        Script { steps: vec![(at_ms(2_000), Action::Crash(NodeSet::of(&[1, 2]), outage))], ..fault_free(1, 2) };
     let [sharded, _, global, local] = longest_waits(&script)[..] else { panic!("there are four clients") };
-    assert!(
-        sharded > TimeDelta::from_secs(2) && global > TimeDelta::from_secs(2) && local < TimeDelta::from_millis(50)
-    );
+    assert!(sharded > TimeDelta::from_secs(2));
+    assert!(global > TimeDelta::from_secs(2));
+    assert!(local < TimeDelta::from_millis(50));
 }
 
 #[test]
@@ -91,7 +93,8 @@ fn target_without_quorum_does_not_freeze_range() {
 fn checker_detects_ignored_write_condition() {
     let script = fault_free(1, 1);
     let id = GroupId::Shard(1);
-    let violation = |executed: Condition| {
+    // The log holds a write with the condition "exists", but the group executes it with `executed`.
+    let violation_after = |executed: Condition| {
         let world = World::new(&script);
         let mut group = Group::new(id, script.settings);
         let entry = |condition| {
@@ -101,8 +104,15 @@ fn checker_detects_ignored_write_condition() {
             Entry { index: LogIndex(1), term, kind: EntryKind::Command, log_time, client, number, class, tags, payload }
         };
         let applied = group.apply(entry(executed).borrowed());
-        world.checker.borrow_mut().applied(id, entry(Condition::exists()).borrowed(), &group, applied.as_ref());
+        world.checker.borrow_mut().on_entry_applied(
+            id,
+            entry(Condition::exists()).borrowed(),
+            &group,
+            applied.as_ref(),
+        );
         world.sim.violation().map(|violation| violation.invariant)
     };
-    assert_eq!([Condition::exists(), Condition::default()].map(violation), [None, Some(Invariant::Linearizable)]);
+
+    assert_eq!(violation_after(Condition::exists()), None);
+    assert_eq!(violation_after(Condition::default()), Some(Invariant::Linearizable));
 }

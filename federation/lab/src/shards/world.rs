@@ -17,7 +17,9 @@ use quorumscope_federation::shard::{Command, Group, GroupId, MoveId, Mover, Rang
 use super::callers::{Caller, Job};
 use super::check::{Checker, Invariant};
 use super::{Action, Report, Script, TimelineEntry};
-use crate::sim::{self, Drive, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, ReplicaHost, Sim, Traffic};
+use crate::sim::{
+    self, Drive, LOOPBACK, Network, OUTSIDE, ObservedStateMachine, RaftMessage, ReplicaHost, Sim, Traffic,
+};
 
 /// The liveness timeout: the groups must converge within this time after the last fault.
 const LIVENESS_TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
@@ -64,7 +66,7 @@ impl sim::World for World {
     type Stage = Stage;
     type Action = Action;
     type Invariant = Invariant;
-    type Line = TimelineEntry;
+    type TimelineEntry = TimelineEntry;
 
     fn sim(&self) -> &Sim<Self> {
         &self.sim
@@ -76,25 +78,25 @@ impl sim::World for World {
 
     fn on_event(&mut self, event: SimEvent) {
         match event {
-            SimEvent::Input(node, group, input) => self.step(node, group, input),
+            SimEvent::Input(node, group, input) => self.step_replica(node, group, input),
             SimEvent::Response(caller, number, outcome) => self.on_outcome(caller, number, outcome),
             SimEvent::Timer(caller) => self.on_timer(caller),
-            SimEvent::Start(node) => self.start(node),
+            SimEvent::Start(node) => self.start_node(node),
             SimEvent::Poll => {
-                self.sim.settled = self.sim.is_fault_free()
-                    && self.sim.has_settled(self.unsettled_reason(), LIVENESS_TIMEOUT, Invariant::Progress);
+                self.sim.is_settled = self.sim.is_fault_free()
+                    && self.sim.check_settled(self.unsettled_reason(), LIVENESS_TIMEOUT, Invariant::Progress);
                 self.start_movers();
-                self.sim.after(POLL_INTERVAL, SimEvent::Poll);
+                self.sim.schedule_after(POLL_INTERVAL, SimEvent::Poll);
             }
         }
     }
 
     fn on_wake(&mut self, (node, group): (NodeId, GroupId)) {
-        self.step(node, group, Input::DeadlineReached);
+        self.step_replica(node, group, Input::DeadlineReached);
     }
 
     fn on_step(&mut self, action: Action) {
-        self.sim.note(TimelineEntry::Action(action));
+        self.sim.add_to_timeline(TimelineEntry::Action(action));
         match action {
             Action::Crash(nodes, duration) => {
                 for (node, host) in &mut self.hosts {
@@ -103,18 +105,18 @@ impl sim::World for World {
                     }
                     let was_up = host.crash();
                     if was_up {
-                        self.callers.retain(|_, caller| caller.home != *node);
-                        self.sim.after(duration, SimEvent::Start(*node));
+                        self.callers.retain(|_, caller| caller.node != *node);
+                        self.sim.schedule_after(duration, SimEvent::Start(*node));
                     }
                 }
-                self.sim.fault_lasts(duration);
+                self.sim.extend_fault_period(duration);
             }
             Action::Disturb(fault) => self.sim.disturb(fault),
             Action::Stall(node, fault) => {
                 if let Some(host) = self.hosts.get_mut(&node) {
                     host.drive.stall(self.sim.now, fault);
                 }
-                self.sim.fault_lasts(fault.duration);
+                self.sim.extend_fault_period(fault.duration);
             }
             Action::Split(at) => self.send_operator_command(Command::Split(at)),
             Action::Move(slot, to) => self.send_operator_command(Command::Move(slot, to)),
@@ -136,10 +138,10 @@ impl World {
             active_moves: BTreeMap::new(),
         };
         for node in script.groups.iter().flat_map(|(_, voters)| voters) {
-            world.start(*node);
+            world.start_node(*node);
         }
         world.add_clients();
-        world.sim.at(Time(0), SimEvent::Poll);
+        world.sim.schedule_at(Time(0), SimEvent::Poll);
         world
     }
 
@@ -153,40 +155,41 @@ impl World {
     }
 
     pub fn send(&mut self, from: NodeId, to: NodeId, event: SimEvent) {
-        if from == to { self.sim.after(LOOPBACK, event) } else { self.sim.send(from, to, Traffic::Any, event) }
+        if from == to { self.sim.schedule_after(LOOPBACK, event) } else { self.sim.send(from, to, Traffic::Any, event) }
     }
 
-    fn start(&mut self, node: NodeId) {
-        let drive = Drive::new(self.script.sync, self.script.seed ^ (u64::from(node.0) << 32));
+    fn start_node(&mut self, node: NodeId) {
+        let drive = Drive::new(self.script.sync_latency, self.script.seed ^ (u64::from(node.0) << 32));
         let host = self.hosts.entry(node).or_insert_with(|| ReplicaHost::new(node, Clock::default(), 0, drive));
         if host.is_up() {
             return;
         }
-        host.starts.0 += 1;
+        host.incarnation.0 += 1;
         let groups = self.script.groups.iter().zip(1..).filter(|((_, voters), _)| voters.contains(&node));
         for (&(group, ref voters), cluster) in groups {
             let leader_zones = vec![group.preferred_leader(voters).into_iter().collect()];
-            let config = raft::Config { leader_zones, ..sim::settings(voters) };
+            let config = raft::Config { leader_zones, ..sim::raft_config(voters) };
             let checker = self.checker.clone();
-            let initial_state = Observed::new(Group::new(group, self.script.settings), move |entry, state, applied| {
-                checker.borrow_mut().applied(group, entry, state, applied);
-            });
+            let initial_state =
+                ObservedStateMachine::new(Group::new(group, self.script.settings), move |entry, state, applied| {
+                    checker.borrow_mut().on_entry_applied(group, entry, state, applied);
+                });
             host.recover(self.sim.now, (group, cluster), &config, initial_state, self.sim.rng.bits());
             self.sim.wake_now((node, group));
         }
     }
 
-    fn step(&mut self, node: NodeId, group: GroupId, input: Input<RaftMessage>) {
+    fn step_replica(&mut self, node: NodeId, group: GroupId, input: Input<RaftMessage>) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
         let (outputs, stop_reason) = host.step(self.sim.now, group, Some(input));
         if let Some(reason) = stop_reason {
-            self.sim.violations.require(false, Invariant::RaftRuns, || reason);
+            self.sim.violations.require(false, Invariant::NoRaftHalt, || reason);
         }
-        for line in self.checker.borrow_mut().lines.drain(..) {
-            self.sim.note(line);
+        for line in self.checker.borrow_mut().timeline.drain(..) {
+            self.sim.add_to_timeline(line);
         }
         if let Some(wake) = host.next_wake(group) {
-            self.sim.wake((node, group), wake);
+            self.sim.schedule_wake((node, group), wake);
         }
         for output in outputs {
             match output {
@@ -194,8 +197,8 @@ impl World {
                     self.send(node, to, SimEvent::Input(to, group, Input::Receive { from: node, message }));
                 }
                 Output::Response(id, number, outcome) => {
-                    if let Some(home) = self.callers.get(&id).map(|caller| caller.home) {
-                        self.send(node, home, SimEvent::Response(id, number, outcome));
+                    if let Some(caller_node) = self.callers.get(&id).map(|caller| caller.node) {
+                        self.send(node, caller_node, SimEvent::Response(id, number, outcome));
                     }
                 }
                 Output::Operator(_) => {}
@@ -206,7 +209,7 @@ impl World {
     /// Submits an operator command. The clients keep running for at least one second afterwards.
     fn send_operator_command(&mut self, command: Command) {
         self.add_caller(OUTSIDE, Job::Operator(command));
-        self.sim.fault_lasts(TimeDelta::from_secs(1));
+        self.sim.extend_fault_period(TimeDelta::from_secs(1));
     }
 
     /// Starts missing movers on the global group's leader. A mover keeps running after its node loses leadership, so
@@ -214,7 +217,7 @@ impl World {
     fn start_movers(&mut self) {
         for node in self.voters(GroupId::Global).to_vec() {
             let Some(host) = self.hosts.get(&node) else { continue };
-            if host.leads(GroupId::Global).is_none() {
+            if host.leader_term(GroupId::Global).is_none() {
                 continue;
             }
             let Some(map) = host.state::<Group>(GroupId::Global).and_then(Group::map) else { continue };
@@ -230,7 +233,7 @@ impl World {
     fn has_mover(&self, node: NodeId, move_id: MoveId) -> bool {
         self.callers
             .values()
-            .any(|caller| caller.home == node && matches!(caller.job, Job::Mover(id, _) if id == move_id))
+            .any(|caller| caller.node == node && matches!(caller.job, Job::Mover(id, _) if id == move_id))
     }
 
     fn start_mover(&mut self, node: NodeId, range_move: RangeMove) {
@@ -239,7 +242,7 @@ impl World {
         if earlier_progress.is_some() {
             self.checker.borrow_mut().coverage.moves_resumed += 1;
         }
-        self.sim.note(TimelineEntry::Drives(node, range_move.id));
+        self.sim.add_to_timeline(TimelineEntry::MoverStarted(node, range_move.id));
         let mover = Mover::new(range_move, self.script.settings.rules, MonoTime(self.sim.now.0));
         self.add_caller(node, Job::Mover(range_move.id, Box::new(mover)));
     }
@@ -247,7 +250,7 @@ impl World {
     /// Returns the first reason why the run cannot end yet, if any.
     fn unsettled_reason(&self) -> Option<String> {
         let waiting_caller = self.callers.iter().find(|(_, caller)| match &caller.job {
-            Job::Client(client) => client.served.is_none_or(|began| began < self.sim.fault_free_at),
+            Job::Client(client) => client.last_served_at.is_none_or(|invoked_at| invoked_at < self.sim.fault_free_at),
             Job::Operator(_) | Job::Mover(..) => true,
         });
         self.checker.borrow().unsettled_reason().or(waiting_caller.map(|(id, _)| format!("{id} gets no response")))

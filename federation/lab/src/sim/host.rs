@@ -35,12 +35,12 @@ impl<M: LogApplier + Clone + Any> AnyMachine for M {
 
 /// A state machine that reports each applied entry to a checker. It is type-erased so that all groups can use the same
 /// executor type.
-pub struct Observed {
+pub struct ObservedStateMachine {
     machine: Box<dyn AnyMachine>,
     observer: Box<Observer>,
 }
 
-impl Observed {
+impl ObservedStateMachine {
     /// Wraps `machine`. `observer` is called with each entry, the state after applying it, and its result.
     pub fn new<M: LogApplier + Clone + Any>(
         machine: M,
@@ -54,13 +54,13 @@ impl Observed {
 }
 
 /// Clones are only used to take snapshots, so they do not report to the checker.
-impl Clone for Observed {
+impl Clone for ObservedStateMachine {
     fn clone(&self) -> Self {
         Self { machine: self.machine.clone_boxed(), observer: Box::new(|_, _, _| {}) }
     }
 }
 
-impl LogApplier for Observed {
+impl LogApplier for ObservedStateMachine {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         let applied = self.machine.apply(entry);
         (self.observer)(entry, &*self.machine, applied.as_ref());
@@ -89,9 +89,9 @@ impl LogApplier for Observed {
 }
 
 struct Replica {
-    executor: DurableExecutor<Raft, Observed>,
+    executor: DurableExecutor<Raft, ObservedStateMachine>,
     /// The state before the first entry.
-    initial_state: Observed,
+    initial_state: ObservedStateMachine,
     store: Store,
 }
 
@@ -124,30 +124,30 @@ pub struct ReplicaHost<G> {
     id: NodeId,
     pub clock: Clock,
     /// The offset of the wall clock from true time, in microseconds. Positive means ahead.
-    pub wall_offset: i64,
+    pub wall_offset_us: i64,
     /// The number of times a process has started on this disk.
-    pub starts: Incarnation,
+    pub incarnation: Incarnation,
     pub drive: Drive,
     replicas: BTreeMap<G, Box<Replica>>,
     /// The disk images of crashed replicas, kept for recovery.
-    pub stores: BTreeMap<G, DiskImage<<Raft as Protocol>::Hard>>,
+    pub disk_images: BTreeMap<G, DiskImage<<Raft as Protocol>::Hard>>,
 }
 
 impl<G: Copy + Ord> ReplicaHost<G> {
-    pub fn new(id: NodeId, clock: Clock, wall_offset: i64, drive: Drive) -> Self {
+    pub fn new(id: NodeId, clock: Clock, wall_offset_us: i64, drive: Drive) -> Self {
         Self {
             id,
             clock,
-            wall_offset,
-            starts: Incarnation(0),
+            wall_offset_us,
+            incarnation: Incarnation(0),
             drive,
             replicas: BTreeMap::new(),
-            stores: BTreeMap::new(),
+            disk_images: BTreeMap::new(),
         }
     }
 
     pub fn now(&self, time: Time) -> Now {
-        Now { mono: self.clock.read(time).mono, wall: WallTime(time.0.saturating_add_signed(self.wall_offset)) }
+        Now { mono: self.clock.read(time).mono, wall: WallTime(time.0.saturating_add_signed(self.wall_offset_us)) }
     }
 
     /// Starts the replica of `group` from its store. If there is no store, formats one with the cluster ID `cluster`.
@@ -156,17 +156,18 @@ impl<G: Copy + Ord> ReplicaHost<G> {
         time: Time,
         (group, cluster): (G, u64),
         config: &raft::Config,
-        initial_state: Observed,
+        initial_state: ObservedStateMachine,
         seed: u64,
     ) {
-        let formatted = || DiskImage::formatted(cluster, self.id, Membership::of(config.voters.clone()));
-        let mut store = self.stores.remove(&group).unwrap_or_else(formatted);
-        store.incarnation = self.starts;
+        let format_disk = || DiskImage::formatted(cluster, self.id, Membership::of(config.voters.clone()));
+        let mut image = self.disk_images.remove(&group).unwrap_or_else(format_disk);
+        image.incarnation = self.incarnation;
+
         let unobserved_state = initial_state.clone();
         let now = self.now(time);
-        let executor = DurableExecutor::recover(config, self.id, &store, initial_state, (), seed, now);
-        self.replicas
-            .insert(group, Box::new(Replica { executor, initial_state: unobserved_state, store: Store::new(store) }));
+        let executor = DurableExecutor::recover(config, self.id, &image, initial_state, (), seed, now);
+        let replica = Replica { executor, initial_state: unobserved_state, store: Store::new(image) };
+        self.replicas.insert(group, Box::new(replica));
     }
 
     /// Crashes all replicas. Returns whether any was running.
@@ -174,7 +175,7 @@ impl<G: Copy + Ord> ReplicaHost<G> {
         let replicas = core::mem::take(&mut self.replicas);
         let was_up = !replicas.is_empty();
         for (group, replica) in replicas {
-            self.stores.insert(group, replica.store.crash(&mut self.drive));
+            self.disk_images.insert(group, replica.store.crash(&mut self.drive));
         }
         was_up
     }
@@ -194,12 +195,13 @@ impl<G: Copy + Ord> ReplicaHost<G> {
     }
 
     /// Returns the current term if this host is the leader of `group`.
-    pub fn leads(&self, group: G) -> Option<Term> {
-        self.raft(group).filter(|raft| raft.role() == Role::Leader).map(|raft| raft.current_term())
+    pub fn leader_term(&self, group: G) -> Option<Term> {
+        let raft = self.raft(group)?;
+        if raft.role() == Role::Leader { Some(raft.current_term()) } else { None }
     }
 
     /// Returns the last applied index of the replica of `group`.
-    pub fn applied(&self, group: G) -> Option<LogIndex> {
+    pub fn applied_index(&self, group: G) -> Option<LogIndex> {
         Some(self.replicas.get(&group)?.executor.applied())
     }
 
@@ -209,23 +211,25 @@ impl<G: Copy + Ord> ReplicaHost<G> {
 
     /// Returns the replica's next deadline or the end of its disk sync, whichever is earlier, in true time.
     pub fn next_wake(&self, group: G) -> Option<Time> {
-        let sync_end = self.replicas.get(&group)?.store.due();
+        let sync_end = self.replicas.get(&group)?.store.sync_due_at();
         let deadline = self.deadline(group).map(|deadline| self.clock.time_of(deadline));
         [deadline, sync_end].into_iter().flatten().min()
     }
 
     /// Returns a group whose disk sync has finished but has not been reported to its replica yet.
-    pub fn synced(&self, time: Time) -> Option<G> {
-        self.replicas
-            .iter()
-            .find(|(_, replica)| replica.store.due().is_some_and(|due| due <= time))
-            .map(|(group, _)| *group)
+    pub fn group_with_finished_sync(&self, time: Time) -> Option<G> {
+        for (group, replica) in &self.replicas {
+            if replica.store.sync_due_at().is_some_and(|due| due <= time) {
+                return Some(*group);
+            }
+        }
+        None
     }
 
     /// Returns the age of the oldest unsynced write of any replica.
     pub fn disk_wait(&self, time: Time) -> TimeDelta {
         let now = self.now(time).mono;
-        self.replicas.values().map(|replica| replica.store.wait(now)).max().unwrap_or_default()
+        self.replicas.values().map(|replica| replica.store.oldest_write_age(now)).max().unwrap_or_default()
     }
 
     /// Delivers disk completions and then `input` to a replica. Returns its outputs and, if it has halted, the reason.
@@ -262,12 +266,17 @@ impl<G: Copy + Ord> ReplicaHost<G> {
 }
 
 /// Returns the leader of `group` with the highest term.
-pub fn leader<'a, G: Copy + Ord + 'a>(hosts: impl Iterator<Item = &'a ReplicaHost<G>>, group: G) -> Option<NodeId> {
-    hosts.filter_map(|host| Some((host.leads(group)?, host.id))).max().map(|(_, leader)| leader)
+pub fn find_leader<'a, G: Copy + Ord + 'a>(
+    hosts: impl Iterator<Item = &'a ReplicaHost<G>>,
+    group: G,
+) -> Option<NodeId> {
+    let terms_and_leaders = hosts.filter_map(|host| Some((host.leader_term(group)?, host.id)));
+    let (_, leader) = terms_and_leaders.max()?;
+    Some(leader)
 }
 
 /// The simulation's Raft configuration. Snapshots are frequent so that even short runs restore and transfer them.
-pub fn settings(voters: &[NodeId]) -> raft::Config {
+pub fn raft_config(voters: &[NodeId]) -> raft::Config {
     raft::Config {
         election_timeout: (TimeDelta::from_millis(300), TimeDelta::from_millis(600)),
         heartbeat: TimeDelta::from_millis(100),

@@ -23,7 +23,7 @@ impl<W> Deref for LiveRun<W> {
 
 impl<W: World> LiveRun<W> {
     pub fn new(mut world: W) -> Self {
-        world.sim_mut().endless = true;
+        world.sim_mut().is_endless = true;
         Self { world }
     }
 

@@ -16,7 +16,7 @@ use std::rc::Rc;
 
 use quorumscope_core::types::{Digest, Time};
 
-pub(crate) use host::{Observed, RaftMessage, ReplicaHost, leader, settings};
+pub(crate) use host::{ObservedStateMachine, RaftMessage, ReplicaHost, find_leader, raft_config};
 pub(crate) use live::LiveRun;
 pub use network::{Disturbance, FOREVER, NodeSet, Traffic};
 pub(crate) use network::{LOOPBACK, Network, OUTSIDE, format_duration};
@@ -56,11 +56,11 @@ impl<I> ViolationSink<I> {
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report<Invariant, Coverage, Line> {
+pub struct Report<Invariant, Coverage, TimelineEntry> {
     /// The first invariant violation, if any.
     pub violation: Option<Violation<Invariant>>,
     /// The time of the violation, or the time at which the groups converged.
-    pub ended: Time,
+    pub ended_at: Time,
     /// A digest of the groups' states after each of their entries.
     pub digest: Digest,
     /// The number of simulated events.
@@ -68,9 +68,9 @@ pub struct Report<Invariant, Coverage, Line> {
     /// The coverage counters.
     pub coverage: Coverage,
     /// The timeline, if the run records one.
-    pub lines: Vec<(Time, Line)>,
+    pub timeline: Vec<(Time, TimelineEntry)>,
     /// The timeline of each region.
-    pub regions: Vec<Vec<(Time, Line)>>,
+    pub regions: Vec<Vec<(Time, TimelineEntry)>>,
 }
 
 macro_rules! counters {
@@ -100,14 +100,15 @@ pub(crate) use counters;
 /// Removes every step that is not needed to violate the same invariant. A passing script is left unchanged.
 pub(crate) fn shrink<S, T, I: PartialEq>(
     script: &mut S,
-    steps: impl Fn(&mut S) -> &mut Vec<T>,
+    steps_of: impl Fn(&mut S) -> &mut Vec<T>,
     run: impl Fn(&S) -> Option<Violation<I>>,
 ) {
     let Some(Violation { invariant, .. }) = run(script) else { return };
-    for index in (0..steps(script).len()).rev() {
-        let step = steps(script).remove(index);
-        if run(script).is_none_or(|violation| violation.invariant != invariant) {
-            steps(script).insert(index, step);
+    for index in (0..steps_of(script).len()).rev() {
+        let step = steps_of(script).remove(index);
+        let still_fails = run(script).is_some_and(|violation| violation.invariant == invariant);
+        if !still_fails {
+            steps_of(script).insert(index, step);
         }
     }
 }

@@ -12,6 +12,8 @@ pub const FOREVER: TimeDelta = TimeDelta(u64::MAX);
 pub const OUTSIDE: NodeId = NodeId(0);
 /// The latency of a node's messages to itself. Faults do not affect these messages.
 pub const LOOPBACK: TimeDelta = TimeDelta(50);
+/// A duplicate arrives at most this long after the original message.
+const MAX_DUPLICATE_DELAY: TimeDelta = TimeDelta::from_secs(3);
 
 /// A bit set of the nodes n1 to n63. Bit 0 represents the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,20 +23,29 @@ impl NodeSet {
     /// Creates a set from node numbers. Numbers above 63 are ignored.
     #[must_use]
     pub fn of(numbers: &[u32]) -> Self {
-        Self(numbers.iter().filter_map(|number| 1_u64.checked_shl(*number)).fold(0, |set, bit| set | bit))
+        let mut bits = 0;
+        for number in numbers {
+            bits |= 1_u64.checked_shl(*number).unwrap_or(0);
+        }
+        Self(bits)
     }
 
     /// Whether the node is in the set.
     #[must_use]
     pub fn contains(self, node: NodeId) -> bool {
-        self.0.checked_shr(node.0).is_some_and(|rest| rest & 1 == 1)
+        self.0.checked_shr(node.0).is_some_and(|shifted| shifted & 1 == 1)
     }
 
-    /// Formats the node names, in braces unless `format` has the alternate flag (`{:#}`).
-    pub(crate) fn names(self, format: &Formatter<'_>) -> String {
+    /// Removes the node from the set.
+    pub(crate) fn remove(&mut self, node: NodeId) {
+        self.0 &= !Self::of(&[node.0]).0;
+    }
+
+    /// Formats the node names, in braces unless `formatter` has the alternate flag (`{:#}`).
+    pub(crate) fn format_names(self, formatter: &Formatter<'_>) -> String {
         let name = |node: NodeId| if node == OUTSIDE { "clients".into() } else { node.to_string() };
-        let names: Vec<String> = (0..64).map(NodeId).filter(|node| self.contains(*node)).map(name).collect();
-        if format.alternate() { names.join(" ") } else { format!("{{{}}}", names.join(" ")) }
+        let names: Vec<String> = (0..u64::BITS).map(NodeId).filter(|node| self.contains(*node)).map(name).collect();
+        if formatter.alternate() { names.join(" ") } else { format!("{{{}}}", names.join(" ")) }
     }
 }
 
@@ -102,16 +113,16 @@ impl Display for Disturbance {
             Traffic::Control => "probes, views and commands to the cluster group",
         };
         let effect = self.delay.map_or("are lost".into(), |delay| format!("take {} longer", format_duration(delay)));
-        let (first, second) = if self.both_ways { ("between", "and") } else { ("from", "to") };
-        let from = self.from.names(f);
-        let to = self.to.names(f);
-        write!(f, "{messages} {first} {from} {second} {to} {effect}, for {}", format_duration(self.duration))
+        let (preposition, conjunction) = if self.both_ways { ("between", "and") } else { ("from", "to") };
+        let from = self.from.format_names(f);
+        let to = self.to.format_names(f);
+        write!(f, "{messages} {preposition} {from} {conjunction} {to} {effect}, for {}", format_duration(self.duration))
     }
 }
 
 /// Formats the duration of a fault to follow the word "for": "250 ms", or "good" if the fault is permanent.
-pub fn format_duration(span: TimeDelta) -> String {
-    if span == FOREVER { "good".into() } else { format!("{} ms", span.0 / 1_000) }
+pub fn format_duration(duration: TimeDelta) -> String {
+    if duration == FOREVER { "good".into() } else { format!("{} ms", duration.0 / 1_000) }
 }
 
 pub struct Network {
@@ -134,7 +145,7 @@ impl<W: World> Sim<W> {
         self.network.disturbances.retain(|(_, end)| self.now < *end);
         self.network.disturbances.push((fault, self.now + fault.duration));
         if fault.duration != FOREVER {
-            self.fault_lasts(TimeDelta(fault.duration.0 + fault.delay.unwrap_or_default().0));
+            self.extend_fault_period(TimeDelta(fault.duration.0 + fault.delay.unwrap_or_default().0));
         }
     }
 
@@ -153,9 +164,9 @@ impl<W: World> Sim<W> {
             if self.rng.below(2) == 0 {
                 return;
             }
-            let duplicate_arrival = arrival + self.rng.duration((TimeDelta(0), TimeDelta::from_secs(3)));
-            self.at(duplicate_arrival, message.clone());
+            let duplicate_arrival = arrival + self.rng.duration((TimeDelta(0), MAX_DUPLICATE_DELAY));
+            self.schedule_at(duplicate_arrival, message.clone());
         }
-        self.at(arrival, message);
+        self.schedule_at(arrival, message);
     }
 }

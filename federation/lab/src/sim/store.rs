@@ -13,6 +13,9 @@ use quorumscope_core::types::{MonoTime, RecordId, Time, TimeDelta, WriteId};
 
 use super::format_duration;
 
+/// The random number stream of a drive, which differs from those of the simulation and the script generators.
+const RNG_STREAM: u64 = 13;
+
 /// A disk fault that slows down or blocks syncs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
@@ -45,7 +48,7 @@ pub struct Drive {
 impl Drive {
     /// Creates a drive. `latency` is the minimum and maximum duration of a sync.
     pub fn new(latency: (TimeDelta, TimeDelta), seed: u64) -> Self {
-        Self { latency, stalls: Vec::new(), rng: Rng::new(seed, 13) }
+        Self { latency, stalls: Vec::new(), rng: Rng::new(seed, RNG_STREAM) }
     }
 
     /// Injects a stall, which affects syncs that start at or after `now`.
@@ -54,7 +57,8 @@ impl Drive {
         self.stalls.push((fault.delay, now + fault.duration));
     }
 
-    fn latency(&self, now: Time) -> (TimeDelta, TimeDelta) {
+    /// Returns the minimum and maximum duration of a sync that starts at `now`.
+    fn sync_latency_at(&self, now: Time) -> (TimeDelta, TimeDelta) {
         let mut extra_latency = TimeDelta(0);
         for &(delay, end) in &self.stalls {
             if now < end {
@@ -72,14 +76,14 @@ impl Drive {
 pub struct Store {
     disk: Disk<HardState>,
     /// The completion time of the sync in progress.
-    due: Option<Time>,
+    sync_due_at: Option<Time>,
     /// The unsynced writes with their submission times.
     unsynced_writes: VecDeque<(WriteId, MonoTime)>,
 }
 
 impl Store {
     pub fn new(image: DiskImage<HardState>) -> Self {
-        Self { disk: Disk::new(image, Default::default()), due: None, unsynced_writes: VecDeque::new() }
+        Self { disk: Disk::new(image, Default::default()), sync_due_at: None, unsynced_writes: VecDeque::new() }
     }
 
     pub fn write(&mut self, now: MonoTime, write: Write<HardState>) {
@@ -90,23 +94,25 @@ impl Store {
     /// Starts a sync if writes are pending, and completes a sync that is due. Returns the last write that the completed
     /// sync made durable.
     pub fn advance(&mut self, now: Time, drive: &mut Drive) -> Option<Result<WriteId, LogGap>> {
-        if self.due.is_none() && !self.unsynced_writes.is_empty() {
-            self.disk.latency = drive.latency(now);
-            self.due = self.disk.begin_sync(now, &mut drive.rng);
+        if self.sync_due_at.is_none() && !self.unsynced_writes.is_empty() {
+            self.disk.latency = drive.sync_latency_at(now);
+            self.sync_due_at = self.disk.begin_sync(now, &mut drive.rng);
         }
-        self.due.take_if(|due| *due <= now)?;
+
+        // Stop here unless a sync is due.
+        self.sync_due_at.take_if(|due| *due <= now)?;
         let written = self.disk.complete(now)?.map(|completed| completed.write_id);
         self.disk.synced.clear();
         self.unsynced_writes.retain(|(write_id, _)| Some(*write_id) > self.disk.durable);
         Some(written)
     }
 
-    pub fn due(&self) -> Option<Time> {
-        self.due
+    pub fn sync_due_at(&self) -> Option<Time> {
+        self.sync_due_at
     }
 
     /// Returns the age of the oldest unsynced write.
-    pub fn wait(&self, now: MonoTime) -> TimeDelta {
+    pub fn oldest_write_age(&self, now: MonoTime) -> TimeDelta {
         self.unsynced_writes.front().map_or(TimeDelta(0), |(_, since)| now - *since)
     }
 

@@ -46,7 +46,7 @@ pub trait World: Sized {
     type Stage: Copy + Eq;
     type Action: Copy;
     type Invariant: Clone;
-    type Line;
+    type TimelineEntry;
 
     fn sim(&self) -> &Sim<Self>;
     fn sim_mut(&mut self) -> &mut Sim<Self>;
@@ -57,7 +57,7 @@ pub trait World: Sized {
     /// Runs until `end`, the first violation or the end of the run.
     fn run_until(&mut self, end: Time) {
         while let sim = self.sim_mut()
-            && let Some(item) = sim.next(end)
+            && let Some(item) = sim.pop_due_item(end)
         {
             match item {
                 QueueItem::Event(event) => self.on_event(event),
@@ -69,7 +69,7 @@ pub trait World: Sized {
                 QueueItem::Wake(_) => {}
                 QueueItem::Step(index) => {
                     let Some((_, action)) = sim.steps[index].take() else { continue };
-                    sim.settled = false;
+                    sim.is_settled = false;
                     self.on_step(action);
                 }
             }
@@ -92,12 +92,13 @@ pub struct Sim<W: World> {
     pub violations: ViolationSink<W::Invariant>,
     /// The time at which the last fault ends.
     pub fault_free_at: Time,
-    pub settled: bool,
+    /// Whether the groups have converged since the last step.
+    pub is_settled: bool,
     /// Whether the run continues after it has converged.
-    pub endless: bool,
+    pub is_endless: bool,
     /// The number of events so far.
     pub events: u64,
-    pub lines: Vec<(Time, W::Line)>,
+    pub timeline: Vec<(Time, W::TimelineEntry)>,
     /// The script's steps. A step is replaced by `None` when it runs.
     pub steps: Vec<Option<Step<W>>>,
     queue: Queue<QueueItem<W>>,
@@ -113,10 +114,10 @@ impl<W: World> Sim<W> {
             network,
             violations: ViolationSink(Rc::default()),
             fault_free_at: Time(0),
-            settled: false,
-            endless: false,
+            is_settled: false,
+            is_endless: false,
             events: 0,
-            lines: Vec::new(),
+            timeline: Vec::new(),
             steps: Vec::new(),
             queue: Queue::default(),
             wakes: BTreeMap::new(),
@@ -135,12 +136,12 @@ impl<W: World> Sim<W> {
     }
 
     /// Schedules each step that waits for `stage`, after its delay plus `jitter`. Returns the number of such steps.
-    pub fn trigger(&mut self, stage: W::Stage, jitter: impl Fn(&mut Rng) -> TimeDelta) -> u64 {
+    pub fn trigger_steps(&mut self, stage: W::Stage, jitter: impl Fn(&mut Rng) -> TimeDelta) -> u64 {
         let mut count = 0;
         for (index, step) in self.steps.iter_mut().enumerate() {
             if let Some((when, _)) = step
-                && let When::During(awaited, delay, _) = *when
-                && awaited == stage
+                && let When::During(awaited_stage, delay, _) = *when
+                && awaited_stage == stage
             {
                 *when = When::At(self.now + delay + jitter(&mut self.rng));
                 self.queue.push(when.latest(), QueueItem::Step(index));
@@ -150,12 +151,12 @@ impl<W: World> Sim<W> {
         count
     }
 
-    pub fn at(&mut self, time: Time, event: W::Event) {
+    pub fn schedule_at(&mut self, time: Time, event: W::Event) {
         self.queue.push(time, QueueItem::Event(event));
     }
 
-    pub fn after(&mut self, wait: TimeDelta, event: W::Event) {
-        self.at(self.now + wait, event);
+    pub fn schedule_after(&mut self, delay: TimeDelta, event: W::Event) {
+        self.schedule_at(self.now + delay, event);
     }
 
     /// Wakes a process that has just started.
@@ -165,7 +166,7 @@ impl<W: World> Sim<W> {
     }
 
     /// Schedules a wake-up of `process` at `deadline`, unless an earlier one is already queued.
-    pub fn wake(&mut self, process: W::Process, deadline: Time) {
+    pub fn schedule_wake(&mut self, process: W::Process, deadline: Time) {
         let time = deadline.max(self.now + TimeDelta(1));
         if self.wakes.get(&process).is_none_or(|wake| time < *wake) {
             self.wakes.insert(process, time);
@@ -173,13 +174,13 @@ impl<W: World> Sim<W> {
         }
     }
 
-    pub fn note(&mut self, line: W::Line) {
-        self.lines.push((self.now, line));
+    pub fn add_to_timeline(&mut self, line: W::TimelineEntry) {
+        self.timeline.push((self.now, line));
     }
 
-    /// Records that a fault lasts for `span` from now, which postpones the fault-free period.
-    pub fn fault_lasts(&mut self, span: TimeDelta) {
-        self.fault_free_at = self.fault_free_at.max(self.now + span);
+    /// Records that a fault lasts for `duration` from now, which postpones the fault-free period.
+    pub fn extend_fault_period(&mut self, duration: TimeDelta) {
+        self.fault_free_at = self.fault_free_at.max(self.now + duration);
     }
 
     /// Whether all steps have happened and all faults have ended.
@@ -187,10 +188,10 @@ impl<W: World> Sim<W> {
         self.now >= self.fault_free_at && self.steps.iter().all(Option::is_none)
     }
 
-    /// Returns whether the run has converged, that is, `unsettled` is `None`. Otherwise reports a violation of
-    /// `progress` once `timeout` has elapsed since the last fault.
-    pub fn has_settled(&self, unsettled: Option<String>, timeout: TimeDelta, progress: W::Invariant) -> bool {
-        let Some(reason) = unsettled else { return true };
+    /// Returns whether the run has converged, that is, `unsettled_reason` is `None`. Otherwise reports a violation
+    /// of `progress` once `timeout` has elapsed since the last fault.
+    pub fn check_settled(&self, unsettled_reason: Option<String>, timeout: TimeDelta, progress: W::Invariant) -> bool {
+        let Some(reason) = unsettled_reason else { return true };
         self.violations.require(self.now < self.fault_free_at + timeout, progress, || reason);
         false
     }
@@ -203,14 +204,15 @@ impl<W: World> Sim<W> {
         self.queue.next_time()
     }
 
-    pub fn report<C>(self, digest: Digest, coverage: C) -> Report<W::Invariant, C, W::Line> {
+    pub fn report<C>(self, digest: Digest, coverage: C) -> Report<W::Invariant, C, W::TimelineEntry> {
         let violation = self.violation().cloned();
         let events = self.events;
-        Report { violation, ended: self.now, digest, events, coverage, lines: self.lines, regions: Vec::new() }
+        Report { violation, ended_at: self.now, digest, events, coverage, timeline: self.timeline, regions: Vec::new() }
     }
 
-    fn next(&mut self, end: Time) -> Option<QueueItem<W>> {
-        let has_ended = (self.settled && !self.endless) || self.violation().is_some();
+    /// Removes the earliest item and advances the clock to it. Returns `None` if the run ends before that item.
+    fn pop_due_item(&mut self, end: Time) -> Option<QueueItem<W>> {
+        let has_ended = (self.is_settled && !self.is_endless) || self.violation().is_some();
         if has_ended || self.next_time()? > end {
             return None;
         }

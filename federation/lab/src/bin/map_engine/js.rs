@@ -41,12 +41,12 @@ impl Runtime for BrowserRuntime {
             change.borrow_mut().0.insert(key.into(), value.map(Bytes::from));
         };
         let result = run_agent(program, request, &get, &mut set).map_err(|_| Fault::Trap);
-        let answer = result.and_then(|answer| answer.map(Bytes::from).ok_or(Fault::NoProgram));
-        RunResult { change: change.take(), ..RunResult::with_response(answer) }
+        let response = result.and_then(|response| response.map(Bytes::from).ok_or(Fault::NoProgram));
+        RunResult { change: change.take(), ..RunResult::with_response(response) }
     }
 }
 
-fn json(value: &impl Serialize) -> String {
+fn to_json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
@@ -56,7 +56,7 @@ fn json(value: &impl Serialize) -> String {
 pub fn catalogue() -> String {
     let agents: Vec<_> = examples::rules().map(|rule| (rule.name(), rule.sentence())).collect();
     let shards: Vec<_> = shard::Rule::ALL.iter().map(|rule| (rule.name(), rule.sentence())).collect();
-    json(&(examples::LESSONS, examples::SHARDS, [agents, shards], MAX_BYTES))
+    to_json(&(examples::LESSONS, examples::SHARDS, [agents, shards], MAX_BYTES))
 }
 
 /// Returns a scenario for a cluster of this size.
@@ -128,7 +128,7 @@ impl Run {
 
     /// A [`quorumscope_federation_lab::map::scene::Setup`].
     pub fn setup(&self) -> String {
-        json(&match &self.kind {
+        to_json(&match &self.kind {
             RunKind::Agents(map) => map.setup(),
             RunKind::Shards(shards) => shards.setup(),
         })
@@ -137,8 +137,8 @@ impl Run {
     /// A [`quorumscope_federation_lab::map::scene::Frame`], or a [`quorumscope_federation_lab::map::shards::Frame`].
     pub fn frame(&mut self) -> String {
         match &mut self.kind {
-            RunKind::Agents(map) => json(&map.frame()),
-            RunKind::Shards(shards) => json(&shards.frame()),
+            RunKind::Agents(map) => to_json(&map.frame()),
+            RunKind::Shards(shards) => to_json(&shards.frame()),
         }
     }
 
@@ -148,6 +148,6 @@ impl Run {
             RunKind::Agents(map) => map.placement_reasons(agent),
             RunKind::Shards(_) => None,
         };
-        json(&reasons)
+        to_json(&reasons)
     }
 }

@@ -10,7 +10,7 @@ use quorumscope_federation::join::{Applicant, Genesis, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::scheduler::Demand;
 use quorumscope_federation::types::{NodeKind, NodeProfile, ProcessId, Zone};
-use quorumscope_federation_lab::agents::named::{agent, resources_for};
+use quorumscope_federation_lab::agents::named::{counter_spec, resources_for};
 
 /// Nodes of four sizes in three zones, and agents of three sizes. Each agent prefers a zone and a node with its data.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ impl Load {
             need: resources_for(1 + below(3)),
             zone: Some(Zone(below(3))),
             data: vec![NodeId(1 + below(nodes))],
-            ..agent(number)
+            ..counter_spec(number)
         };
         Self { group, specs: (0..agents).map(spec).collect() }
     }

@@ -56,7 +56,7 @@ pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
     let mut informed_nodes = BTreeSet::new();
     let mut verdict_times = Vec::new();
     let mut confirmed = None;
-    for (time, line) in &report.lines {
+    for (time, line) in &report.timeline {
         if let TimelineEntry::Node(node, Event::Detected(verdict) | Event::Gossiped(verdict)) = line {
             if verdict.node == victim && informed_nodes.insert(*node) {
                 verdict_times.push(*time);
