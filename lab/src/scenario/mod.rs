@@ -63,6 +63,8 @@ pub(crate) use facts::postpone_to_first_request;
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
 pub use file::{MAX_DOCUMENT_BYTES, read_document, value};
 pub use generate::cuts_and_pauses;
+#[cfg(not(target_family = "wasm"))]
+pub use generate::lecture::lecture_run;
 pub use properties::slug;
 pub use run::{Run, RunError};
 pub use units::{format_duration, parse_duration};

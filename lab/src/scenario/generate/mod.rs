@@ -4,10 +4,12 @@
 //! shrink a failed run. Faults occur in the first 60 % of a run. The rest is fault-free, so that liveness can be
 //! checked. `members` generates membership changes, and the plan (see `profile`) sets the number of faults.
 //! `sustained` generates runs of another kind, in which the load and the faults never end. `swarm` gives each seed
-//! its own part of the plan.
+//! its own part of the plan. `lecture` generates runs like those of the first screen.
 
 mod byzantine;
 mod clocks;
+#[cfg(not(target_family = "wasm"))]
+pub(super) mod lecture;
 mod members;
 mod sustained;
 mod swarm;
