@@ -363,9 +363,9 @@ impl<R: Rules> Pbft<R> {
         // be prepared for v and n.
         let prepares = || self.matching(&slot.prepares, subject).filter(|(voter, _)| *voter != primary);
         let backups = || prepares().map(|(voter, _)| voter);
-        let count = self.quorum.count_distinct_voters(backups());
-        let outcome = self.has_quorum(count + 1);
-        explain!(out, "prepared.quorum", outcome, [sequence, count, self.safe_quorum() - 1], backups());
+        let count = 1 + self.quorum.count_distinct_voters(backups());
+        let outcome = self.has_quorum(count);
+        explain!(out, "prepared.quorum", outcome, [sequence, primary, count, self.safe_quorum()], backups());
         if outcome == RuleOutcome::Failed {
             return;
         }

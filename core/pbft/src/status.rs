@@ -38,6 +38,10 @@ pub struct SlotStatus {
     pub prepares: Vec<NodeId>,
     /// The replicas that have sent a commit.
     pub commits: Vec<NodeId>,
+    /// The replicas whose prepare is for another value than `hash`.
+    pub other_prepares: Vec<NodeId>,
+    /// The replicas whose commit is for another value than `hash`.
+    pub other_commits: Vec<NodeId>,
     /// Whether the value is prepared at this replica in the current view.
     pub prepared: bool,
     /// Whether the value is committed.
@@ -195,18 +199,30 @@ impl<R: Rules> Pbft<R> {
         let accepted = slot.accepted_in(self.view).map(|subject| subject.hash);
         let hash = accepted.or_else(|| slot.hard.committed.as_ref().map(|proof| proof.subject.hash));
         let voters = self.quorum.voters();
-        let voters_of = |votes: &super::slots::Votes| {
-            let same = votes.in_view(self.view).filter(|(_, vote)| hash.is_none_or(|hash| vote.hash == hash));
-            same.filter_map(|(index, _)| voters.get(index).copied()).collect::<Vec<NodeId>>()
+        let split_by_value = |votes: &super::slots::Votes| {
+            let mut matching = Vec::new();
+            let mut others = Vec::new();
+            for (index, vote) in votes.in_view(self.view) {
+                let Some(&voter) = voters.get(index) else { continue };
+                if hash.is_none_or(|hash| vote.hash == hash) {
+                    matching.push(voter);
+                } else {
+                    others.push(voter);
+                }
+            }
+            (matching, others)
         };
+        let (prepares, other_prepares) = split_by_value(&slot.prepares);
+        let (commits, other_commits) = split_by_value(&slot.commits);
         let ordered = if accepted.is_some() { self.primary() } else { None };
-        let prepares = voters_of(&slot.prepares).into_iter().chain(ordered);
         SlotStatus {
             sequence,
             hash,
             requests: hash.and_then(|hash| slot.hard.value(hash)).map(|value| value.batch().len() as u64),
-            prepares: quorumscope_base::small_sort::distinct(prepares),
-            commits: voters_of(&slot.commits),
+            prepares: quorumscope_base::small_sort::distinct(prepares.into_iter().chain(ordered)),
+            commits,
+            other_prepares,
+            other_commits,
             prepared: slot.is_prepared_in(self.view),
             committed: slot.hard.committed.is_some(),
             executed: sequence <= self.executed,

@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::record::{AnyMessage, Body, Endpoint};
-use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Sequence, Term, Time};
 
 use super::lanes::{Flight, FlightEnd};
 use super::timeline::{MarkKind, Timeline};
-use super::view_model;
+use super::view_model::{self, Topic};
 use crate::protocols;
 use crate::text::text;
 use crate::view::Content;
@@ -62,15 +62,13 @@ pub struct PhaseColumn {
     pub down: Vec<NodeId>,
 }
 
-/// Locates a round's votes on the vote board.
+/// Identifies the tallies that count a round's votes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VoteLocation {
-    /// The label of the round's [`view_model::VoteGroup`].
-    pub label: String,
+    /// The topic of the tallies.
+    pub topic: Topic,
     /// The round's term.
     pub term: Term,
-    /// For each of the group's last columns: the phase's name, and the label shown once it has a quorum.
-    pub phases: Vec<(&'static str, &'static str)>,
     /// The requests that the round orders.
     pub requests: Vec<RequestKey>,
 }
@@ -80,15 +78,24 @@ pub struct VoteLocation {
 pub(crate) struct RoundKind {
     /// A round's full name: a template with `{term}`, `{number}` and `{owner}`.
     pub(crate) title: &'static str,
-    /// The template for a round's short name, as shown on the vote board.
+    /// The template for a chained round's short name.
     pub(crate) label: &'static str,
     /// The templates for abbreviations of a chained round's `label`, in order of preference.
     pub(crate) abbreviations: &'static [&'static str],
     pub(crate) phases: &'static [&'static str],
     /// Whether rounds that overlap in time share a chart.
     pub(crate) is_chained: bool,
-    /// The indexes of the phases whose votes a node counts, each with the label shown once it has a quorum.
-    pub(crate) counted_phases: &'static [(usize, &'static str)],
+    /// The votes of the round that the nodes' tallies count, if any.
+    pub(crate) tallied: Option<TalliedVotes>,
+}
+
+/// The votes of a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TalliedVotes {
+    /// The votes for the batch whose sequence number is the round's number.
+    Batch,
+    /// The view-change messages.
+    ViewChange,
 }
 
 /// The identity of a round.
@@ -270,15 +277,12 @@ impl Charts {
 }
 
 fn vote_location(round: &Round) -> Option<VoteLocation> {
-    let key = round.key.filter(|key| !key.kind.counted_phases.is_empty())?;
-    let name_phase = |&(phase, quorum_label)| (ColumnKind::Phase(phase).name(Some(key)), quorum_label);
-    let phases = key.kind.counted_phases.iter().map(name_phase).collect();
-    Some(VoteLocation {
-        label: key.fill_template(key.kind.label),
-        term: key.global_term(),
-        phases,
-        requests: round.requests.clone(),
-    })
+    let key = round.key?;
+    let topic = match key.kind.tallied? {
+        TalliedVotes::Batch => Topic::Batch(Sequence(key.number)),
+        TalliedVotes::ViewChange => Topic::Leader,
+    };
+    Some(VoteLocation { topic, term: key.global_term(), requests: round.requests.clone() })
 }
 
 fn short_round_title(round: &Round) -> String {

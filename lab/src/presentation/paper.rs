@@ -8,15 +8,16 @@ use std::sync::LazyLock;
 use quorumscope_core::protocol::{Evaluation, Operand, RuleOutcome};
 use quorumscope_core::rules::Rule;
 
+use super::view_model::VotePhase;
 use crate::protocols::{ProtocolName, pbft, raft};
 use crate::scenario::ScenarioError;
 use crate::scenario::file::read_document;
 use crate::scenario::file::value::{Result, Value};
 use crate::text::substitute;
-use crate::view::NodeView;
+use crate::view::{NodeView, View};
 
 /// Lists a node's variables under the paper's names, with their values.
-type ListVariables = fn(&NodeView) -> Vec<(String, String)>;
+type ListVariables = fn(&View, &NodeView) -> Vec<(String, String)>;
 
 /// The rules of one paper.
 pub struct Paper {
@@ -82,7 +83,7 @@ pub(super) struct Highlight {
     pub through: String,
     pub votes: String,
     pub sequence: String,
-    pub phase: String,
+    pub phase: Option<VotePhase>,
 }
 
 impl ProtocolName {
@@ -146,13 +147,15 @@ impl PaperRule {
         }
     }
 
-    /// The values of `evaluation` in the paper's notation, such as `log[4].term = 2, prevLogTerm = 3`.
+    /// The values of `evaluation` in the paper's notation, such as `log[4].term = 2, prevLogTerm = 3`. A digest
+    /// is followed by its requests, if a replica in `view` stores them.
     #[must_use]
-    pub fn format_values(&self, evaluation: &Evaluation) -> String {
+    pub fn format_values(&self, evaluation: &Evaluation, view: &View) -> String {
         let uses_failed_template = evaluation.outcome != RuleOutcome::Passed && !self.failed_template.is_empty();
         let template = if uses_failed_template { &self.failed_template } else { &self.passed_template };
         substitute(template, &|name| {
-            let values: Vec<String> = self.operand(name, evaluation)?.iter().map(ToString::to_string).collect();
+            let operands = self.operand(name, evaluation)?;
+            let values: Vec<String> = operands.iter().map(|operand| format_operand(*operand, view)).collect();
             Some(if values.is_empty() { "none".into() } else { values.join(", ") })
         })
     }
@@ -165,6 +168,16 @@ impl PaperRule {
         let position = self.operands.iter().position(|operand| operand == name)?;
         evaluation.operands.get(position..position + 1)
     }
+}
+
+/// Formats a value of a rule or a variable: `3`, `n1`, `#c1d1551a (x=1)`.
+pub(crate) fn format_operand(operand: Operand, view: &View) -> String {
+    if matches!(operand, Operand::Hash(_))
+        && let Some(requests) = pbft::batches::operand_label(view, operand)
+    {
+        return format!("{operand} ({requests})");
+    }
+    operand.to_string()
 }
 
 fn required_text(table: Value<'_>, key: &str) -> Result<String> {
@@ -239,13 +252,17 @@ fn read_rule(table: Value<'_>) -> Result<PaperRule> {
 
 fn read_highlight(table: Value<'_>) -> Result<Highlight> {
     let table = table.table("a highlight", &["log", "index", "through", "votes", "sequence", "phase"])?;
+    let phase = match table.get("phase") {
+        Some(name) => Some(name.text()?.parse().map_err(|_| name.error("unknown phase"))?),
+        None => None,
+    };
     Ok(Highlight {
         log: optional_text(table, "log")?,
         index: optional_text(table, "index")?,
         through: optional_text(table, "through")?,
         votes: optional_text(table, "votes")?,
         sequence: optional_text(table, "sequence")?,
-        phase: optional_text(table, "phase")?,
+        phase,
     })
 }
 
@@ -258,7 +275,7 @@ mod tests {
         for (protocol, text) in
             [(ProtocolName::Raft, raft::variables::PAPER), (ProtocolName::Pbft, pbft::variables::PAPER)]
         {
-            let paper = Paper::read(protocol, text, |_| Vec::new()).unwrap();
+            let paper = Paper::read(protocol, text, |_, _| Vec::new()).unwrap();
             for rule in paper.rules() {
                 let name = &rule.name;
                 assert_eq!(paper.rules().filter(|other| other.name == *name).count(), 1, "{name}");
@@ -285,7 +302,7 @@ mod tests {
     #[test]
     fn misspelt_key_is_rejected() {
         let text = raft::variables::PAPER.replacen("\nfailed =", "\nfaild =", 1);
-        let error = Paper::read(ProtocolName::Raft, &text, |_| Vec::new()).err().expect("an error");
+        let error = Paper::read(ProtocolName::Raft, &text, |_, _| Vec::new()).err().expect("an error");
         assert!(error.message.contains("faild"), "{error}");
     }
 }

@@ -13,7 +13,8 @@ use super::describe::{Description, Rationale};
 use super::explanation::committed::{self, CommitSupport};
 use super::explanation::{LeaderRounds, Lookup, Records, role};
 use super::view_model::{
-    Board, MessageContext, MessageDisplay, MessageLabel, MessageStyle, NodeSet, ThreatDisplay, VoteTag,
+    Board, MessageContext, MessageDisplay, MessageLabel, MessageStyle, NewViewTable, NodeSet, Tally, TallyContext,
+    ThreatDisplay, VoteTag,
 };
 use crate::protocols;
 use crate::protocols::ProtocolName;
@@ -70,6 +71,10 @@ pub struct Presentation {
     pub(crate) commit_caption: fn(&View, LogIndex) -> Option<String>,
     /// The name of the vote board, and the function that builds it.
     pub(crate) board: Option<(&'static str, BuildBoard)>,
+    /// The votes that a node has counted.
+    pub(crate) tally: fn(TallyContext<'_>) -> Option<Tally>,
+    /// The reports from which a primary has begun its view, while that is recent.
+    pub(crate) new_view_table: fn(&View, &NodeView) -> Option<NewViewTable>,
     /// The configuration that a node uses.
     pub(crate) members_at: fn(&View, &NodeView) -> Membership,
     /// Whether a voter (first argument) rejects a candidate (second argument) because of the candidate's log.
@@ -130,6 +135,8 @@ impl Presentation {
         commit_line: "entry {index} is committed",
         commit_caption: |_, _| None,
         board: None,
+        tally: |_| None,
+        new_view_table: |_, _| None,
         members_at: View::members_in_log,
         rejects_log: |_, _| false,
         vote_tags: |_| Vec::new(),

@@ -16,6 +16,7 @@ use crate::parts::glossary::Glossary;
 use crate::parts::learn::{ListProps, PageProps, list, page};
 use crate::parts::part::memoized;
 use crate::parts::{board, table};
+use crate::scene::sides::is_weakened;
 use crate::scene::layout::Size;
 use crate::words::{learn as words, regions};
 
@@ -78,7 +79,8 @@ impl App {
             return Html::default();
         }
         if display.below == Some(Panel::Board) {
-            return memoized((view, size, model.player().compared()), board::fitted_board);
+            let weakened = model.run().scenario.parsed().is_some_and(is_weakened);
+            return memoized((view, size, weakened, model.player().compared()), board::fitted_board);
         }
         html! {
             <table::LogTable {view} time={model.run().cursor.time} pace={model.preferences.pace} width={size.width} height={Some(size.height)}

@@ -3,8 +3,7 @@
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::draw::logs;
 use quorumscope_figure::lessons::PageDisplay;
-use quorumscope_figure::scene::board::width_of_row;
-use quorumscope_lab::presentation::view_model;
+use quorumscope_lab::presentation::view_model::{self, Board};
 use yew::prelude::*;
 
 use super::App;
@@ -15,8 +14,6 @@ use crate::parts::stage::Stage;
 use crate::parts::{board, lanes, menu, table};
 use crate::scene::sides::is_weakened;
 
-/// The minimum scale of the board in a side-by-side comparison.
-const MIN_BOARD_SCALE: f64 = 0.65;
 /// The height of the stage that logs leave free for its padding and a notice, if they are its only view.
 const STAGE_MARGIN: f64 = 70.0;
 /// The height of the stage below which the nodes have no logs next to them, in pixels.
@@ -148,6 +145,7 @@ impl App {
             window: cursor.window,
             time: cursor.time,
             size: self.picture_size,
+            weakened: run.scenario.parsed().is_some_and(is_weakened),
             has_recent_loss: !cursor.recent.losses.is_empty(),
             selection: inspecting_player.and_then(Player::drawn_selection),
             compared: inspecting_player.and_then(Player::compared),
@@ -156,7 +154,8 @@ impl App {
         memoized(props, lanes::lanes)
     }
 
-    /// Renders a run's board, or its logs if the log view is selected or the protocol has no board.
+    /// Renders a run's board, or its logs if the log view is selected or the protocol has no board. The ring has the
+    /// tallies beside its nodes, so it gets the logs too.
     pub(super) fn render_table(&self, run: &Run, on_action: &Callback<Action>) -> Html {
         let view = run.cursor.view.clone();
         let views = self.model.shown_views();
@@ -165,16 +164,15 @@ impl App {
         let selection = inspecting_player.and_then(|player| player.selection);
         let compared = inspecting_player.and_then(Player::compared);
         let on_action = on_action.clone();
-        if views != Views::Log && view_model::board_name(&view).is_some() {
+        let shows_board = match view_model::board(&view, 1) {
+            Some(Board::Tallies(_)) => views != Views::Log && views != Views::Both,
+            Some(Board::Tree(_) | Board::Table(_)) => views != Views::Log,
+            None => false,
+        };
+        if shows_board {
             let is_only_view = views == Views::Board;
-            let fits_two_rows = is_only_view && self.viewport().fits_two_views();
-            // Two rows of grids do not fit in half the stage, so scale down a single row instead.
-            let row_width = width_of_row(view.nodes.len()).min(width / MIN_BOARD_SCALE);
-            let width = if self.model.player().pair().is_some() { width.max(row_width) } else { width };
-            memoized(
-                board::Props { view, width, is_only_view, fits_two_rows, selection, compared, on_action },
-                board::board,
-            )
+            let weakened = run.scenario.parsed().is_some_and(is_weakened);
+            memoized(board::Props { view, width, is_only_view, weakened, selection, compared, on_action }, board::board)
         } else {
             let is_only_view = views == Views::Log && self.model.player().pair().is_none();
             // The cells grow to fill the stage, so enlarging them would only cost columns.
@@ -185,7 +183,7 @@ impl App {
         }
     }
 
-    /// Returns the width for logs and grids in unscaled pixels. They are enlarged in lecture mode and when they fill
+    /// Returns the width for logs and boards in unscaled pixels. They are enlarged in lecture mode and when they fill
     /// the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED_SCALE: f64 = 1.45;

@@ -20,7 +20,7 @@ pub enum Tool {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, IntoStaticStr, EnumString)]
 #[strum(serialize_all = "kebab-case")]
 pub enum Views {
-    /// The ring, and below it the board if the run has one, or else the log.
+    /// The ring, and below it the run's blocks or instances if it has any, or else the log.
     #[default]
     Both,
     /// The ring alone.

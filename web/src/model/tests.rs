@@ -410,8 +410,9 @@ fn hybrid_board_matches_event_at_marks() {
     page.seek(Micros(20_000_000.0));
     let marks = page.model.run().cursor.marks.marks.clone();
     let description = |page: &Page, node: NodeId| {
-        let Some(Board::Grids(grids)) = board(&page.model.run().cursor.view, 8) else { panic!("the hybrid has grids") };
-        grids.into_iter().find(|grid| grid.node == node).expect("a grid each").description
+        let Some(Board::Tallies(replicas)) = board(&page.model.run().cursor.view, 8) else { panic!("no tallies") };
+        let (_, activity) = replicas.into_iter().find(|(id, _)| *id == node).expect("the board has every node");
+        activity
     };
 
     // Jump from mark to mark, and compare each mark with the board of its node.

@@ -22,8 +22,8 @@ pub struct Props {
     pub width: f64,
     /// Whether the board is the only view on the stage.
     pub is_only_view: bool,
-    /// Whether two rows of grids fit.
-    pub fits_two_rows: bool,
+    /// Whether quorums are one vote too small.
+    pub weakened: bool,
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The votes that the debugger's selected rule has read.
@@ -34,8 +34,8 @@ pub struct Props {
 
 /// The board, if the protocol has one.
 pub fn board(props: &Props) -> Html {
-    let Props { view, width, is_only_view, fits_two_rows, selection, compared, on_action } = props;
-    let Some((shapes, height)) = draw::board::draw(view, *width, *fits_two_rows, *selection, compared.as_ref()) else {
+    let Props { view, width, is_only_view, weakened, selection, compared, on_action } = props;
+    let Some((shapes, height)) = draw::board::draw(view, *width, *weakened, *selection, compared.as_ref()) else {
         return Html::default();
     };
     html! {
@@ -46,10 +46,10 @@ pub fn board(props: &Props) -> Html {
 }
 
 /// The board of a lesson, scaled to fill `size`.
-pub fn fitted_board((view, size, compared): &(Shared<View>, Size, Option<Compared>)) -> Html {
+pub fn fitted_board((view, size, weakened, compared): &(Shared<View>, Size, bool, Option<Compared>)) -> Html {
     html! {
         <div class="board" role="group" aria-label={regions::BOARD} data-testid="board">
-            <svg viewBox={view_box(*size)} role="group">{ canvas(&draw::board::within(view, *size, compared.as_ref()), &Callback::noop()) }</svg>
+            <svg viewBox={view_box(*size)} role="group">{ canvas(&draw::board::within(view, *size, *weakened, compared.as_ref()), &Callback::noop()) }</svg>
         </div>
     }
 }

@@ -45,6 +45,8 @@ pub struct Props {
     pub size: Size,
     /// Whether to enlarge the diagram for lecture mode.
     pub is_lecture: bool,
+    /// Whether quorums are one vote too small.
+    pub weakened: bool,
     /// Whether a message was lost recently.
     pub has_recent_loss: bool,
     /// The current selection, if any.
@@ -156,17 +158,13 @@ fn real_time_diagram(Props { view, lanes, window, time, selection, on_action, ..
 }
 
 fn phase_diagram(
-    Props { view, time, pace, selection, compared, on_action, .. }: &Props,
+    Props { view, time, pace, weakened, selection, compared, on_action, .. }: &Props,
     chart: &Shared<Chart>,
     size: Size,
     tools_width: f64,
 ) -> Html {
     let layout = RoundLayout::new(size, tools_width, view, chart, *time);
-    let mut overlay = round::progress_layer(chart, &layout, *time, *pace);
-    if let Some(compared) = compared {
-        overlay.append(&mut round::counted_votes(chart, &layout, compared));
-    }
-    let overlay_layer = canvas(&overlay, &Callback::noop());
+    let overlay_layer = canvas(&round::progress_layer(chart, &layout, *time, *pace), &Callback::noop());
     let static_layer = memoized(
         (chart.clone(), layout.clone(), *selection, on_action.clone()),
         |(chart, layout, selection, on_action)| {
@@ -174,9 +172,10 @@ fn phase_diagram(
         },
     );
     let state_layer = memoized(
-        (view.clone(), chart.clone(), layout, *selection, on_action.clone()),
-        |(view, chart, layout, selection, on_action)| {
-            memoized_canvas(round::state_layer(view, chart, layout, *selection), on_action)
+        (view.clone(), chart.clone(), layout, *selection, *weakened, compared.clone(), on_action.clone()),
+        |(view, chart, layout, selection, weakened, compared, on_action)| {
+            let shapes = round::state_layer(view, chart, layout, *selection, *weakened, compared.as_ref());
+            memoized_canvas(shapes, on_action)
         },
     );
     html! { <g class="round">{ static_layer }{ overlay_layer }{ state_layer }</g> }

@@ -121,9 +121,9 @@ impl Viewport {
                 let row_pitch = if is_tall { 32.0 } else { 25.0 };
                 (stage_width, logs::height_with_pitch(view, stage_width, row_pitch))
             }
-            Some(Board::Grids(_)) => {
-                let grid_height = if is_tall { 224.0 } else { 182.0 };
-                (stage_width, grid_height)
+            Some(Board::Tallies(_)) => {
+                let board_height = if is_tall { 224.0 } else { 182.0 };
+                (stage_width, board_height)
             }
             Some(Board::Tree(_) | Board::Table(_)) => {
                 let scale = if view.protocol_name() == ProtocolName::HotStuff && is_tall { 1.6 } else { 1.0 };

@@ -1,7 +1,7 @@
 //! Converts a tab's [`Screen`] to the input of `quorumscope_figure::draw::tab`.
 
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_figure::draw::tab::{self, KnownCluster, KnownEntry, KnownNode, RingStyle};
+use quorumscope_figure::draw::tab::{self, KnownCluster, KnownEntry, KnownNode, RingStyle, Tally};
 use quorumscope_live::tab::{Line, Screen};
 
 /// The inputs of the latest pictures. Most turns handle a heartbeat, and change neither.
@@ -66,7 +66,21 @@ fn known_cluster(screen: &Screen) -> Option<KnownCluster> {
         term: Term(screen.term),
         term_word: if pbft.is_some() { "view" } else { "term" },
         is_bft: pbft.is_some(),
+        tally: own_tally(screen),
     })
+}
+
+/// The votes that the tab has counted as a replica or a candidate.
+fn own_tally(screen: &Screen) -> Option<Tally> {
+    if let Some(pbft) = &screen.pbft {
+        return tab::pbft_status_tally(pbft.replica.as_deref()?, &screen.voters);
+    }
+    let (term, label) = match screen.role {
+        "pre-candidate" => (screen.term + 1, "pre-votes"),
+        "candidate" => (screen.term, "votes"),
+        _ => return None,
+    };
+    Some(Tally::of_candidate(format!("term {term}"), label, Term(screen.term), &screen.members, &screen.votes, false))
 }
 
 fn known_node(screen: &Screen, id: NodeId) -> KnownNode {

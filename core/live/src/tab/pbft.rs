@@ -7,7 +7,7 @@ use quorumscope_core::client::{
 };
 use quorumscope_core::crypto::{Ed25519Signer, Identity, Signer, Verifier};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::protocol::Outcome;
+use quorumscope_core::protocol::{Outcome, Protocol as _};
 use quorumscope_core::protocols::pbft::{self, Config};
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{OperationResult, Verdict};
@@ -47,6 +47,9 @@ pub struct PbftScreen {
     pub accepted: Option<String>,
     /// The voters that have signed another result than the accepted one. Different results can have the same text.
     pub outvoted: Vec<NodeId>,
+    /// The status of the tab's replica, or `None` if the tab is only a client.
+    #[serde(skip)]
+    pub replica: Option<Box<pbft::ReplicaStatus>>,
 }
 
 /// A tab's volatile state beside its replica.
@@ -204,6 +207,7 @@ impl TabProtocol for Replica {
             replies: local.latest_request.replies.iter().map(|(voter, result)| (*voter, result.to_string())).collect(),
             accepted: local.latest_request.accepted.as_ref().map(ToString::to_string),
             outvoted: local.latest_request.outvoted_replicas(),
+            replica: if running.is_voter() { node.protocol().status().detail } else { None },
         });
         screen.voters = directory.voters;
     }

@@ -119,6 +119,7 @@ impl TabProtocol for Raft {
         let raft = running.node.protocol();
         let members = raft.membership();
         screen.voters = members.members().filter(|node| members.is_voter(*node)).collect();
+        screen.members = members.clone();
         if !members.is_voter(raft.id()) {
             screen.timer = None;
         }

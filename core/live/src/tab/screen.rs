@@ -84,6 +84,12 @@ pub struct Screen {
     pub leader: Option<NodeId>,
     /// The voters in the latest configuration, including both halves of a joint configuration.
     pub voters: Vec<NodeId>,
+    /// The latest configuration. It is empty under PBFT.
+    #[serde(skip)]
+    pub members: Membership,
+    /// The responses that the node has received as a candidate, each with whether it grants the vote.
+    #[serde(skip)]
+    pub votes: Vec<(NodeId, bool)>,
     /// The lowest ID of a tab. Nodes with lower IDs are native.
     pub first_tab: NodeId,
     /// The commit index.
@@ -175,6 +181,7 @@ impl<P: TabProtocol> Tab<P> {
             node: Some(rights.node),
             term: status.term.0,
             voted_for: status.voted_for,
+            votes: status.votes,
             leader: status.leader,
             commit: status.commit.0,
             timer: timer.map(|timer| self.timer_millis(timer)),

@@ -120,16 +120,17 @@ impl Step {
         };
         step.add_effects(timeline);
 
-        let view = timeline.view_at(step.before);
-        step.add_rules(paper, &first_record.evaluations, view);
+        let view = &timeline.view_at(step.before).clone();
+        let view_after = timeline.view_at(step.after);
+        step.add_rules(paper, &first_record.evaluations, view, view_after);
         let node_before = view.nodes.get(&node)?;
         step.is_byzantine = node_before.is_byzantine;
-        for (name, value) in (paper.variables)(node_before) {
+        for (name, value) in (paper.variables)(view, node_before) {
             step.variables.push(Variable { name, before: Some(value), after: None });
         }
 
-        let node_after = timeline.view_at(step.after).nodes.get(&node)?;
-        for (name, value) in (paper.variables)(node_after) {
+        let node_after = view_after.nodes.get(&node)?;
+        for (name, value) in (paper.variables)(view_after, node_after) {
             match step.variables.iter_mut().find(|variable| variable.name == name) {
                 Some(variable) => variable.after = Some(value),
                 None => step.variables.push(Variable { name, before: None, after: Some(value) }),

@@ -2,10 +2,11 @@
 
 use quorumscope_core::protocol::{Evaluation, Operand, RuleOutcome};
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::{LogIndex, NodeId, Term};
+use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
 
 use super::Step;
 use crate::presentation::paper::{Handler, Paper, PaperRule, PaperRuleKind};
+use crate::presentation::view_model::{SeatRow, Topic, VotePhase};
 use crate::view::View;
 
 /// The most rows of one rule with the same outcome. A new view evaluates some rules for every sequence number.
@@ -36,8 +37,8 @@ pub struct Compared {
     pub entries: Vec<ComparedEntries>,
     /// The nodes whose votes were counted.
     pub voters: Vec<NodeId>,
-    /// The phase of the votes; empty if the protocol has only one.
-    pub phase: &'static str,
+    /// The phase of the votes, if a tally has a row for it.
+    pub phase: Option<VotePhase>,
     /// The sequence number that the votes are for.
     pub sequence: Option<u64>,
 }
@@ -53,6 +54,24 @@ pub struct ComparedEntries {
     pub last: LogIndex,
     /// The term of the entry at `first` before the step.
     pub term: Option<Term>,
+}
+
+impl Compared {
+    /// The topic of the tally that holds the votes.
+    #[must_use]
+    pub fn topic(&self) -> Option<Topic> {
+        Some(match self.phase? {
+            VotePhase::Prepare | VotePhase::Commit => Topic::Batch(Sequence(self.sequence?)),
+            VotePhase::ViewChange => Topic::Leader,
+            VotePhase::Checkpoint => Topic::Checkpoint,
+        })
+    }
+
+    /// The voters whose seats the rule has read in `row`, which belongs to the evaluating node's tally on `topic`.
+    #[must_use]
+    pub fn voters_in(&self, topic: Topic, row: &SeatRow) -> &[NodeId] {
+        if self.topic() == Some(topic) && self.phase == row.phase { &self.voters } else { &[] }
+    }
 }
 
 impl RuleRow {
@@ -83,8 +102,9 @@ impl Step {
         (0..self.rules.len()).rev().max_by_key(|index| rank(&self.rules[*index]))
     }
 
-    /// Lists the handlers in the order of their first reports. `view` is the state before the step.
-    pub(super) fn add_rules(&mut self, paper: &'static Paper, evaluations: &[Evaluation], view: &View) {
+    /// Lists the handlers in the order of their first reports. `view` is the state before the step, and `after` the state
+    /// after it.
+    pub(super) fn add_rules(&mut self, paper: &'static Paper, evaluations: &[Evaluation], view: &View, after: &View) {
         for evaluation in evaluations {
             let has_rule = |handler: &&Handler| handler.rules.iter().any(|rule| rule.describes(evaluation));
             let Some(handler) = paper.handlers.iter().find(has_rule) else {
@@ -95,7 +115,7 @@ impl Step {
                 continue;
             }
             for rule in &handler.rules {
-                self.add_rule(handler, rule, evaluations, view);
+                self.add_rule(handler, rule, evaluations, view, after);
             }
         }
     }
@@ -106,6 +126,7 @@ impl Step {
         rule: &'static PaperRule,
         evaluations: &[Evaluation],
         view: &View,
+        after: &View,
     ) {
         if !rule.is_extension && !evaluations.iter().any(|evaluation| evaluation.rule == rule.name) {
             self.rules.push(RuleRow::unreached(handler, rule));
@@ -113,7 +134,8 @@ impl Step {
         let first_row = self.rules.len();
         for evaluation in evaluations.iter().filter(|evaluation| rule.describes(evaluation)) {
             let outcome = Some(evaluation.outcome);
-            let values = rule.format_values(evaluation);
+            // A replica stores a batch in the step that accepts it.
+            let values = rule.format_values(evaluation, after);
             let same_outcome_rows = || self.rules.iter().skip(first_row).filter(|row| row.outcome == outcome);
             if same_outcome_rows().any(|row| row.values == values) {
                 continue;
@@ -156,7 +178,7 @@ impl Step {
                 }
                 if includes_node(&highlight.votes, *node) && !compared.voters.contains(node) {
                     compared.voters.push(*node);
-                    compared.phase = &highlight.phase;
+                    compared.phase = highlight.phase;
                     compared.sequence = numeric_operand(&highlight.sequence);
                 }
             }

@@ -5,6 +5,7 @@ use quorumscope_core::types::LogIndex;
 use quorumscope_core::wire::{Frame, RecordBatch};
 
 use super::*;
+use crate::presentation::view_model::{Standing, VotePhase};
 use crate::scenario::{Run, Scenario};
 use crate::trace::{self, Header};
 
@@ -63,8 +64,31 @@ fn prepared_quorum_names_its_voters() {
     let (_, steps) = timeline_and_steps(recorded_run("pbft", ""));
     let (step, row) = first_hit(&steps, "prepared.quorum");
     assert_eq!(values_before_and_after(step, "s1 prepared"), ["false", "true"]);
-    assert_eq!((row.compared.phase, row.compared.sequence), ("prepare", Some(1)));
+    assert_eq!((row.compared.phase, row.compared.sequence), (Some(VotePhase::Prepare), Some(1)));
     assert!(row.compared.voters.iter().any(|voter| Some(Endpoint::Node(*voter)) == step.input.sender));
+}
+
+#[test]
+fn debugger_counts_and_names_as_the_tally_does() {
+    let (mut timeline, steps) = timeline_and_steps(recorded_run("pbft", ""));
+    let mut compared_rows = 0;
+    for step in &steps {
+        for row in step.rules.iter().filter(|row| row.outcome.is_some()) {
+            assert!(!row.values.contains("n = "), "a sequence number looks like a node: {}", row.values);
+            let view = timeline.view_at(step.after);
+            let Some(tally) = view_model::tally(view, step.node, row.compared.topic(), false) else { continue };
+            if row.rule.name == "prepare.log" && !matches!(tally.standing, Standing::Waiting(_)) {
+                assert!(row.values.contains(&format!("({})", tally.subject)), "{}", row.values);
+            }
+            if ["prepared.quorum", "committed.quorum"].contains(&row.rule.name.as_str()) {
+                let seats = tally.rows.iter().find(|seats| seats.phase == row.compared.phase).expect("a row");
+                assert!(row.values.contains(&format!("{} of {}", seats.count(), seats.needed)), "{}", row.values);
+                assert!(seats.seats.iter().all(|(voter, seat)| seat.counts() == row.compared.voters.contains(voter)));
+                compared_rows += 1;
+            }
+        }
+    }
+    assert!(compared_rows > 10, "{compared_rows}");
 }
 
 #[test]

@@ -1,9 +1,8 @@
-//! The vote board, which shows the votes that each node has received.
+//! The board, which shows the votes of all nodes side by side.
 //!
-//! A protocol uses one of three protocol-independent layouts: a [`Grid`] per replica, one [`Tree`] of blocks, or one
-//! [`Table`] of nodes and log positions.
+//! A protocol uses one of three protocol-independent layouts: a [`Tally`](super::Tally) per replica, one [`Tree`] of
+//! blocks, or one [`Table`] of nodes and log positions.
 
-use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::{NodeId, Term};
 
 use crate::view::{Liveness, NodeView, View};
@@ -11,8 +10,8 @@ use crate::view::{Liveness, NodeView, View};
 /// The votes that the nodes have seen.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Board {
-    /// One grid per replica, in node order.
-    Grids(Vec<Grid>),
+    /// One tally per replica. The list has each replica with a description of its current activity, in node order.
+    Tallies(Vec<(NodeId, String)>),
     /// The block tree, merged from all replicas.
     Tree(Tree),
     /// Each node's value for each log position.
@@ -72,70 +71,6 @@ impl Cell {
     pub const COMPACTED: &'static str = "✓";
 }
 
-/// The votes that one replica has received.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Grid {
-    /// The replica.
-    pub node: NodeId,
-    /// Whether the replica is running.
-    pub up: bool,
-    /// The replica's current view.
-    pub term: Term,
-    /// A description of the replica's current activity.
-    pub description: String,
-    /// Whether the replica is a voter.
-    pub is_voter: bool,
-    /// The voters, one per row.
-    pub rows: Vec<NodeId>,
-    /// The items being voted on, oldest first.
-    pub groups: Vec<VoteGroup>,
-    /// The replica's oldest prepared certificate for a batch that it has not executed. It outlasts a view change.
-    pub certificate: Option<PreparedCertificate>,
-    /// The new-view message that began the replica's view, during the first few batches of that view.
-    pub new_view: Option<NewViewDisplay>,
-}
-
-/// A quorum's signed prepares for one batch (PBFT paper, §4.2).
-#[derive(Clone, Debug, PartialEq)]
-pub struct PreparedCertificate {
-    /// The sequence number, as in [`VoteGroup::label`].
-    pub label: String,
-    /// The batch's requests, as in [`VoteGroup::value`].
-    pub value: String,
-    /// The view in which the batch was prepared.
-    pub term: Term,
-    /// The signers.
-    pub signers: Vec<NodeId>,
-}
-
-/// The view-change messages inside a new-view message (PBFT paper, §4.4).
-#[derive(Clone, Debug, PartialEq)]
-pub struct NewViewDisplay {
-    /// The new view.
-    pub term: Term,
-    /// The sender of each view-change message, and its certificate with the highest sequence number.
-    pub view_changes: Vec<(NodeId, Option<PreparedCertificate>)>,
-}
-
-/// One item being voted on, such as a sequence number, with its voting phases.
-#[derive(Clone, Debug, PartialEq)]
-pub struct VoteGroup {
-    /// A short name for the item, the same on all replicas.
-    pub label: String,
-    /// A description of the item and its progress.
-    pub description: String,
-    /// The batch's requests in short form, such as `x=1` or `x=1 +2`. Empty if they are unknown.
-    pub value: String,
-    /// The digest of the item's batch, if known. Votes count per digest.
-    pub hash: Option<Hash256>,
-    /// The batch's letter (`A`, `B`), if running replicas hold conflicting batches at this position.
-    pub batch: Option<char>,
-    /// The item's progress.
-    pub progress: VoteProgress,
-    /// The voting phases.
-    pub columns: Vec<VoteColumn>,
-}
-
 /// The progress of a vote at one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteProgress {
@@ -145,62 +80,6 @@ pub enum VoteProgress {
     Partial,
     /// The decision is final.
     Done,
-}
-
-/// The votes of one phase.
-#[derive(Clone, Debug, PartialEq)]
-pub struct VoteColumn {
-    /// An abbreviation of one or two letters.
-    pub letter: &'static str,
-    /// The phase's name in the paper.
-    pub name: &'static str,
-    /// `name` without its explanation, if it has one.
-    pub short_name: &'static str,
-    /// One mark per row.
-    pub marks: Vec<VoteMark>,
-    /// The number of votes in a quorum.
-    pub needed: u32,
-    /// Whether the phase has reached a quorum.
-    pub has_quorum: bool,
-}
-
-impl VoteColumn {
-    /// Creates a column in which only the voters in `senders` have voted.
-    pub(crate) fn from_senders(
-        letter: &'static str,
-        name: &'static str,
-        voters: &[NodeId],
-        senders: &[NodeId],
-        needed: u32,
-    ) -> Self {
-        let marks = voters.iter().map(received_from(senders)).collect();
-        let has_quorum = voters.iter().filter(|voter| senders.contains(voter)).count() >= needed as usize;
-        Self { letter, name, short_name: name, marks, needed, has_quorum }
-    }
-
-    /// The number of votes received.
-    #[must_use]
-    pub fn received(&self) -> usize {
-        self.marks.iter().filter(|mark| matches!(mark, VoteMark::Received | VoteMark::CarriedOver)).count()
-    }
-}
-
-/// The status of one voter's vote in one phase.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VoteMark {
-    /// No vote is expected.
-    NotExpected,
-    /// The vote is expected and has not arrived.
-    Awaited,
-    /// The vote has arrived.
-    Received,
-    /// The voter's vote in the previous phase also counts for this one.
-    CarriedOver,
-}
-
-/// Marks the voters in `senders` as `Received`, and all others as `Awaited`.
-pub(crate) fn received_from(senders: &[NodeId]) -> impl Fn(&NodeId) -> VoteMark {
-    |voter| if senders.contains(voter) { VoteMark::Received } else { VoteMark::Awaited }
 }
 
 /// The tree of all blocks that any running replica knows.

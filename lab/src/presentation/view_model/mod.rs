@@ -2,7 +2,8 @@
 //!
 //! Messages, roles, entries and outcomes get a shape, a letter, a symbol and text, so colour is never the only
 //! difference. The web UI decides layout, colours and animation. Read `kinds` for the shapes of messages, `messages`
-//! for their contents, and `nodes`, `entries` and `outcomes` for the rest. Then read `explanation`, which covers events
+//! for their contents, and `nodes`, `entries` and `outcomes` for the rest. `tally` has the votes that a node
+//! has counted. Then read `explanation`, which covers events
 //! and their rules.
 
 mod board;
@@ -12,11 +13,15 @@ mod conflict;
 mod contents;
 mod entries;
 pub(crate) mod kinds;
+mod log_notes;
 mod messages;
+mod new_view;
 mod nodes;
 mod outcomes;
 mod replication;
-mod tallies;
+mod tally;
+#[cfg(test)]
+mod tally_tests;
 #[cfg(test)]
 mod tests;
 mod threat;
@@ -24,11 +29,9 @@ mod verdict;
 mod vote_tag;
 
 pub use super::present::peer_message_display;
-pub use board::{
-    Block, Board, Cell, CommitChain, Grid, Heading, NewViewDisplay, PreparedCertificate, Row, Table, Tree, VoteColumn,
-    VoteGroup, VoteMark, VoteProgress, board, board_name,
-};
-pub(crate) use board::{is_running, received_from};
+pub use crate::protocols::pbft::tally::status_tally as pbft_status_tally;
+pub(crate) use board::is_running;
+pub use board::{Block, Board, Cell, CommitChain, Heading, Row, Table, Tree, VoteProgress, board, board_name};
 pub use conflict::{Conflict, ConflictSide, first_conflict};
 pub use contents::{
     LogSlot, MessageLabel, NodeLog, NodeSet, RequestStatus, ShownValue, client_name, log_tails, message_label,
@@ -38,7 +41,9 @@ pub(crate) use contents::{MessageContext, newest_command_holders};
 pub(crate) use entries::truncate_label;
 pub use entries::{EntryClass, EntryDisplay, entry_display};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
+pub use log_notes::{LogNote, log_note_legend, log_notes};
 pub use messages::message_display;
+pub use new_view::{NewViewTable, Report, ReportColumn, new_view_table};
 pub use nodes::{
     ByzantineVoters, RingStyle, RoleDisplay, available_attacks, bare_role, byzantine_voters, member_status_label,
     membership_label, possible_victims, role_display, short_role, status_label, targeted_endpoints, term_label,
@@ -47,7 +52,8 @@ pub use nodes::{
 pub(crate) use outcomes::outcome_phrase;
 pub use outcomes::{OutcomeDisplay, operation_status, outcome_display};
 pub use replication::carried_entries;
-pub use tallies::{Tally, tallies, tally_legend};
+pub(crate) use tally::TallyContext;
+pub use tally::{Seat, SeatRow, Standing, Tally, Topic, VotePhase, tally};
 pub use threat::{THREAT_STEPS, ThreatDisplay, threat_display};
 pub use verdict::{ConvictionDisplay, conviction_display};
 pub use vote_tag::{VoteTag, VoteTags};

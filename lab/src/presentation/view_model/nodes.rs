@@ -35,8 +35,6 @@ pub enum RingStyle {
 pub struct RoleDisplay {
     /// The outline style.
     pub ring: RingStyle,
-    /// Whether votes are shown as dots.
-    pub votes: bool,
     /// The label, such as `leader` or `crashed`.
     pub text: &'static str,
 }
@@ -56,7 +54,6 @@ impl RoleDisplay {
 /// Builds the display data for a node with this role and liveness.
 #[must_use]
 pub fn role_display(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleDisplay {
-    let votes = matches!(role, Role::PreCandidate | Role::Candidate);
     let ring = match role {
         Role::Follower => RingStyle::Plain,
         Role::PreCandidate | Role::Candidate => RingStyle::Dashed,
@@ -64,11 +61,11 @@ pub fn role_display(protocol: ProtocolName, liveness: Liveness, role: Role) -> R
         Role::Learner | Role::Observer | Role::Edge => RingStyle::Small,
     };
     match liveness {
-        Liveness::Up => RoleDisplay { ring, votes, text: (protocol.presentation().role_label)(role) },
-        Liveness::Paused => RoleDisplay { ring: RingStyle::Paused, votes, text: "paused" },
-        Liveness::Down => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "not started" },
-        Liveness::Crashed => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "crashed" },
-        Liveness::Halted => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "halted" },
+        Liveness::Up => RoleDisplay { ring, text: (protocol.presentation().role_label)(role) },
+        Liveness::Paused => RoleDisplay { ring: RingStyle::Paused, text: "paused" },
+        Liveness::Down => RoleDisplay { ring: RingStyle::Crossed, text: "not started" },
+        Liveness::Crashed => RoleDisplay { ring: RingStyle::Crossed, text: "crashed" },
+        Liveness::Halted => RoleDisplay { ring: RingStyle::Crossed, text: "halted" },
     }
 }
 

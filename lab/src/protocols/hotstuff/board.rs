@@ -74,7 +74,7 @@ fn matching_replicas(replicas: &[(NodeId, &ReplicaStatus)], predicate: &dyn Fn(&
 }
 
 /// The labels of a block's requests, from any replica that stores it.
-fn request_labels(view: &View, block: &BlockStatus) -> Vec<String> {
+pub(super) fn request_labels(view: &View, block: &BlockStatus) -> Vec<String> {
     if block.requests == 0 {
         return Vec::new();
     }

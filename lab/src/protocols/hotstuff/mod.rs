@@ -12,3 +12,4 @@ pub(crate) mod present;
 mod rival;
 pub mod setup;
 mod tail_fork;
+mod tally;

@@ -12,7 +12,7 @@ const VIEW: RoundKind = RoundKind {
     abbreviations: &["{term}"],
     phases: &["proposal", "vote", "QC", "timeout", "TC"],
     is_chained: true,
-    counted_phases: &[],
+    tallied: None,
 };
 
 // Indexes into `VIEW.phases`.

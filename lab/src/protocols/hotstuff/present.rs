@@ -2,7 +2,7 @@
 
 use quorumscope_core::rules::Rule;
 
-use super::{board, describe, picture};
+use super::{board, describe, picture, tally};
 use crate::presentation::describe::Rationale;
 use crate::presentation::present::Presentation;
 use crate::protocols::replica::present as shared;
@@ -15,6 +15,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     commit_rationale: describe::COMMIT,
     commit_rules: &[Rule::HotStuffQuorum, Rule::HotStuffConsecutiveViews],
     board: Some(("Blocks", board::block_tree)),
+    tally: tally::replica_tally,
     message_label: picture::message_label,
     accepted_entries: picture::accepted_entries,
     ..shared::BASE

@@ -2,7 +2,6 @@
 
 pub(crate) mod adapter;
 mod attacks;
-mod board;
 pub(crate) mod describe;
 mod explore;
 pub(crate) mod messages;
@@ -10,3 +9,4 @@ pub(crate) mod phases;
 mod picture;
 pub(crate) mod present;
 pub mod setup;
+mod tally;

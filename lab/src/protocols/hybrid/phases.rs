@@ -5,17 +5,17 @@ use quorumscope_core::protocols::hybrid::rounds::{Append, Mark, Message as TwoRo
 use quorumscope_core::types::{NodeId, Term};
 
 use super::messages::{INSTANCES_PER_ERA, OPENING_OFFSET, PBFT_OFFSET, TWO_ROUND_OFFSET};
-use crate::presentation::chart::{MessageRole, RoundKind};
+use crate::presentation::chart::{MessageRole, RoundKind, TalliedVotes};
 use crate::protocols::pbft::phases as pbft;
 use crate::protocols::replica::messages::request_keys;
 
 const BATCH: RoundKind = RoundKind {
     title: "Term {term}, sequence number {number}",
-    label: "s{number}",
+    label: "",
     abbreviations: &[],
     phases: &["append", "ack", "prepared", "name", "committed"],
     is_chained: false,
-    counted_phases: &[(ACK_PHASE, "prepared"), (CONFIRM_PHASE, "committed")],
+    tallied: Some(TalliedVotes::Batch),
 };
 
 // Indexes into `BATCH.phases`.
@@ -31,7 +31,7 @@ const TERM_CHANGE: RoundKind = RoundKind {
     abbreviations: &[],
     phases: &["ask", "vote", "new term"],
     is_chained: false,
-    counted_phases: &[],
+    tallied: None,
 };
 
 // Indexes into `TERM_CHANGE.phases`.

@@ -8,11 +8,12 @@ use quorumscope_core::record::{Body, Detail, Record};
 use quorumscope_core::rules::Rule;
 
 use super::messages::{INSTANCES_PER_ERA, OPENING_OFFSET, PBFT_OFFSET};
-use super::{board, picture};
+use super::{picture, tally};
 use crate::presentation::describe::Rationale;
 use crate::presentation::explanation::{Records, role};
 use crate::presentation::present::Presentation;
 use crate::presentation::view_model::{THREAT_STEPS, ThreatDisplay};
+use crate::protocols::pbft;
 use crate::protocols::replica::present as shared;
 use crate::text::text;
 use crate::view::{NodeView, View};
@@ -31,7 +32,9 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
         &[Rule::HybridPersistBeforeAck, Rule::HybridPersistBeforeVote, Rule::HybridPersistBeforeStop],
     ),
     commit_rules: &[Rule::HybridQuorum, Rule::HybridTwoRounds],
-    board: Some(("Votes", board::grids)),
+    board: Some(("Votes", tally::board)),
+    tally: tally::replica_tally,
+    new_view_table: pbft::new_view::table,
     threat: threat_display,
     role_cause: find_role_cause,
     message_label: picture::message_label,
@@ -44,7 +47,7 @@ const PERSISTENT_STATE: Rationale = Rationale(
     "Hybrid, 1, 2 and 4",
 );
 
-fn hybrid_status(node: &NodeView) -> Option<&ReplicaStatus> {
+pub(super) fn hybrid_status(node: &NodeView) -> Option<&ReplicaStatus> {
     if let Detail::Hybrid(replica) = node.status.detail.as_deref()? { Some(replica) } else { None }
 }
 

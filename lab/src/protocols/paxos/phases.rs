@@ -19,7 +19,7 @@ const BALLOT: RoundKind = RoundKind {
     abbreviations: &[],
     phases: PHASES,
     is_chained: true,
-    counted_phases: &[],
+    tallied: None,
 };
 
 const INSTANCE: RoundKind = RoundKind { title: "Ballot {term}.{owner}, instance {number}", ..BALLOT };

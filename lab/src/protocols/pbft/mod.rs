@@ -2,15 +2,16 @@
 
 pub(crate) mod adapter;
 mod attacks;
-pub(super) mod board;
-mod certificates;
+pub(crate) mod batches;
 pub(crate) mod describe;
 mod explore;
 pub(crate) mod messages;
+pub(super) mod new_view;
 #[cfg(test)]
 mod paper_tests;
 pub(crate) mod phases;
 pub(crate) mod picture;
 pub(crate) mod present;
 pub mod setup;
+pub(crate) mod tally;
 pub(crate) mod variables;

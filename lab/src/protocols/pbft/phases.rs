@@ -3,16 +3,16 @@
 use quorumscope_core::protocols::pbft::{Message, VoteTarget};
 use quorumscope_core::types::NodeId;
 
-use crate::presentation::chart::{MessageRole, RoundKey, RoundKind};
+use crate::presentation::chart::{MessageRole, RoundKey, RoundKind, TalliedVotes};
 use crate::protocols::replica::messages::request_keys;
 
 const NORMAL_CASE: RoundKind = RoundKind {
     title: "View {term}, sequence number {number}",
-    label: "s{number}",
+    label: "",
     abbreviations: &[],
     phases: &["pre-prepare", "prepare", "commit"],
     is_chained: false,
-    counted_phases: &[(PREPARE_PHASE, "prepared"), (COMMIT_PHASE, "committed")],
+    tallied: Some(TalliedVotes::Batch),
 };
 
 // Indexes into `NORMAL_CASE.phases`.
@@ -22,11 +22,11 @@ const COMMIT_PHASE: usize = 2;
 
 const VIEW_CHANGE: RoundKind = RoundKind {
     title: "Change to view {term}",
-    label: "view {term}",
+    label: "",
     abbreviations: &[],
     phases: &["view-change", "new-view"],
     is_chained: false,
-    counted_phases: &[(VIEW_CHANGE_PHASE, "quorum")],
+    tallied: Some(TalliedVotes::ViewChange),
 };
 
 // Indexes into `VIEW_CHANGE.phases`.

@@ -3,7 +3,7 @@
 use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;
 
-use super::{board, describe, messages, picture};
+use super::{describe, messages, new_view, picture, tally};
 use crate::presentation::describe::Rationale;
 use crate::presentation::present::Presentation;
 use crate::presentation::view_model::VoteTag;
@@ -25,7 +25,9 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     ),
     commit_rationale: describe::COMMITTED,
     commit_rules: &[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared],
-    board: Some(("Votes", board::grids)),
+    board: Some(("Votes", tally::board)),
+    tally: tally::replica_tally,
+    new_view_table: new_view::table,
     vote_tags,
     message_label: picture::message_label,
     accepted_entries: picture::accepted_entries,

@@ -4,12 +4,13 @@ use quorumscope_core::protocol::Operand;
 use quorumscope_core::protocols::pbft::Phase;
 use quorumscope_core::record::Detail;
 
+use crate::presentation::paper::format_operand;
 use crate::text::{TemplateValue, text};
-use crate::view::NodeView;
+use crate::view::{NodeView, View};
 
 pub(crate) const PAPER: &str = include_str!("paper.toml");
 
-pub(crate) fn list_variables(node: &NodeView) -> Vec<(String, String)> {
+pub(crate) fn list_variables(view: &View, node: &NodeView) -> Vec<(String, String)> {
     let Some(replica) = node.status.detail.as_deref().and_then(Detail::pbft) else { return Vec::new() };
     let mode = match replica.phase {
         Phase::Normal => "normal case",
@@ -29,7 +30,7 @@ pub(crate) fn list_variables(node: &NodeView) -> Vec<(String, String)> {
 
     for slot in &replica.slots {
         let slot_variable = |variable: &str| text!("s{sequence} {variable}", sequence = slot.sequence, variable);
-        add_variable(&slot_variable("digest d"), &Operand::from(slot.hash).to_string());
+        add_variable(&slot_variable("digest d"), &format_operand(Operand::from(slot.hash), view));
         add_variable(&slot_variable("pre-prepare, prepares"), &slot.prepares);
         add_variable(&slot_variable("prepared"), &slot.prepared);
         add_variable(&slot_variable("commits"), &slot.commits);

@@ -11,7 +11,7 @@ const ELECTION: RoundKind = RoundKind {
     abbreviations: &["{owner}", "{term}"],
     phases: &["PreVote", "response", "RequestVote", "vote"],
     is_chained: true,
-    counted_phases: &[],
+    tallied: None,
 };
 
 // Indexes into `ELECTION.phases`. A response takes the phase after that of its request.
@@ -24,7 +24,7 @@ const ENTRY: RoundKind = RoundKind {
     abbreviations: &[],
     phases: &["AppendEntries", "response"],
     is_chained: false,
-    counted_phases: &[],
+    tallied: None,
 };
 
 const CHUNK: RoundKind = RoundKind {
@@ -33,7 +33,7 @@ const CHUNK: RoundKind = RoundKind {
     abbreviations: &["{number}"],
     phases: &["InstallSnapshot", "response"],
     is_chained: true,
-    counted_phases: &[],
+    tallied: None,
 };
 
 // The index of the request in `ENTRY.phases` and `CHUNK.phases`.

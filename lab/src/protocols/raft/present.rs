@@ -1,10 +1,13 @@
 //! Display settings for Raft.
 
+use quorumscope_core::record::Role;
 use quorumscope_core::rules::Rule;
 
 use super::{explanation, picture, rationale, rounds};
 use crate::presentation::describe::Rationale;
 use crate::presentation::present::{Presentation, Sections};
+use crate::presentation::view_model::{Tally, TallyContext};
+use crate::text::text;
 use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
@@ -22,6 +25,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     commit_rules: &[Rule::MajorityQuorum, Rule::CommitOwnTermOnly],
     conflict_rationale: Rationale(rationale::CONFLICT.principle(), rationale::COMMIT.section()),
     commit_sentence: "Entry {entry} is committed: a majority has it on disk, and every later leader will have it.",
+    tally: candidate_tally,
     rejects_log,
     commit_support: explanation::commit_support,
     explain_committed: explanation::explain_committed,
@@ -31,6 +35,14 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     node_sets: picture::node_sets,
     ..Presentation::BASE
 };
+
+/// A pre-candidate asks about the next term without entering it (thesis, §9.6).
+fn candidate_tally(context: TallyContext<'_>) -> Option<Tally> {
+    let status = &context.node.status;
+    let (term, label) =
+        if status.role == Role::PreCandidate { (status.term.next(), "pre-votes") } else { (status.term, "votes") };
+    context.candidate_tally(text!("term {term}", term), label)
+}
 
 /// Whether the voter's log is more up-to-date (§5.4.1): the higher last term wins, then the longer log.
 fn rejects_log(voter: &NodeView, candidate: &NodeView) -> bool {

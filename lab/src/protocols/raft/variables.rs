@@ -1,14 +1,14 @@
 //! A Raft node's state under the names of Figure 2, for the debugger.
 
 use crate::text::{TemplateValue, text};
-use crate::view::NodeView;
+use crate::view::{NodeView, View};
 
 pub(crate) const PAPER: &str = include_str!("paper.toml");
 
 /// The number of entries at the end of a log whose terms are listed.
 const LISTED_ENTRIES: usize = 12;
 
-pub(crate) fn list_variables(node: &NodeView) -> Vec<(String, String)> {
+pub(crate) fn list_variables(_: &View, node: &NodeView) -> Vec<(String, String)> {
     let status = &node.status;
     let mut variables = Vec::new();
     let mut add_variable = |name: &str, value: &dyn TemplateValue| variables.push((name.into(), value.text()));

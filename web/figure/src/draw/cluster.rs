@@ -12,6 +12,7 @@ use super::card::Card;
 pub use super::details::Details;
 use super::labels::{LabelContent, NodeLabel};
 use super::log_tail::LogTailRows;
+use super::node_tallies::NodeTallies;
 use super::{card, client, failure, labels, node, node_set, violation};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
@@ -42,6 +43,7 @@ pub struct ClusterPicture {
     /// The optional elements to show.
     pub details: Details,
     pub(super) occupancy: Occupancy,
+    pub(super) tallies: NodeTallies,
     pub(super) cards: Vec<Card>,
     /// The routes of messages, which avoid the nodes' labels and logs.
     pub routes: Routes,
@@ -105,8 +107,11 @@ impl ClusterPicture {
         let violation = violation::draw(view, &layout, details, stale.as_ref(), &mut occupancy);
         let sets =
             if details.quorums { node_set::draw(view, &layout, details, &mut occupancy) } else { Layers::default() };
-        let boxes: Vec<Bounds> = labels.iter().filter_map(|label| label.bounds).collect();
+        let mut boxes: Vec<Bounds> = labels.iter().filter_map(|label| label.bounds).collect();
         let failures = failure::draw(view, &layout, &boxes, &mut occupancy);
+        let tallies = NodeTallies::new(view, &layout, details, weakened, &mut occupancy);
+        let tally_layers = tallies.layers();
+        boxes.extend(&tallies.boxes);
         let routes = Routes::new(boxes);
         Self {
             cards: card::draw_messages(view, &layout, &routes, details),
@@ -114,11 +119,12 @@ impl ClusterPicture {
             nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
             quorum_checks: layout.sides.iter().map(|side| sides::check_quorum(view, &side.nodes, weakened)).collect(),
             has_captions: details.commits || !weakened,
-            below: [sets.below, failures.below, violation.below].concat(),
-            above: [requests, sets.above, failures.above, violation.above].concat(),
+            below: [sets.below, tally_layers.below, failures.below, violation.below].concat(),
+            above: [requests, tally_layers.above, sets.above, failures.above, violation.above].concat(),
             layout,
             details,
             occupancy,
+            tallies,
         }
     }
 

@@ -25,10 +25,11 @@ impl ClusterPicture {
         ]
     }
 
-    /// Draws a tag on each node whose vote or entry the rule reads. The logs may be hidden, or show only their ends.
+    /// Draws a tag on each node whose vote or entry the rule reads, and marks their seats in the tally. The logs
+    /// may be hidden, or show only their ends.
     #[must_use]
     pub fn compared_tags(&self, view: &View, compared: &Compared) -> Vec<Shape> {
-        let mut tags = Vec::new();
+        let mut tags = self.tallies.compared_seats(compared);
         for (node, node_view) in view.nodes.iter() {
             let entries = compared.entries.iter().find(|entries| entries.node == *node);
             if let Some(ComparedEntries { first, last, .. }) = entries {
@@ -40,7 +41,7 @@ impl ClusterPicture {
                 };
                 tags.extend(self.draw_tag(*node, text, mark_colour(compared, *node), "compared-log"));
             } else if compared.voters.contains(node) {
-                let text = if compared.phase.is_empty() { "counted" } else { compared.phase };
+                let text = compared.phase.map_or("counted", Into::into);
                 tags.extend(self.draw_tag(*node, format!("✓ {text}"), ACCENT, "compared-vote"));
             }
         }

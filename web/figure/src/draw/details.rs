@@ -14,8 +14,10 @@ use crate::shape::colour::{SOFT, TERMS};
 pub struct Details {
     /// The term of each node, as a number and a hue. Without it, all terms have one hue.
     pub terms: bool,
-    /// Crowns, votes and role names. A node that is down is always marked as such.
+    /// Crowns and role names. A node that is down is always marked as such.
     pub roles: bool,
+    /// The votes that each node has counted, beside the node.
+    pub tallies: bool,
     /// The timers.
     pub timers: bool,
     /// A disk on each node that is writing.
@@ -52,6 +54,7 @@ impl Default for Details {
         Self {
             terms: true,
             roles: true,
+            tallies: true,
             timers: true,
             disks: true,
             clients: true,
@@ -77,6 +80,7 @@ impl Details {
         Self {
             terms: shows("terms"),
             roles: shows("roles"),
+            tallies: shows("roles"),
             timers: shows("timers"),
             disks: shows("disks"),
             clients: shows("clients"),

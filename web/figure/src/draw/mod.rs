@@ -22,21 +22,26 @@ mod log_tail;
 pub mod logs;
 pub mod message;
 pub mod names;
+mod new_view;
 pub mod node;
 mod node_set;
+mod node_tallies;
 mod ring;
 pub mod round;
+mod round_margin;
 #[cfg(test)]
 mod round_tests;
 mod svg;
 pub mod tab;
 mod tally;
+mod tally_board;
+#[cfg(test)]
+mod tally_tests;
 mod text_fit;
 mod theme;
 mod timers;
 pub mod traffic;
 mod violation;
-mod vote_rows;
 pub mod wording;
 
 use quorumscope_core::types::{NodeId, Time};
@@ -245,9 +250,9 @@ impl FrameData<'_> {
                 let cursor = if options.window.is_none() { Some(time) } else { None };
                 lanes::draw(view, self.lanes, &layout, cursor)
             }
-            Panel::Round => round::draw(view, self.chart, size, 0.0, time, options.pace),
+            Panel::Round => round::draw(view, self.chart, size, 0.0, time, options.pace, self.ring_inputs.weakened),
             Panel::Timers => timers::draw(view, size, time, self.ring_inputs.details),
-            Panel::Board => board::within(view, size, None),
+            Panel::Board => board::within(view, size, self.ring_inputs.weakened, None),
         }
     }
 }

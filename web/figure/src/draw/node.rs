@@ -10,7 +10,7 @@ use super::cluster::{Details, Highlights};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Layout, MIN_RADIUS, RIM_WIDTH};
-use crate::scene::ring::{NodeShape, VoteDot, status_name};
+use crate::scene::ring::{NodeShape, status_name};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, MUTED, SOFT, SURFACE, TERMS};
 use crate::shape::{Colour, Font, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
@@ -181,9 +181,6 @@ fn draw_interior(
     if let Some(icon) = role_icon(ring, shape.membership, icon_position, radius, colour) {
         shapes.push(icon);
     }
-    if ring == RingStyle::Dashed {
-        shapes.extend(vote_dots(&shape.votes, radius, colour));
-    }
     shapes
 }
 
@@ -201,27 +198,6 @@ fn role_icon(ring: RingStyle, membership: MemberStatus, position: Point, radius:
             Some(Shape::glyph(glyph::EYE, position, radius / 32.0, stroke(colour, 1.5)))
         }
         RingStyle::Plain | RingStyle::Dashed | RingStyle::Small => None,
-    }
-}
-
-/// Draws one dot per voter along the top of the node.
-fn vote_dots(votes: &[VoteDot], radius: f64, colour: Colour) -> impl Iterator<Item = Shape> {
-    let angle_step = (2.4 / votes.len() as f64).min(0.4);
-    let first_angle = -core::f64::consts::FRAC_PI_2 - angle_step * (votes.len() as f64 - 1.0) / 2.0;
-    let dot_radius = radius * angle_step * 0.27;
-    votes.iter().enumerate().map(move |(index, vote)| {
-        let center = CENTER.polar(first_angle + angle_step * index as f64, radius * 0.76);
-        vote_dot(vote, center, dot_radius, colour)
-    })
-}
-
-fn vote_dot(vote: &VoteDot, center: Point, radius: f64, colour: Colour) -> Shape {
-    let dot = |paint: Paint| Shape::circle(center, radius, paint.stroke(colour, 1.2));
-    match vote {
-        VoteDot::Granted => dot(fill(colour)).class("vote have"),
-        VoteDot::InFlight => dot(tint(colour, 0.4)).class("vote coming"),
-        VoteDot::Open => dot(fill(BACKGROUND)).class("vote"),
-        VoteDot::Rejected => Shape::path(glyph::cross(center, radius * 0.8), stroke(MUTED, 1.4)).class("vote rejected"),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Draws a round as in the papers: a lane for each client and node, and an equal-width column for each phase.
 //!
 //! Every arrow spans its column, regardless of the message's latency. [`static_layer`] draws the whole round faintly,
-//! and [`progress_layer`] overlays the part up to the cursor. `tally` adds each node's vote counts. Shapes that reveal
+//! and [`progress_layer`] overlays the part up to the cursor. `round_margin` adds each node's tally. Shapes that reveal
 //! future events have the class `ahead`, so that a lesson can hide them.
 
 use quorumscope_core::record::{DropReason, Endpoint};
@@ -14,7 +14,7 @@ use quorumscope_lab::view::View;
 
 use super::lanes::{colour as term_colour, selectable_message};
 use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, shrink_to_fit};
-use super::{names, tally, wording};
+use super::{names, round_margin, wording};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, Size};
@@ -30,19 +30,21 @@ const LOST_SHARE: f64 = 0.58;
 /// Above this number of messages, a column uses thinner arrows, so that they stay distinguishable.
 const CROWDED_COLUMN: usize = 30;
 
-/// Draws the whole round, leaving `reserved` pixels free to the right of the title.
+/// Draws the whole round, leaving `reserved` pixels free to the right of the title. `weakened` means that quorums are one
+/// vote too small.
 #[must_use]
-pub fn draw(view: &View, chart: &Chart, size: Size, reserved: f64, time: Micros, pace: Pace) -> Vec<Shape> {
+pub fn draw(view: &View, chart: &Chart, size: Size, reserved: f64, time: Micros, pace: Pace, weakened: bool) -> Vec<Shape> {
     let layout = RoundLayout::new(size, reserved, view, chart, time);
     let mut shapes = static_layer(chart, &layout, None);
     shapes.extend(progress_layer(chart, &layout, time, pace));
-    shapes.extend(state_layer(view, chart, &layout, None));
+    shapes.extend(state_layer(view, chart, &layout, None, weakened, None));
     shapes
 }
 
-/// Draws the parts that depend on `view`: the lane names and each node's vote tally.
+/// Draws the parts that depend on `view`: the lane names and each node's tally, in which the votes in
+/// `compared` are marked.
 #[must_use]
-pub fn state_layer(view: &View, chart: &Chart, layout: &RoundLayout, selection: Option<Selection>) -> Vec<Shape> {
+pub fn state_layer(view: &View, chart: &Chart, layout: &RoundLayout, selection: Option<Selection>, weakened: bool, compared: Option<&Compared>) -> Vec<Shape> {
     let mut shapes = names::draw(view, &layout.frame, selection.and_then(Selection::node));
     for (id, _) in view.nodes.iter().filter(|(_, node)| node.is_byzantine) {
         let Some(y) = layout.frame.y(Endpoint::Node(*id)) else { continue };
@@ -51,7 +53,7 @@ pub fn state_layer(view: &View, chart: &Chart, layout: &RoundLayout, selection: 
         shapes
             .push(Shape::line(from, to, stroke(BAD, 1.8).dashed(7.0, 5.0)).on_layer(Layer::Background).class("future"));
     }
-    shapes.extend(tally::draw(view, chart, layout));
+    shapes.extend(round_margin::draw(view, chart, layout, weakened, compared));
     shapes
 }
 
@@ -88,30 +90,6 @@ pub fn static_layer(chart: &Chart, layout: &RoundLayout, selection: Option<Selec
         Shape::group(background).on_layer(Layer::Background),
         Shape::group(arrows).class("ahead").on_layer(Layer::Background),
     ]
-}
-
-/// Emphasizes the messages whose votes a rule has counted.
-#[must_use]
-pub fn counted_votes(chart: &Chart, layout: &RoundLayout, compared: &Compared) -> Vec<Shape> {
-    let vote_tags = VoteTags::from_messages(chart.flights().map(|flight| &flight.display));
-    let mut shapes = Vec::new();
-    for (index, column) in layout.columns(chart) {
-        let is_phase = column.phase.replace('-', " ") == compared.phase.replace('-', " ");
-        for flight in &column.flights {
-            let is_to_node = flight.to == Endpoint::Node(compared.node);
-            let is_from_voter = matches!(flight.from, Endpoint::Node(voter) if compared.voters.contains(&voter));
-            let is_same_sequence = flight.display.vote_tag.as_ref().map(|tag| tag.number) == compared.sequence;
-            let is_counted = is_phase && is_to_node && is_from_voter && is_same_sequence;
-            if is_counted
-                && let Some(arrow) = Arrow::new(flight, layout, index, &vote_tags)
-                && !arrow.is_lost
-            {
-                let band = Shape::line(arrow.from, arrow.to, stroke(ACCENT, 10.0).opacity(0.3));
-                shapes.push(band.class("tag").test("compared-vote"));
-            }
-        }
-    }
-    shapes
 }
 
 fn column_colour(column: &PhaseColumn) -> Colour {

@@ -10,12 +10,13 @@ use core::f64::consts::TAU;
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_lab::presentation::members::MemberStatus;
-pub use quorumscope_lab::presentation::view_model::RingStyle;
+pub use quorumscope_lab::presentation::view_model::{RingStyle, Tally, pbft_status_tally};
 use quorumscope_lab::presentation::view_model::{RoleDisplay, ShownValue};
 use quorumscope_lab::view::Liveness;
 
 use super::cell::{CELL_HEIGHT, CellStyle, EntryStage};
 use super::cluster::{Details, Highlights};
+use super::tally::{Form, TallyStyle};
 use super::text_fit::label;
 use super::{FrameOptions, Theme, client, node, still_image, wording};
 use crate::scene::geometry::{Point, sin};
@@ -35,6 +36,8 @@ const NAME_SIZE: f64 = 14.0;
 /// The space of a node with its name, in pixels.
 const NODE_WIDTH: f64 = 94.0;
 const NODE_HEIGHT: f64 = 94.0;
+/// The space that the ring leaves in each upper corner, in pixels.
+const CORNER_SIZE: Size = Size { width: 120.0, height: 45.0 };
 
 /// A node that the tab knows of.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +73,8 @@ pub struct KnownCluster {
     pub term_word: &'static str,
     /// Whether the protocol is Byzantine, and therefore works in view 0.
     pub is_bft: bool,
+    /// The votes that the tab has counted.
+    pub tally: Option<Tally>,
 }
 
 /// An entry in the tab's log.
@@ -103,6 +108,7 @@ impl KnownCluster {
         if self.own.role.is_some() {
             self.own.role = Some((RingStyle::Crossed, "crashed"));
         }
+        self.tally = None;
         for peer in &mut self.peers {
             peer.role = None;
             peer.is_cut_off = false;
@@ -127,8 +133,20 @@ impl KnownCluster {
                 links.push(Shape::path(glyph::cross(cross, 5.0), stroke(BAD, 2.4)));
             }
         }
+        if let Some(tally) = &self.tally {
+            nodes.push(self.draw_tally(tally, own_position));
+        }
         let timer = node::timer(own_position, RADIUS, TERMS[self.hue() as usize], 1.0);
         (vec![timer, Shape::group(links), Shape::group(nodes)], max_y + RADIUS + RIM_WIDTH + NAME_SIZE)
+    }
+
+    /// Draws the tally in the upper corner that is nearest to the tab's node.
+    fn draw_tally(&self, tally: &Tally, own_position: Point) -> Shape {
+        let style = TallyStyle { form: Form::Full, font_size: FONT_SIZE, colour: TERMS[self.hue() as usize] };
+        let style = style.fitted(tally, CORNER_SIZE);
+        let is_right = own_position.x > WIDTH / 2.0 + 1.0;
+        let left = if is_right { WIDTH - 1.0 - style.size(tally).width } else { 1.0 };
+        style.draw(self.own.id, tally, Point::new(left, 1.0))
     }
 
     fn hue(&self) -> u64 {
@@ -191,7 +209,7 @@ impl KnownCluster {
             // `liveness` and `role` only become data attributes, which an SVG document omits.
             liveness: Liveness::Up,
             role: Role::Follower,
-            role_display: RoleDisplay { ring, votes: false, text },
+            role_display: RoleDisplay { ring, text },
             membership: MemberStatus::Voter,
             is_byzantine: known.is_byzantine,
             is_tab: false,
@@ -204,7 +222,6 @@ impl KnownCluster {
             term_label: term_label.clone(),
             short_term_label: term_label,
             notes: Vec::new(),
-            votes: Vec::new(),
             is_writing: false,
         };
         let space = Space { font_size: FONT_SIZE, ..Size { width: NODE_WIDTH, height: NODE_HEIGHT }.into() };
@@ -256,6 +273,8 @@ fn to_svg(shapes: Vec<Shape>, height: f64, description: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorumscope_core::membership::Membership;
+
     use super::*;
     use crate::draw::round_tests::{find_by_test_id, texts};
     use crate::shape::legibility_faults;
@@ -271,6 +290,7 @@ mod tests {
             is_convicted: false,
             is_cut_off: false,
         };
+        let members = Membership { voters: (1..=voter_count).map(NodeId).collect(), ..Membership::default() };
         KnownCluster {
             own: KnownNode { name: "you".into(), role: Some((RingStyle::Plain, "follower")), ..node(own_id) },
             peers: (1..=voter_count).filter(|id| *id != own_id).map(node).collect(),
@@ -278,6 +298,7 @@ mod tests {
             term: Term(3),
             term_word: "term",
             is_bft: false,
+            tally: Some(Tally::of_candidate("term 3".into(), "votes", Term(3), &members, &[], false)),
         }
     }
 

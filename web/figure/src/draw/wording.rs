@@ -5,15 +5,13 @@ use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::presentation::lanes::{Flight, FlightEnd};
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::snapshots::SnapshotContents;
-use quorumscope_lab::presentation::view_model::{self, Cell, Glyph, MessageKind, ShownValue, Tally, VoteColumn};
+use quorumscope_lab::presentation::view_model::{self, Cell, Glyph, LogNote, MessageKind, NewViewTable, Report, ReportColumn, Seat, ShownValue, Standing, Tally};
 use quorumscope_lab::view::View;
 
 use crate::scene::geometry::FixedDecimal;
 
 pub(super) const NO_ROUND: &str = "No round near this time";
 pub(super) const REJECTED: &str = "rejected";
-pub(super) const VOTES_FROM: &str = "← voter";
-pub(super) const COUNTS_SHORT: &str = "from the previous phase";
 pub(super) const TWO_BATCHES: &str = "solid: batch A, dashed: batch B";
 
 pub(super) const INDEX: &str = "index";
@@ -34,17 +32,9 @@ pub(super) const MATCH_INDEX: &str = "matchIndex";
 
 pub(super) const DOWN: &str = "not running";
 pub(super) const NOTHING: &str = "nothing has been proposed yet";
-pub(super) const RECEIVED: &str = "vote received";
-pub(super) const COUNTS: &str = "vote from the previous phase";
-pub(super) const AWAITED: &str = "not received";
-pub(super) const SHORT_OF: &str = "2/3: two of three required votes";
-pub(super) const BATCHES: &str = "A, B: different batches for one sequence number";
-
-pub(super) const NO_VOTES: &str = "no votes yet";
-pub(super) const NO_CERTIFICATE: &str = "no certificate";
-pub(super) const CERTIFICATE: [&str; 2] = ["prepared certificate", "certificate"];
-pub(super) const DECIDED: [&str; 2] = ["✓ committed", "✓"];
-pub(super) const CONFLICT: [&str; 3] = ["≠ committed: conflict", "≠ conflict", "≠"];
+pub(super) const PROPOSAL_SEAT: &str = "the primary's pre-prepare";
+pub(super) const OTHER_VOTE_SEAT: &str = "≠ voted for another";
+pub(super) const WHAT_WAS_PREPARED: &str = "What was prepared?";
 
 pub(super) const TREE: &str = "Block tree";
 pub(super) const EMPTY: &str = "empty";
@@ -101,14 +91,15 @@ pub(super) fn term_comparison(term_word: &str, follower_term: Option<Term>, lead
     format!("{} {sign} {}", short_term(term_word, follower_term), short_term(term_word, leader_term))
 }
 
-/// The accessible name of a tally below a log.
-pub(super) fn log_tally(tally: &Tally) -> String {
-    let mut text = format!("{}: ", tally.title);
-    for (name, is_counted) in &tally.items {
-        text += name;
-        text += if *is_counted { " ✓, " } else { ", " };
+/// The accessible name of a note below a log.
+pub(super) fn log_note(note: &LogNote) -> String {
+    let mut text = format!("{}: ", note.title);
+    let seats = note.seats.iter().map(|(voter, seat)| (voter.to_string(), seat.counts()));
+    for (name, is_counted) in seats.chain(note.slots.iter().cloned()) {
+        text += &name;
+        text += if is_counted { " ✓, " } else { ", " };
     }
-    text += &tally.result;
+    text += &note.result;
     text.trim_end_matches(", ").into()
 }
 
@@ -124,11 +115,6 @@ pub(super) fn message_count(sent: usize, lost: usize) -> [String; 2] {
     }
 }
 
-/// Describes a node's votes in one phase: `reached` once it has a quorum, otherwise the vote count.
-pub(super) fn tally(phase: &str, reached: &str, column: &VoteColumn) -> String {
-    if column.has_quorum { format!("✓ {reached}") } else { format!("{phase} {}", of(column)) }
-}
-
 /// Describes how many matching replies a client has received.
 pub(super) fn replies(matching: u32, needed: u32) -> String {
     if matching < needed {
@@ -142,33 +128,76 @@ pub(super) fn instance(label: &str) -> String {
     format!("instance {label}")
 }
 
-/// The votes received out of those needed, or a check mark for a quorum.
-pub(super) fn of(column: &VoteColumn) -> String {
-    let vote_count = column.received();
-    let needed = column.needed as usize;
-    if !column.has_quorum {
-        format!("{}/{needed}", vote_count.min(needed))
-    } else if vote_count < needed {
-        // The node is past this phase without these votes: they belong to an earlier view, or a rule is off.
-        "–".into()
-    } else {
-        format!("✓{vote_count}")
+/// The result of a tally so far.
+pub(super) fn standing(standing: Standing) -> String {
+    match standing {
+        Standing::Short { has, needs, .. } => format!("has {has}, needs {needs}"),
+        Standing::Waiting(reason) => reason.into(),
+        Standing::Reached(state) => format!("✓ {state}"),
+        Standing::Conflict => "≠ committed".into(),
     }
 }
 
-/// The accessible description of one column of a vote grid.
-pub(super) fn aria_label(column: &VoteColumn, nodes: &[NodeId]) -> String {
-    let nodes = if nodes.is_empty() { "nobody".into() } else { node_list(nodes) };
-    let suffix = if column.has_quorum { ", quorum reached" } else { "" };
-    format!("{}: received from {nodes}; {} needed{suffix}", column.name, column.needed)
+/// The accessible name and the tooltip of a tally.
+pub(super) fn describe_tally(node: NodeId, tally: &Tally) -> String {
+    let mut text = format!("{node} on {}: {}", tally.subject, standing(tally.standing));
+    for row in &tally.rows {
+        text += &format!(". {}: {} of {}", row.label, row.count(), row.needed);
+        for (voter, seat) in &row.seats {
+            let remark = match seat {
+                Seat::Empty => continue,
+                Seat::Vote => "",
+                Seat::InFlight => " (in flight)",
+                Seat::Proposal => " (pre-prepare)",
+                Seat::OtherVote => " (for another request)",
+                Seat::Rejection => " (rejected)",
+            };
+            text += &format!(", {voter}{remark}");
+        }
+    }
+    text
 }
 
-pub(super) fn batch(words: &str, letter: char) -> String {
-    format!("{words}, conflicting batch {letter}")
+/// The heading of a column in the table of a new view: `s15` or `s1–14`.
+pub(super) fn sequences(ReportColumn { first, last, .. }: &ReportColumn) -> String {
+    if first == last { first.to_string() } else { format!("{first}–{}", last.0) }
 }
 
-pub(super) fn grid(node: NodeId) -> String {
-    format!("Votes received by {node}")
+/// A replica's report in `column`. It names its view if that decides between different batches.
+pub(super) fn report(column: &ReportColumn, report: &Report) -> String {
+    let length = column.last.0 - column.first.0 + 1;
+    match report {
+        Report::Nothing => "none".into(),
+        Report::Batch { label, term } => {
+            let is_rival = |other: &Report| matches!(other, Report::Batch { label: rival, .. } if rival != label);
+            let is_contested = column.reports.iter().any(is_rival);
+            if is_contested { format!("{} {label}", short_term("view", *term)) } else { label.clone() }
+        }
+        Report::Matching { count, .. } if *count == length => format!("all {count}"),
+        Report::Matching { count, .. } => format!("{count} of {length}"),
+    }
+}
+
+/// The primary's proposal in `column`.
+pub(super) fn proposal(column: &ReportColumn) -> String {
+    match &column.proposal {
+        Report::Nothing => "free".into(),
+        Report::Batch { label, .. } => label.clone(),
+        Report::Matching { .. } => report(column, &column.proposal),
+    }
+}
+
+/// The accessible name and the tooltip of the table of a new view.
+pub(super) fn describe_new_view(table: &NewViewTable) -> String {
+    let mut text = String::from(WHAT_WAS_PREPARED);
+    for column in &table.columns {
+        text += &format!(" {}:", sequences(column));
+        for (reporter, cell) in table.reporters.iter().zip(&column.reports) {
+            text += &format!(" {reporter} reports {},", report(column, cell));
+        }
+        text += &format!(" so in {}: {}.", term("view", table.term), proposal(column));
+    }
+    text
 }
 
 /// Describes a subset of `total` nodes: `at all`, `at n1, n2` or `at 3 of 5`.
@@ -270,16 +299,6 @@ pub(super) fn describe_snapshot(last_index: LogIndex, base: LogIndex, state: Opt
     let state = state.and_then(|state| snapshot_states(state).next()).unwrap_or_else(|| "contents not known".into());
     let log = if base == LogIndex::ZERO { "no entry".into() } else { entries_up_to(base) };
     format!("snapshot of {}: {state}; the log has discarded {log}", entries_up_to(last_index))
-}
-
-/// The heading of the view-change messages inside a new-view message.
-pub(super) fn new_view(view: Term) -> [String; 2] {
-    let view = view.within_instance().0;
-    [format!("View {view} began with these view-change messages:"), format!("View-change messages for view {view}:")]
-}
-
-pub(super) fn signed(nodes: &[NodeId]) -> String {
-    format!("signed by {}", node_list(nodes))
 }
 
 pub(super) fn transfer_progress(offset: u64, total: u64) -> [String; 3] {

@@ -94,16 +94,21 @@ impl PageDisplay {
         if let Some(name) = table_name {
             panel_names.push(name);
         }
+        // A lesson that selects nothing uses the laboratory's defaults.
+        let mut details = Details::for_lesson(|name| {
+            shows(name) || (names.is_empty() && !["values", "entries", "quorums"].contains(&name))
+        });
+        // The board of these protocols has the tallies already.
+        if below == Some(Panel::Board) && matches!(protocol, ProtocolName::Pbft | ProtocolName::Hybrid) {
+            details.tallies = false;
+        }
         Ok(Self {
             picture: picture.unwrap_or(Panel::Cluster),
             below,
             large,
             small,
             timeline: shows("timeline"),
-            // A lesson that selects nothing uses the laboratory's defaults.
-            details: Details::for_lesson(|name| {
-                shows(name) || (names.is_empty() && !["values", "entries", "quorums"].contains(&name))
-            }),
+            details,
             panels: panel_names.join(" "),
         })
     }

@@ -1,16 +1,9 @@
 //! The layout of a block tree.
 //!
 //! Each view has a column, in order. The chain to the newest certified block takes the first lane, and forks take the
-//! lanes below. This module also computes how many vote grids fit side by side.
+//! lanes below.
 
 use quorumscope_lab::presentation::view_model::{Block, Tree};
-
-/// The width of a vote grid cell, in pixels.
-pub const CELL: f64 = 21.0;
-/// The width of a vote grid's column of voter names, in pixels.
-pub const ROW_NAMES: f64 = 26.0;
-/// The gap between two column groups of a vote grid, in pixels.
-pub const GROUP_GAP: f64 = 10.0;
 
 /// The positions of the blocks of a tree.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,26 +12,6 @@ pub struct TreeLayout {
     pub positions: Vec<(usize, usize)>,
     /// The number of lanes in use.
     pub lane_count: usize,
-}
-
-/// The width that a grid needs for names and margins, in pixels.
-const GRID_OVERHEAD: f64 = ROW_NAMES + 14.0;
-
-/// The width needed to show `grid_count` vote grids in one row, including margins.
-#[must_use]
-pub fn width_of_row(grid_count: usize) -> f64 {
-    grid_count as f64 * (GRID_OVERHEAD + 3.0 * CELL + GROUP_GAP) + 25.0
-}
-
-/// How many grids fit side by side into `width`, and how many groups of three columns fit into each. Uses as few rows
-/// as possible, so that the whole board is visible without scrolling.
-#[must_use]
-pub fn grids_that_fit(width: f64, grid_count: usize) -> (usize, usize) {
-    let group_width = 3.0 * CELL + GROUP_GAP;
-    let max_per_row = ((width / (GRID_OVERHEAD + group_width)).floor() as usize).max(1);
-    let per_row = grid_count.div_ceil(grid_count.div_ceil(max_per_row).max(1)).max(1);
-    let groups = ((width / per_row as f64 - GRID_OVERHEAD) / group_width).floor().max(1.0) as usize;
-    (per_row, groups.min(8))
 }
 
 /// Assigns a column and a lane to each block.
@@ -132,14 +105,5 @@ mod tests {
         let tree =
             Tree { proof: None, blocks: vec![block(1, None, true), block(2, Some(0), false), block(2, Some(0), true)] };
         assert_eq!(lay_out_tree(&tree).positions, [(0, 0), (1, 1), (1, 0)]);
-    }
-
-    #[test]
-    fn grids_per_row_depend_on_width() {
-        assert_eq!(grids_that_fit(816.0, 4), (4, 2));
-        assert_eq!(grids_that_fit(616.0, 4), (4, 1));
-        assert_eq!(grids_that_fit(358.0, 4), (2, 1));
-        assert_eq!(grids_that_fit(700.0, 7), (4, 1));
-        assert_eq!(grids_that_fit(560.0, 2), (2, 3));
     }
 }

@@ -4,7 +4,7 @@
 //! `glyph` defines icons, and `layout` places nodes and clients. `sides` checks each side of a partition for a quorum,
 //! and `occupancy` places labels. `ring` computes the static shapes and `motion` the moving ones.
 //!
-//! `table` lays out the logs, `board` the votes, `lanes` the space-time diagram and `steps` a single round. `ruler`
+//! `table` lays out the logs, `board` the blocks, `lanes` the space-time diagram and `steps` a single round. `ruler`
 //! maps time to pixels.
 
 pub mod arrange;

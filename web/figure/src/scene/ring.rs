@@ -1,12 +1,7 @@
 //! The shapes that stay fixed between two events.
 //!
-//! These are the nodes, with their votes and disks, and the links between them. They change per event, not per frame;
+//! These are the nodes, with their roles and disks, and the links between them. They change per event, not per frame;
 //! `motion` has the moving shapes.
-
-use quorumscope_core::internal::small_sort;
-use std::collections::BTreeSet;
-
-use litemap::LiteMap;
 
 use quorumscope_core::protocols::hybrid;
 use quorumscope_core::record::{AnyHard, Endpoint, Role};
@@ -16,10 +11,10 @@ use quorumscope_lab::check::property::{
 };
 use quorumscope_lab::presentation::members::MemberStatus;
 use quorumscope_lab::presentation::view_model::{
-    self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay,
+    self, Conflict, RingStyle, RoleDisplay, ThreatDisplay,
 };
 use quorumscope_lab::protocols::ProtocolName;
-use quorumscope_lab::view::{Content, Liveness, NodeView, View, Violation};
+use quorumscope_lab::view::{Liveness, NodeView, View, Violation};
 
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
@@ -87,8 +82,6 @@ pub struct NodeShape {
     pub short_term_label: Option<String>,
     /// Protocol-specific state to display, such as a Paxos acceptor's promise and accepted value.
     pub notes: Vec<String>,
-    /// One dot per voter while the node is a candidate or pre-candidate; otherwise empty.
-    pub votes: Vec<VoteDot>,
     /// Whether a disk write is in progress.
     pub is_writing: bool,
 }
@@ -124,19 +117,6 @@ impl NodeShape {
     }
 }
 
-/// The state of one vote for a candidate.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VoteDot {
-    /// The candidate has received the vote.
-    Granted,
-    /// The vote was granted, but the response is in flight or waiting for a disk write.
-    InFlight,
-    /// The voter rejected the request.
-    Rejected,
-    /// There is no response yet.
-    Open,
-}
-
 /// Returns the shapes of all nodes in `view`, ordered by id.
 #[must_use]
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
@@ -165,7 +145,6 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             term_label: known_term.map(|term| view_model::term_label(view.protocol_name(), node.epoch(), term)),
             short_term_label: known_term.map(|term| view_model::term_label(view.protocol_name(), 0, term)),
             notes: view.notes(node),
-            votes: vote_dots(view, *id, node),
             is_writing: is_alive(node) && !node.writing.is_empty(),
         });
     }
@@ -238,47 +217,6 @@ pub fn main_violation(view: &View) -> Option<&Violation> {
         |violation: &&Violation| [ELECTION_SAFETY, LEADER_COMPLETENESS, LOG_MATCHING].contains(&&*violation.property);
     let disagreement = view.violations.iter().find(is_disagreement);
     disagreement.or(view.violations.iter().find(is_raft_property)).or(view.violations.first())
-}
-
-fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
-    let is_campaigning = matches!(node.status.role, Role::PreCandidate | Role::Candidate);
-    if !is_alive(node) || !is_campaigning {
-        return Vec::new();
-    }
-    let received_votes: LiteMap<NodeId, bool> = small_sort::map(node.status.votes.iter().copied());
-    let pending_voters = votes_in_flight(view, candidate, node.status.role);
-    let dot = |voter: &NodeId| match received_votes.get(voter) {
-        Some(true) => VoteDot::Granted,
-        Some(false) => VoteDot::Rejected,
-        None if pending_voters.contains(voter) => VoteDot::InFlight,
-        None => VoteDot::Open,
-    };
-    let members = view.members_at(node);
-    view.nodes.keys().filter(|voter| members.is_voter(**voter)).map(dot).collect()
-}
-
-/// The voters that have granted a vote in a message that has not arrived yet.
-fn votes_in_flight(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeId> {
-    let reply_kind = if role == Role::PreCandidate { MessageKind::PreVoteReply } else { MessageKind::VoteReply };
-    let grants_vote = |message| {
-        let display = view_model::peer_message_display(message);
-        display.kind == reply_kind && display.glyph == Some(Glyph::Plus)
-    };
-    let mut voters = BTreeSet::new();
-    for message in view.messages.values() {
-        if let (Endpoint::Node(from), Content::Peer(content)) = (message.from, &message.content)
-            && message.to == Endpoint::Node(candidate)
-            && grants_vote(content)
-        {
-            voters.insert(from);
-        }
-    }
-    for (id, node) in &view.nodes {
-        if node.waiting.values().any(|waiting| waiting.to == candidate && grants_vote(&waiting.message)) {
-            voters.insert(*id);
-        }
-    }
-    voters
 }
 
 /// One direction of a link as it is drawn.
@@ -375,29 +313,6 @@ mod tests {
     }
 
     #[test]
-    fn vote_dots_distinguish_received_from_in_flight() {
-        let mut view = running_cluster(4);
-        let candidate = view.nodes.get_mut(&NodeId(1)).expect("n1 is there");
-        candidate.status.role = Role::Candidate;
-        candidate.status.votes = vec![(NodeId(1), true), (NodeId(2), false)];
-        let granted =
-            AnyMessage::Raft(Message::RequestVoteReply(RequestVoteReply { term: Term(1), vote_granted: true }));
-        let message = MessageView {
-            from: Endpoint::Node(NodeId(3)),
-            to: Endpoint::Node(NodeId(1)),
-            content: Content::Peer(granted),
-            departed: Time(0),
-            arrives: None,
-            held: false,
-        };
-        view.messages.insert((RecordId::default(), 0), message);
-        let layout = layout(Size::default(), 4);
-        let shapes = nodes(&view, &layout);
-        assert_eq!(shapes[0].votes, [VoteDot::Granted, VoteDot::Rejected, VoteDot::InFlight, VoteDot::Open]);
-        assert!(shapes[1].votes.is_empty());
-    }
-
-    #[test]
     fn crashed_node_shows_only_a_term_that_it_has_stored() {
         let mut view = View::default();
         let stored = AnyHard::Raft(HardState { current_term: Term(2), ..HardState::default() });
@@ -451,13 +366,11 @@ mod tests {
     }
 
     #[test]
-    fn only_voters_get_vote_dots() {
+    fn node_outside_voters_is_spare() {
         let mut view = running_cluster(4);
         view.voters = vec![NodeId(1), NodeId(2), NodeId(3)];
-        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Candidate;
         let layout = layout(Size::default(), 4);
         let shapes = nodes(&view, &layout);
-        assert_eq!(shapes[0].votes.len(), 3);
         let memberships: Vec<MemberStatus> = shapes.iter().map(|shape| shape.membership).collect();
         assert_eq!(memberships, [MemberStatus::Voter, MemberStatus::Voter, MemberStatus::Voter, MemberStatus::Spare]);
     }

@@ -19,11 +19,16 @@ const MIN_COLUMN: f64 = 60.0;
 /// The maximum column width, in pixels.
 const MAX_COLUMN: f64 = 250.0;
 /// The height of one row of tallies below the lanes.
-pub const TALLY_ROW: f64 = 36.0;
+pub const TALLY_ROW: f64 = 40.0;
 /// The minimum lane spacing for showing tallies beside the lanes.
 const TALLY_PITCH: f64 = 20.5;
-/// The width of a tally's label, in pixels.
-pub const TALLY_WORDS: f64 = 92.0;
+/// The font size of a tally, in pixels.
+pub const TALLY_FONT_SIZE: f64 = 11.3;
+/// The widths that a tally needs for its labels, for each seat, and at least and at most, in pixels.
+const TALLY_LABEL_WIDTH: f64 = 62.0;
+const TALLY_SEAT_WIDTH: f64 = 17.0;
+const MIN_TALLY_WIDTH: f64 = 158.0;
+const MAX_TALLY_WIDTH: f64 = 220.0;
 /// The height of the chain of blocks below the lanes.
 const CHAIN_HEIGHT: f64 = 104.0;
 /// The minimum lane spacing for showing tallies or blocks below the lanes.
@@ -157,12 +162,6 @@ impl RoundLayout {
     }
 }
 
-/// The side length of a tally cell for the given number of voters, in pixels.
-#[must_use]
-pub fn cell(voters: usize) -> f64 {
-    (84.0 / voters.max(1) as f64).min(15.0)
-}
-
 /// The width of the longest phase name, in multiples of the font size.
 fn widest_name(columns: &[PhaseColumn], is_bold: bool) -> f64 {
     let regular = font(colour::FOREGROUND, 1.0);
@@ -172,7 +171,9 @@ fn widest_name(columns: &[PhaseColumn], is_bold: bool) -> f64 {
 
 fn tally_position(size: Size, view: &View, spare_height: f64, lane_pitch: f64) -> TallyPosition {
     let width = match view_model::board(view, 1) {
-        Some(Board::Grids(_)) => cell(view.voters.len()) * view.voters.len() as f64 + TALLY_WORDS + 6.0,
+        Some(Board::Tallies(_)) => {
+            (TALLY_LABEL_WIDTH + TALLY_SEAT_WIDTH * view.voters.len() as f64).clamp(MIN_TALLY_WIDTH, MAX_TALLY_WIDTH)
+        }
         Some(Board::Table(_)) => 132.0,
         Some(Board::Tree(_)) if spare_height >= CHAIN_HEIGHT => {
             return TallyPosition::Chain(

@@ -370,8 +370,9 @@ impl PbftStep<'_> {
         let has_tally_at = |position: usize, needed: u32| {
             let count = numeric_operand(evaluation, position);
             let is_enough = count >= u64::from(needed);
+            let named_nodes = evaluation.operands.iter().filter(|operand| matches!(operand, Operand::Node(_)));
             numeric_operand(evaluation, position + 1) == u64::from(needed)
-                && evaluation.operands[position + 2..].len() as u64 >= count
+                && named_nodes.count() as u64 >= count
                 && (evaluation.outcome == is_enough.into() || evaluation.outcome == RuleOutcome::Waived)
         };
 
@@ -380,7 +381,7 @@ impl PbftStep<'_> {
         let sequence = self.input_target().map(|subject| subject.sequence);
         let digest = self.input_target().map(|subject| subject.hash);
         let expected = match &*evaluation.rule {
-            "prepared.quorum" => return has_tally_at(1, quorum - 1) && self.are_signers_listed(evaluation),
+            "prepared.quorum" => return has_tally_at(2, quorum) && self.are_signers_listed(evaluation),
             "committed.quorum" | "wait.quorum" | "announce.quorum" => return has_tally_at(1, quorum),
             "stable.quorum" => return has_tally_at(2, quorum),
             "new-view.quorum" => return has_tally_at(0, quorum),
@@ -397,18 +398,14 @@ impl PbftStep<'_> {
         evaluation.operands.starts_with(&expected)
     }
 
-    /// Whether `prepared.quorum` lists the backups of the certificate that it led to.
+    /// Whether `prepared.quorum` lists the signers of the certificate that it led to.
     fn are_signers_listed(&self, evaluation: &Evaluation) -> bool {
         let prepared = self.stored_slot(numeric_operand(evaluation, 0)).and_then(|slot| slot.prepared.as_ref());
         if evaluation.outcome == RuleOutcome::Failed {
             return true;
         }
         let Some(prepared) = prepared else { return false };
-        prepared.certificate.voters().all(|voter| {
-            let is_listed = evaluation.operands.contains(&Operand::Node(voter));
-            let is_backup = Some(voter) != self.after.primary;
-            is_listed == is_backup
-        })
+        prepared.certificate.voters().all(|voter| evaluation.operands.contains(&Operand::Node(voter)))
     }
 
     /// Whether the input has added its sender to `voters`. The status shows only the votes that can count: those of the

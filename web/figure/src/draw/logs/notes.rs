@@ -1,11 +1,12 @@
 //! Annotates a row of the log table with the node's tallies, or with the leader's search for a matching entry.
 
 use quorumscope_core::types::LogIndex;
-use quorumscope_lab::presentation::view_model::{self, Tally};
+use quorumscope_lab::presentation::view_model::{self, LogNote};
 use quorumscope_lab::view::View;
 
 use super::sheet::{MIN_STRIP, Sheet};
 use crate::draw::board::described;
+use crate::draw::tally::{Form, PITCH, TallyStyle};
 use crate::draw::text_fit::{MARGIN, SMALL, label, small};
 use crate::draw::wording;
 use crate::scene::columns::Column;
@@ -15,7 +16,7 @@ use crate::scene::table::Row;
 use crate::shape::colour::{BACKGROUND, BAD, FAINT, FOREGROUND, GOOD, SOFT};
 use crate::shape::{Font, Layer, Shape, fill, font, stroke, tint};
 
-/// The width and height of a tally's item, before scaling.
+/// The width and height of a sequence number in a note, before scaling.
 const ITEM_WIDTH: f64 = 18.0;
 const ITEM_HEIGHT: f64 = 13.0;
 /// The space between two texts, before scaling.
@@ -28,9 +29,9 @@ pub(super) fn draw(view: &View, sheet: &Sheet, row: &Row, row_index: usize) -> O
     }
     let mut shapes = Vec::new();
     let mut width = 0.0;
-    for tally in view_model::tallies(view, row.node) {
+    for note in view_model::log_notes(view, row.node) {
         let left = if shapes.is_empty() { 0.0 } else { width + 2.0 * TEXT_GAP };
-        let (shape, right) = draw_tally(&tally, left);
+        let (shape, right) = draw_note(&note, left);
         shapes.push(shape);
         width = right;
     }
@@ -50,16 +51,19 @@ pub(super) fn draw_band(sheet: &Sheet, row_index: usize) -> Option<Shape> {
     Some(Shape::rect(corner, size, 5.0, tint(SOFT, 0.08)).on_layer(Layer::Background))
 }
 
-/// Draws a tally that starts at `left`, and returns its right edge.
-fn draw_tally(tally: &Tally, left: f64) -> (Shape, f64) {
-    let colour = match tally.is_met {
+/// Draws a note that starts at `left`, and returns its right edge.
+fn draw_note(note: &LogNote, left: f64) -> (Shape, f64) {
+    let colour = match note.is_met {
         Some(true) => GOOD,
         Some(false) => BAD,
         None => SOFT,
     };
-    let mut shapes = vec![label(Point::new(left, 0.0), &tally.title, small(FOREGROUND))];
-    let mut x = left + small(FOREGROUND).width(&tally.title) + TEXT_GAP;
-    for (name, is_counted) in &tally.items {
+    let mut shapes = vec![label(Point::new(left, 0.0), &note.title, small(FOREGROUND))];
+    let mut x = left + small(FOREGROUND).width(&note.title) + TEXT_GAP;
+    let seat_style = TallyStyle { form: Form::Seats, font_size: SMALL, colour: FOREGROUND };
+    shapes.extend(seat_style.draw_seats(&note.seats, Point::new(x + PITCH * SMALL / 2.0, 0.0)));
+    x += note.seats.len() as f64 * PITCH * SMALL;
+    for (name, is_counted) in &note.slots {
         let font = font(if *is_counted { BACKGROUND } else { SOFT }, SMALL);
         let width = ITEM_WIDTH.max(font.width(name) + 2.0);
         let paint = if *is_counted { fill(FOREGROUND) } else { stroke(FAINT, 0.8) };
@@ -68,9 +72,9 @@ fn draw_tally(tally: &Tally, left: f64) -> (Shape, f64) {
         x += width + TEXT_GAP / 2.0;
     }
     x += TEXT_GAP / 2.0;
-    shapes.push(label(Point::new(x, 0.0), &tally.result, small(colour)));
-    let shape = described(Shape::group(shapes).test("log-tally"), wording::log_tally(tally));
-    (shape, x + small(colour).width(&tally.result))
+    shapes.push(label(Point::new(x, 0.0), &note.result, small(colour)));
+    let shape = described(Shape::group(shapes).test("log-tally"), wording::log_note(note));
+    (shape, x + small(colour).width(&note.result))
 }
 
 /// Labels nextIndex while the leader probes this log, and compares the terms before it (Raft paper, §5.3). A table
@@ -168,7 +172,7 @@ mod tests {
         ] {
             let view = view_at(page, ms);
             let tallies: Vec<String> =
-                view_model::tallies(&view, NodeId(node)).iter().map(wording::log_tally).collect();
+                view_model::log_notes(&view, NodeId(node)).iter().map(wording::log_note).collect();
             assert_eq!(tallies.join("; "), expected, "{page}");
             let size = Size { height: logs::height(&view, PANEL_SIZE.width), ..PANEL_SIZE };
             assert!(!find_by_test_id(&logs::draw(&view, size, None, None), "log-tally").is_empty(), "{page}");
@@ -178,7 +182,7 @@ mod tests {
     #[test]
     fn ordinary_runs_have_no_tallies() {
         for page in ["log-replication/1", "pbft-normal-case/1"] {
-            assert_eq!(view_model::tally_legend(&view_at(page, 450)), None, "{page}");
+            assert_eq!(view_model::log_note_legend(&view_at(page, 450)), None, "{page}");
         }
     }
 }

@@ -55,7 +55,7 @@ pub fn height(view: &View, width: f64) -> f64 {
 /// The height of a table of one-line cells whose rows are `pitch` pixels apart.
 #[must_use]
 pub fn height_with_pitch(view: &View, width: f64, pitch: f64) -> f64 {
-    let strip = if view_model::tally_legend(view).is_some() { MIN_STRIP } else { 0.0 };
+    let strip = if view_model::log_note_legend(view).is_some() { MIN_STRIP } else { 0.0 };
     let legend_lines = if width < NARROW_WIDTH { 2 } else { 1 };
     SMALL_HEADER_HEIGHT + view.nodes.len() as f64 * (pitch + strip) + footer_height(legend_lines)
 }
@@ -67,7 +67,7 @@ fn footer_height(lines: usize) -> f64 {
 /// The height that each row gives up for its tallies; 0 if there are none, or if its cells would become too low.
 fn tally_strip_height(view: &View, size: Size) -> f64 {
     let row_height = (size.height - SMALL_HEADER_HEIGHT - footer_height(1)) / view.nodes.len().max(1) as f64;
-    if row_height < 2.0 * MIN_STRIP || view_model::tally_legend(view).is_none() {
+    if row_height < 2.0 * MIN_STRIP || view_model::log_note_legend(view).is_none() {
         return 0.0;
     }
     (row_height * STRIP_SHARE).clamp(MIN_STRIP, MAX_STRIP)
@@ -187,7 +187,7 @@ impl Sheet {
         let legend_lines = if is_large || is_narrow { 2 } else { 1 };
         let body_height = size.height - header_height - footer_height(legend_lines);
         let tally_strip = tally_strip_height(view, size);
-        let tally_legend = if tally_strip > 0.0 { view_model::tally_legend(view) } else { None };
+        let tally_legend = if tally_strip > 0.0 { view_model::log_note_legend(view) } else { None };
         let row_pitch = if is_large {
             large_row_pitch(view, size)
         } else {

@@ -393,8 +393,8 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
             Stage {
                 at_ms: 132,
                 label: "Prepare",
-                text: "With the pre-prepare and 2f = 2 prepares, a replica is prepared: the order is fixed \
-                       within this view.",
+                text: "The pre-prepare and two prepares are 2f+1 = 3 votes, so a replica is prepared: the order is \
+                       fixed within this view.",
                 rule: Some(("prepared.quorum", NodeId(2))),
             },
             Stage {
@@ -467,7 +467,7 @@ pub static PAPER_RUNS: [PaperRun; 11] = [
         ),
         sections: "§4.4",
         key: "n1 is the primary of view 0, and n2 of view 1.",
-        view: "lanes",
+        view: "ring",
         rules: &[
             "request.relay",
             "timer",

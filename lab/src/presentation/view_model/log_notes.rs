@@ -6,31 +6,33 @@ use quorumscope_core::quorum::majority;
 use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::types::NodeId;
 
-use super::is_running;
+use super::{Seat, SeatRow, is_running};
 use crate::protocols::ProtocolName;
 use crate::text::text;
 use crate::view::{NodeView, View};
 
-/// The maximum number of nodes or sequence numbers that fit into a tally.
+/// The maximum number of nodes or sequence numbers that fit into a note.
 const MAX_ITEMS: usize = 8;
 
 /// A short list of nodes or sequence numbers between two labels: `old n1 n2 n3 ✓ majority`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tally {
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LogNote {
     /// The text before the items.
     pub title: String,
-    /// The name of each item, and whether it counts.
-    pub items: Vec<(String, bool)>,
+    /// The nodes, as in a tally.
+    pub seats: Vec<(NodeId, Seat)>,
+    /// The name of each sequence number, and whether it is in use.
+    pub slots: Vec<(String, bool)>,
     /// The text after the items. May be empty.
     pub result: String,
     /// Whether the node can proceed. `None` if it is not counting.
     pub is_met: Option<bool>,
 }
 
-/// The meaning of an item that counts. `None` if the logs get no tallies: they appear only in small clusters, and only
+/// The meaning of an item that counts. `None` if the logs get no notes: they appear only in small clusters, and only
 /// once membership changes or checkpoints matter.
 #[must_use]
-pub fn tally_legend(view: &View) -> Option<&'static str> {
+pub fn log_note_legend(view: &View) -> Option<&'static str> {
     if view.nodes.len() > MAX_ITEMS {
         return None;
     }
@@ -43,30 +45,30 @@ pub fn tally_legend(view: &View) -> Option<&'static str> {
     checkpoints_matter.then_some("in use, or signed; h, H: watermarks")
 }
 
-/// The tallies of one node, if [`tally_legend`] says that the logs have any.
+/// The notes of one node, if [`log_note_legend`] says that the logs have any.
 #[must_use]
-pub fn tallies(view: &View, id: NodeId) -> Vec<Tally> {
+pub fn log_notes(view: &View, id: NodeId) -> Vec<LogNote> {
     let Some(node) = view.nodes.get(&id).filter(|node| is_running(node)) else { return Vec::new() };
     if let Some(replica) = pbft_status(node) {
-        let mut tallies = vec![watermark_tally(replica)];
+        let mut notes = vec![watermark_note(replica)];
         if replica.checkpoint.0 > 0 {
-            tallies.push(checkpoint_tally(replica, &view.voters));
+            notes.push(checkpoint_note(replica, &view.voters));
         }
-        return tallies;
+        return notes;
     }
     let members = view.members_at(node);
     if members.is_joint() {
         vec![
-            configuration_tally("old", &members.outgoing, id, node),
-            configuration_tally("new", &members.voters, id, node),
+            configuration_note("old", &members.outgoing, id, node),
+            configuration_note("new", &members.voters, id, node),
         ]
     } else {
-        vec![configuration_tally("voters", &members.voters, id, node)]
+        vec![configuration_note("voters", &members.voters, id, node)]
     }
 }
 
 /// A leader counts the `voters` that have its last entry, and a candidate those that voted for it (Raft paper, §6).
-fn configuration_tally(title: &str, voters: &[NodeId], id: NodeId, node: &NodeView) -> Tally {
+fn configuration_note(title: &str, voters: &[NodeId], id: NodeId, node: &NodeView) -> LogNote {
     let status = &node.status;
     let last_index = node.last_index();
     let is_counted = |voter: NodeId| match status.role {
@@ -75,27 +77,28 @@ fn configuration_tally(title: &str, voters: &[NodeId], id: NodeId, node: &NodeVi
         Role::PreCandidate | Role::Candidate => status.votes.contains(&(voter, true)),
         Role::Follower | Role::Learner | Role::Observer | Role::Edge => false,
     };
-    let items = node_items(voters, &is_counted);
+    let counted: Vec<NodeId> = voters.iter().copied().filter(|voter| is_counted(*voter)).collect();
+    let row = SeatRow::new(title, voters, &counted, majority(voters.len() as u32));
+    let is_majority = row.has_quorum();
+    let note = LogNote { title: row.label, seats: row.seats, ..LogNote::default() };
     if !matches!(status.role, Role::Leader | Role::PreCandidate | Role::Candidate) {
-        return Tally { title: title.into(), items, result: String::new(), is_met: None };
+        return note;
     }
 
-    let count = items.iter().filter(|(_, is_counted)| *is_counted).count();
-    let is_majority = count as u32 >= majority(voters.len() as u32);
     let result = if is_majority { "✓ majority" } else { "too few" };
-    Tally { title: title.into(), items, result: result.into(), is_met: Some(is_majority) }
+    LogNote { result: result.into(), is_met: Some(is_majority), ..note }
 }
 
 /// The sequence numbers between the watermarks (PBFT paper, §4.3).
-fn watermark_tally(replica: &ReplicaStatus) -> Tally {
+fn watermark_note(replica: &ReplicaStatus) -> LogNote {
     let low = replica.stable.0;
     let high = replica.high_watermark.0;
     let is_used = |number| replica.slots.iter().any(|slot| slot.sequence.0 == number && slot.hash.is_some());
-    let mut items = Vec::new();
+    let mut slots = Vec::new();
     if has_small_window(replica) {
         for previous in low..high {
             let number = previous + 1;
-            items.push((text!("s{number}", number), is_used(number)));
+            slots.push((text!("s{number}", number), is_used(number)));
         }
     }
 
@@ -106,22 +109,19 @@ fn watermark_tally(replica: &ReplicaStatus) -> Tally {
         text!("H={high}", high)
     };
     let is_met = if is_full { Some(false) } else { None };
-    Tally { title: text!("h={low}", low), items, result, is_met }
+    LogNote { title: text!("h={low}", low), seats: Vec::new(), slots, result, is_met }
 }
 
 /// The signers of the replica's latest checkpoint.
-fn checkpoint_tally(replica: &ReplicaStatus, voters: &[NodeId]) -> Tally {
+fn checkpoint_note(replica: &ReplicaStatus, voters: &[NodeId]) -> LogNote {
     let is_stable = replica.checkpoint <= replica.stable;
-    Tally {
+    LogNote {
         title: text!("checkpoint s{number}", number = replica.checkpoint.0),
-        items: node_items(voters, &|voter| replica.checkpoint_signers.contains(&voter)),
+        seats: Seat::for_voters(voters, &replica.checkpoint_signers),
+        slots: Vec::new(),
         result: if is_stable { "✓ stable" } else { "too few" }.into(),
         is_met: Some(is_stable),
     }
-}
-
-fn node_items(nodes: &[NodeId], is_counted: &dyn Fn(NodeId) -> bool) -> Vec<(String, bool)> {
-    nodes.iter().map(|node| (node.to_string(), is_counted(*node))).collect()
 }
 
 fn has_small_window(replica: &ReplicaStatus) -> bool {
