@@ -140,10 +140,10 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
         let verbs = Properties::of(value, &["set", "get", "delete", "command"])?;
         if machine != MachineKind::Kv {
             let text = verbs.text("command")?.ok_or("this run's state machine expects { command: \"…\" }")?;
-            return AnyCommand::read(machine, &text);
+            return AnyCommand::parse(machine, &text);
         }
         if let Some(text) = verbs.text("command")? {
-            return AnyCommand::read(machine, &text);
+            return AnyCommand::parse(machine, &text);
         }
         let verb = |name| verbs.read(name, "object", |member| member.is_object().then(|| member.clone()));
         let key = |object: &Properties<'_>| object.text("key")?.ok_or_else(|| String::from("the key is missing"));

@@ -5,7 +5,7 @@
 //! the session data. All nodes need the same sessions, or only some would execute a retry. Every entry carries log
 //! time, so values expire at the same index everywhere.
 //!
-//! The leader's executor sets the tags (`tagged`) and ignores tags from clients. An entry without tags goes to every
+//! The leader's executor sets the tags (`tag_proposal`) and ignores tags from clients. An entry without tags goes to every
 //! edge in full, and the edge's state machine filters it. A missing tag therefore costs only bandwidth. A command over
 //! several ranges must apply to each range independently.
 //!

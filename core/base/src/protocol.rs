@@ -80,7 +80,7 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 /// 8. After [`Effect::Fatal`] or [`Effect::Diverged`] the node is stopped and not stepped again.
 /// 9. Entries of every kind advance the state machine's log time. A change of its next expiry time is reported with
 ///    [`Input::ExpiryAt`], which produces no effects by itself.
-/// 10. If the cluster has edges, the executor calls `edge::tagged` on each proposal before
+/// 10. If the cluster has edges, the executor calls `edge::tag_proposal` on each proposal before
 ///     delivering it. This overwrites any tags that the client has set.
 /// 11. A message or request is delivered only if all signatures listed by [`claims`](Self::claims) and
 ///     [`request_claims`](Self::request_claims) at the time of delivery are valid. An executor that verifies signatures

@@ -60,7 +60,7 @@ impl Node {
         config.validate()?;
 
         // `UserMachine` decodes the typed commands, and `Sessions` applies each only once.
-        let machine = Sessions::of(UserMachine::new(initial));
+        let machine = Sessions::new(UserMachine::new(initial));
         // The seed randomizes the election timeouts, so it must differ between nodes and between starts.
         let seed = RandomState::new().hash_one(id);
         let started = Instant::now();
@@ -139,7 +139,7 @@ impl Node {
             return Ok(Some(Input::Written(last.write_id)));
         }
         if let Some(state) = self.executor.outbox.snapshots.pop() {
-            let snapshot = state.make(Sessions::of(UserMachine::placeholder()))?;
+            let snapshot = state.into_snapshot(Sessions::new(UserMachine::placeholder()))?;
             return Ok(Some(Input::SnapshotTaken(Box::new(snapshot))));
         }
         if let Some(snapshot) = self.executor.outbox.staging.pop() {

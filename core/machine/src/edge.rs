@@ -1,7 +1,7 @@
 //! Partial replication for edge nodes.
 //!
 //! An *edge* subscribes to key ranges, and receives only the payloads that touch them. The leader's executor derives an
-//! entry's ranges with [`tagged`]. [`quorumscope_base::edge`] describes the rest.
+//! entry's ranges with [`tag_proposal`]. [`quorumscope_base::edge`] describes the rest.
 
 pub use quorumscope_base::edge::*;
 use quorumscope_base::entry::Proposal;
@@ -9,8 +9,8 @@ use quorumscope_base::entry::Proposal;
 use crate::machine::{RawStateMachine, session};
 
 /// Sets a proposal's tags to the ranges that its command touches.
-pub fn tagged<S: RawStateMachine>(proposal: &mut Proposal) {
-    proposal.tags = session::ranges::<S>(&proposal.payload);
+pub fn tag_proposal<S: RawStateMachine>(proposal: &mut Proposal) {
+    proposal.tags = session::ranges_of_payload::<S>(&proposal.payload);
 }
 
 #[cfg(test)]
@@ -29,7 +29,7 @@ mod tests {
     fn set_entry(key: &str, value: &str) -> Arc<Entry> {
         let command = Operation::Set { key: key.into(), value: value.into() }.encode();
         let payload = Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(4), command }.encode();
-        let tags = session::ranges::<KeyValue>(&payload);
+        let tags = session::ranges_of_payload::<KeyValue>(&payload);
         Arc::new(Entry { payload, tags, ..entry(3, 2) })
     }
 
@@ -40,12 +40,14 @@ mod tests {
             Arc::ptr_eq(&entry_for(&[range_of("x")], &full_entry), &full_entry),
             "an entry within the range is shared"
         );
+
         let elided = entry_for(&[range_of("y")], &full_entry);
         assert_eq!((elided.index, elided.term, elided.kind), (full_entry.index, full_entry.term, EntryKind::Elided));
         assert_eq!(
             (elided.log_time, elided.client, elided.number),
             (full_entry.log_time, full_entry.client, full_entry.number)
         );
+
         let elided_payload = ElidedPayload::decode(&elided.payload).expect("the elided payload decodes");
         assert_eq!((elided_payload.session, elided_payload.acknowledged), (LogIndex(2), RequestNumber(4)));
         assert_ne!(
@@ -57,10 +59,11 @@ mod tests {
 
     #[test]
     fn untagged_and_non_command_entries_are_not_elided() {
-        let untagged = Arc::new(Entry { tags: Tags::new(), ..Entry::clone(&set_entry("x", "a")) });
-        let open_session = Arc::new(Entry { payload: Payload::Open.encode(), ..Entry::clone(&set_entry("x", "a")) });
-        let malformed = Arc::new(Entry { payload: vec![9; 3].into(), ..Entry::clone(&set_entry("x", "a")) });
-        let tick = Arc::new(Entry { kind: EntryKind::Tick, ..Entry::clone(&set_entry("x", "a")) });
+        let command_entry = || Entry::clone(&set_entry("x", "a"));
+        let untagged = Arc::new(Entry { tags: Tags::new(), ..command_entry() });
+        let open_session = Arc::new(Entry { payload: Payload::Open.encode(), ..command_entry() });
+        let malformed = Arc::new(Entry { payload: vec![9; 3].into(), ..command_entry() });
+        let tick = Arc::new(Entry { kind: EntryKind::Tick, ..command_entry() });
         for full_entry in [untagged, open_session, malformed, tick] {
             assert!(Arc::ptr_eq(&entry_for(&[range_of("y")], &full_entry), &full_entry), "{full_entry:?}");
         }
@@ -70,11 +73,13 @@ mod tests {
     #[test]
     fn tags_are_derived_from_command() {
         let Entry { client, number, class, payload, .. } = Entry::clone(&set_entry("x", "a"));
-        let mut proposal = Proposal { client, number, class, tags: [7].into_iter().collect(), payload };
-        tagged::<KeyValue>(&mut proposal);
+        let forged_tags: Tags = [7].into_iter().collect();
+        let mut proposal = Proposal { client, number, class, tags: forged_tags, payload };
+        tag_proposal::<KeyValue>(&mut proposal);
         assert_eq!(proposal.tags.as_slice(), [range_of("x")]);
+
         proposal.payload = Payload::Open.encode();
-        tagged::<KeyValue>(&mut proposal);
+        tag_proposal::<KeyValue>(&mut proposal);
         assert!(proposal.tags.is_empty());
     }
 }

@@ -49,7 +49,7 @@ impl<K, V> PagedMap<K, V> {
 
     /// All items, in the order of their keys.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.iter_at(0, 0)
+        self.iter_from_position(0, 0)
     }
 
     /// All keys, in order.
@@ -70,10 +70,12 @@ impl<K, V> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (Bound::Included(key) | Bound::Excluded(key)) = start else { return self.iter_at(0, 0) };
-        match self.find(key) {
-            (page, Ok(position)) if matches!(start, Bound::Excluded(_)) => self.iter_at(page, position + 1),
-            (page, Ok(position) | Err(position)) => self.iter_at(page, position),
+        let (Bound::Included(key) | Bound::Excluded(key)) = start else { return self.iter_from_position(0, 0) };
+        match self.locate(key) {
+            (page_index, Ok(position)) if matches!(start, Bound::Excluded(_)) => {
+                self.iter_from_position(page_index, position + 1)
+            }
+            (page_index, Ok(position) | Err(position)) => self.iter_from_position(page_index, position),
         }
     }
 
@@ -82,24 +84,26 @@ impl<K, V> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (page, Ok(position)) = self.find(key) else { return None };
-        let (_, value) = &self.pages[page].items[position];
+        let (page_index, Ok(position)) = self.locate(key) else { return None };
+        let (_, value) = &self.pages[page_index].items[position];
         Some(value)
     }
 
-    fn iter_at(&self, page: usize, position: usize) -> impl Iterator<Item = (&K, &V)> {
-        self.pages[page..].iter().flat_map(|page| page.items.iter()).skip(position).map(|(key, value)| (key, value))
+    /// The items from `position` in the page at `page_index` on.
+    fn iter_from_position(&self, page_index: usize, position: usize) -> impl Iterator<Item = (&K, &V)> {
+        let items = self.pages[page_index..].iter().flat_map(|page| page.items.iter());
+        items.skip(position).map(|(key, value)| (key, value))
     }
 
-    /// Returns the page for `key` and the result of a binary search within that page.
-    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
+    /// Returns the index of the page for `key` and the result of a binary search within that page.
+    fn locate<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
     where
         K: Borrow<Q>,
     {
         let Some((_, later_pages)) = self.pages.split_first() else { return (0, Err(0)) };
-        let page = later_pages.partition_point(|page| page.lower_bound.borrow() <= key);
-        let position = self.pages[page].items.binary_search_by(|(item_key, _)| item_key.borrow().cmp(key));
-        (page, position)
+        let page_index = later_pages.partition_point(|page| page.lower_bound.borrow() <= key);
+        let position = self.pages[page_index].items.binary_search_by(|(item_key, _)| item_key.borrow().cmp(key));
+        (page_index, position)
     }
 }
 
@@ -109,8 +113,8 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (page, Ok(position)) = self.find(key) else { return None };
-        let (_, value) = &mut self.make_mut(page)[position];
+        let (page_index, Ok(position)) = self.locate(key) else { return None };
+        let (_, value) = &mut self.page_items_mut(page_index)[position];
         Some(value)
     }
 
@@ -121,13 +125,13 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
 
     /// Stores a value, and returns the one that it replaces.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        match self.find(&key) {
-            (page, Ok(position)) => {
-                let (_, stored_value) = &mut self.make_mut(page)[position];
+        match self.locate(&key) {
+            (page_index, Ok(position)) => {
+                let (_, stored_value) = &mut self.page_items_mut(page_index)[position];
                 Some(core::mem::replace(stored_value, value))
             }
-            (page, Err(position)) => {
-                self.insert_at(page, position, key, value);
+            (page_index, Err(position)) => {
+                self.insert_at(page_index, position, key, value);
                 None
             }
         }
@@ -139,8 +143,8 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
         if items.last().is_some_and(|(last_key, _)| *last_key >= key) {
             return false;
         }
-        let last_page = self.pages.len().saturating_sub(1);
-        self.insert_at(last_page, items.len(), key, value);
+        let last_page_index = self.pages.len().saturating_sub(1);
+        self.insert_at(last_page_index, items.len(), key, value);
         true
     }
 
@@ -149,34 +153,34 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (page, Ok(position)) = self.find(key) else { return None };
+        let (page_index, Ok(position)) = self.locate(key) else { return None };
         self.length -= 1;
-        let items = self.make_mut(page);
+        let items = self.page_items_mut(page_index);
         let (_, value) = items.remove(position);
         if items.is_empty() {
-            self.pages.remove(page);
+            self.pages.remove(page_index);
         } else if items.capacity() > items.len() + 2 * CAPACITY_STEP {
             items.shrink_to_fit();
         }
-        self.merge_with_next(page);
-        self.merge_with_next(page.saturating_sub(1));
+        self.merge_with_next(page_index);
+        self.merge_with_next(page_index.saturating_sub(1));
         Some(value)
     }
 
     /// Returns a page's items for writing, and copies them first if the page is shared.
-    fn make_mut(&mut self, page: usize) -> &mut Vec<(K, V)> {
-        Arc::make_mut(&mut self.pages[page].items)
+    fn page_items_mut(&mut self, page_index: usize) -> &mut Vec<(K, V)> {
+        Arc::make_mut(&mut self.pages[page_index].items)
     }
 
-    fn insert_at(&mut self, page: usize, position: usize, key: K, value: V) {
+    fn insert_at(&mut self, page_index: usize, position: usize, key: K, value: V) {
         self.length += 1;
         // Start a new page instead of splitting the last one, so that ascending inserts produce full pages.
-        let is_after_full_last_page = position == PAGE_CAPACITY && page + 1 == self.pages.len();
+        let is_after_full_last_page = position == PAGE_CAPACITY && page_index + 1 == self.pages.len();
         if self.pages.is_empty() || is_after_full_last_page {
             return self.pages.push(Page { lower_bound: key.clone(), items: Arc::new(vec![(key, value)]) });
         }
 
-        let items = self.make_mut(page);
+        let items = self.page_items_mut(page_index);
         if items.len() == items.capacity() {
             items.reserve_exact(CAPACITY_STEP);
         }
@@ -186,17 +190,17 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
             items.shrink_to_fit();
             let (first_key, _) = &upper_half[0];
             let lower_bound = first_key.clone();
-            self.pages.insert(page + 1, Page { lower_bound, items: Arc::new(upper_half) });
+            self.pages.insert(page_index + 1, Page { lower_bound, items: Arc::new(upper_half) });
         }
     }
 
     /// Merges a page with the next one if both are small, so that deletes do not leave many small pages.
-    fn merge_with_next(&mut self, page: usize) {
-        if let Some([first, second]) = self.pages.get(page..page + 2)
-            && first.items.len() + second.items.len() <= PAGE_CAPACITY / 2
+    fn merge_with_next(&mut self, page_index: usize) {
+        if let Some([page, next_page]) = self.pages.get(page_index..page_index + 2)
+            && page.items.len() + next_page.items.len() <= PAGE_CAPACITY / 2
         {
-            let mut second = self.pages.remove(page + 1).items;
-            self.make_mut(page).append(Arc::make_mut(&mut second));
+            let mut next_items = self.pages.remove(page_index + 1).items;
+            self.page_items_mut(page_index).append(Arc::make_mut(&mut next_items));
         }
     }
 }
@@ -289,7 +293,7 @@ mod tests {
         chain.finish()
     }
 
-    fn assert_same(map: &PagedMap<u64, u64>, model: &BTreeMap<u64, u64>) {
+    fn assert_matches_model(map: &PagedMap<u64, u64>, model: &BTreeMap<u64, u64>) {
         let bytes = postcard::to_allocvec(model).unwrap();
         assert_eq!(postcard::to_allocvec(map).unwrap(), bytes);
         assert_eq!(digest(map), digest(model));
@@ -299,6 +303,7 @@ mod tests {
 
     #[test]
     fn map_matches_btree_and_clones_are_isolated() {
+        const KEY_COUNT: u64 = 600;
         for seed in 0..8 {
             let mut rng = Rng::new(seed, 0);
             let mut clones = Vec::new();
@@ -306,7 +311,7 @@ mod tests {
             let mut model = BTreeMap::new();
             for step in 0..6_000 {
                 // The map grows, shrinks to almost nothing, and grows again. Even seeds start with descending keys.
-                let key = if step < 300 && seed % 2 == 0 { 600 - step } else { rng.below(600) };
+                let key = if step < 300 && seed % 2 == 0 { KEY_COUNT - step } else { rng.below(KEY_COUNT) };
                 let removals_in_16 = if (1_500..4_500).contains(&step) { 15 } else { 2 };
                 if rng.below(16) < removals_in_16 {
                     assert_eq!(map.remove(&key), model.remove(&key));
@@ -314,7 +319,7 @@ mod tests {
                     assert_eq!(map.insert(key, step), model.insert(key, step));
                 }
 
-                let key = rng.below(600);
+                let key = rng.below(KEY_COUNT);
                 if let Some(value) = map.get_mut(&key) {
                     *value += 1;
                 }
@@ -333,9 +338,9 @@ mod tests {
             for value in map.values_mut().chain(model.values_mut()) {
                 *value += 1;
             }
-            assert_same(&map, &model);
+            assert_matches_model(&map, &model);
             for (map_clone, model_clone) in &clones {
-                assert_same(map_clone, model_clone);
+                assert_matches_model(map_clone, model_clone);
             }
         }
     }
@@ -346,8 +351,10 @@ mod tests {
         map.extend((0..100 * PAGE_CAPACITY).map(|key| (key, 0)));
         let clone = map.clone();
         map.insert(777, 1);
-        let shared = map.pages.iter().zip(&clone.pages).filter(|(page, other)| Arc::ptr_eq(&page.items, &other.items));
-        assert_eq!(shared.count(), 99);
+
+        let page_pairs = map.pages.iter().zip(&clone.pages);
+        let shared_pages = page_pairs.filter(|(page, cloned_page)| Arc::ptr_eq(&page.items, &cloned_page.items));
+        assert_eq!(shared_pages.count(), 99);
         assert_eq!(map.pages.len(), 100);
     }
 

@@ -11,38 +11,42 @@ use super::{Ballot, Body, Effects, Event, Paxos, Vote};
 impl<R: Rules> Paxos<R> {
     /// Phase 1b. The promise is persisted before the response is sent. An acceptor that forgot its promise could help a
     /// lower ballot choose a value that this proposer never learns of.
-    pub(super) fn on_prepare(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, out: &mut Effects) {
+    pub(super) fn on_prepare(&mut self, from: NodeId, ballot: Ballot, proposer_chosen: LogIndex, out: &mut Effects) {
         // A node that missed its own removal must not depose the leader. The rejection prompts it to catch up.
-        if chosen < self.chosen() && !self.membership().is_voter(from) {
+        if proposer_chosen < self.last_chosen() && !self.membership().is_voter(from) {
             out.note(|| Event::RejectedNonVoter(ballot));
             return self.send(from, self.hard.promised, Body::Rejected, None, out);
         }
-        if !self.admit(from, ballot, out) {
+        if !self.admit_ballot(from, ballot, out) {
             return;
         }
 
-        self.promise(ballot);
-        let votes: Vec<Vote> = self.hard.accepted.iter().filter(|vote| vote.value.index > chosen).cloned().collect();
+        self.promise_ballot(ballot);
+        let later_votes = self.hard.accepted.iter().filter(|vote| vote.value.index > proposer_chosen);
+        let votes: Vec<Vote> = later_votes.cloned().collect();
         out.note(|| Event::Promised(ballot, votes.len() as u64));
-        self.send(from, ballot, Body::Promise(votes), self.write_barrier(Rule::PaxosPersistPromise), out);
+        let barrier = self.write_barrier(Rule::PaxosPersistPromise);
+        self.send(from, ballot, Body::Promise(votes), barrier, out);
     }
 
     /// Phase 2b. The vote is persisted before the response is sent, because later proposers must find a chosen value in
     /// every quorum.
-    pub(super) fn on_accept(&mut self, from: NodeId, vote: Vote, chosen: LogIndex, out: &mut Effects) {
+    pub(super) fn on_accept(&mut self, from: NodeId, vote: Vote, leader_chosen: LogIndex, out: &mut Effects) {
         let ballot = vote.ballot;
         let instance = vote.value.index;
-        if !self.follow(from, ballot, chosen, out) {
+        if !self.follow_leader(from, ballot, leader_chosen, out) {
             return;
         }
 
         // An acceptor that is far behind must catch up first. This bounds the number of stored votes, and therefore the
         // size of a Promise.
-        let is_far_behind = instance.0 > self.chosen().0 + 2 * self.window();
+        let is_far_behind = instance.0 > self.last_chosen().0 + 2 * self.window();
         if is_far_behind {
             return;
         }
-        if self.hard.vote(instance) != Some(&vote) {
+
+        let is_duplicate = self.hard.vote(instance) == Some(&vote);
+        if !is_duplicate {
             if !self.has_space_for(&vote) {
                 return;
             }
@@ -50,7 +54,9 @@ impl<R: Rules> Paxos<R> {
             self.hard.accept(vote);
             out.note(|| Event::Accepted(ballot, instance));
         }
-        self.send(from, ballot, Body::Accepted(instance), self.write_barrier(Rule::PaxosPersistAccepted), out);
+
+        let barrier = self.write_barrier(Rule::PaxosPersistAccepted);
+        self.send(from, ballot, Body::Accepted(instance), barrier, out);
     }
 
     /// Confirms that this acceptor has not promised a higher ballot. A crash cannot invalidate that, so the response
@@ -59,13 +65,13 @@ impl<R: Rules> Paxos<R> {
         &mut self,
         from: NodeId,
         ballot: Ballot,
-        chosen: LogIndex,
-        beat: u64,
+        leader_chosen: LogIndex,
+        heartbeat_number: u64,
         out: &mut Effects,
     ) {
-        if self.follow(from, ballot, chosen, out) {
+        if self.follow_leader(from, ballot, leader_chosen, out) {
             let durable = self.recovered_index.take().unwrap_or(self.persist.durable());
-            self.send(from, ballot, Body::HeartbeatReply { beat, durable }, None, out);
+            self.send(from, ballot, Body::HeartbeatReply { beat: heartbeat_number, durable }, None, out);
         }
     }
 
@@ -73,30 +79,37 @@ impl<R: Rules> Paxos<R> {
     ///
     /// The acceptor may have missed the Prepare, so it promises the ballot here. Otherwise a delayed Accept with a
     /// lower ballot could overwrite its vote.
-    pub(super) fn follow(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, out: &mut Effects) -> bool {
-        if !self.admit(from, ballot, out) {
+    pub(super) fn follow_leader(
+        &mut self,
+        from: NodeId,
+        ballot: Ballot,
+        leader_chosen: LogIndex,
+        out: &mut Effects,
+    ) -> bool {
+        if !self.admit_ballot(from, ballot, out) {
             return false;
         }
         if self.rules.on(Rule::PaxosAcceptPromises) {
-            self.promise(ballot);
+            self.promise_ballot(ballot);
         }
         if from != self.id {
             if self.leader != Some(from) {
                 self.leader = Some(from);
                 out.note(|| Event::Followed(ballot));
             }
-            self.learn_from_votes(ballot, chosen, out);
+            self.learn_from_votes(ballot, leader_chosen, out);
         }
         true
     }
 
     /// Rejects a ballot below the promised one (P1a). Otherwise resets the election timer to give the proposer time to
     /// finish.
-    fn admit(&mut self, from: NodeId, ballot: Ballot, out: &mut Effects) -> bool {
+    fn admit_ballot(&mut self, from: NodeId, ballot: Ballot, out: &mut Effects) -> bool {
         if ballot.node != from {
             return false;
         }
-        self.yield_to(ballot, out);
+
+        self.step_down_if_preempted(ballot, out);
         let promised = self.hard.promised;
         if ballot < promised {
             out.note(|| Event::Rejected(ballot, promised));
@@ -105,14 +118,15 @@ impl<R: Rules> Paxos<R> {
             self.send(from, promised, Body::Rejected, self.persist.barrier(), out);
             return false;
         }
+
         if !self.is_leader() {
-            self.back_off();
+            self.reset_election_timer();
         }
         true
     }
 
     /// Raises the promised ballot to `ballot`, and adds the promise to this step's write.
-    pub(super) fn promise(&mut self, ballot: Ballot) {
+    pub(super) fn promise_ballot(&mut self, ballot: Ballot) {
         if ballot > self.hard.promised {
             self.hard.promised = ballot;
             self.persist.hard_state_mut().promised = ballot;

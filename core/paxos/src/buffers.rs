@@ -8,13 +8,13 @@ use quorumscope_base::usage::BufferUsage;
 use super::{HardState, Paxos, Settings, Vote};
 
 /// Whether an item of `item_bytes` fits into a buffer that already holds `used_bytes`.
-pub(super) fn fits(used_bytes: u64, item_bytes: usize, limit_bytes: u32) -> bool {
+pub(super) fn fits_in_buffer(used_bytes: u64, item_bytes: usize, limit_bytes: u32) -> bool {
     used_bytes == 0 || used_bytes + item_bytes as u64 <= u64::from(limit_bytes)
 }
 
-/// The limit on an acceptor's votes. It must keep the `recovered` ones even if the setting was lowered.
-pub(super) fn max_vote_bytes(settings: &Settings, recovered: &HardState) -> u64 {
-    let votes_ahead = recovered.accepted.iter().filter(|vote| vote.value.index > recovered.chosen.next());
+/// The limit on an acceptor's votes. It must keep those in `recovered_state` even if the setting was lowered.
+pub(super) fn max_vote_bytes(settings: &Settings, recovered_state: &HardState) -> u64 {
+    let votes_ahead = recovered_state.accepted.iter().filter(|vote| vote.value.index > recovered_state.chosen.next());
     let recovered_bytes: u64 = votes_ahead.map(vote_bytes).sum();
     recovered_bytes.max(2 * u64::from(settings.max_bytes_in_flight))
 }
@@ -22,21 +22,21 @@ pub(super) fn max_vote_bytes(settings: &Settings, recovered: &HardState) -> u64 
 impl<R: Rules> Paxos<R> {
     /// Whether this acceptor can hold `vote`. Otherwise it must catch up first, and the leader retransmits the Accept.
     pub(super) fn has_space_for(&self, vote: &Vote) -> bool {
-        let other_votes = self.votes_ahead().filter(|other| other.value.index != vote.value.index);
+        let other_votes = self.votes_ahead().filter(|stored| stored.value.index != vote.value.index);
         let bytes = other_votes.map(vote_bytes).sum::<u64>() + vote_bytes(vote);
-        let is_exempt = vote.value.index <= self.chosen().next();
+        let is_exempt = vote.value.index <= self.last_chosen().next();
         is_exempt || bytes <= self.max_vote_bytes
     }
 
     /// The votes after the first instance that is not chosen.
     fn votes_ahead(&self) -> impl Iterator<Item = &Vote> {
-        let next = self.chosen().next();
-        self.hard.accepted.iter().filter(move |vote| vote.value.index > next)
+        let next_instance = self.last_chosen().next();
+        self.hard.accepted.iter().filter(move |vote| vote.value.index > next_instance)
     }
 
     pub(super) fn list_buffers(&self, usage: &mut Vec<BufferUsage>) {
-        let votes = self.votes_ahead().map(vote_bytes).sum();
-        usage.push(BufferUsage { name: "accepted values", bytes: votes, limit_bytes: self.max_vote_bytes });
+        let bytes = self.votes_ahead().map(vote_bytes).sum();
+        usage.push(BufferUsage { name: "accepted values", bytes, limit_bytes: self.max_vote_bytes });
 
         let Some(proposer) = &self.proposer else { return };
         let mut command_sizes = proposer.queue.iter().map(|proposal| proposal.payload.len());
@@ -47,7 +47,8 @@ impl<R: Rules> Paxos<R> {
 
     /// The usage of a queue whose items have these `sizes`. The first non-empty item is exempt from the limit.
     fn queue_usage(&self, name: &'static str, sizes: &mut dyn Iterator<Item = usize>) -> BufferUsage {
-        let bytes: usize = sizes.filter(|size| *size > 0).skip(1).sum();
+        let non_empty_sizes = sizes.filter(|size| *size > 0);
+        let bytes: usize = non_empty_sizes.skip(1).sum();
         BufferUsage { name, bytes: bytes as u64, limit_bytes: self.settings.max_queued_bytes.into() }
     }
 }

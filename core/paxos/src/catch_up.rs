@@ -17,7 +17,7 @@ use super::members::Members;
 use super::{Body, Effects, Event, Paxos, StepDownReason};
 
 /// The offset in the Fetch of a node that is installing an export. The peer retains its log, and sends nothing.
-pub(super) const INSTALLING: u64 = u64::MAX;
+pub(super) const INSTALLING_OFFSET: u64 = u64::MAX;
 
 /// A node's snapshot and fetch state.
 #[derive(Clone, Debug, Default)]
@@ -106,7 +106,7 @@ impl<R: Rules> Paxos<R> {
 
     /// The peer that this node is catching up from. Another peer would have a different snapshot, and would not have
     /// retained the log.
-    fn source(&self) -> Option<NodeId> {
+    fn current_source(&self) -> Option<NodeId> {
         let source = self.catch_up.source?;
         if self.now.mono < source.deadline { Some(source.peer) } else { None }
     }
@@ -119,14 +119,14 @@ impl<R: Rules> Paxos<R> {
 
     pub(super) fn catch_up_progress(&self) -> CatchUpProgress {
         let transfer = self.catch_up.incoming.as_ref().map(IncomingSnapshot::position).unwrap_or_default();
-        CatchUpProgress { chosen: self.chosen(), transfer }
+        CatchUpProgress { chosen: self.last_chosen(), transfer }
     }
 
-    /// Allows the next Fetch after a useful response from a peer whose prefix ends at `chosen`. A duplicate does not
-    /// count, or each one would double the traffic.
-    pub(super) fn on_fetch_progress(&mut self, from: NodeId, chosen: LogIndex) {
+    /// Allows the next Fetch after a useful response from a peer whose prefix ends at `peer_chosen`. A duplicate does
+    /// not count, or each one would double the traffic.
+    pub(super) fn on_fetch_progress(&mut self, from: NodeId, peer_chosen: LogIndex) {
         self.catch_up.fetch_deadline = self.now.mono;
-        if chosen <= self.chosen() {
+        if peer_chosen <= self.last_chosen() {
             self.catch_up.source = None;
             return;
         }
@@ -134,23 +134,23 @@ impl<R: Rules> Paxos<R> {
         self.set_source(from);
         // On a slow link the leader's heartbeats queue behind a window of responses.
         if self.leader == Some(from) {
-            self.back_off();
+            self.reset_election_timer();
         }
     }
 
     /// Requests the missing values from the current source, or else from `from`, unless a Fetch is outstanding.
-    pub(super) fn fetch(&mut self, from: NodeId, out: &mut Effects) {
+    pub(super) fn fetch_missing_values(&mut self, from: NodeId, out: &mut Effects) {
         if self.now.mono < self.catch_up.fetch_deadline {
             return;
         }
         self.catch_up.fetch_deadline = self.now.mono + self.settings.heartbeat;
-        let peer = self.source().unwrap_or(from);
+        let peer = self.current_source().unwrap_or(from);
 
         let is_installing = self.catch_up.exporter().is_some() && self.applied < self.catch_up.snapshot_index();
         if is_installing {
             // Installing can take minutes, and values would pile up in memory.
             self.set_source(peer);
-            let body = Body::Fetch { snapshot: self.catch_up.snapshot_index(), offset: INSTALLING };
+            let body = Body::Fetch { snapshot: self.catch_up.snapshot_index(), offset: INSTALLING_OFFSET };
             return self.send(peer, self.hard.promised, body, None, out);
         }
 
@@ -169,51 +169,56 @@ impl<R: Rules> Paxos<R> {
         if self.is_member()
             && let Some(&voter) = self.membership().voters.get(position)
         {
-            self.fetch(voter, out);
+            self.fetch_missing_values(voter, out);
         }
     }
 
     /// Learns fetched values. Values after a gap are buffered until the gap is filled.
     pub(super) fn on_values(&mut self, from: NodeId, values: Entries, out: &mut Effects) {
-        let old_chosen = self.chosen();
+        let old_chosen = self.last_chosen();
         let mut batches = std::mem::take(&mut self.catch_up.out_of_order);
         batches.push(values);
         while let Some(position) = batches.iter().position(|batch| self.leaves_no_gap(batch)) {
             let batch = batches.remove(position);
             for value in batch.shared() {
-                if value.index == self.chosen().next() {
+                if value.index == self.last_chosen().next() {
                     self.learn(&value, out);
                 }
             }
         }
+
+        // Bound the batches that still wait for a gap to be filled.
         if batches.len() > self.settings.chunks_in_flight as usize {
             batches.remove(0);
         }
         self.catch_up.out_of_order = batches;
 
-        if self.chosen() > old_chosen {
+        if self.last_chosen() > old_chosen {
             self.catch_up.incoming = None;
-            out.note(|| Event::Learned(self.chosen(), from));
+            out.note(|| Event::Learned(self.last_chosen(), from));
             self.learn_from_slots(out);
         }
     }
 
     /// Whether `values` start within the chosen prefix or directly after it.
     fn leaves_no_gap(&self, values: &Entries) -> bool {
-        values.iter().next().is_none_or(|first| first.index <= self.chosen().next())
+        let Some(first_value) = values.iter().next() else { return true };
+        first_value.index <= self.last_chosen().next()
     }
 
-    /// Handles `data` at byte `offset` of a snapshot of `total` bytes, and installs the snapshot once it is complete.
+    /// Handles `data` at byte `offset` of a snapshot of `total_bytes` bytes, and installs the snapshot once it is
+    /// complete.
     pub(super) fn on_chunk(
         &mut self,
         from: NodeId,
         meta: SnapshotMeta,
-        total: u64,
+        total_bytes: u64,
         offset: u64,
         data: &Bytes,
         out: &mut Effects,
     ) {
-        if meta.index <= self.chosen() || meta.index >= LogIndex::MAX || !meta.membership.is_well_formed() {
+        let is_obsolete = meta.index <= self.last_chosen();
+        if is_obsolete || meta.index >= LogIndex::MAX || !meta.membership.is_well_formed() {
             return;
         }
 
@@ -222,13 +227,13 @@ impl<R: Rules> Paxos<R> {
             && let Some(IncomingSnapshot { sender, receiver }) = &self.catch_up.incoming
             && *sender == from
             && receiver.meta().index == meta.index
-            && !receiver.is_same_snapshot(&meta, total)
+            && !receiver.is_same_snapshot(&meta, total_bytes)
         {
             self.catch_up.incoming = None;
         }
 
         let continues_transfer = match &self.catch_up.incoming {
-            Some(incoming) => incoming.sender == from && incoming.receiver.is_same_snapshot(&meta, total),
+            Some(incoming) => incoming.sender == from && incoming.receiver.is_same_snapshot(&meta, total_bytes),
             None => false,
         };
         if !continues_transfer {
@@ -237,7 +242,7 @@ impl<R: Rules> Paxos<R> {
                 return;
             }
             let spool = self.catch_up.spool.clone();
-            let receiver = SnapshotReceiver::new(meta, total, self.settings.max_snapshot_bytes, spool);
+            let receiver = SnapshotReceiver::new(meta, total_bytes, self.settings.max_snapshot_bytes, spool);
             self.catch_up.incoming = receiver.map(|receiver| IncomingSnapshot { sender: from, receiver });
             // A new sender counts as progress even if its first chunk ends where the previous transfer stopped.
             if self.catch_up.incoming.is_some() && !data.is_empty() {
@@ -257,7 +262,7 @@ impl<R: Rules> Paxos<R> {
     /// Whether `from` may start sending its snapshot at `index`. A delayed chunk, or one from another peer, must not
     /// replace a transfer that makes progress.
     fn may_start_transfer(&self, from: NodeId, index: LogIndex) -> bool {
-        let Some(source) = self.source() else { return true };
+        let Some(source) = self.current_source() else { return true };
         let is_newer = self.catch_up.incoming.as_ref().is_none_or(|incoming| incoming.receiver.meta().index < index);
         source == from && is_newer
     }
@@ -268,9 +273,10 @@ impl<R: Rules> Paxos<R> {
         if self.is_leader() {
             self.become_follower(StepDownReason::Overtaken, out);
         }
+
         out.note(|| Event::SnapshotInstalled(base.index, from));
         self.members = Members::new(base.index, snapshot.meta.membership.clone());
-        self.hard.trim(base.index);
+        self.hard.advance_chosen(base.index);
         self.store_snapshot(snapshot, base);
     }
 
@@ -288,7 +294,7 @@ impl<R: Rules> Paxos<R> {
     /// A snapshot records a single configuration, so it cannot be taken while a membership change is chosen but not yet
     /// in effect.
     fn can_snapshot(&self, index: LogIndex) -> bool {
-        index > self.catch_up.snapshot_index() && !self.members.is_changing(index, self.window())
+        index > self.catch_up.snapshot_index() && !self.members.has_pending_change(index, self.window())
     }
 
     /// Whether the applied state at `index` may be exported. As for a snapshot, no membership change may be pending.
@@ -307,18 +313,26 @@ impl<R: Rules> Paxos<R> {
         if !self.can_snapshot(index) {
             return;
         }
-        let Some(last) = self.log.get(index) else { return out.fatal("a snapshot's last entry is in the log") };
-        let membership = self.members.at(index.next()).clone();
-        let meta =
-            SnapshotMeta { index, term: last.term, log_time: last.log_time, membership, digest, subscription: None };
+        let Some(last_entry) = self.log.get(index) else { return out.fatal("a snapshot's last entry is in the log") };
+        let membership = self.members.membership_at(index.next()).clone();
+        let meta = SnapshotMeta {
+            index,
+            term: last_entry.term,
+            log_time: last_entry.log_time,
+            membership,
+            digest,
+            subscription: None,
+        };
 
         let max_retained_bytes = data.len() as u64 + u64::from(self.settings.catch_up_bytes);
-        let mut positions = self.catch_up_positions();
+        let mut needed_positions = self.catch_up_positions();
         if self.catch_up.exporter().is_some() {
             // An export is expensive, so the tail reaches back to the previous snapshot.
-            positions.push(self.catch_up.snapshot_index());
+            needed_positions.push(self.catch_up.snapshot_index());
         }
-        let base = self.log.compaction_point(index, self.settings.retained_entries, &positions, max_retained_bytes);
+        let base =
+            self.log.compaction_point(index, self.settings.retained_entries, &needed_positions, max_retained_bytes);
+
         out.note(|| Event::Compacted(index));
         self.members.prune_before(index.next());
         self.store_snapshot(Snapshot { meta, data }, base);

@@ -9,7 +9,7 @@ use quorumscope_base::protocol::{Outcome, ReadConsistency, ReadRequest, TimerKin
 use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
 
-use super::buffers::fits;
+use super::buffers::fits_in_buffer;
 use super::{Ballot, Body, Effects, Event, LEADER_HAS_BALLOT, Paxos, StepDownReason, ValueOrigin};
 
 /// A pending read at the leader.
@@ -17,8 +17,8 @@ use super::{Ballot, Body, Effects, Event, LEADER_HAS_BALLOT, Paxos, StepDownReas
 pub(super) struct PendingRead {
     pub request: ReadRequest,
     /// The number of the first heartbeat sent after the read arrived.
-    beat: u64,
-    /// The read index: the end of the chosen prefix when a quorum had acknowledged `beat`.
+    confirming_heartbeat: u64,
+    /// The read index: the end of the chosen prefix when a quorum had acknowledged `confirming_heartbeat`.
     index: Option<LogIndex>,
 }
 
@@ -27,15 +27,15 @@ pub(super) struct PendingRead {
 pub(super) struct ProgressCheck {
     deadline: MonoTime,
     /// A quorum must acknowledge a heartbeat later than this one.
-    beat: u64,
+    start_heartbeat: u64,
     /// The leader's log must be durable up to this instance, if a quorum's logs are.
     pub chosen: LogIndex,
     /// Whether a proposal was waiting to be chosen or executed when the period began.
     has_proposals: bool,
     /// Whether nothing was chosen in the previous period, although a proposal was waiting.
     is_stalled: bool,
-    /// `beat` of the previous period.
-    previous_beat: u64,
+    /// The `start_heartbeat` of the previous period.
+    previous_start_heartbeat: u64,
 }
 
 impl<R: Rules> Paxos<R> {
@@ -51,12 +51,13 @@ impl<R: Rules> Paxos<R> {
     }
 
     fn reason_to_step_down(&mut self) -> Option<StepDownReason> {
-        let check = self.proposer.as_ref()?.check;
-        let next = self.chosen().next();
+        let check = self.proposer.as_ref()?.progress_check;
+        let next_instance = self.last_chosen().next();
 
         // A removed leader steps down only once a quorum of the new members can proceed without the old ones.
-        let is_handed_over = self.has_quorum(next, &|peer| peer.durable >= self.members.newest_start().previous());
-        if is_handed_over && !self.membership().is_voter(self.id) {
+        let last_old_instance = self.members.newest_first_instance().previous();
+        let can_new_members_proceed = self.has_quorum(next_instance, &|peer| peer.durable >= last_old_instance);
+        if can_new_members_proceed && !self.membership().is_voter(self.id) {
             return Some(StepDownReason::Removed);
         }
 
@@ -64,10 +65,12 @@ impl<R: Rules> Paxos<R> {
             return None;
         }
         self.begin_progress_check();
-        if !self.has_quorum(next, &|peer| peer.beat > check.beat) {
+
+        if !self.has_quorum(next_instance, &|peer| peer.acknowledged_heartbeat > check.start_heartbeat) {
             return Some(StepDownReason::NoQuorum);
         }
-        let is_durable_on_quorum = self.has_quorum(next, &|peer| peer.durable >= check.chosen);
+
+        let is_durable_on_quorum = self.has_quorum(next_instance, &|peer| peer.durable >= check.chosen);
         if is_durable_on_quorum && self.persist.durable() < check.chosen {
             return Some(StepDownReason::DiskHangs);
         }
@@ -79,34 +82,39 @@ impl<R: Rules> Paxos<R> {
     /// The quorum that responds may include a hung disk, such as the leader's own. A silent voter that can still hear
     /// the leader then times out and takes over. Stepping down would be worse: if the silent voters are down, no new
     /// ballot gets a slow acceptor's promise in time.
-    pub(super) fn withholds(&self, to: NodeId, body: &Body) -> bool {
+    pub(super) fn should_withhold(&self, to: NodeId, body: &Body) -> bool {
         let Some(proposer) = &self.proposer else { return false };
-        proposer.check.is_stalled
-            && matches!(body, Body::Prepare | Body::Accept(_) | Body::Heartbeat(_))
-            && self.membership().is_voter(to)
-            && !proposer.peer_satisfies(to, &|peer| peer.beat > proposer.check.previous_beat)
+        let check = &proposer.progress_check;
+        if !check.is_stalled {
+            return false;
+        }
+
+        let resets_election_timer = matches!(body, Body::Prepare | Body::Accept(_) | Body::Heartbeat(_));
+        let has_responded =
+            proposer.peer_satisfies(to, &|peer| peer.acknowledged_heartbeat > check.previous_start_heartbeat);
+        resets_election_timer && self.membership().is_voter(to) && !has_responded
     }
 
     pub(super) fn begin_progress_check(&mut self) {
-        let chosen = self.chosen();
+        let chosen = self.last_chosen();
         let Some(proposer) = &mut self.proposer else { return };
-        let previous = proposer.check;
+        let previous = proposer.progress_check;
         let has_proposals = !proposer.slots.is_empty();
-        proposer.check = ProgressCheck {
+        proposer.progress_check = ProgressCheck {
             deadline: self.now.mono + self.settings.max_election_timeout(),
-            beat: proposer.beat,
+            start_heartbeat: proposer.last_heartbeat,
             chosen,
             has_proposals,
             is_stalled: previous.has_proposals && has_proposals && previous.chosen == chosen,
-            previous_beat: previous.beat,
+            previous_start_heartbeat: previous.start_heartbeat,
         };
     }
 
     /// Extends phase 1 to the members of the next instance, if the promises do not cover them.
     fn resend_prepares(&mut self, out: &mut Effects) {
-        let next = self.next_instance();
-        if !self.is_prepared(next) {
-            for to in self.members.at(next).voters.clone() {
+        let next_instance = self.next_instance();
+        if !self.is_prepared(next_instance) {
+            for to in self.members.membership_at(next_instance).voters.clone() {
                 self.send(to, self.hard.promised, Body::Prepare, None, out);
             }
         }
@@ -135,19 +143,25 @@ impl<R: Rules> Paxos<R> {
 
     pub(super) fn send_heartbeats(&mut self, out: &mut Effects) {
         let Some(proposer) = &mut self.proposer else { return out.fatal(LEADER_HAS_BALLOT) };
-        proposer.beat += 1;
+        proposer.last_heartbeat += 1;
         let ballot = proposer.ballot;
-        let beat = proposer.beat;
-        for to in self.members.nodes_from(self.chosen().next()) {
-            self.send(to, ballot, Body::Heartbeat(beat), None, out);
+        let heartbeat_number = proposer.last_heartbeat;
+        for to in self.members.nodes_from(self.last_chosen().next()) {
+            self.send(to, ballot, Body::Heartbeat(heartbeat_number), None, out);
         }
     }
 
-    pub(super) fn on_heartbeat_reply(&mut self, from: NodeId, ballot: Ballot, beat: u64, durable: LogIndex) {
-        if let Some(proposer) = self.proposer_of(ballot)
+    pub(super) fn on_heartbeat_reply(
+        &mut self,
+        from: NodeId,
+        ballot: Ballot,
+        heartbeat_number: u64,
+        durable: LogIndex,
+    ) {
+        if let Some(proposer) = self.proposer_for_ballot(ballot)
             && let Some(peer) = proposer.peer_or_insert(from)
         {
-            peer.beat = peer.beat.max(beat);
+            peer.acknowledged_heartbeat = peer.acknowledged_heartbeat.max(heartbeat_number);
             peer.durable = peer.durable.max(durable);
         }
     }
@@ -156,10 +170,12 @@ impl<R: Rules> Paxos<R> {
     fn tick_if_due(&mut self, out: &mut Effects) {
         let Some(log_time) = self.log_time() else { return };
         let Some(instance) = self.open_instance() else { return };
-        let is_idle = instance == self.chosen().next();
+        let is_idle = instance == self.last_chosen().next();
         let is_expiry_due = self.expiry.is_some_and(|expiry| log_time < expiry && expiry <= self.now.wall);
-        if is_idle && (is_expiry_due || self.now.wall - log_time >= TICK_INTERVAL) {
-            self.propose(self.internal_value(instance, EntryKind::Tick, Bytes::new()), ValueOrigin::Free, out);
+        let is_log_time_behind = self.now.wall - log_time >= TICK_INTERVAL;
+        if is_idle && (is_expiry_due || is_log_time_behind) {
+            let tick = self.internal_value(instance, EntryKind::Tick, Bytes::new());
+            self.propose(tick, ValueOrigin::Free, out);
         }
     }
 
@@ -171,14 +187,15 @@ impl<R: Rules> Paxos<R> {
         let Some(proposer) = &mut self.proposer else {
             return out.respond(request.client, request.number, Outcome::NotLeader { leader: self.leader });
         };
+
         let has_space = proposer.reads.len() < self.settings.max_queued as usize
-            && fits(proposer.read_bytes, request.query.len(), self.settings.max_queued_bytes);
+            && fits_in_buffer(proposer.read_bytes, request.query.len(), self.settings.max_queued_bytes);
         if !has_space {
             return out.respond(request.client, request.number, Outcome::Overloaded);
         }
 
         proposer.read_bytes += request.query.len() as u64;
-        proposer.reads.push(PendingRead { request, beat: proposer.beat + 1, index: None });
+        proposer.reads.push(PendingRead { request, confirming_heartbeat: proposer.last_heartbeat + 1, index: None });
     }
 
     /// Serves the reads that are confirmed and applied.
@@ -187,20 +204,22 @@ impl<R: Rules> Paxos<R> {
     /// value there, because the promises report none. No higher ballot did, because a quorum acknowledged a later
     /// heartbeat.
     pub(super) fn serve_reads(&mut self, out: &mut Effects) {
-        let chosen = self.chosen();
+        let chosen = self.last_chosen();
         let Some(proposer) = &mut self.proposer else { return };
         if proposer.reads.is_empty() {
             return;
         }
+
         let reads = std::mem::take(&mut proposer.reads);
-        let last_beat = proposer.beat;
+        let last_heartbeat = proposer.last_heartbeat;
         let has_recovered = proposer.highest_reported <= chosen || !self.rules.on(Rule::PaxosReadAfterRecovery);
         let is_up_to_date = has_recovered && self.is_prepared(chosen.next());
-        let is_acknowledged = |beat| self.has_quorum(chosen.next(), &|peer| peer.beat >= beat);
+        let is_acknowledged =
+            |heartbeat_number| self.has_quorum(chosen.next(), &|peer| peer.acknowledged_heartbeat >= heartbeat_number);
 
         let mut pending_reads = Vec::new();
         for mut read in reads {
-            if read.index.is_none() && is_up_to_date && is_acknowledged(read.beat) {
+            if read.index.is_none() && is_up_to_date && is_acknowledged(read.confirming_heartbeat) {
                 read.index = Some(chosen);
                 out.note(|| Event::ReadConfirmed(chosen));
             }
@@ -211,8 +230,8 @@ impl<R: Rules> Paxos<R> {
         }
 
         // Reads that arrive while a heartbeat is in flight share the next one.
-        let needs_heartbeat = pending_reads.last().is_some_and(|read| read.beat > last_beat);
-        if needs_heartbeat && is_acknowledged(last_beat) {
+        let needs_heartbeat = pending_reads.last().is_some_and(|read| read.confirming_heartbeat > last_heartbeat);
+        if needs_heartbeat && is_acknowledged(last_heartbeat) {
             self.send_heartbeats(out);
         }
         if let Some(proposer) = &mut self.proposer {

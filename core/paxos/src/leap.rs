@@ -15,18 +15,18 @@ use quorumscope_base::types::{LogIndex, WallTime};
 use super::Paxos;
 
 /// The payload of a leap. Other ticks have none.
-const LEAP: &[u8] = &[1];
+const LEAP_PAYLOAD: &[u8] = &[1];
 
 /// Returns the log time of a chosen value, given the log time of the preceding entry, if any.
 #[must_use]
-pub fn log_time_after(previous: Option<WallTime>, value: &Entry) -> WallTime {
-    let Some(previous) = previous else { return value.log_time };
-    let time = value.log_time.max(previous);
-    if is_leap(value) { time } else { time.min(previous + TICK_INTERVAL) }
+pub fn log_time_after(previous_time: Option<WallTime>, value: &Entry) -> WallTime {
+    let Some(previous_time) = previous_time else { return value.log_time };
+    let log_time = value.log_time.max(previous_time);
+    if is_leap(value) { log_time } else { log_time.min(previous_time + TICK_INTERVAL) }
 }
 
 fn is_leap(value: &Entry) -> bool {
-    value.kind == EntryKind::Tick && value.payload == LEAP
+    value.kind == EntryKind::Tick && value.payload == LEAP_PAYLOAD
 }
 
 impl<R: Rules> Paxos<R> {
@@ -43,6 +43,6 @@ impl<R: Rules> Paxos<R> {
         if has_recent_leap {
             return None;
         }
-        Some(self.internal_value(instance, EntryKind::Tick, Bytes::from_static(LEAP)))
+        Some(self.internal_value(instance, EntryKind::Tick, Bytes::from_static(LEAP_PAYLOAD)))
     }
 }

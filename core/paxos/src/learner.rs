@@ -27,7 +27,7 @@ impl<R: Rules> Paxos<R> {
         }
 
         slot.accepted_by = small_sort::distinct(slot.accepted_by.iter().copied().chain([from]));
-        slot.is_chosen = is_quorum(self.members.at(instance), &|node| slot.accepted_by.contains(&node));
+        slot.is_chosen = is_quorum(self.members.membership_at(instance), &|node| slot.accepted_by.contains(&node));
         if slot.is_chosen {
             out.note(|| Event::Chosen(ballot, instance, slot.accepted_by.clone()));
             self.learn_from_slots(out);
@@ -37,14 +37,16 @@ impl<R: Rules> Paxos<R> {
     /// Appends the leader's chosen proposals up to the first gap and notifies all members, including those being
     /// removed.
     pub(super) fn learn_from_slots(&mut self, out: &mut Effects) {
-        let old_chosen = self.chosen();
+        let old_chosen = self.last_chosen();
         while let Some(proposer) = &self.proposer
-            && let Some(slot) = proposer.slots.iter().find(|slot| slot.is_chosen && slot.value.index > self.chosen())
-            && (slot.value.index == self.chosen().next() || !self.rules.on(Rule::PaxosExecuteInOrder))
+            && let Some(slot) =
+                proposer.slots.iter().find(|slot| slot.is_chosen && slot.value.index > self.last_chosen())
+            && (slot.value.index == self.last_chosen().next() || !self.rules.on(Rule::PaxosExecuteInOrder))
         {
             self.learn(&Arc::clone(&slot.value), out);
         }
-        if self.chosen() > old_chosen && self.is_leader() {
+
+        if self.last_chosen() > old_chosen && self.is_leader() {
             for to in self.members.nodes_from(old_chosen.next()) {
                 self.send(to, self.hard.promised, Body::Chosen, None, out);
             }
@@ -53,26 +55,27 @@ impl<R: Rules> Paxos<R> {
 
     /// Learns values from local votes within the leader's chosen prefix. Only votes in the leader's ballot qualify,
     /// because a vote in another ballot may be for a value that was not chosen.
-    pub(super) fn learn_from_votes(&mut self, ballot: Ballot, chosen: LogIndex, out: &mut Effects) {
-        let old_chosen = self.chosen();
-        while self.chosen() < chosen
-            && let Some(vote) = self.hard.vote(self.chosen().next())
+    pub(super) fn learn_from_votes(&mut self, ballot: Ballot, leader_chosen: LogIndex, out: &mut Effects) {
+        let old_chosen = self.last_chosen();
+        while self.last_chosen() < leader_chosen
+            && let Some(vote) = self.hard.vote(self.last_chosen().next())
             && (vote.ballot == ballot || !self.rules.on(Rule::PaxosChosenNamesBallot))
         {
             self.learn(&Arc::clone(&vote.value), out);
         }
-        if self.chosen() > old_chosen {
-            out.note(|| Event::Learned(self.chosen(), ballot.node));
+        if self.last_chosen() > old_chosen {
+            out.note(|| Event::Learned(self.last_chosen(), ballot.node));
         }
     }
 
     /// Appends the value of the next instance.
     pub(super) fn learn(&mut self, value: &Arc<Entry>, out: &mut Effects) {
-        let entry = self.next_entry(value);
+        let entry = self.to_next_entry(value);
+
         // Step down if another value was chosen. Otherwise followers would take this leader's chosen prefix as
         // confirmation of their votes for its losing value.
         let proposed_slot = self.proposer.as_ref().and_then(|proposer| proposer.slot(entry.index));
-        if proposed_slot.is_some_and(|slot| self.next_entry(&slot.value) != entry) {
+        if proposed_slot.is_some_and(|slot| self.to_next_entry(&slot.value) != entry) {
             self.become_follower(StepDownReason::Overtaken, out);
         }
 
@@ -81,15 +84,16 @@ impl<R: Rules> Paxos<R> {
         {
             out.note(|| Event::Change(ChangeStage::Learned(*first_instance, Box::new(membership.clone()))));
         }
-        self.hard.trim(entry.index);
+
+        self.hard.advance_chosen(entry.index);
         out.check(self.log.append(Arc::clone(&entry)), "the log has no gap");
         self.persist.append(entry.into());
     }
 
     /// Converts a chosen value into the next log entry. The proposer did not know the preceding entry, so every replica
     /// adjusts the log time here, deterministically.
-    fn next_entry(&self, value: &Arc<Entry>) -> Arc<Entry> {
-        let index = self.chosen().next();
+    fn to_next_entry(&self, value: &Arc<Entry>) -> Arc<Entry> {
+        let index = self.last_chosen().next();
         let log_time = log_time_after(self.log_time(), value);
         if value.index == index && value.log_time == log_time {
             return Arc::clone(value);
@@ -99,17 +103,20 @@ impl<R: Rules> Paxos<R> {
 
     /// The log time of the last chosen value, or `None` if no value is chosen yet.
     pub(super) fn log_time(&self) -> Option<WallTime> {
-        let snapshot_time = self.catch_up.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
-        self.log.last().map(|entry| entry.log_time).or(snapshot_time)
+        if let Some(last_entry) = self.log.last() {
+            return Some(last_entry.log_time);
+        }
+        self.catch_up.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time)
     }
 
     /// Applies the durable part of the log to the state machine, first restoring a fetched snapshot if there is one.
-    pub(super) fn execute(&mut self, out: &mut Effects) {
+    pub(super) fn apply_durable_entries(&mut self, out: &mut Effects) {
         let durable = self.persist.durable();
         let snapshot_index = self.catch_up.snapshot_index();
         if durable < snapshot_index {
             return;
         }
+
         if self.apply_requested < snapshot_index {
             out.restore(snapshot_index);
             self.apply_requested = snapshot_index;
@@ -130,6 +137,7 @@ impl<R: Rules> Paxos<R> {
             }
         }
         proposer.slots.retain(|slot| slot.value.index > through);
+
         if let Some(index) = proposer.change_instance.take_if(|index| *index <= through) {
             out.note(|| Event::Change(ChangeStage::Executed));
             out.respond_to_operator(OperatorResponse::ChangeOver { index, fate: ChangeOutcome::Committed });

@@ -152,7 +152,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             timer: Timer { kind: TimerKind::Election, armed: now.mono, deadline: now.mono },
             rng: Rng::new(seed, u64::from(node.0)),
         };
-        paxos.back_off();
+        paxos.reset_election_timer();
         paxos
     }
 
@@ -218,7 +218,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             Body::Accept(_) | Body::Chosen | Body::Values(_) | Body::Chunk { .. } => false,
             Body::Heartbeat(_) => {
                 // A longer prefix would make this node learn and fetch values.
-                message.chosen = message.chosen.min(self.chosen());
+                message.chosen = message.chosen.min(self.last_chosen());
                 true
             }
             Body::Prepare
@@ -232,23 +232,25 @@ impl<R: Rules> Protocol for Paxos<R> {
 
     fn status(&self) -> Status<ReplicaStatus> {
         let proposer = self.proposer.as_deref();
-        let ahead = proposer.map(|proposer| proposer.chosen_after(self.chosen())).unwrap_or_default();
+        let chosen_ahead = proposer.map(|proposer| proposer.chosen_after(self.last_chosen())).unwrap_or_default();
         let promisers = match proposer {
             Some(proposer) if !self.is_leader() => proposer.promisers(),
             Some(_) | None => Vec::new(),
         };
+        let timer = if self.next_deadline().is_some() { Some(self.timer) } else { None };
+
         Status {
             role: self.role(),
             term: self.hard.promised.round,
             voted_for: None,
             leader: self.leader,
-            commit: self.chosen(),
+            commit: self.last_chosen(),
             applied: self.applied,
             durable: self.persist.durable(),
-            timer: self.next_deadline().map(|_| self.timer),
+            timer,
             votes: promisers.into_iter().map(|node| (node, true)).collect(),
             progress: Vec::new(),
-            detail: Some(Box::new(ReplicaStatus { members: self.membership().clone(), ahead })),
+            detail: Some(Box::new(ReplicaStatus { members: self.membership().clone(), ahead: chosen_ahead })),
         }
     }
 
@@ -256,18 +258,21 @@ impl<R: Rules> Protocol for Paxos<R> {
         if !self.rules.all_on() {
             return Ok(());
         }
+
         let promised = self.hard.promised;
         require(self.applied <= self.apply_requested, "only requested entries are applied")?;
-        require(self.apply_requested <= self.chosen(), "only chosen values are applied")?;
+        require(self.apply_requested <= self.last_chosen(), "only chosen values are applied")?;
         require(self.log.base().index <= self.catch_up.snapshot_index(), "a snapshot covers the compacted values")?;
         require(promised.round <= self.highest_round, "the next ballot is above the promised one")?;
+
         for vote in &self.hard.accepted {
             require(vote.ballot <= promised, "no vote is above the promised ballot")?;
             require(vote.value.index > self.hard.chosen, "the votes of the chosen prefix are discarded")?;
         }
+
         let Some(proposer) = &self.proposer else { return require(!self.is_leader(), LEADER_HAS_BALLOT) };
         require(proposer.ballot == promised, "a proposer has promised its own ballot")?;
-        let is_ordered = proposer.slots.is_sorted_by(|a, b| a.value.index < b.value.index);
+        let is_ordered = proposer.slots.is_sorted_by(|earlier, later| earlier.value.index < later.value.index);
         require(is_ordered, "a ballot proposes once in each instance, in order")
     }
 
@@ -317,7 +322,7 @@ impl<R: Rules> Paxos<R> {
     }
 
     /// The end of the chosen prefix.
-    fn chosen(&self) -> LogIndex {
+    fn last_chosen(&self) -> LogIndex {
         self.log.last_index()
     }
 
@@ -327,7 +332,7 @@ impl<R: Rules> Paxos<R> {
 
     /// Dispatches a message, and starts to catch up if its sender has a longer chosen prefix.
     fn receive(&mut self, from: NodeId, message: Message, out: &mut Effects) {
-        let Message { ballot, chosen, body } = message;
+        let Message { ballot, chosen: sender_chosen, body } = message;
         if ballot.round >= Term::MAX || self.backlog >= MAX_BACKLOG {
             return;
         }
@@ -335,29 +340,29 @@ impl<R: Rules> Paxos<R> {
             self.backlog += 1;
         }
         self.highest_round = self.highest_round.max(ballot.round);
-        self.update_fetchers(from, chosen);
+        self.update_fetchers(from, sender_chosen);
 
         let old_progress = self.catch_up_progress();
-        let is_response = matches!(body, Body::Values(_) | Body::Chunk { .. });
+        let is_fetch_response = matches!(body, Body::Values(_) | Body::Chunk { .. });
         match body {
-            Body::Prepare => self.on_prepare(from, ballot, chosen, out),
-            Body::Promise(votes) => self.on_promise(from, ballot, chosen, votes),
-            Body::Accept(value) => self.on_accept(from, Vote { ballot, value }, chosen, out),
+            Body::Prepare => self.on_prepare(from, ballot, sender_chosen, out),
+            Body::Promise(votes) => self.on_promise(from, ballot, sender_chosen, votes),
+            Body::Accept(value) => self.on_accept(from, Vote { ballot, value }, sender_chosen, out),
             Body::Accepted(instance) => self.on_accepted(from, ballot, instance, out),
-            Body::Rejected => self.yield_to(ballot, out),
-            Body::Chosen => _ = self.follow(from, ballot, chosen, out),
-            Body::Heartbeat(beat) => self.on_heartbeat(from, ballot, chosen, beat, out),
+            Body::Rejected => self.step_down_if_preempted(ballot, out),
+            Body::Chosen => _ = self.follow_leader(from, ballot, sender_chosen, out),
+            Body::Heartbeat(number) => self.on_heartbeat(from, ballot, sender_chosen, number, out),
             Body::HeartbeatReply { beat, durable } => self.on_heartbeat_reply(from, ballot, beat, durable),
-            Body::Fetch { snapshot, offset } => self.on_fetch(from, chosen, snapshot, offset, out),
+            Body::Fetch { snapshot, offset } => self.on_fetch(from, sender_chosen, snapshot, offset, out),
             Body::Values(values) => self.on_values(from, values, out),
             Body::Chunk { meta, total, offset, data } => self.on_chunk(from, *meta, total, offset, &data, out),
         }
 
-        if is_response && self.catch_up_progress() != old_progress {
-            self.on_fetch_progress(from, chosen);
+        if is_fetch_response && self.catch_up_progress() != old_progress {
+            self.on_fetch_progress(from, sender_chosen);
         }
-        if chosen > self.chosen() {
-            self.fetch(from, out);
+        if sender_chosen > self.last_chosen() {
+            self.fetch_missing_values(from, out);
         }
     }
 
@@ -369,15 +374,15 @@ impl<R: Rules> Paxos<R> {
     /// Runs the work that the input has triggered, then issues this step's write.
     fn finish_step(&mut self, out: &mut Effects) {
         loop {
-            self.lead(out);
+            self.advance_ballot(out);
             let Some(message) = self.take_deliverable_loopback() else { break };
             self.receive(self.id, message, out);
         }
         self.snapshot_if_due(out);
-        self.execute(out);
+        self.apply_durable_entries(out);
 
         let promised = self.hard.promised;
-        let chosen = self.chosen();
+        let chosen = self.last_chosen();
         let update_hard_state = |hard: &mut HardState| {
             hard.promised = promised;
             hard.chosen = chosen;
@@ -396,10 +401,10 @@ impl<R: Rules> Paxos<R> {
 
     /// Sends a message once the write `after` is durable.
     fn send(&mut self, to: NodeId, ballot: Ballot, body: Body, after: Option<WriteId>, out: &mut Effects) {
-        let message = Message { ballot, chosen: self.chosen(), body };
+        let message = Message { ballot, chosen: self.last_chosen(), body };
         if to == self.id {
             self.loopback.push(LoopbackMessage { message, after });
-        } else if !self.withholds(to, &message.body) {
+        } else if !self.should_withhold(to, &message.body) {
             out.send(to, message, after);
         }
     }
@@ -415,7 +420,7 @@ impl<R: Rules> Paxos<R> {
     }
 
     /// Resets the election timer with a random timeout, giving other proposers time to finish (§2.4).
-    fn back_off(&mut self) {
+    fn reset_election_timer(&mut self) {
         let timeout = self.rng.duration(self.settings.election_timeout);
         self.set_timer(TimerKind::Election, timeout);
     }

@@ -115,13 +115,13 @@ impl HardState {
     /// Stores `vote` in place of any earlier vote in its instance, unless that instance is already chosen.
     pub(super) fn accept(&mut self, vote: Vote) {
         if vote.value.index > self.chosen {
-            self.accepted.retain(|old| old.value.index != vote.value.index);
+            self.accepted.retain(|stored| stored.value.index != vote.value.index);
             self.accepted.push(vote);
         }
     }
 
     /// Advances the chosen prefix, and discards the votes within it.
-    pub(super) fn trim(&mut self, chosen: LogIndex) {
+    pub(super) fn advance_chosen(&mut self, chosen: LogIndex) {
         self.chosen = chosen;
         self.accepted.retain(|vote| vote.value.index > chosen);
     }
@@ -130,7 +130,7 @@ impl HardState {
 impl Hard for HardState {
     fn merge(&mut self, later: Self) {
         self.promised = later.promised;
-        self.trim(later.chosen);
+        self.advance_chosen(later.chosen);
         for vote in later.accepted {
             self.accept(vote);
         }

@@ -13,7 +13,7 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::small_sort;
 use quorumscope_base::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
-use super::buffers::fits;
+use super::buffers::fits_in_buffer;
 use super::leader::{PendingRead, ProgressCheck};
 use super::members::{is_quorum, reject_change};
 use super::{Ballot, Body, ChangeStage, Effects, Event, LEADER_HAS_BALLOT, Paxos, StepDownReason, ValueOrigin, Vote};
@@ -37,8 +37,8 @@ pub(super) struct Proposer {
     /// The bytes of the queries in `reads`.
     pub read_bytes: u64,
     /// The number of the last heartbeat.
-    pub beat: u64,
-    pub check: ProgressCheck,
+    pub last_heartbeat: u64,
+    pub progress_check: ProgressCheck,
     /// The instance of the membership change whose outcome an operator is waiting for.
     pub change_instance: Option<LogIndex>,
 }
@@ -51,7 +51,8 @@ pub(super) struct Peer {
     pub promised_after: Option<LogIndex>,
     pub votes: Vec<Vote>,
     /// The latest heartbeat that the node acknowledged.
-    pub beat: u64,
+    pub acknowledged_heartbeat: u64,
+    /// The highest index that the node has reported as durable.
     pub durable: LogIndex,
 }
 
@@ -85,7 +86,8 @@ impl Proposer {
 
     /// The acceptors that have promised this ballot.
     pub(super) fn promisers(&self) -> Vec<NodeId> {
-        small_sort::distinct(self.peers.iter().filter(|peer| peer.promised_after.is_some()).map(|peer| peer.node))
+        let promising_peers = self.peers.iter().filter(|peer| peer.promised_after.is_some());
+        small_sort::distinct(promising_peers.map(|peer| peer.node))
     }
 
     /// The instances after `prefix` in which this ballot's proposal is chosen.
@@ -97,14 +99,15 @@ impl Proposer {
     /// The reported vote in `instance` with the highest ballot (P2c), or with the lowest if `highest_wins` is false.
     fn reported_vote(&self, instance: LogIndex, highest_wins: bool) -> Option<&Vote> {
         let mut votes = self.peers.iter().flat_map(|peer| &peer.votes).filter(|vote| vote.value.index == instance);
-        let mut winner = votes.next()?;
+        let mut best_vote = votes.next()?;
         for vote in votes {
-            let wins = if highest_wins { vote.ballot > winner.ballot } else { vote.ballot <= winner.ballot };
-            if wins {
-                winner = vote;
+            let is_preferred =
+                if highest_wins { vote.ballot > best_vote.ballot } else { vote.ballot <= best_vote.ballot };
+            if is_preferred {
+                best_vote = vote;
             }
         }
-        Some(winner)
+        Some(best_vote)
     }
 }
 
@@ -112,11 +115,13 @@ impl<R: Rules> Paxos<R> {
     /// Handles an election timeout: no leader has been heard from, or this node's phase 1 did not reach a quorum.
     pub(super) fn on_election_timer(&mut self, out: &mut Effects) {
         self.leader = None;
-        self.back_off();
+        self.reset_election_timer();
+
+        let has_pending_write = self.persist.barrier().is_some();
         if !self.membership().is_voter(self.id) {
             self.become_follower(StepDownReason::Removed, out);
             self.fetch_from_random_voter(out);
-        } else if self.persist.barrier().is_some() {
+        } else if has_pending_write {
             // A sole voter does not step down, because no other node could take over.
             if self.membership().voters.len() > 1 {
                 self.become_follower(StepDownReason::DiskHangs, out);
@@ -133,18 +138,20 @@ impl<R: Rules> Paxos<R> {
         let ballot = Ballot { round: self.highest_round, node: self.id };
         self.reject_pending_requests(out);
         self.proposer = Some(Box::new(Proposer { ballot, ..Proposer::default() }));
-        self.promise(ballot);
+        self.promise_ballot(ballot);
         out.note(|| Event::BallotStarted(ballot));
+
         for to in self.membership().voters.clone() {
-            self.send(to, ballot, Body::Prepare, self.write_barrier(Rule::PaxosPersistBeforePrepare), out);
+            let barrier = self.write_barrier(Rule::PaxosPersistBeforePrepare);
+            self.send(to, ballot, Body::Prepare, barrier, out);
         }
     }
 
-    /// Records a promise. The acceptor has discarded its votes up to `chosen`, so the promise does not count for those
-    /// instances.
-    pub(super) fn on_promise(&mut self, from: NodeId, ballot: Ballot, chosen: LogIndex, votes: Vec<Vote>) {
-        let promised_after = if self.rules.on(Rule::PaxosTrimmedIsChosen) { chosen } else { LogIndex::ZERO };
-        let Some(proposer) = self.proposer_of(ballot) else { return };
+    /// Records a promise. The acceptor has discarded its votes up to `acceptor_chosen`, so the promise does not count
+    /// for those instances.
+    pub(super) fn on_promise(&mut self, from: NodeId, ballot: Ballot, acceptor_chosen: LogIndex, votes: Vec<Vote>) {
+        let promised_after = if self.rules.on(Rule::PaxosTrimmedIsChosen) { acceptor_chosen } else { LogIndex::ZERO };
+        let Some(proposer) = self.proposer_for_ballot(ballot) else { return };
         for vote in &votes {
             proposer.highest_reported = proposer.highest_reported.max(vote.value.index);
         }
@@ -167,14 +174,14 @@ impl<R: Rules> Paxos<R> {
     /// Whether a quorum of the instance's members satisfies `predicate`.
     pub(super) fn has_quorum(&self, instance: LogIndex, predicate: &dyn Fn(&Peer) -> bool) -> bool {
         let Some(proposer) = &self.proposer else { return false };
-        is_quorum(self.members.at(instance), &|node| proposer.peer_satisfies(node, predicate))
+        is_quorum(self.members.membership_at(instance), &|node| proposer.peer_satisfies(node, predicate))
     }
 
     /// Advances the ballot: becomes leader once phase 1 completes, then proposes values and serves reads.
-    pub(super) fn lead(&mut self, out: &mut Effects) {
+    pub(super) fn advance_ballot(&mut self, out: &mut Effects) {
         let Some(proposer) = &self.proposer else { return };
         if !self.is_leader() {
-            if !self.is_prepared(self.chosen().next()) {
+            if !self.is_prepared(self.last_chosen().next()) {
                 return;
             }
             out.note(|| Event::BecameLeader(proposer.ballot, proposer.promisers()));
@@ -207,7 +214,7 @@ impl<R: Rules> Paxos<R> {
     pub(super) fn next_instance(&self) -> LogIndex {
         let last_slot = self.proposer.as_ref().and_then(|proposer| proposer.slots.last());
         let last_proposed = last_slot.map_or(LogIndex::ZERO, |slot| slot.value.index);
-        last_proposed.max(self.chosen()).next()
+        last_proposed.max(self.last_chosen()).next()
     }
 
     /// Returns the next instance if the leader may propose in it. The membership of instances beyond the window is not
@@ -227,7 +234,7 @@ impl<R: Rules> Paxos<R> {
         }
 
         // Fill gaps between reported values, and the window after a membership change, with no-ops (§3).
-        if instance <= proposer.highest_reported || instance < self.members.newest_start() {
+        if instance <= proposer.highest_reported || instance < self.members.newest_first_instance() {
             return Some((self.internal_value(instance, EntryKind::NoOp, Bytes::new()), ValueOrigin::Filler));
         }
         if let Some(leap) = self.leap_if_due(instance) {
@@ -236,12 +243,12 @@ impl<R: Rules> Paxos<R> {
 
         // The instance is free for the oldest queued command.
         let proposer = self.proposer.as_mut()?;
-        let bytes = proposer.queue.first()?.payload.len();
+        let command_bytes = proposer.queue.first()?.payload.len();
         let bytes_in_flight = proposer.slots.iter().map(|slot| slot.value.payload.len() as u64).sum();
-        if !fits(bytes_in_flight, bytes, self.settings.max_bytes_in_flight) {
+        if !fits_in_buffer(bytes_in_flight, command_bytes, self.settings.max_bytes_in_flight) {
             return None;
         }
-        proposer.queued_bytes -= bytes as u64;
+        proposer.queued_bytes -= command_bytes as u64;
         let proposal = proposer.queue.remove(0);
         Some((self.new_value(instance, EntryKind::Command, proposal), ValueOrigin::Free))
     }
@@ -271,14 +278,15 @@ impl<R: Rules> Paxos<R> {
                 }
             }
         }
+
         proposer.slots.push(Slot { value: Arc::clone(&value), accepted_by, is_chosen: false, is_overdue: false });
         out.note(|| Event::Proposed(ballot, value.index, origin));
         self.send_accepts(&value, &[], out);
     }
 
-    pub(super) fn send_accepts(&mut self, value: &Arc<Entry>, except: &[NodeId], out: &mut Effects) {
-        for to in self.members.at(value.index).voters.clone() {
-            if !except.contains(&to) {
+    pub(super) fn send_accepts(&mut self, value: &Arc<Entry>, skipped_nodes: &[NodeId], out: &mut Effects) {
+        for to in self.members.membership_at(value.index).voters.clone() {
+            if !skipped_nodes.contains(&to) {
                 self.send(to, self.hard.promised, Body::Accept(Arc::clone(value)), None, out);
             }
         }
@@ -289,13 +297,14 @@ impl<R: Rules> Paxos<R> {
         let Some(proposer) = &mut self.proposer else {
             return out.respond(proposal.client, proposal.number, Outcome::NotLeader { leader: self.leader });
         };
+
         let bytes = proposal.payload.len() as u64;
         let limit = self.settings.max_entry_bytes;
         if bytes > u64::from(limit) {
             return out.respond(proposal.client, proposal.number, Outcome::TooLarge { bytes, limit });
         }
         let has_space = proposer.queue.len() < self.settings.max_queued as usize
-            && fits(proposer.queued_bytes, proposal.payload.len(), self.settings.max_queued_bytes);
+            && fits_in_buffer(proposer.queued_bytes, proposal.payload.len(), self.settings.max_queued_bytes);
         if !has_space {
             return out.respond(proposal.client, proposal.number, Outcome::Overloaded);
         }
@@ -305,12 +314,12 @@ impl<R: Rules> Paxos<R> {
     }
 
     /// The proposer state, if this node is still running `ballot`.
-    pub(super) fn proposer_of(&mut self, ballot: Ballot) -> Option<&mut Proposer> {
+    pub(super) fn proposer_for_ballot(&mut self, ballot: Ballot) -> Option<&mut Proposer> {
         self.proposer.as_deref_mut().filter(|proposer| proposer.ballot == ballot)
     }
 
     /// Steps down if `ballot` is higher. Retrying immediately could livelock two duelling proposers (§2.4).
-    pub(super) fn yield_to(&mut self, ballot: Ballot, out: &mut Effects) {
+    pub(super) fn step_down_if_preempted(&mut self, ballot: Ballot, out: &mut Effects) {
         if self.proposer.as_ref().is_some_and(|proposer| proposer.ballot < ballot) {
             self.become_follower(StepDownReason::Preempted(ballot), out);
             if !self.rules.on(Rule::PaxosRandomBackOff) {
@@ -324,7 +333,7 @@ impl<R: Rules> Paxos<R> {
         if let Some(proposer) = self.proposer.take() {
             out.note(|| Event::SteppedDown(proposer.ballot, reason));
             self.leader = None;
-            self.back_off();
+            self.reset_election_timer();
         }
     }
 
@@ -338,11 +347,13 @@ impl<R: Rules> Paxos<R> {
         for slot in proposer.slots.iter().filter(|slot| slot.value.kind == EntryKind::Command) {
             out.respond(slot.value.client, slot.value.number, Outcome::Unknown);
         }
+
         let commands = proposer.queue.iter().map(|proposal| (proposal.client, proposal.number));
         let reads = proposer.reads.iter().map(|read| (read.request.client, read.request.number));
         for (client, number) in commands.chain(reads) {
             out.respond(client, number, Outcome::NotLeader { leader: None });
         }
+
         if let Some(index) = proposer.change_instance {
             out.note(|| Event::Change(ChangeStage::Abandoned));
             out.respond_to_operator(OperatorResponse::ChangeOver { index, fate: ChangeOutcome::Unknown });

@@ -14,11 +14,11 @@ use quorumscope_base::rules::{Rule, Rules};
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{LogIndex, MonoTime, NodeId};
 
-use super::catch_up::{INSTALLING, TransferPosition};
+use super::catch_up::{INSTALLING_OFFSET, TransferPosition};
 use super::{Body, Effects, Paxos};
 
 /// Maximum number of values in one message, regardless of their size.
-const MAX_VALUES: u32 = 1_024;
+const MAX_VALUES_PER_MESSAGE: u32 = 1_024;
 
 /// Maximum number of peers to track. The peer whose last Fetch is the oldest loses its window and its retained log.
 const MAX_FETCHERS: usize = 256;
@@ -56,31 +56,40 @@ impl Fetcher {
 }
 
 impl<R: Rules> Paxos<R> {
-    /// Responds to a peer that has the values up to `chosen`, and `offset` bytes of the snapshot at `index`.
-    pub(super) fn on_fetch(&mut self, from: NodeId, chosen: LogIndex, index: LogIndex, offset: u64, out: &mut Effects) {
-        if chosen >= self.chosen() {
+    /// Responds to a peer that has the values up to `peer_chosen`, and `offset` bytes of the snapshot at
+    /// `snapshot_index`.
+    pub(super) fn on_fetch(
+        &mut self,
+        from: NodeId,
+        peer_chosen: LogIndex,
+        snapshot_index: LogIndex,
+        offset: u64,
+        out: &mut Effects,
+    ) {
+        if peer_chosen >= self.last_chosen() {
             return;
         }
+
         let expires_at = catch_up_deadline(self.now.mono, self.settings.max_election_timeout());
         let mut fetcher = match self.fetchers.iter().position(|fetcher| fetcher.node == from) {
-            Some(position) => Fetcher { expires_at, chosen, ..self.fetchers.remove(position) },
+            Some(position) => Fetcher { expires_at, chosen: peer_chosen, ..self.fetchers.remove(position) },
             None => Fetcher {
                 node: from,
                 expires_at,
-                chosen,
+                chosen: peer_chosen,
                 snapshot: None,
                 started_at: self.now.mono,
-                window: SendWindow::starting_at(chosen.0),
+                window: SendWindow::starting_at(peer_chosen.0),
                 retains_log: false,
             },
         };
 
-        if self.catch_up.exporter().is_some() && offset == INSTALLING {
+        if self.catch_up.exporter().is_some() && offset == INSTALLING_OFFSET {
             fetcher.retains_log = true;
-        } else if chosen >= self.log.base().index {
+        } else if peer_chosen >= self.log.base().index {
             self.send_values(&mut fetcher, out);
-        } else if let Some(newest) = self.snapshot_for(&mut fetcher) {
-            self.send_chunks(&mut fetcher, newest, TransferPosition { snapshot_index: index, offset }, out);
+        } else if let Some(newest_snapshot) = self.snapshot_for(&mut fetcher) {
+            self.send_chunks(&mut fetcher, newest_snapshot, TransferPosition { snapshot_index, offset }, out);
         }
 
         if self.fetchers.len() == MAX_FETCHERS {
@@ -94,31 +103,33 @@ impl<R: Rules> Paxos<R> {
     fn snapshot_for(&self, fetcher: &mut Fetcher) -> Option<Arc<Snapshot>> {
         let stored_snapshot = self.catch_up.snapshot.clone()?;
         let Some(exporter) = self.catch_up.exporter() else { return Some(stored_snapshot) };
-        let base = self.log.base().index;
-        fetcher.snapshot.take_if(|current| current.meta.index < base);
-        let current = fetcher.snapshot.get_or_insert(stored_snapshot);
-        if !current.data.is_empty() {
-            return Some(Arc::clone(current));
+
+        let base_index = self.log.base().index;
+        fetcher.snapshot.take_if(|current_snapshot| current_snapshot.meta.index < base_index);
+        let current_snapshot = fetcher.snapshot.get_or_insert(stored_snapshot);
+        if !current_snapshot.data.is_empty() {
+            return Some(Arc::clone(current_snapshot));
         }
+
         fetcher.retains_log = !exporter.has_failed();
-        let export = exporter.export(base)?;
+        let export = exporter.export(base_index)?;
         fetcher.snapshot = None;
         Some(export)
     }
 
     /// Advances or rewinds a window, and returns whether it was rewound. A peer repeats its Fetch if it makes no
     /// progress for a heartbeat interval. A single message is then resent at once, and several only after a timeout.
-    fn acknowledge(&self, window: &mut SendWindow, position: u64) -> bool {
-        let now = self.now.mono.0;
+    fn update_window(&self, window: &mut SendWindow, position: u64) -> bool {
+        let now_us = self.now.mono.0;
         // Unacknowledged messages that were sent before this time count as lost.
-        let horizon = if position > window.acknowledged() {
+        let lost_before_us = if position > window.acknowledged() {
             0
         } else if position == window.acknowledged() && window.in_flight() == 1 {
             u64::MAX
         } else {
-            now.saturating_sub(self.settings.min_election_timeout().0)
+            now_us.saturating_sub(self.settings.min_election_timeout().0)
         };
-        window.on_ack(position, now, horizon)
+        window.on_ack(position, now_us, lost_before_us)
     }
 
     /// Sends as many chosen values as the fetcher's window allows.
@@ -126,10 +137,10 @@ impl<R: Rules> Paxos<R> {
         if fetcher.snapshot.take().is_some() {
             fetcher.window = SendWindow::starting_at(fetcher.chosen.0);
         }
-        self.acknowledge(&mut fetcher.window, fetcher.chosen.0);
+        self.update_window(&mut fetcher.window, fetcher.chosen.0);
         while let Some(position) = fetcher.window.next_start(self.settings.chunks_in_flight) {
             let max_bytes = u64::from(self.settings.chunk_bytes);
-            let (values, _) = self.log.slice(LogIndex(position).next(), MAX_VALUES, u64::MAX, max_bytes);
+            let (values, _) = self.log.slice(LogIndex(position).next(), MAX_VALUES_PER_MESSAGE, u64::MAX, max_bytes);
             if values.is_empty() {
                 return;
             }
@@ -143,61 +154,64 @@ impl<R: Rules> Paxos<R> {
     fn select_snapshot(
         &self,
         fetcher: &mut Fetcher,
-        newest: Arc<Snapshot>,
+        newest_snapshot: Arc<Snapshot>,
         peer_position: TransferPosition,
     ) -> Arc<Snapshot> {
-        if let Some(current) = fetcher.snapshot.take()
-            && current.meta.index > fetcher.chosen
+        if let Some(current_snapshot) = fetcher.snapshot.take()
+            && current_snapshot.meta.index > fetcher.chosen
         {
-            let offset = peer_position.offset_in(&current);
-            let is_rewound = self.acknowledge(&mut fetcher.window, offset);
+            let offset = peer_position.offset_in(&current_snapshot);
+            let is_rewound = self.update_window(&mut fetcher.window, offset);
             let timeout_us = self.settings.max_election_timeout().0.saturating_mul(FIRST_CHUNK_TIMEOUTS);
-            let is_stuck = offset == 0 && is_rewound && (self.now.mono - fetcher.started_at).0 >= timeout_us;
+            let elapsed = self.now.mono - fetcher.started_at;
+            let is_stuck = offset == 0 && is_rewound && elapsed.0 >= timeout_us;
             if !is_stuck {
-                return current;
+                return current_snapshot;
             }
         }
-        fetcher.window = SendWindow::starting_at(peer_position.offset_in(&newest));
+        fetcher.window = SendWindow::starting_at(peer_position.offset_in(&newest_snapshot));
         fetcher.started_at = self.now.mono;
-        newest
+        newest_snapshot
     }
 
     /// Sends as many snapshot chunks as the fetcher's window allows.
     fn send_chunks(
         &mut self,
         fetcher: &mut Fetcher,
-        newest: Arc<Snapshot>,
+        newest_snapshot: Arc<Snapshot>,
         peer_position: TransferPosition,
         out: &mut Effects,
     ) {
-        let snapshot = self.select_snapshot(fetcher, newest, peer_position);
+        let snapshot = self.select_snapshot(fetcher, newest_snapshot, peer_position);
         let total = snapshot.data.len() as u64;
-        let chunk = |offset, data| Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data };
+        let chunk_body = |offset, data| Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data };
 
         // A snapshot that a crash loses may be taken again with other bytes, which the peer would append to these.
-        let after = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_durable(*write_id));
+        let snapshot_write = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_durable(*write_id));
         // If a chunk is not available yet, the next Fetch triggers a retry.
         while let Some(offset) = fetcher.window.next_start(self.settings.chunks_in_flight)
             && let Some(data) = snapshot.data.try_read_chunk(offset, self.settings.chunk_bytes)
             && !data.is_empty()
         {
             fetcher.window.on_sent(offset + data.len() as u64, self.now.mono.0);
-            self.send(fetcher.node, self.hard.promised, chunk(offset, data), after, out);
+            self.send(fetcher.node, self.hard.promised, chunk_body(offset, data), snapshot_write, out);
         }
+
         if fetcher.window.acknowledged() == total {
             // The peer is still writing its file. An empty chunk makes it check again.
-            self.send(fetcher.node, self.hard.promised, chunk(total, Bytes::new()), None, out);
+            self.send(fetcher.node, self.hard.promised, chunk_body(total, Bytes::new()), None, out);
         }
+
         fetcher.snapshot = Some(snapshot);
         fetcher.retains_log = true;
     }
 
     /// Records a peer's chosen prefix, and forgets the peer if it has caught up. Also forgets all silent peers.
-    pub(super) fn update_fetchers(&mut self, from: NodeId, chosen: LogIndex) {
+    pub(super) fn update_fetchers(&mut self, from: NodeId, peer_chosen: LogIndex) {
         if let Some(fetcher) = self.fetchers.iter_mut().find(|fetcher| fetcher.node == from) {
-            fetcher.chosen = fetcher.chosen.max(chosen);
+            fetcher.chosen = fetcher.chosen.max(peer_chosen);
         }
-        let local_chosen = self.chosen();
+        let local_chosen = self.last_chosen();
         let now = self.now.mono;
         self.fetchers.retain(|fetcher| fetcher.chosen < local_chosen && now < fetcher.expires_at);
     }

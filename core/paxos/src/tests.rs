@@ -18,7 +18,12 @@ use quorumscope_testing::executor::{RecordingMachine, TestNode};
 use super::{Ballot, Body, Config, Message, Paxos, Settings};
 
 const WINDOW: u32 = 3;
-const ALL: &[u32] = &[1, 2, 3, 4, 5];
+const ALL_NODES: &[u32] = &[1, 2, 3, 4, 5];
+const NO_NODES: &[u32] = &[];
+
+const CLUSTER_ID: u64 = 1;
+const START_SEED: u64 = 1;
+const RESTART_SEED: u64 = 2;
 
 /// Five nodes whose writes complete immediately. The lowest IDs are the voters.
 struct Cluster {
@@ -30,19 +35,19 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Creates a cluster in which n1 has completed phase 1.
-    fn with_leader(voters: u32) -> Self {
+    /// Creates a cluster of `voter_count` voters, in which n1 has completed phase 1 and leads.
+    fn with_voters(voter_count: u32) -> Self {
         let settings =
             Settings { window: WINDOW, max_queued: 8, retained_entries: 0, chunk_bytes: 4, ..Settings::default() };
-        let config = Config { voters: (1..=voters).map(NodeId).collect(), settings, rules: AllOn };
+        let config = Config { voters: (1..=voter_count).map(NodeId).collect(), settings, rules: AllOn };
         let now = Now::default();
-        let start = |id: &u32| {
-            let disk = DiskImage::formatted(1, NodeId(*id), Membership::from_voters(config.voters.clone()));
-            TestNode::start(&config, NodeId(*id), disk, RecordingMachine::default(), 1, now)
+        let start_node = |id: &u32| {
+            let disk = DiskImage::formatted(CLUSTER_ID, NodeId(*id), Membership::from_voters(config.voters.clone()));
+            TestNode::start(&config, NodeId(*id), disk, RecordingMachine::default(), START_SEED, now)
         };
-        let nodes = ALL.iter().map(start).collect();
+        let nodes = ALL_NODES.iter().map(start_node).collect();
         let mut cluster = Self { config, nodes, now, in_flight: VecDeque::new(), outcomes: vec![] };
-        cluster.timeout(1).run(ALL);
+        cluster.fire_timer(1).deliver_to(ALL_NODES);
         cluster
     }
 
@@ -51,14 +56,21 @@ impl Cluster {
     }
 
     /// The commands in a node's log; a dash stands for any other entry.
-    fn log(&self, id: u32) -> String {
-        let entries = self.node(id).log().iter();
-        entries.map(|entry| if entry.kind == EntryKind::Command { char::from(entry.payload[0]) } else { '-' }).collect()
+    fn log_letters(&self, id: u32) -> String {
+        let mut letters = String::new();
+        for entry in self.node(id).log().iter() {
+            let is_command = entry.kind == EntryKind::Command;
+            letters.push(if is_command { char::from(entry.payload[0]) } else { '-' });
+        }
+        letters
     }
 
     /// Returns every message sent so far, and whether it waited for a write.
     fn sent_messages(&self) -> impl Iterator<Item = (&Body, bool)> {
-        self.nodes.iter().flat_map(|node| &node.hook.sent).map(|(message, waited)| (&message.body, *waited))
+        self.nodes
+            .iter()
+            .flat_map(|node| &node.hook.sent)
+            .map(|(message, waited_for_write)| (&message.body, *waited_for_write))
     }
 
     fn count_sent(&self, predicate: fn(&Body) -> bool) -> usize {
@@ -76,7 +88,7 @@ impl Cluster {
             self.in_flight.extend(node.outbox.messages.drain(..).map(|sent| (NodeId(id), sent.to, sent.message)));
             next_input = match node.outbox.snapshots.pop() {
                 Some(frozen) => {
-                    let snapshot = frozen.make(RecordingMachine::default()).unwrap();
+                    let snapshot = frozen.into_snapshot(RecordingMachine::default()).unwrap();
                     Some(Input::SnapshotTaken(snapshot.into()))
                 }
                 None => node.sync().map(Input::Written),
@@ -85,7 +97,8 @@ impl Cluster {
         self
     }
 
-    fn timeout(&mut self, id: u32) -> &mut Self {
+    /// Advances the clock to the deadline of a node, by at least one heartbeat interval, and fires its timer.
+    fn fire_timer(&mut self, id: u32) -> &mut Self {
         let deadline = self.node(id).next_deadline().expect("a pending timer");
         self.now.mono = deadline.max(self.now.mono + TimeDelta::from_millis(50));
         self.step(id, Input::DeadlineReached)
@@ -103,13 +116,19 @@ impl Cluster {
 
     fn restart(&mut self, id: u32) -> &mut Self {
         let node = &mut self.nodes[id as usize - 1];
-        *node =
-            TestNode::start(&self.config, NodeId(id), node.disk().clone(), RecordingMachine::default(), 2, self.now);
+        *node = TestNode::start(
+            &self.config,
+            NodeId(id),
+            node.disk().clone(),
+            RecordingMachine::default(),
+            RESTART_SEED,
+            self.now,
+        );
         self
     }
 
     /// Delivers all messages addressed to `reachable` nodes and drops the rest.
-    fn run(&mut self, reachable: &[u32]) -> &mut Self {
+    fn deliver_to(&mut self, reachable: &[u32]) -> &mut Self {
         while let Some((from, to, message)) = self.in_flight.pop_front() {
             if reachable.contains(&to.0) {
                 self.step(to.0, Input::Receive { from, message });
@@ -119,13 +138,19 @@ impl Cluster {
     }
 
     /// Creates a cluster in which n1 has just proposed replacing all three voters with the learner n4.
-    fn replacing_voters() -> Self {
-        let mut cluster = Self::with_leader(3);
-        let add = MembershipChange { add: vec![NodeId(4)], ..MembershipChange::default() };
-        cluster.step(1, Input::Reconfigure(add.into())).run(ALL).timeout(1).run(ALL);
+    fn with_voter_replacement_proposed() -> Self {
+        let mut cluster = Self::with_voters(3);
+        let add_learner = MembershipChange { add: vec![NodeId(4)], ..MembershipChange::default() };
+        cluster
+            .step(1, Input::Reconfigure(add_learner.into()))
+            .deliver_to(ALL_NODES)
+            .fire_timer(1)
+            .deliver_to(ALL_NODES);
+
         let promote = vec![NodeId(4)];
         let remove = cluster.config.voters.clone();
-        cluster.step(1, Input::Reconfigure(MembershipChange { promote, remove, ..MembershipChange::default() }.into()));
+        let replace_voters = MembershipChange { promote, remove, ..MembershipChange::default() };
+        cluster.step(1, Input::Reconfigure(replace_voters.into()));
         cluster
     }
 }
@@ -134,9 +159,13 @@ impl Cluster {
 /// number greater than n."
 #[test]
 fn acceptor_rejects_lower_ballot_after_restart() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.timeout(3).run(&[2]).restart(2);
-    cluster.propose(1, "x").run(&[1, 2]);
+    let mut cluster = Cluster::with_voters(3);
+
+    // n2 promises the ballot of n3, and restarts.
+    cluster.fire_timer(3).deliver_to(&[2]).restart(2);
+
+    // n1 still proposes in its lower ballot.
+    cluster.propose(1, "x").deliver_to(&[1, 2]);
     assert_eq!(cluster.node(2).hard.accepted, []);
     assert_eq!(cluster.node(1).role(), Role::Follower);
     assert_eq!(cluster.outcomes, [Outcome::Unknown]);
@@ -146,43 +175,58 @@ fn acceptor_rejects_lower_ballot_after_restart() {
 /// value v."
 #[test]
 fn chosen_value_survives_without_being_learned() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.propose(1, "x").run(&[2]).restart(2);
-    assert_eq!([1, 2, 3].map(|id| cluster.log(id)), [""; 3]);
-    assert_eq!(cluster.timeout(3).propose(3, "y").run(&[2, 3]).log(3), "xy");
+    let mut cluster = Cluster::with_voters(3);
+
+    // n1 and n2 accept "x", but n1 never receives the response.
+    cluster.propose(1, "x").deliver_to(&[2]).restart(2);
+    assert_eq!([1, 2, 3].map(|id| cluster.log_letters(id)), [""; 3]);
+
+    // The next leader finds "x" in the promise of n2.
+    cluster.fire_timer(3).propose(3, "y").deliver_to(&[2, 3]);
+    assert_eq!(cluster.log_letters(3), "xy");
 }
 
 /// §2.2: "v is the value of the highest-numbered proposal among the responses".
 #[test]
 fn proposer_adopts_value_of_highest_ballot() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.propose(1, "x").run(&[]);
-    cluster.timeout(3).run(&[2, 3]);
-    cluster.propose(3, "y").run(&[2]);
-    assert_eq!(cluster.timeout(2).run(&[1, 2]).log(1), "y");
+    let mut cluster = Cluster::with_voters(3);
+
+    // Only n1 accepts "x". In a higher ballot, n2 and n3 accept "y".
+    cluster.propose(1, "x").deliver_to(NO_NODES);
+    cluster.fire_timer(3).deliver_to(&[2, 3]);
+    cluster.propose(3, "y").deliver_to(&[2]);
+
+    // The promises of the third ballot report both values.
+    cluster.fire_timer(2).deliver_to(&[1, 2]);
+    assert_eq!(cluster.log_letters(1), "y");
 }
 
 /// §2.5: "An acceptor records its intended response in stable storage before actually sending the response."
 #[test]
 fn only_prepare_promise_and_accepted_wait_for_disk() {
-    for (body, waited) in Cluster::with_leader(3).propose(1, "x").run(ALL).sent_messages() {
-        assert_eq!(waited, matches!(body, Body::Prepare | Body::Promise(_) | Body::Accepted(_)), "{body:?}");
+    let mut cluster = Cluster::with_voters(3);
+    cluster.propose(1, "x").deliver_to(ALL_NODES);
+    for (body, waited_for_write) in cluster.sent_messages() {
+        assert_eq!(waited_for_write, matches!(body, Body::Prepare | Body::Promise(_) | Body::Accepted(_)), "{body:?}");
     }
 }
 
 /// §2.5: a proposer "begins phase 1 with a higher proposal number than any it has already used".
 #[test]
 fn restarted_proposer_uses_new_ballot() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.restart(1).timeout(1);
+    let mut cluster = Cluster::with_voters(3);
+    cluster.restart(1).fire_timer(1);
     assert_eq!(cluster.node(1).promised(), Ballot { round: Term(2), node: NodeId(1) });
 }
 
 /// §3: the effective cost of a command "is the cost of executing only phase 2".
 #[test]
 fn stable_leader_runs_phase_one_once() {
-    let mut cluster = Cluster::with_leader(3);
-    assert_eq!(cluster.propose(1, "abcdefg").run(ALL).log(3), "abcdefg");
+    let mut cluster = Cluster::with_voters(3);
+    cluster.propose(1, "abcdefg").deliver_to(ALL_NODES);
+    assert_eq!(cluster.log_letters(3), "abcdefg");
+
+    // Each of the two peers receives one Prepare, and one Accept for each of the seven commands.
     assert_eq!(cluster.count_sent(|body| *body == Body::Prepare), 2);
     assert_eq!(cluster.count_sent(|body| matches!(body, Body::Accept(_))), 14);
 }
@@ -190,20 +234,29 @@ fn stable_leader_runs_phase_one_once() {
 /// §3: a new leader fills a gap with "a special 'no-op' command that leaves the state unchanged".
 #[test]
 fn gap_blocks_execution_until_new_leader_fills_it() {
-    let mut cluster = Cluster::with_leader(3);
-    assert_eq!(cluster.propose(1, "x").run(&[]).propose(1, "y").run(ALL).log(1), "");
-    assert_eq!(cluster.timeout(2).run(&[2, 3]).log(3), "-y");
+    let mut cluster = Cluster::with_voters(3);
+    // The Accepts for "x" are lost, so "y" is chosen after a gap.
+    cluster.propose(1, "x").deliver_to(NO_NODES);
+    cluster.propose(1, "y").deliver_to(ALL_NODES);
+    assert_eq!(cluster.log_letters(1), "");
+
+    cluster.fire_timer(2).deliver_to(&[2, 3]);
+    assert_eq!(cluster.log_letters(3), "-y");
 }
 
 /// §3: a leader "can propose commands i + 1 through i + α after commands 1 through i are chosen".
 #[test]
 fn leader_without_quorum_bounds_proposals_and_steps_down() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.propose(1, "abc").propose(1, "defghijkl").run(&[]);
+    let mut cluster = Cluster::with_voters(3);
+
+    // Three commands fill the window, eight fill the queue, and the twelfth is rejected.
+    cluster.propose(1, "abc").propose(1, "defghijkl").deliver_to(NO_NODES);
     assert_eq!(cluster.node(1).hard.accepted.len(), WINDOW as usize);
     assert_eq!(cluster.outcomes, [Outcome::Overloaded]);
+
+    // The leader steps down, and responds to all remaining commands.
     for _ in 0..12 {
-        cluster.timeout(1).run(&[]);
+        cluster.fire_timer(1).deliver_to(NO_NODES);
     }
     assert_eq!(cluster.node(1).role(), Role::Follower);
     assert_eq!(cluster.outcomes.len(), 12);
@@ -212,40 +265,59 @@ fn leader_without_quorum_bounds_proposals_and_steps_down() {
 /// §3: the servers of instance i + α are "specified by the state after execution of the ith state machine command".
 #[test]
 fn membership_change_takes_effect_after_one_window() {
-    let mut cluster = Cluster::replacing_voters();
-    cluster.run(ALL).restart(2);
-    let voters = |instance| cluster.node(2).members.at(LogIndex(instance)).voters.len();
-    assert_eq!((voters(6), voters(7)), (3, 1), "the change is instance 4");
-    assert_eq!(cluster.timeout(1).run(ALL).timeout(1).node(1).role(), Role::Learner);
-    assert_eq!(cluster.timeout(4).propose(4, "x").log(4), "------x");
+    let mut cluster = Cluster::with_voter_replacement_proposed();
+    cluster.deliver_to(ALL_NODES).restart(2);
+    let voter_count_at = |instance| cluster.node(2).members.membership_at(LogIndex(instance)).voters.len();
+    assert_eq!((voter_count_at(6), voter_count_at(7)), (3, 1), "the change is instance 4");
+
+    // The removed leader steps down.
+    cluster.fire_timer(1).deliver_to(ALL_NODES).fire_timer(1);
+    assert_eq!(cluster.node(1).role(), Role::Learner);
+
+    // n4 chooses values alone.
+    cluster.fire_timer(4).propose(4, "x");
+    assert_eq!(cluster.log_letters(4), "------x");
 }
 
 #[test]
 fn learner_discovers_missed_promotion_without_leader() {
-    let mut cluster = Cluster::replacing_voters();
-    cluster.run(&[1, 2, 3]).restart(1).timeout(4).run(ALL).timeout(4);
+    let mut cluster = Cluster::with_voter_replacement_proposed();
+    // The change is chosen without n4, and the leader restarts.
+    cluster.deliver_to(&[1, 2, 3]).restart(1);
+
+    // n4 fetches the log at its first timeout, and starts a ballot at its second.
+    cluster.fire_timer(4).deliver_to(ALL_NODES).fire_timer(4);
     assert_eq!(cluster.node(4).role(), Role::Leader);
 }
 
 #[test]
 fn leader_steps_down_on_conflicting_chosen_value() {
-    let mut cluster = Cluster::with_leader(5);
-    cluster.propose(1, "x").run(&[2]);
-    cluster.timeout(5).propose(5, "y").run(&[3, 4, 5]);
+    let mut cluster = Cluster::with_voters(5);
+
+    // n1 and n2 accept "x", while a higher ballot chooses "y" among the other nodes.
+    cluster.propose(1, "x").deliver_to(&[2]);
+    cluster.fire_timer(5).propose(5, "y").deliver_to(&[3, 4, 5]);
+
+    // n1 learns of "y" without seeing the higher ballot.
     let body = Body::Values(cluster.node(5).log().shared().into_iter().collect());
     let message = Message { ballot: cluster.node(1).promised(), chosen: LogIndex(1), body };
     cluster.step(1, Input::Receive { from: NodeId(5), message });
     assert_eq!(cluster.node(1).role(), Role::Follower);
-    assert_eq!(cluster.timeout(1).run(&[1, 2]).log(2), "y");
+
+    cluster.fire_timer(1).deliver_to(&[1, 2]);
+    assert_eq!(cluster.log_letters(2), "y");
 }
 
 #[test]
 fn lagging_proposer_fetches_snapshot_before_proposing() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.propose(1, "ab").run(&[1, 2]);
+    let mut cluster = Cluster::with_voters(3);
+
+    // n3 misses two commands, which n2 then compacts.
+    cluster.propose(1, "ab").deliver_to(&[1, 2]);
     cluster.step(2, Input::TakeSnapshot);
-    cluster.timeout(3).propose(3, "c").run(&[2, 3]);
-    assert_eq!(cluster.log(3), "c");
+
+    cluster.fire_timer(3).propose(3, "c").deliver_to(&[2, 3]);
+    assert_eq!(cluster.log_letters(3), "c");
     assert_eq!(cluster.node(3).applied, LogIndex(3));
     assert_eq!(cluster.nodes[2].disk().snapshot, cluster.nodes[1].disk().snapshot);
     assert_eq!(cluster.nodes[2].disk().hard.accepted, [], "the log replaces the votes");
@@ -253,24 +325,30 @@ fn lagging_proposer_fetches_snapshot_before_proposing() {
 
 #[test]
 fn only_new_leader_serves_reads_after_phase_one() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.propose(1, "x").run(&[2]);
-    cluster.timeout(3).read(3).run(&[2, 3]);
-    cluster.read(1).run(ALL);
-    let reads = cluster.nodes.iter().flat_map(|node| &node.hook.reads);
-    assert_eq!(reads.map(|(_, index, _)| *index).collect::<Vec<_>>(), [LogIndex(1)]);
+    let mut cluster = Cluster::with_voters(3);
+    cluster.propose(1, "x").deliver_to(&[2]);
+    cluster.fire_timer(3).read(3).deliver_to(&[2, 3]);
+    cluster.read(1).deliver_to(ALL_NODES);
+
+    let served_reads = cluster.nodes.iter().flat_map(|node| &node.hook.reads);
+    let read_indexes: Vec<_> = served_reads.map(|(_, index, _)| *index).collect();
+    assert_eq!(read_indexes, [LogIndex(1)]);
 }
 
 /// The driver compares this index with the one that the node acknowledged before, to detect an old data directory.
 #[test]
 fn first_heartbeat_reply_reports_log_at_startup() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.propose(1, "a").run(ALL).propose(1, "b").run(&[1, 2]).restart(3);
-    let recovered_index = cluster.node(3).chosen();
-    cluster.propose(1, "c").run(ALL);
-    let caught_up_index = cluster.node(3).chosen();
+    let mut cluster = Cluster::with_voters(3);
+
+    // n3 misses "b", restarts, and catches up before the next heartbeat.
+    cluster.propose(1, "a").deliver_to(ALL_NODES).propose(1, "b").deliver_to(&[1, 2]).restart(3);
+    let recovered_index = cluster.node(3).last_chosen();
+    cluster.propose(1, "c").deliver_to(ALL_NODES);
+    let caught_up_index = cluster.node(3).last_chosen();
     assert!(caught_up_index > recovered_index);
-    cluster.timeout(1).run(ALL).timeout(1).run(ALL);
+
+    // Two heartbeats follow.
+    cluster.fire_timer(1).deliver_to(ALL_NODES).fire_timer(1).deliver_to(ALL_NODES);
     let mut reported_indexes = Vec::new();
     for (message, _) in &cluster.nodes[2].hook.sent {
         if let Body::HeartbeatReply { durable, .. } = message.body {
@@ -282,52 +360,57 @@ fn first_heartbeat_reply_reports_log_at_startup() {
 
 #[test]
 fn node_with_lost_store_stays_silent() {
-    let mut cluster = Cluster::with_leader(3);
+    let mut cluster = Cluster::with_voters(3);
     cluster.nodes[1].hook.disk = DiskImage::empty();
-    cluster.restart(2).timeout(3).run(&[2, 3]);
+    cluster.restart(2).fire_timer(3).deliver_to(&[2, 3]);
     assert_eq!(cluster.node(3).role(), Role::Candidate);
     assert_eq!(cluster.node(2).next_deadline(), None);
 }
 
 #[test]
 fn log_time_catches_up_after_long_idle() {
-    let mut cluster = Cluster::with_leader(3);
-    cluster.propose(1, "x").run(ALL);
-    cluster.now.wall = cluster.now.wall + TimeDelta::from_secs(3 * 86_400);
-    cluster.propose(1, "yz").run(ALL);
-    assert_eq!(cluster.log(2), "x-yz");
+    let mut cluster = Cluster::with_voters(3);
+    cluster.propose(1, "x").deliver_to(ALL_NODES);
+
+    let three_days = TimeDelta::from_secs(3 * 24 * 60 * 60);
+    cluster.now.wall = cluster.now.wall + three_days;
+    cluster.propose(1, "yz").deliver_to(ALL_NODES);
+    assert_eq!(cluster.log_letters(2), "x-yz");
     assert!(cluster.node(2).log().iter().skip(1).all(|entry| entry.log_time == cluster.now.wall));
 }
 
 #[test]
 fn leader_limits_bytes_in_flight_and_queued() {
-    let mut cluster = Cluster::with_leader(3);
+    let mut cluster = Cluster::with_voters(3);
     cluster.config.settings.max_bytes_in_flight = 1;
     cluster.config.settings.max_queued_bytes = 2;
-    cluster.restart(1).timeout(1).run(ALL);
+    cluster.restart(1).fire_timer(1).deliver_to(ALL_NODES);
+
+    // "a" is in flight, "b" and "c" fill the queue, and "d" is rejected.
     cluster.propose(1, "a").propose(1, "b").propose(1, "cd");
     assert_eq!(cluster.outcomes, [Outcome::Overloaded]);
-    cluster.run(ALL).propose(1, "ef").run(ALL);
-    assert_eq!(cluster.log(2), "abcef");
+
+    cluster.deliver_to(ALL_NODES).propose(1, "ef").deliver_to(ALL_NODES);
+    assert_eq!(cluster.log_letters(2), "abcef");
 }
 
 #[test]
 fn acceptor_limits_bytes_of_votes() {
-    let mut cluster = Cluster::with_leader(3);
+    let mut cluster = Cluster::with_voters(3);
     cluster.config.settings.max_bytes_in_flight = 0;
-    cluster.restart(2).propose(1, "abc").run(&[2]);
+    cluster.restart(2).propose(1, "abc").deliver_to(&[2]);
     assert_eq!(cluster.node(2).hard.accepted.len(), 1, "only the next instance is exempt");
 }
 
 #[test]
 #[should_panic(expected = "a leader has its own ballot")]
 fn cluster_checks_invariants() {
-    Cluster::with_leader(3).nodes[0].act(|paxos, _| paxos.proposer = None);
+    Cluster::with_voters(3).nodes[0].act(|paxos, _| paxos.proposer = None);
 }
 
 #[test]
 fn leader_without_ballot_halts() {
-    let node = &mut Cluster::with_leader(3).nodes[0];
+    let node = &mut Cluster::with_voters(3).nodes[0];
     node.act(|paxos, out| {
         paxos.proposer = None;
         paxos.send_heartbeats(out);

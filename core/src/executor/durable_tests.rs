@@ -164,7 +164,7 @@ fn deferred_tasks_run_in_order() {
         node.run_next_task();
     }
     assert!(matches!(outcomes(&mut node)[..], [Outcome::Read { index: LogIndex(2), .. }]));
-    assert_eq!(node.outbox.snapshots.remove(0).make(Sessions::default()).unwrap().index, LogIndex(2));
+    assert_eq!(node.outbox.snapshots.remove(0).into_snapshot(Sessions::default()).unwrap().index, LogIndex(2));
     let report = node.next_report().unwrap();
     node.step(now, report);
     assert!(matches!(outcomes(&mut node)[..], [Outcome::Applied { index: LogIndex(2), .. }]));
@@ -267,7 +267,7 @@ fn batch_ends_within_task_and_frees_its_share() {
         assert_eq!(outcomes(&mut node).len(), responses);
         assert_eq!(backlog_bytes(&node), kibibytes << 10);
     }
-    assert_eq!(node.outbox.snapshots.remove(0).make(Sessions::default()).unwrap().index, LogIndex(4));
+    assert_eq!(node.outbox.snapshots.remove(0).into_snapshot(Sessions::default()).unwrap().index, LogIndex(4));
 }
 
 #[test]
@@ -275,7 +275,7 @@ fn restore_discards_queued_entries() {
     let (mut node, now) = elected();
     let mut machine = node.machine().clone();
     node.step(now, Input::TakeSnapshot);
-    let taken = node.outbox.snapshots.remove(0).make(Sessions::default()).unwrap();
+    let taken = node.outbox.snapshots.remove(0).into_snapshot(Sessions::default()).unwrap();
     node.step(now, Input::SnapshotTaken(Box::new(taken)));
     node.defer_tasks();
     propose(&mut node, now, 1);

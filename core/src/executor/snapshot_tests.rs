@@ -92,7 +92,7 @@ fn snapshots_leave_shared_state_unchanged() {
         let requested = fixture.node.outbox.snapshots.pop();
         fixture.deposit(number);
         if let Some(frozen) = requested {
-            let taken = frozen.make(fixture.bank.clone()).unwrap();
+            let taken = frozen.into_snapshot(fixture.bank.clone()).unwrap();
             snapshots.push((taken.index, taken.data.load().unwrap()[0]));
             fixture.step(Input::SnapshotTaken(Box::new(taken)));
         }
@@ -113,7 +113,7 @@ fn freeze_at_does_not_replay_by_default() {
     }
     let applied = fixture.node.applied();
     let (meta, frozen) = fixture.node.freeze_at(applied).unwrap();
-    let taken = frozen.make(fixture.bank.clone()).unwrap();
+    let taken = frozen.into_snapshot(fixture.bank.clone()).unwrap();
     assert_eq!((meta.index, taken.digest, fixture.bank.balance()), (applied, Digest(5), 5));
     assert!(fixture.node.freeze_at(LogIndex(applied.0 - 1)).is_none(), "an earlier state needs a replay");
 }

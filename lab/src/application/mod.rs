@@ -177,7 +177,7 @@ where
         self.old = Some(OldVersion {
             version: Old::VERSION,
             name: Old::name(),
-            announcement: Announcement::of::<Old>(),
+            announcement: Announcement::for_machine::<Old>(),
             factory: Arc::new(move |replica| UserMachine::in_cluster(factory(), replica)),
             generate: schedule::generator::<Old>(generate),
         });

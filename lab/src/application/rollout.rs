@@ -92,7 +92,7 @@ impl Rollout {
             }
             if program.upgrade_at.is_some_and(|at| at <= now) {
                 program.upgrade_at = None;
-                program.announcement = Announcement::of::<S>();
+                program.announcement = Announcement::for_machine::<S>();
                 checker.lock().upgraded.insert(program.node);
                 execute(simulation, &Command::Crash(program.node))?;
                 execute(simulation, &Command::Restart(program.node))?;

@@ -159,7 +159,7 @@ impl View {
             }
         }
         // The checkpoint of a native replica also covers the history for watchers.
-        verify(Sessions::of(AnyMachine::Kv(KeyValue::default())))
+        verify(Sessions::new(AnyMachine::Kv(KeyValue::default())))
     }
 
     /// The entry that `node` has applied at `index`. An edge lacks some commands, which the other logs provide.

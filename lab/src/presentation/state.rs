@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind, EntryRef};
 use quorumscope_core::machine::any::{AnyCommand, AnyMachine};
-use quorumscope_core::machine::session::{Payload, Sessions, signed_as};
+use quorumscope_core::machine::session::{Payload, Sessions, signed_request_id};
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use crate::sim::MachineSetup;
@@ -51,7 +51,7 @@ pub(super) fn first_command(entries: &[Arc<Entry>]) -> Option<(AnyCommand, bool)
     entries.iter().find_map(|entry| match Payload::decode(&entry.payload)? {
         Payload::Command { command, session, .. } if entry.kind == EntryKind::Command => {
             let command = AnyCommand::decode(&command)?;
-            let was_open = session == LogIndex::ZERO && signed_as(&entry.payload).is_none();
+            let was_open = session == LogIndex::ZERO && signed_request_id(&entry.payload).is_none();
             Some((command, was_open))
         }
         Payload::Command { .. }
@@ -65,7 +65,7 @@ pub(super) fn first_command(entries: &[Arc<Entry>]) -> Option<(AnyCommand, bool)
 /// Applies committed entries as a node does.
 pub(super) fn replay(sessions: &mut Sessions<AnyMachine>, entries: &[Arc<Entry>]) {
     for entry in entries {
-        let (client, number) = signed_as(&entry.payload).unwrap_or((entry.client, entry.number));
+        let (client, number) = signed_request_id(&entry.payload).unwrap_or((entry.client, entry.number));
         sessions.apply_entry(EntryRef { client, number, ..entry.borrowed() });
     }
 }

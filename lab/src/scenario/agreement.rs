@@ -46,7 +46,7 @@ impl FactContext<'_> {
     pub(super) fn convicted(&self, culprits: &[Selector]) -> Result<(), Unmet> {
         let culprits = small_sort::distinct(self.nodes(culprits)?);
         for (node, state) in self.live_honest()? {
-            let convicted = small_sort::distinct(state.machine.convicted().iter().map(|conviction| conviction.culprit));
+            let convicted = small_sort::distinct(state.machine.convictions().iter().map(|conviction| conviction.culprit));
             if convicted != culprits {
                 let names = if convicted.is_empty() { "nobody".into() } else { text::list(&convicted) };
                 return Err(format!("{node} has convicted {names}").into());

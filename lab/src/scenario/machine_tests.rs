@@ -44,7 +44,7 @@ fn named_read_round_trips_and_runs_interactively() {
     };
     interactive.command(Command::Read { to: None, consistency, query }).expect("a client can read");
     let other_machine_query = AnyCommand::lookup(MachineKind::Cluster, "epoch").expect("a name").encode();
-    let write_command = AnyCommand::read(MachineKind::Workflow, "update case c1 v2 done").expect("a command").encode();
+    let write_command = AnyCommand::parse(MachineKind::Workflow, "update case c1 v2 done").expect("a command").encode();
     for query in [other_machine_query, write_command] {
         assert!(
             interactive.command(Command::Read { to: None, consistency, query }).is_err(),

@@ -69,7 +69,7 @@ impl<P: SimProtocol> World<P> {
         let (job, mut cause) = node.jobs.remove(0);
         let report = match job {
             Job::Snapshot(state, digest) => {
-                let snapshot = match state.make(node.blank.clone()) {
+                let snapshot = match state.into_snapshot(node.blank.clone()) {
                     Ok(snapshot) => snapshot,
                     Err(reason) => return self.halt(index, cause, reason),
                 };

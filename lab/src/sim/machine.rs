@@ -83,8 +83,8 @@ impl LogApplier for SimMachine {
         self.0.next_expiry()
     }
 
-    fn convicted(&self) -> &[Conviction] {
-        self.0.convicted()
+    fn convictions(&self) -> &[Conviction] {
+        self.0.convictions()
     }
 
     #[inline]

@@ -140,7 +140,7 @@ impl MachineSetup {
 
     /// Wraps `machine` in the initial sessions.
     pub(crate) fn with_sessions(self, machine: AnyMachine) -> Sessions<AnyMachine> {
-        let mut machine = Sessions::of(machine);
+        let mut machine = Sessions::new(machine);
         if let Some(limit) = self.session_timeout {
             machine = machine.with_idle_limit(limit);
         }

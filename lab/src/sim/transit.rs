@@ -234,7 +234,7 @@ impl<P: SimProtocol> World<P> {
             }
             Packet::Request { mut proposal, .. } => {
                 if self.has_edges(index) {
-                    edge::tagged::<AnyMachine>(&mut proposal);
+                    edge::tag_proposal::<AnyMachine>(&mut proposal);
                 }
                 let client = crate::session_ids::owner(proposal.client);
                 let number = proposal.number;

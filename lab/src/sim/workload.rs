@@ -133,7 +133,7 @@ impl SimClient {
         };
         let ttl = if verb == Verb::Allocate { self.rng.duration(ALLOCATION_TTL) } else { TimeDelta(0) };
         let epoch = self.session.last_number().0 / REQUESTS_PER_EPOCH;
-        cluster::Command { epoch, verb, name, word, number, ttl }
+        cluster::Command { epoch, verb, name, text_argument: word, numeric_argument: number, ttl }
     }
 
     /// Returns a value that is unique to the next request, padded to the workload's length.
@@ -156,7 +156,7 @@ impl SimClient {
             AnyCommand::Kv(operation) => return self.learn_revision(operation, response),
             AnyCommand::Lookup(_) | AnyCommand::User(_) => return,
             AnyCommand::Workflow(command) => (&command.case, command.version),
-            AnyCommand::Cluster(command) if command.verb == Verb::Configure => (&command.name, command.number),
+            AnyCommand::Cluster(command) if command.verb == Verb::Configure => (&command.name, command.numeric_argument),
             AnyCommand::Cluster(_) => return,
         };
         let version = match response {

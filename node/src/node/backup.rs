@@ -242,7 +242,7 @@ fn replay_verified<S: StateMachine>(
     // With the votes of other survivors, a later call may replay other uncommitted entries.
     supervisor.records_results = false;
     supervisor.attach(&mut machine, salvage.last.index);
-    let mut machine = Sessions::of(machine);
+    let mut machine = Sessions::new(machine);
     let meta = offline::replay(&mut machine, salvage)?;
     if let Some(index) = machine.machine().agreement().replay_mismatch() {
         let mut message = format!(
@@ -290,7 +290,7 @@ fn open_backup(config: &ReplicaConfig, machine: &str, path: &Path) -> Result<Sna
 
 /// Wraps a state for use without a running node.
 fn offline_machine<S: StateMachine>(state: S, config: &ReplicaConfig) -> Sessions<UserMachine> {
-    Sessions::of(UserMachine::in_cluster(state, replica_info(config)))
+    Sessions::new(UserMachine::in_cluster(state, replica_info(config)))
 }
 
 fn describe(path: &Path, error: &io::Error) -> String {

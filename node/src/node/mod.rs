@@ -189,7 +189,7 @@ impl<S: StateMachine> Node<S> {
         let thread = MachineThread::start(lock, Box::new(build))?;
         let (running, connection) = start(listener, config, opened, thread, links, on_disk, hooks).await?;
         let connection = Arc::new(connection);
-        Arc::clone(&connection).maintain_agreement(Announcement::of::<S>());
+        Arc::clone(&connection).maintain_agreement(Announcement::for_machine::<S>());
         Ok(Self { running, handle: Handle { connection, timeout, machine: PhantomData } })
     }
 
@@ -291,7 +291,7 @@ async fn open(
 }
 
 fn machine_of(state: UserMachine) -> Machine {
-    Machine::new(Sessions::of(state), || Sessions::of(UserMachine::placeholder()))
+    Machine::new(Sessions::new(state), || Sessions::new(UserMachine::placeholder()))
 }
 
 /// Restores the snapshot in the data directory. Runs on the machine's thread, before the node starts.

@@ -65,7 +65,7 @@ pub(super) fn recover(
 ) -> Machine {
     let mut machine = open(state, dirs);
     machine.recover(marker, last_index);
-    let blank = || Sessions::of(UserMachine::placeholder());
+    let blank = || Sessions::new(UserMachine::placeholder());
     Machine::new(blank(), blank).with_state(machine)
 }
 

@@ -214,7 +214,7 @@ impl Connection {
             // A condition that has lasted says more than a momentary one.
             stall: now.stall.or(not_ready.map(|(stall, _)| stall)).or(unverified),
             version: verification.agreement.version(),
-            upgrade_waits_for: verification.agreement.upgrade_waits_for(),
+            upgrade_waits_for: verification.agreement.voters_blocking_upgrade(),
             voters: now.members.voters,
             learners: now.members.learners,
             observers: now.members.observers,

@@ -101,7 +101,7 @@ impl<P: NativeProtocol> Replica<P> {
 /// Hashes the state, which would otherwise block the event loop. Also stages it if `disk` is given. If it does not fit,
 /// the write that stores it waits for space.
 fn build(state: FrozenState<Machine>, blank: Machine, disk: Option<&Disk>) -> Result<TakenSnapshot, StopReason> {
-    let checkpoint = state.make(blank)?;
+    let checkpoint = state.into_snapshot(blank)?;
     let _ = checkpoint.data.tree()?.root();
     if let Some(disk) = disk {
         stage_checkpoint(checkpoint.index, checkpoint.digest, &checkpoint.data, disk)?;

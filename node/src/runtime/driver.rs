@@ -75,7 +75,7 @@ impl<P: NativeProtocol> Host for NodeHost<'_, P> {
         if let Some(index) = self.executor.protocol().disputed_checkpoint() {
             return Some(index);
         }
-        self.work.verification.as_ref()?.borrow().agreement.disputed()
+        self.work.verification.as_ref()?.borrow().agreement.disputed_index()
     }
 
     fn is_abandoned(&self, request: RequestId) -> bool {

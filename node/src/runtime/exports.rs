@@ -109,7 +109,7 @@ impl<P: NativeProtocol> Replica<P> {
                 let may_send = match &self.work.verification {
                     Some(verification) => {
                         let agreement = &verification.borrow().agreement;
-                        let is_overdue = now >= *deadline && agreement.disputed().is_none();
+                        let is_overdue = now >= *deadline && agreement.disputed_index().is_none();
                         is_overdue || agreement.is_confirmed(Scope::State, export.meta.index)
                     }
                     None => true,

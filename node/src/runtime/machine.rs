@@ -108,8 +108,8 @@ impl LogApplier for Machine {
         self.state.next_expiry()
     }
 
-    fn convicted(&self) -> &[Conviction] {
-        self.state.convicted()
+    fn convictions(&self) -> &[Conviction] {
+        self.state.convictions()
     }
 
     fn failure(&self) -> Option<&str> {
@@ -182,7 +182,7 @@ impl StateCopy {
     /// fails, or cannot decode its own last snapshot.
     #[must_use]
     pub fn build_snapshot(self) -> Option<Snapshot> {
-        let snapshot = self.state.make(self.blank).ok()?;
+        let snapshot = self.state.into_snapshot(self.blank).ok()?;
         Some(Snapshot { meta: SnapshotMeta { digest: snapshot.digest, ..self.meta }, data: snapshot.data })
     }
 }

@@ -43,7 +43,7 @@ impl<P: NativeProtocol> Replica<P> {
             verification.send_if_modified(|verification| verification.request(index));
             let agreement = &verification.borrow().agreement;
             // A check needs space in the log, which only this snapshot can free.
-            let is_forced = self.disk.is_stalled() && agreement.disputed().is_none();
+            let is_forced = self.disk.is_stalled() && agreement.disputed_index().is_none();
             if !agreement.is_confirmed(Scope::State, index) && !is_forced {
                 return;
             }

@@ -38,7 +38,7 @@ type Case = (&'static str, &'static str, fn(&mut Scenario));
 fn edit_commands(scenario: &mut Scenario, rewrite: impl Fn(&str) -> String) {
     let kind = scenario.machine.kind;
     edit_operations(scenario, |operation| {
-        *operation = AnyCommand::read(kind, &rewrite(&operation.to_string())).expect("a command")
+        *operation = AnyCommand::parse(kind, &rewrite(&operation.to_string())).expect("a command")
     });
 }
 
@@ -155,10 +155,10 @@ const CASES: [Case; 75] = [
         let mut number = 0;
         edit_operations(scenario, |operation| {
             if let AnyCommand::Cluster(command) = operation
-                && command.word == "e1"
+                && command.text_argument == "e1"
             {
                 number += 1;
-                command.word = format!("e{number}");
+                command.text_argument = format!("e{number}");
             }
         });
     }),

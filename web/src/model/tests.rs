@@ -327,7 +327,7 @@ pub(super) fn opened(id: &str, at: Micros) -> Page {
 fn workflow_command_is_pending_until_sent() {
     let mut page = opened("workflow", Micros(100_000.0));
     assert_eq!(page.model.run().scenario.machine(), MachineKind::Workflow);
-    let command = AnyCommand::read(MachineKind::Workflow, "update case c1 v9 open").expect("a command");
+    let command = AnyCommand::parse(MachineKind::Workflow, "update case c1 v9 open").expect("a command");
     page.run(Action::Act(Command::Propose { to: None, operation: command.encode() }));
     assert_eq!(page.model.run().pending(), ["update case c1 v9 open"]);
     page.seek(Micros(1_990_000.0));

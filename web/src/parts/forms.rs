@@ -165,7 +165,7 @@ fn parse_fields(machine: MachineKind, kind: RequestKind) -> Result<AnyCommand, S
         if matches!(kind, RequestKind::Read(_)) {
             return AnyCommand::lookup(machine, field::value(NAME_FIELD).trim());
         }
-        return AnyCommand::read(machine, &field::value(COMMAND_FIELD));
+        return AnyCommand::parse(machine, &field::value(COMMAND_FIELD));
     }
     let key = field::value(KEY_FIELD).trim().to_owned();
     if key.is_empty() {

@@ -35,7 +35,7 @@ fn only_byzantine_replicas_are_convicted() {
         let byzantine_nodes = pick_byzantine(nodes, seed);
         gather(&cluster).assert_convicts_only(&cluster.config.domain(), &byzantine_nodes, seed, &mut tally);
         for node in cluster.voters().into_iter().filter(|node| !byzantine_nodes.contains(node)) {
-            let recorded = cluster.node(node.0).machine().convicted();
+            let recorded = cluster.node(node.0).machine().convictions();
             assert_eq!(cluster.instance(node.0).accuser.convictions(), recorded, "seed {seed}");
             assert!(
                 recorded.iter().all(|conviction| byzantine_nodes.contains(&conviction.culprit)),

@@ -69,7 +69,7 @@ fn only_byzantine_replicas_are_convicted() {
 }
 
 fn convicted(cluster: &Cluster, node: u32) -> Vec<NodeId> {
-    cluster.node(node).machine().convicted().iter().map(|conviction| conviction.culprit).collect()
+    cluster.node(node).machine().convictions().iter().map(|conviction| conviction.culprit).collect()
 }
 
 fn cluster_with_history(seed: u64) -> Cluster {

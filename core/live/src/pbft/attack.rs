@@ -208,7 +208,7 @@ impl Attacker {
                 self.forgeries.push((to, self.prepare(node, conflicting(vote.subject))));
             }
         }
-        let is_convicted = node.machine().convicted().iter().any(|conviction| conviction.culprit == self.id);
+        let is_convicted = node.machine().convictions().iter().any(|conviction| conviction.culprit == self.id);
         if !is_convicted && let Some(slot) = self.next_slot(node) {
             for subject in [slot, conflicting(slot)] {
                 self.send(&self.others(node), &self.prepare(node, subject));

@@ -187,7 +187,7 @@ impl ReplicaLink {
             keys: self.keys.all().len(),
             proof: known_epochs.and_then(|known| node.protocol().proofs().get(known).cloned()),
             attack,
-            convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
+            convicted: node.machine().convictions().iter().map(|conviction| conviction.culprit).collect(),
         }
     }
 }

@@ -123,7 +123,7 @@ pub(crate) struct Status {
 /// Builds the requested checkpoints. A tab's frame holds the whole snapshot, so there is no file to stage.
 pub(crate) fn build_checkpoints<C: Clock>(node: &mut PbftNode<C>) {
     for (state, _) in core::mem::take(&mut node.outbox().checkpoints) {
-        match state.make(Sessions::default()) {
+        match state.into_snapshot(Sessions::default()) {
             Ok(taken) => node.on_snapshot_made(taken),
             Err(reason) => node.halt(reason),
         }

@@ -198,7 +198,7 @@ impl TabProtocol for Replica {
             attack: local.attacker.as_ref().map(|attacker| attacker.attack),
             splits_writes: local.has_renewed && local.client.has_session(),
             coalition: directory.coalition,
-            convicted: node.machine().convicted().iter().map(|conviction| conviction.culprit).collect(),
+            convicted: node.machine().convictions().iter().map(|conviction| conviction.culprit).collect(),
             is_forked: directory.is_forked,
             replies: local.latest.replies.iter().map(|(voter, result)| (*voter, result.to_string())).collect(),
             accepted: local.latest.accepted.as_ref().map(ToString::to_string),

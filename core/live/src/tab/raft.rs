@@ -68,7 +68,7 @@ impl TabProtocol for Raft {
         tab.respond_to_own_client();
         let Some(Running { node, .. }) = &mut tab.running else { return };
         for state in core::mem::take(&mut node.outbox().snapshots) {
-            match state.make(Sessions::default()) {
+            match state.into_snapshot(Sessions::default()) {
                 Ok(taken) => node.on_snapshot_made(taken),
                 Err(reason) => node.halt(reason),
             }

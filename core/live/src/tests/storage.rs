@@ -99,7 +99,7 @@ fn late_tab_receives_chunked_snapshot() {
     for Native { node, .. } in &mut world.natives {
         node.on_snapshot_request();
         let state = node.outbox().snapshots.pop().unwrap();
-        node.on_snapshot_made(state.make(Default::default()).unwrap());
+        node.on_snapshot_made(state.into_snapshot(Default::default()).unwrap());
         assert!(node.snapshot().unwrap().data.len() > 2 * frame::FRAGMENT_BYTES);
     }
     let late = world.add_learner();

@@ -74,7 +74,7 @@ pub trait LogApplier {
     }
 
     /// The convictions applied so far.
-    fn convicted(&self) -> &[Conviction] {
+    fn convictions(&self) -> &[Conviction] {
         &[]
     }
 
@@ -149,7 +149,7 @@ impl<S: RawStateMachine> LogApplier for Sessions<S> {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
-        if let Some(tree) = item_tree(snapshot) {
+        if let Some(tree) = checkpoint_tree(snapshot) {
             return self.restore_tree(&tree, snapshot.meta.digest);
         }
         self.restore(&snapshot.data.load()?)
@@ -159,8 +159,8 @@ impl<S: RawStateMachine> LogApplier for Sessions<S> {
         self.next_expiry()
     }
 
-    fn convicted(&self) -> &[Conviction] {
-        self.convicted()
+    fn convictions(&self) -> &[Conviction] {
+        self.convictions()
     }
 
     fn failure(&self) -> Option<&str> {
@@ -177,9 +177,10 @@ impl<S: RawStateMachine> LogApplier for Sessions<S> {
 
     fn install(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.machine_mut().release();
-        if let Some(tree) = item_tree(snapshot) {
+        if let Some(tree) = checkpoint_tree(snapshot) {
             return self.restore_tree(&tree, snapshot.meta.digest);
         }
+
         match snapshot.data.reader() {
             Some(reader) => self.restore_from(reader)?,
             None => self.restore(&snapshot.data.load()?)?,
@@ -188,12 +189,12 @@ impl<S: RawStateMachine> LogApplier for Sessions<S> {
     }
 
     fn tag(&self, proposal: &mut Proposal) {
-        crate::edge::tagged::<S>(proposal);
+        crate::edge::tag_proposal::<S>(proposal);
     }
 }
 
 /// The tree of a snapshot that [`Sessions::checkpoint`] has made. A Byzantine protocol converts its stored snapshot to
 /// a tree when it recovers.
-fn item_tree(snapshot: &Snapshot) -> Option<StateTree> {
+fn checkpoint_tree(snapshot: &Snapshot) -> Option<StateTree> {
     snapshot.data.as_tree().filter(|tree| !tree.is_flat())
 }

@@ -9,6 +9,9 @@ use quorumscope_base::types::{NodeId, Now};
 
 use super::{Executor, LogApplier, Output, StopReason};
 
+/// The cluster ID in the stores. Its value is arbitrary, because these nodes never meet another cluster.
+const CLUSTER_ID: u64 = 1;
+
 /// Nodes on a perfect network, in virtual time.
 ///
 /// Messages arrive instantly and in order. All nodes are honest, so signatures are not verified. Use the laboratory to
@@ -33,12 +36,13 @@ impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
     /// Starts the `voters` of a validated configuration, each with a new store and a copy of `machine`.
     pub fn new(config: &P::Config, voters: &[NodeId], machine: &M) -> Self {
         let now = Now::default();
-        let start = |id: &NodeId| {
-            let mut image = DiskImage::formatted(1, *id, Membership::from_voters(voters.to_vec()));
+        let start_node = |id: &NodeId| {
+            let mut image = DiskImage::formatted(CLUSTER_ID, *id, Membership::from_voters(voters.to_vec()));
             image.incarnation.0 += 1;
-            Executor::recover(config, *id, image, machine.clone(), u64::from(id.0), now)
+            let seed = u64::from(id.0);
+            Executor::recover(config, *id, image, machine.clone(), seed, now)
         };
-        Self { ids: voters.to_vec(), nodes: voters.iter().map(start).collect(), network: VecDeque::new(), now }
+        Self { ids: voters.to_vec(), nodes: voters.iter().map(start_node).collect(), network: VecDeque::new(), now }
     }
 
     /// The nodes, in the order of the voters.
@@ -60,6 +64,7 @@ impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
                     Output::Response(..) | Output::Operator(_) => outputs.push(output),
                 })?;
             }
+
             let Some(InFlight { from, to, message }) = self.network.pop_front() else { return Ok(outputs) };
             id = to;
             input = Input::Receive { from, message };
@@ -73,6 +78,7 @@ impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
     pub fn tick(&mut self) -> Result<Vec<Output<P>>, StopReason> {
         let deadlines = self.nodes.iter().zip(&self.ids).filter_map(|(node, id)| Some((node.next_deadline()?, *id)));
         let Some((deadline, id)) = deadlines.min() else { return Ok(Vec::new()) };
+
         let elapsed = deadline.max(self.now.mono) - self.now.mono;
         self.now = Now { mono: self.now.mono + elapsed, wall: self.now.wall + elapsed };
         self.step(id, Input::DeadlineReached)

@@ -57,9 +57,10 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
         mut emit: impl FnMut(Output<P>),
     ) -> Result<(), StopReason> {
         self.0.step(now, input);
-        while let Some(report) = self.complete_next() {
+        while let Some(report) = self.complete_next_work() {
             self.0.step(now, report);
         }
+
         let outbox = &mut self.0.outbox;
         for outgoing in outbox.messages.drain(..) {
             emit(Output::Send(outgoing.to, outgoing.message));
@@ -70,6 +71,7 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
         for response in outbox.operator.drain(..) {
             emit(Output::Operator(response));
         }
+
         match self.0.stop_reason() {
             Some(reason) => Err(reason.clone()),
             None => Ok(()),
@@ -78,7 +80,7 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
 
     /// Completes some of the work in the outbox and returns its report, or `None` if no work is left.
     #[inline]
-    fn complete_next(&mut self) -> Option<Input<P::Message>> {
+    fn complete_next_work(&mut self) -> Option<Input<P::Message>> {
         let outbox = &mut self.0.outbox;
         if let Some(last_write) = outbox.writes.last() {
             let report = Input::Written(last_write.write_id);
@@ -88,11 +90,12 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
         if let Some(snapshot) = outbox.staging.pop() {
             return Some(Input::Staged { index: snapshot.meta.index, fits: true });
         }
+
         let state = match outbox.checkpoints.pop() {
-            Some((state, _)) => state,
+            Some((state, _is_final)) => state,
             None => outbox.snapshots.pop()?,
         };
-        match state.make_with(None) {
+        match state.try_into_snapshot(None) {
             Ok(snapshot) => Some(Input::SnapshotTaken(Box::new(snapshot))),
             Err(reason) => {
                 self.0.halt(reason);

@@ -132,10 +132,10 @@ impl AnyCommand {
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         match *bytes.first()? {
-            workflow::MARK => workflow::Command::decode(bytes).map(Self::Workflow),
-            cluster::MARK => cluster::Command::decode(bytes).map(Self::Cluster),
-            lookup::MARK => LookupQuery::decode(bytes).map(Self::Lookup),
-            user::MARK => user::split_command(bytes).map(|_| Self::User(Bytes::copy_from_slice(bytes))),
+            workflow::COMMAND_PREFIX => workflow::Command::decode(bytes).map(Self::Workflow),
+            cluster::COMMAND_PREFIX => cluster::Command::decode(bytes).map(Self::Cluster),
+            lookup::QUERY_PREFIX => LookupQuery::decode(bytes).map(Self::Lookup),
+            user::COMMAND_PREFIX => user::split_command(bytes).map(|_| Self::User(Bytes::copy_from_slice(bytes))),
             _ => Operation::decode(bytes).map(Self::Kv),
         }
     }
@@ -144,12 +144,13 @@ impl AnyCommand {
     ///
     /// # Errors
     /// Returns a one-line description of this state machine's command syntax.
-    pub fn read(kind: MachineKind, text: &str) -> Result<Self, String> {
+    pub fn parse(kind: MachineKind, text: &str) -> Result<Self, String> {
         if kind != MachineKind::Kv
             && let Some(("get", name)) = text.trim().split_once(char::is_whitespace)
         {
             return LookupQuery::new(kind, name.trim()).map(Self::Lookup).map_err(|error| error.to_string());
         }
+
         match kind {
             MachineKind::Kv => Operation::from_text(text)
                 .map(Self::Kv)
@@ -256,6 +257,7 @@ impl AnyMachine {
             Self::Cluster(machine) => machine.names(),
             Self::User(_) => Vec::new(),
         };
+
         let mut rows = Vec::new();
         for name in names {
             if let Some(value) = self.lookup(&name) {
@@ -346,12 +348,12 @@ impl RawStateMachine for AnyMachine {
         dispatch!(self, machine => machine.lookup(name))
     }
 
-    fn outcome_of(&self, result: &Bytes) -> Bytes {
-        if let Self::Kv(machine) = self { machine.outcome_of(result) } else { result.clone() }
+    fn retry_outcome(&self, result: &Bytes) -> Bytes {
+        if let Self::Kv(machine) = self { machine.retry_outcome(result) } else { result.clone() }
     }
 
     fn is_read_only(command: &[u8]) -> bool {
-        command.first() == Some(&lookup::MARK) || KeyValue::is_read_only(command)
+        command.first() == Some(&lookup::QUERY_PREFIX) || KeyValue::is_read_only(command)
     }
 
     fn ranges(command: &[u8]) -> Tags {

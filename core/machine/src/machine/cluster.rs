@@ -19,14 +19,14 @@ use super::expiry::{ExpiryQueue, ExpiryTime};
 use super::kv::CommandResult;
 use super::lookup::LookupQuery;
 use super::name_map::{self, NameMap};
-use super::{CommandRejection, InvalidSnapshot, RawStateMachine, read_state};
+use super::{CommandRejection, InvalidSnapshot, RawStateMachine, decode_state};
 
 mod command;
 
-pub use command::{Command, MARK, ParseCommandError, Verb};
+pub use command::{COMMAND_PREFIX, Command, ParseCommandError, Verb};
 
 /// The kinds of named objects. A full name has the form `kind/name`.
-pub const KINDS: [&str; 5] = ["node", "agent", "resource", "setting", "evidence"];
+pub const OBJECT_KINDS: [&str; 5] = ["node", "agent", "resource", "setting", "evidence"];
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct NodeEntry {
@@ -76,7 +76,7 @@ struct State {
 }
 
 /// The amount by which a convicted node is slashed.
-pub const SLASHED: u64 = 100;
+pub const CONVICTION_PENALTY: u64 = 100;
 
 /// The cluster state machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -124,7 +124,7 @@ impl ClusterMachine {
     }
 
     /// Frees a resource and returns its capacity to the node. Returns whether the resource was allocated.
-    fn free(&mut self, name: &str) -> bool {
+    fn free_resource(&mut self, name: &str) -> bool {
         let Some(resource) = self.state.resources.remove(name) else { return false };
         self.expiry.cancel(resource.expires);
         if let Some(node_name) = self.state.agents.get(&resource.agent)
@@ -141,29 +141,32 @@ impl ClusterMachine {
         }
         self.state.epoch = command.epoch;
 
-        let Command { verb, name, word, number, ttl, .. } = command;
+        let Command { verb, name, text_argument, numeric_argument, ttl, .. } = command;
         match verb {
-            Verb::Join => self.join(name, word, number),
-            Verb::Leave => self.leave(&name),
-            Verb::Spawn => self.spawn(name, word),
-            Verb::Kill => self.kill(&name),
+            Verb::Join => self.add_node(name, text_argument, numeric_argument),
+            Verb::Leave => self.remove_node(&name),
+            Verb::Spawn => self.spawn_agent(name, text_argument),
+            Verb::Kill => self.kill_agent(&name),
             Verb::Allocate => {
-                let expires =
-                    if ttl > TimeDelta(0) { Some(ExpiryTime { at: log_time + ttl, by: index }) } else { None };
-                self.allocate(name, word, number, expires)
+                let expires = if ttl > TimeDelta(0) {
+                    Some(ExpiryTime { log_time: log_time + ttl, set_by: index })
+                } else {
+                    None
+                };
+                self.allocate_resource(name, text_argument, numeric_argument, expires)
             }
             Verb::Free => {
-                let was_allocated = self.free(&name);
+                let was_allocated = self.free_resource(&name);
                 if was_allocated { Ok(()) } else { Err(CommandRejection::Unknown) }
             }
-            Verb::Configure => self.configure(name, word, number),
-            Verb::Quarantine => self.set_quarantine(&name, Some(word)),
+            Verb::Configure => self.update_setting(name, text_argument, numeric_argument),
+            Verb::Quarantine => self.set_quarantine(&name, Some(text_argument)),
             Verb::Release => self.set_quarantine(&name, None),
-            Verb::Slash => self.slash(name, word, number),
+            Verb::Slash => self.slash_node(name, text_argument, numeric_argument),
         }
     }
 
-    fn join(&mut self, name: String, zone: String, capacity: u64) -> Result<(), CommandRejection> {
+    fn add_node(&mut self, name: String, zone: String, capacity: u64) -> Result<(), CommandRejection> {
         if let Some(node) = self.state.nodes.get(&name) {
             let is_retry = node.zone == zone && node.capacity == capacity;
             return if is_retry { Ok(()) } else { Err(CommandRejection::Taken) };
@@ -173,7 +176,7 @@ impl ClusterMachine {
         Ok(())
     }
 
-    fn leave(&mut self, name: &str) -> Result<(), CommandRejection> {
+    fn remove_node(&mut self, name: &str) -> Result<(), CommandRejection> {
         if self.state.agents.iter().any(|(_, node)| node.as_str() == name) {
             return Err(CommandRejection::InUse);
         }
@@ -181,7 +184,7 @@ impl ClusterMachine {
         Ok(())
     }
 
-    fn spawn(&mut self, agent: String, node_name: String) -> Result<(), CommandRejection> {
+    fn spawn_agent(&mut self, agent: String, node_name: String) -> Result<(), CommandRejection> {
         if let Some(current_node) = self.state.agents.get(&agent) {
             let is_retry = **current_node == node_name;
             return if is_retry { Ok(()) } else { Err(CommandRejection::Taken) };
@@ -200,7 +203,7 @@ impl ClusterMachine {
         Ok(())
     }
 
-    fn kill(&mut self, agent: &str) -> Result<(), CommandRejection> {
+    fn kill_agent(&mut self, agent: &str) -> Result<(), CommandRejection> {
         let mut resource_names = Vec::new();
         for (name, resource) in &self.state.resources {
             if resource.agent == agent {
@@ -208,13 +211,13 @@ impl ClusterMachine {
             }
         }
         for name in resource_names {
-            self.free(&name);
+            self.free_resource(&name);
         }
         self.state.agents.remove(agent).ok_or(CommandRejection::Unknown)?;
         Ok(())
     }
 
-    fn allocate(
+    fn allocate_resource(
         &mut self,
         name: String,
         agent: String,
@@ -230,9 +233,9 @@ impl ClusterMachine {
             }
             Some(_) => return Err(CommandRejection::Taken),
             None => {
-                let free = node.capacity.saturating_sub(node.used);
-                if amount > free {
-                    return Err(CommandRejection::Full(free));
+                let free_capacity = node.capacity.saturating_sub(node.used);
+                if amount > free_capacity {
+                    return Err(CommandRejection::Full(free_capacity));
                 }
                 if node.quarantine.is_some() {
                     return Err(CommandRejection::Quarantined);
@@ -245,13 +248,14 @@ impl ClusterMachine {
         Ok(())
     }
 
-    fn configure(&mut self, name: String, value: String, version: u64) -> Result<(), CommandRejection> {
-        let current = self.state.settings.get(&name);
-        let is_retry = current.is_some_and(|setting| setting.value == value && setting.version == version);
+    fn update_setting(&mut self, name: String, value: String, version: u64) -> Result<(), CommandRejection> {
+        let current_setting = self.state.settings.get(&name);
+        let is_retry = current_setting.is_some_and(|setting| setting.value == value && setting.version == version);
         if is_retry {
             return Ok(());
         }
-        let current_version = current.map_or(0, |setting| setting.version);
+
+        let current_version = current_setting.map_or(0, |setting| setting.version);
         if current_version.checked_add(1) != Some(version) {
             return Err(CommandRejection::Version(current_version));
         }
@@ -259,7 +263,7 @@ impl ClusterMachine {
         Ok(())
     }
 
-    fn slash(&mut self, name: String, evidence: String, amount: u64) -> Result<(), CommandRejection> {
+    fn slash_node(&mut self, name: String, evidence: String, amount: u64) -> Result<(), CommandRejection> {
         let node = self.state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?;
         if let Some(penalty) = self.state.evidence.get(&evidence) {
             let is_retry = penalty.node == name && penalty.amount == amount;
@@ -282,17 +286,19 @@ impl RawStateMachine for ClusterMachine {
         result.encode()
     }
 
-    /// Quarantines the node and slashes it by [`SLASHED`]. Does nothing if no node has joined under that name.
+    /// Quarantines the node and slashes it by [`CONVICTION_PENALTY`]. Does nothing if no node has joined under that
+    /// name.
     fn on_convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
         self.advance(log_time);
         let name = conviction.culprit.to_string();
         let Some(node) = self.state.nodes.get_mut(&name) else { return };
         node.quarantine = Some(conviction.offence.name().to_owned());
+
         // Any client may have used the evidence's name in a `slash` command. That must not spare the culprit.
-        let penalty = Box::new(Penalty { node: name, amount: SLASHED });
+        let penalty = Box::new(Penalty { node: name, amount: CONVICTION_PENALTY });
         if self.state.evidence.get(&conviction.name()) != Some(&penalty) {
             self.state.evidence.insert(conviction.name(), penalty);
-            node.slashed = node.slashed.saturating_add(SLASHED);
+            node.slashed = node.slashed.saturating_add(CONVICTION_PENALTY);
         }
     }
 
@@ -305,20 +311,20 @@ impl RawStateMachine for ClusterMachine {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let state: State = read_state(bytes)?;
-        let expiry = ExpiryQueue::of(state.resources.iter().map(|(name, resource)| (name, resource.expires)));
+        let state: State = decode_state(bytes)?;
+        let expiry = ExpiryQueue::from_names(state.resources.iter().map(|(name, resource)| (name, resource.expires)));
         *self = Self { state, expiry };
         Ok(())
     }
 
     fn advance(&mut self, log_time: WallTime) {
         while let Some(name) = self.expiry.pop_expired(log_time) {
-            self.free(&name);
+            self.free_resource(&name);
         }
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.expiry.next()
+        self.expiry.next_time()
     }
 
     fn query(&self, query: &[u8]) -> Bytes {
@@ -349,7 +355,7 @@ impl RawStateMachine for ClusterMachine {
     }
 
     fn is_read_only(command: &[u8]) -> bool {
-        command.first() == Some(&super::lookup::MARK)
+        command.first() == Some(&super::lookup::QUERY_PREFIX)
     }
 
     fn ranges(_command: &[u8]) -> Tags {
@@ -365,18 +371,23 @@ impl RawStateMachine for ClusterMachine {
 mod tests {
     use super::*;
 
-    fn apply_text(machine: &mut ClusterMachine, time_us: u64, text: &str) -> CommandResult {
+    fn apply_text_at(machine: &mut ClusterMachine, log_time: WallTime, text: &str) -> CommandResult {
         let command: Command = text.parse().expect("a command");
-        CommandResult::decode(&machine.apply(LogIndex(1 + time_us), WallTime(time_us), &command.encode()))
-            .expect("a result")
+        let result = machine.apply(LogIndex(1 + log_time.0), log_time, &command.encode());
+        CommandResult::decode(&result).expect("a result")
+    }
+
+    /// Applies a command at log time 0.
+    fn apply_text(machine: &mut ClusterMachine, text: &str) -> CommandResult {
+        apply_text_at(machine, WallTime(0), text)
     }
 
     const SUCCESS: CommandResult = CommandResult::Value(None);
 
-    fn with_agent() -> ClusterMachine {
+    fn machine_with_agent() -> ClusterMachine {
         let mut machine = ClusterMachine::default();
-        assert_eq!(apply_text(&mut machine, 0, "join node n1 zone-a 8"), SUCCESS);
-        assert_eq!(apply_text(&mut machine, 0, "spawn agent a1 n1"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, "join node n1 zone-a 8"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, "spawn agent a1 n1"), SUCCESS);
         machine
     }
 
@@ -388,9 +399,10 @@ mod tests {
             evidence: quorumscope_base::crypto::Hash256::ZERO,
             instance: 0,
         };
-        for (earlier_amount, expected_total) in [(1, 1 + SLASHED), (SLASHED, SLASHED)] {
-            let mut machine = with_agent();
-            assert_eq!(machine.slash("n1".into(), conviction.name(), earlier_amount), Ok(()));
+        for (earlier_amount, expected_total) in [(1, 1 + CONVICTION_PENALTY), (CONVICTION_PENALTY, CONVICTION_PENALTY)]
+        {
+            let mut machine = machine_with_agent();
+            assert_eq!(machine.slash_node("n1".into(), conviction.name(), earlier_amount), Ok(()));
             machine.on_convicted(WallTime(0), &conviction);
             assert_eq!(machine.state.nodes.get("n1").map(|node| node.slashed), Some(expected_total));
         }
@@ -398,52 +410,56 @@ mod tests {
 
     #[test]
     fn stale_controller_epoch_is_fenced() {
-        let mut machine = with_agent();
-        assert_eq!(apply_text(&mut machine, 0, "epoch 2 configure setting size big 1"), SUCCESS);
+        let mut machine = machine_with_agent();
+        assert_eq!(apply_text(&mut machine, "epoch 2 configure setting size big 1"), SUCCESS);
         let old_digest = machine.digest();
         assert_eq!(
-            apply_text(&mut machine, 0, "epoch 1 kill agent a1"),
+            apply_text(&mut machine, "epoch 1 kill agent a1"),
             CommandResult::Rejected(CommandRejection::Epoch(2))
         );
-        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), CommandResult::Rejected(CommandRejection::Epoch(2)));
+        assert_eq!(apply_text(&mut machine, "kill agent a1"), CommandResult::Rejected(CommandRejection::Epoch(2)));
         assert_eq!(machine.digest(), old_digest);
         assert_eq!(machine.lookup("epoch").as_deref(), Some("2"));
     }
 
     #[test]
     fn allocation_expires_by_log_time_unless_renewed() {
-        let mut machine = with_agent();
-        assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1"), SUCCESS);
+        let mut machine = machine_with_agent();
+        assert_eq!(apply_text(&mut machine, "allocate resource r1 a1 5 for 1"), SUCCESS);
         assert_eq!(
-            apply_text(&mut machine, 500, "allocate resource r2 a1 4"),
+            apply_text_at(&mut machine, WallTime(500), "allocate resource r2 a1 4"),
             CommandResult::Rejected(CommandRejection::Full(3))
         );
-        assert_eq!(apply_text(&mut machine, 500, "allocate resource r1 a1 5 for 1"), SUCCESS);
+
+        // The renewal moves the expiry from 1 ms to 1.5 ms.
+        assert_eq!(apply_text_at(&mut machine, WallTime(500), "allocate resource r1 a1 5 for 1"), SUCCESS);
         machine.advance(WallTime(1_499));
         assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 5/8"));
         assert_eq!(machine.next_expiry(), Some(WallTime(1_500)));
-        assert_eq!(apply_text(&mut machine, 1_500, "allocate resource r2 a1 4"), SUCCESS);
+
+        assert_eq!(apply_text_at(&mut machine, WallTime(1_500), "allocate resource r2 a1 4"), SUCCESS);
         assert_eq!(machine.lookup("resource/r1"), None);
         assert_eq!(machine.lookup("resource/r2").as_deref(), Some("a1 4"));
     }
 
     #[test]
     fn killing_agent_frees_resources_and_node() {
-        let mut machine = with_agent();
-        apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 9");
-        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), CommandResult::Rejected(CommandRejection::InUse));
-        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), SUCCESS);
+        let mut machine = machine_with_agent();
+        apply_text(&mut machine, "allocate resource r1 a1 5 for 9");
+        assert_eq!(apply_text(&mut machine, "leave node n1"), CommandResult::Rejected(CommandRejection::InUse));
+        assert_eq!(apply_text(&mut machine, "kill agent a1"), SUCCESS);
         assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 0/8"));
         assert_eq!(machine.next_expiry(), None);
-        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, "leave node n1"), SUCCESS);
         assert_eq!(machine, ClusterMachine::default());
     }
 
     #[test]
     fn lookup_works_as_query_and_as_command() {
-        let mut machine = with_agent();
-        apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1");
-        apply_text(&mut machine, 0, "epoch 2 configure setting size big 1");
+        let mut machine = machine_with_agent();
+        apply_text(&mut machine, "allocate resource r1 a1 5 for 1");
+        apply_text(&mut machine, "epoch 2 configure setting size big 1");
+
         let query = |machine: &ClusterMachine, name: &str| {
             let lookup = LookupQuery::new(MachineKind::Cluster, name).expect("a name").encode();
             CommandResult::decode(&machine.query(&lookup)).expect("a result")
@@ -459,11 +475,14 @@ mod tests {
             assert_eq!(query(&machine, name), CommandResult::Value(Some(value.into())));
         }
         assert_eq!(query(&machine, "node/n2"), SUCCESS);
-        let kinds = KINDS.map(|kind| machine.names().iter().any(|name| name.starts_with(kind)));
-        assert_eq!(kinds, [true, true, true, true, false]);
+
+        let has_name_by_kind = OBJECT_KINDS.map(|kind| machine.names().iter().any(|name| name.starts_with(kind)));
+        assert_eq!(has_name_by_kind, [true, true, true, true, false]);
+
         // A query through the log first expires due allocations, and is not fenced by the epoch.
         let lookup = LookupQuery::new(MachineKind::Cluster, "resource/r1").expect("a name").encode();
         assert_eq!(machine.apply(LogIndex(9), WallTime(1_000), &lookup), SUCCESS.encode());
+
         let write_command = "kill agent a1".parse::<Command>().expect("a command").encode();
         assert_eq!(machine.query(&write_command), CommandResult::Malformed.encode());
     }
@@ -472,13 +491,13 @@ mod tests {
     fn setting_accepts_only_next_version() {
         let mut machine = ClusterMachine::default();
         assert_eq!(
-            apply_text(&mut machine, 0, "configure setting size big 2"),
+            apply_text(&mut machine, "configure setting size big 2"),
             CommandResult::Rejected(CommandRejection::Version(0))
         );
-        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), SUCCESS);
-        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, "configure setting size big 1"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, "configure setting size big 1"), SUCCESS);
         assert_eq!(
-            apply_text(&mut machine, 0, "configure setting size small 1"),
+            apply_text(&mut machine, "configure setting size small 1"),
             CommandResult::Rejected(CommandRejection::Version(1))
         );
         assert_eq!(machine.lookup("setting/size").as_deref(), Some("big v1"));
@@ -486,21 +505,23 @@ mod tests {
 
     #[test]
     fn quarantine_blocks_placement_and_evidence_counts_once() {
-        let mut machine = with_agent();
-        apply_text(&mut machine, 0, "quarantine node n1 lied");
+        let mut machine = machine_with_agent();
+        apply_text(&mut machine, "quarantine node n1 lied");
         assert_eq!(
-            apply_text(&mut machine, 0, "spawn agent a2 n1"),
+            apply_text(&mut machine, "spawn agent a2 n1"),
             CommandResult::Rejected(CommandRejection::Quarantined)
         );
         assert_eq!(
-            apply_text(&mut machine, 0, "allocate resource r1 a1 1"),
+            apply_text(&mut machine, "allocate resource r1 a1 1"),
             CommandResult::Rejected(CommandRejection::Quarantined)
         );
-        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), SUCCESS);
-        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), SUCCESS);
-        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 6"), CommandResult::Rejected(CommandRejection::Taken));
+
+        assert_eq!(apply_text(&mut machine, "slash node n1 e1 5"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, "slash node n1 e1 5"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, "slash node n1 e1 6"), CommandResult::Rejected(CommandRejection::Taken));
         assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 0/8 slashed 5 quarantined lied"));
-        assert_eq!(apply_text(&mut machine, 0, "release node n1"), SUCCESS);
-        assert_eq!(apply_text(&mut machine, 0, "spawn agent a2 n1"), SUCCESS);
+
+        assert_eq!(apply_text(&mut machine, "release node n1"), SUCCESS);
+        assert_eq!(apply_text(&mut machine, "spawn agent a2 n1"), SUCCESS);
     }
 }

@@ -62,8 +62,8 @@ use serializer::{Encoded, Encoder};
 /// Commands have a lower nesting limit, so that a state which stores an accepted command can still be saved.
 const MAX_COMMAND_DEPTH: usize = MAX_DEPTH / 2;
 
-/// Enough for most commands and outputs.
-const TYPICAL_BYTES: usize = 256;
+/// The initial capacity of the output buffer, which is enough for most commands and outputs.
+const INITIAL_CAPACITY_BYTES: usize = 256;
 
 /// A hash map with two entries repeats its order about every second time, but never this often in a row.
 const MAX_REPEATED_ORDERS: u32 = 64;
@@ -73,7 +73,7 @@ const MAX_REPEATED_ORDERS: u32 = 64;
 /// # Errors
 /// Fails if the value's `Serialize` fails, or if the value is nested more than 256 levels deep.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, EncodingError> {
-    Ok(Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(value)?.bytes)
+    Ok(Encoder::new(MAX_DEPTH, INITIAL_CAPACITY_BYTES).encode(value)?.bytes)
 }
 
 /// Encodes a value, and verifies that the bytes decode to the same value.
@@ -94,10 +94,10 @@ pub fn encode_checked<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<
 /// Also fails if the value contains a hash table, even an empty one. A table behind `flatten` or a hand-written loop is
 /// found only if decoding changes its order. The error names the field.
 pub fn encode_deterministic<T: Serialize + DeserializeOwned>(value: &T) -> Result<Vec<u8>, EncodingError> {
-    let original = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).reject_hash_tables().encode(value)?;
+    let original = Encoder::new(MAX_DEPTH, INITIAL_CAPACITY_BYTES).reject_hash_tables().encode(value)?;
     let copy = check_round_trip(value, &original, MAX_DEPTH)?;
     match first_difference(&original.bytes, &copy.bytes) {
-        Some(path) => Err(EncodingError::unordered().inside(&path)),
+        Some(path) => Err(EncodingError::unordered().prepend_path(&path)),
         None => Ok(original.bytes),
     }
 }
@@ -121,7 +121,8 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 /// # Errors
 /// Fails if [`decode`] fails, or if the type drops a field, a variant or an element, or rounds a number.
 pub fn decode_lossless<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    decode_lossless_within(bytes, MAX_DEPTH, false)
+    let is_command = false;
+    decode_lossless_within(bytes, MAX_DEPTH, is_command)
 }
 
 /// [`encode_checked`] with the nesting limit of commands.
@@ -131,13 +132,14 @@ pub(super) fn encode_command<T: Serialize + DeserializeOwned>(command: &T) -> Re
 
 /// [`decode_lossless`] with the nesting limit of commands. It ignores a newer release's field while that is empty.
 pub(super) fn decode_command<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
-    decode_lossless_within(bytes, MAX_COMMAND_DEPTH, true)
+    let is_command = true;
+    decode_lossless_within(bytes, MAX_COMMAND_DEPTH, is_command)
 }
 
 /// Returns the path at which two values differ in more than the order of their collections.
-pub(super) fn difference<T: Serialize>(left: &T, right: &T) -> Result<Option<String>, EncodingError> {
-    let left = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(left)?;
-    let right = Encoder::new(MAX_DEPTH, TYPICAL_BYTES).encode(right)?;
+pub(super) fn differing_path<T: Serialize>(left: &T, right: &T) -> Result<Option<String>, EncodingError> {
+    let left = Encoder::new(MAX_DEPTH, INITIAL_CAPACITY_BYTES).encode(left)?;
+    let right = Encoder::new(MAX_DEPTH, INITIAL_CAPACITY_BYTES).encode(right)?;
     Ok(changed_path(&left, &right))
 }
 
@@ -149,7 +151,7 @@ fn encode_checked_within<T>(value: &T, max_depth: usize) -> Result<Vec<u8>, Enco
 where
     T: Serialize + DeserializeOwned,
 {
-    let original = Encoder::new(max_depth, TYPICAL_BYTES).encode(value)?;
+    let original = Encoder::new(max_depth, INITIAL_CAPACITY_BYTES).encode(value)?;
     check_round_trip(value, &original, max_depth)?;
     Ok(original.bytes)
 }
@@ -163,7 +165,7 @@ where
     let copy = Encoder::new(max_depth, original.bytes.len()).encode(&decoded)?;
     if let Some(path) = changed_path(original, &copy) {
         let reason = "the value changes when it is encoded and decoded; check its serde attributes";
-        return Err(EncodingError::new(reason).inside(&path));
+        return Err(EncodingError::new(reason).prepend_path(&path));
     }
 
     // A borrowed `Cow` is decoded as an owned one, which is the same value.
@@ -172,6 +174,7 @@ where
     if is_other_variant || original.hash != copy.hash {
         return Err(EncodingError::new("an `untagged` enum is decoded as another variant; give the enum a tag"));
     }
+
     drop(decoded);
     if original.bytes != copy.bytes {
         check_order_is_arbitrary::<T>(original, &copy)?;
@@ -187,17 +190,18 @@ fn check_order_is_arbitrary<T>(original: &Encoded, copy: &Encoded) -> Result<(),
 where
     T: Serialize + DeserializeOwned,
 {
-    let mut reordered = copy.orders.clone();
-    reordered.retain(|name, order| original.orders.get(name) != Some(order));
+    let mut reordered_types = copy.orders.clone();
+    reordered_types.retain(|name, order| original.orders.get(name) != Some(order));
     for _ in 0..MAX_REPEATED_ORDERS {
-        if reordered.is_empty() {
+        if reordered_types.is_empty() {
             break;
         }
         let decoded: T = decode(&original.bytes)?;
         let next_copy = Encoder::new(MAX_DEPTH, original.bytes.len()).encode(&decoded)?;
-        reordered.retain(|name, order| next_copy.orders.get(name) == Some(order));
+        reordered_types.retain(|name, order| next_copy.orders.get(name) == Some(order));
     }
-    match reordered.keys().next() {
+
+    match reordered_types.keys().next() {
         None => Ok(()),
         Some(name) => Err(EncodingError::new(format_args!(
             "decoding changes the order of a list; make `Serialize` and `Deserialize` agree on the order of `{name}`"

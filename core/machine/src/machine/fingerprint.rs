@@ -19,7 +19,7 @@ mod tests;
 pub(super) const MAX_FIELDS: usize = 128;
 
 /// The size that each value counts for in addition to its bytes.
-const VALUE_BYTES: u64 = 8;
+const LEAF_OVERHEAD_BYTES: u64 = 8;
 
 /// A summary of a state, with which replicas check that they are equal.
 ///
@@ -37,48 +37,49 @@ impl Fingerprint {
     pub fn of<T: Serialize + ?Sized>(value: &T) -> Option<Self> {
         let mut fields = BTreeMap::<Path, u64>::new();
         let mut bytes = 0;
-        let visit = &mut |leaf: Leaf<'_>| {
-            bytes += VALUE_BYTES + leaf.bytes.len() as u64;
+        let add_leaf = &mut |leaf: Leaf<'_>| {
+            bytes += LEAF_OVERHEAD_BYTES + leaf.bytes.len() as u64;
             let sum = fields.entry(leaf.path).or_default();
             *sum = sum.wrapping_add(leaf.hash());
             if fields.len() > MAX_FIELDS {
                 fields.pop_last();
             }
         };
-        let walker = Walker { identifies_elements: true, ..Walker::new(visit) };
+
+        let walker = Walker { identifies_elements: true, ..Walker::new(add_leaf) };
         value.serialize(walker).ok()?;
         Some(Self { fields, bytes })
     }
 
     /// One hash of all fields.
-    pub(super) fn total(&self) -> u64 {
+    pub(super) fn combined_hash(&self) -> u64 {
         self.fields.values().copied().fold(0, u64::wrapping_add)
     }
 }
 
 /// One hash of a whole value, or 0 if its `Serialize` fails. It ignores fields that are zero or empty, and the order
 /// of sequences.
-pub(super) fn hash_of<T: Serialize + ?Sized>(value: &T) -> u64 {
+pub(super) fn hash_value<T: Serialize + ?Sized>(value: &T) -> u64 {
     let mut sum = 0_u64;
-    let result = walk(value, &mut |leaf| sum = sum.wrapping_add(leaf.hash()));
+    let result = walk_leaves(value, &mut |leaf| sum = sum.wrapping_add(leaf.hash()));
     if result.is_ok() { sum } else { 0 }
 }
 
 /// Hashes the properties of a command that decide whether another release can decode it: its fields, its variants, and
 /// the kind and width of its scalars.
-pub fn shapes_of<T: Serialize + ?Sized>(command: &T) -> BTreeSet<u64> {
+pub fn command_shapes<T: Serialize + ?Sized>(command: &T) -> BTreeSet<u64> {
     let mut shapes = BTreeSet::new();
     let mut add_shape = |leaf: Leaf<'_>| {
-        let path_and_kind = combine(leaf.path.hash, leaf.kind as u64);
+        let path_and_kind = combine_hashes(leaf.path.hash, leaf.kind as u64);
         let shape = match leaf.kind {
-            LeafKind::Name => extend(path_and_kind, leaf.bytes),
-            LeafKind::Number => combine(path_and_kind, leaf.bytes.len() as u64),
-            LeafKind::Length | LeafKind::Other => combine(path_and_kind, leaf.bytes.is_empty().into()),
+            LeafKind::Name => extend_hash(path_and_kind, leaf.bytes),
+            LeafKind::Number => combine_hashes(path_and_kind, leaf.bytes.len() as u64),
+            LeafKind::Length | LeafKind::Other => combine_hashes(path_and_kind, leaf.bytes.is_empty().into()),
         };
         shapes.insert(shape);
     };
     // A command whose `Serialize` fails is never proposed.
-    drop(walk(command, &mut add_shape));
+    drop(walk_leaves(command, &mut add_shape));
     shapes
 }
 
@@ -88,16 +89,16 @@ pub(super) fn hash_unordered(bytes: &[u8]) -> u64 {
     for byte in bytes {
         counts[usize::from(*byte)] += 1;
     }
-    counts.into_iter().fold(0, combine)
+    counts.into_iter().fold(0, combine_hashes)
 }
 
 /// Extends a hash by a word.
-pub(super) fn combine(hash: u64, word: u64) -> u64 {
-    extend(hash, &word.to_le_bytes())
+pub(super) fn combine_hashes(hash: u64, word: u64) -> u64 {
+    extend_hash(hash, &word.to_le_bytes())
 }
 
 /// Extends a hash by bytes.
-pub(super) fn extend(hash: u64, bytes: &[u8]) -> u64 {
+pub(super) fn extend_hash(hash: u64, bytes: &[u8]) -> u64 {
     let mut chain = DigestChain::new();
     chain.write_u64(hash);
     chain.write_usize(bytes.len());
@@ -114,7 +115,7 @@ pub(super) struct Path {
 
 impl Path {
     fn child(self, name: &[u8]) -> Self {
-        Self { depth: self.depth.saturating_add(1), hash: extend(self.hash, name) }
+        Self { depth: self.depth.saturating_add(1), hash: extend_hash(self.hash, name) }
     }
 }
 
@@ -122,7 +123,7 @@ impl Path {
 struct Leaf<'a> {
     path: Path,
     /// A hash of the keys and the positions that lead to the value.
-    keys: u64,
+    keys_hash: u64,
     /// Empty for zero, `false`, `None` and everything empty.
     bytes: &'a [u8],
     kind: LeafKind,
@@ -139,12 +140,16 @@ enum LeafKind {
 
 impl Leaf<'_> {
     fn hash(&self) -> u64 {
-        if self.bytes.is_empty() { 0 } else { extend(self.path.hash.wrapping_add(self.keys), self.bytes) }
+        if self.bytes.is_empty() {
+            return 0;
+        }
+        let location_hash = self.path.hash.wrapping_add(self.keys_hash);
+        extend_hash(location_hash, self.bytes)
     }
 }
 
 /// Calls `visit` with each leaf of a value.
-fn walk<T: Serialize + ?Sized>(value: &T, visit: &mut dyn FnMut(Leaf<'_>)) -> Result<(), Error> {
+fn walk_leaves<T: Serialize + ?Sized>(value: &T, visit: &mut dyn FnMut(Leaf<'_>)) -> Result<(), Error> {
     value.serialize(Walker::new(visit))?;
     Ok(())
 }
@@ -155,13 +160,13 @@ type Error = serde::de::value::Error;
 type WalkResult = Result<bool, Error>;
 
 /// The leaf that distinguishes an empty value from none.
-const PRESENT: &[u8] = b"present";
+const PRESENCE_MARKER: &[u8] = b"present";
 
 /// A serde serializer that passes each leaf of a value to `visit`.
 struct Walker<'a> {
     visit: &'a mut dyn FnMut(Leaf<'_>),
     path: Path,
-    keys: u64,
+    keys_hash: u64,
     kind: LeafKind,
     /// Whether a leaf's hash depends on the element of a list or set that contains it.
     identifies_elements: bool,
@@ -169,25 +174,25 @@ struct Walker<'a> {
 
 impl<'a> Walker<'a> {
     fn new(visit: &'a mut dyn FnMut(Leaf<'_>)) -> Self {
-        Self { visit, path: Path::default(), keys: 0, kind: LeafKind::Other, identifies_elements: false }
+        Self { visit, path: Path::default(), keys_hash: 0, kind: LeafKind::Other, identifies_elements: false }
     }
 
     fn reborrow(&mut self) -> Walker<'_> {
         Walker {
             visit: self.visit,
             path: self.path,
-            keys: self.keys,
+            keys_hash: self.keys_hash,
             kind: self.kind,
             identifies_elements: self.identifies_elements,
         }
     }
 
-    fn field(self, name: &[u8]) -> Self {
+    fn enter_field(self, name: &[u8]) -> Self {
         Self { path: self.path.child(name), ..self }
     }
 
-    fn key(self, key: u64) -> Self {
-        Self { keys: combine(self.keys, key), ..self }
+    fn enter_key(self, key: u64) -> Self {
+        Self { keys_hash: combine_hashes(self.keys_hash, key), ..self }
     }
 
     /// Sets the kind of the next leaf, unless it has one.
@@ -196,23 +201,23 @@ impl<'a> Walker<'a> {
     }
 
     /// serde passes the `tag` of an enum as a `str`, which no field can be.
-    fn field_value<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
+    fn walk_field_value<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
         let kind = if type_name::<T>() == type_name::<str>() { LeafKind::Name } else { LeafKind::Other };
         value.serialize(self.with_kind(kind)).map(drop)
     }
 
-    fn variant(mut self, name: &str) -> Self {
-        self.reborrow().with_kind(LeafKind::Name).leaf(name.as_bytes());
-        self.field(name.as_bytes())
+    fn enter_variant(mut self, name: &str) -> Self {
+        self.reborrow().with_kind(LeafKind::Name).visit_leaf(name.as_bytes());
+        self.enter_field(name.as_bytes())
     }
 
     /// Visits a leaf, and returns whether it is empty.
-    fn leaf(&mut self, bytes: &[u8]) -> bool {
-        (self.visit)(Leaf { path: self.path, keys: self.keys, kind: self.kind, bytes });
+    fn visit_leaf(&mut self, bytes: &[u8]) -> bool {
+        (self.visit)(Leaf { path: self.path, keys_hash: self.keys_hash, kind: self.kind, bytes });
         bytes.is_empty()
     }
 
-    fn compound(self) -> Compound<'a> {
+    fn into_compound(self) -> Compound<'a> {
         Compound { walker: self, position: 0, is_flattened: false, order: Order::Unknown }
     }
 }
@@ -228,7 +233,7 @@ struct Compound<'a> {
     order: Order,
 }
 
-macro_rules! widen {
+macro_rules! serialize_as_wider {
     ($($method:ident($type:ty) => $wider:ident,)*) => {$(
         fn $method(self, value: $type) -> WalkResult {
             self.$wider(value.into())
@@ -247,7 +252,7 @@ impl<'a> ser::Serializer for Walker<'a> {
     type SerializeStruct = Compound<'a>;
     type SerializeStructVariant = Compound<'a>;
 
-    widen! {
+    serialize_as_wider! {
         serialize_bool(bool) => serialize_u128,
         serialize_char(char) => serialize_u128,
         serialize_u8(u8) => serialize_u128,
@@ -280,7 +285,7 @@ impl<'a> ser::Serializer for Walker<'a> {
     }
 
     fn serialize_bytes(mut self, value: &[u8]) -> WalkResult {
-        Ok(self.leaf(value))
+        Ok(self.visit_leaf(value))
     }
 
     fn serialize_none(self) -> WalkResult {
@@ -290,7 +295,7 @@ impl<'a> ser::Serializer for Walker<'a> {
     fn serialize_some<T: Serialize + ?Sized>(mut self, value: &T) -> WalkResult {
         let is_empty = value.serialize(self.reborrow())?;
         if is_empty {
-            self.leaf(PRESENT);
+            self.visit_leaf(PRESENCE_MARKER);
         }
         Ok(false)
     }
@@ -315,40 +320,40 @@ impl<'a> ser::Serializer for Walker<'a> {
     where
         T: Serialize + ?Sized,
     {
-        value.serialize(self.variant(variant))
+        value.serialize(self.enter_variant(variant))
     }
 
     fn serialize_seq(self, _: Option<usize>) -> Result<Compound<'a>, Error> {
-        Ok(self.compound())
+        Ok(self.into_compound())
     }
 
     fn serialize_tuple(self, _: usize) -> Result<Compound<'a>, Error> {
-        Ok(self.compound())
+        Ok(self.into_compound())
     }
 
     fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Compound<'a>, Error> {
-        Ok(self.compound())
+        Ok(self.into_compound())
     }
 
     fn serialize_tuple_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Compound<'a>, Error> {
-        Ok(self.variant(variant).compound())
+        Ok(self.enter_variant(variant).into_compound())
     }
 
     fn serialize_map(self, length: Option<usize>) -> Result<Compound<'a>, Error> {
-        Ok(Compound { is_flattened: length.is_none(), ..self.compound() })
+        Ok(Compound { is_flattened: length.is_none(), ..self.into_compound() })
     }
 
     fn serialize_struct(self, _: &'static str, _: usize) -> Result<Compound<'a>, Error> {
-        Ok(self.compound())
+        Ok(self.into_compound())
     }
 
     fn serialize_struct_variant(self, _: &str, _: u32, variant: &str, _: usize) -> Result<Compound<'a>, Error> {
-        Ok(self.variant(variant).compound())
+        Ok(self.enter_variant(variant).into_compound())
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, collection: I) -> WalkResult {
-        let order = if self.identifies_elements { Order::of(type_name::<I>()) } else { Order::Unknown };
-        let mut sequence = Compound { order, ..self.compound() };
+        let order = if self.identifies_elements { Order::from_type_name(type_name::<I>()) } else { Order::Unknown };
+        let mut sequence = Compound { order, ..self.into_compound() };
         for element in collection {
             ser::SerializeSeq::serialize_element(&mut sequence, &element)?;
         }
@@ -368,15 +373,15 @@ impl ser::SerializeSeq for Compound<'_> {
         self.position += 1;
         let walker = self.walker.reborrow();
         let element = match self.order {
-            Order::Significant => walker.key(self.position),
-            Order::Derived | Order::Arbitrary => walker.key(hash_of(value)),
+            Order::Significant => walker.enter_key(self.position),
+            Order::Derived | Order::Arbitrary => walker.enter_key(hash_value(value)),
             Order::Unknown => walker,
         };
         value.serialize(element).map(drop)
     }
 
     fn end(self) -> WalkResult {
-        self.position.serialize(self.walker.key(0).with_kind(LeafKind::Length))
+        self.position.serialize(self.walker.enter_key(0).with_kind(LeafKind::Length))
     }
 }
 
@@ -385,25 +390,25 @@ impl ser::SerializeMap for Compound<'_> {
     type Error = Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
-        self.position = hash_of(key);
+        self.position = hash_value(key);
         Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         if self.is_flattened {
-            return self.walker.reborrow().field(&self.position.to_le_bytes()).field_value(value);
+            return self.walker.reborrow().enter_field(&self.position.to_le_bytes()).walk_field_value(value);
         }
-        let mut entry = self.walker.reborrow().key(self.position);
-        entry.leaf(PRESENT);
-        entry.field_value(value)
+        let mut entry = self.walker.reborrow().enter_key(self.position);
+        entry.visit_leaf(PRESENCE_MARKER);
+        entry.walk_field_value(value)
     }
 
     fn end(mut self) -> WalkResult {
-        Ok(self.walker.leaf(&[]))
+        Ok(self.walker.visit_leaf(&[]))
     }
 }
 
-macro_rules! by_position {
+macro_rules! impl_positional_compounds {
     ($($name:ident::$method:ident),*) => {$(
         impl ser::$name for Compound<'_> {
             type Ok = bool;
@@ -411,7 +416,7 @@ macro_rules! by_position {
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
                 self.position += 1;
-                value.serialize(self.walker.reborrow().key(self.position)).map(drop)
+                value.serialize(self.walker.reborrow().enter_key(self.position)).map(drop)
             }
 
             fn end(self) -> WalkResult {
@@ -421,20 +426,20 @@ macro_rules! by_position {
     )*};
 }
 
-by_position!(
+impl_positional_compounds!(
     SerializeTuple::serialize_element,
     SerializeTupleStruct::serialize_field,
     SerializeTupleVariant::serialize_field
 );
 
-macro_rules! by_name {
+macro_rules! impl_named_compounds {
     ($($name:ident),*) => {$(
         impl ser::$name for Compound<'_> {
             type Ok = bool;
             type Error = Error;
 
             fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result<(), Error> {
-                self.walker.reborrow().field(name.as_bytes()).field_value(value)
+                self.walker.reborrow().enter_field(name.as_bytes()).walk_field_value(value)
             }
 
             fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
@@ -448,4 +453,4 @@ macro_rules! by_name {
     )*};
 }
 
-by_name!(SerializeStruct, SerializeStructVariant);
+impl_named_compounds!(SerializeStruct, SerializeStructVariant);

@@ -18,8 +18,8 @@ use quorumscope_base::types::{Digest, LogIndex, TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
 use crate::machine::expiry::{ExpiryQueue, ExpiryTime};
-use crate::machine::stream::{Sink, collect, length_of, put};
-use crate::machine::{CommandRejection, InvalidSnapshot, RawStateMachine, encode, range_of, read_state};
+use crate::machine::stream::{Sink, collect_bytes, count_bytes, put};
+use crate::machine::{CommandRejection, InvalidSnapshot, RawStateMachine, decode_state, encode, range_of};
 use crate::paged::PagedMap;
 
 mod history;
@@ -34,7 +34,7 @@ mod watch;
 pub use history::{HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, SAVED_HISTORY_BYTES, SavedHistory};
 pub use hold::{HistoryHold, MAX_HELD_BYTES};
 pub use page::{ListRequest, MAX_PAGE_KEYS, PAGE_BYTES, Page};
-pub use revisions::{RESTORE_REVISION_GAP, restored};
+pub use revisions::{RESTORE_REVISION_GAP, snapshot_from_backup};
 pub use update::{Action, Condition, Item, MAX_REVISIONS, Revisions, Update, WriteResult};
 pub use watch::{BATCH_BYTES, ChangeBatch, ChangeKind, Cursor, KeyChange, WatchError};
 
@@ -204,12 +204,17 @@ impl CommandResult {
     /// Encodes the result.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        // The constants estimate the size of the variant, the lengths and the numbers.
+        // Estimates of the bytes that the variant, the lengths and the numbers take.
+        const VALUE_OVERHEAD: usize = 3;
+        const WRITTEN_OVERHEAD: usize = 16;
+        const ITEM_OVERHEAD: usize = 24;
+        const EMPTY_RESULT_BYTES: usize = 2;
+
         let expected_bytes = match self {
-            Self::Value(Some(value)) => 3 + value.len(),
-            Self::Written { previous, .. } => 16 + previous.as_ref().map_or(0, Bytes::len),
-            Self::Item(Some(item)) => 24 + item.value.len(),
-            Self::Value(None) | Self::Item(None) | Self::Malformed | Self::Rejected(_) => 2,
+            Self::Value(Some(value)) => VALUE_OVERHEAD + value.len(),
+            Self::Written { previous, .. } => WRITTEN_OVERHEAD + previous.as_ref().map_or(0, Bytes::len),
+            Self::Item(Some(item)) => ITEM_OVERHEAD + item.value.len(),
+            Self::Value(None) | Self::Item(None) | Self::Malformed | Self::Rejected(_) => EMPTY_RESULT_BYTES,
         };
         encode(self, expected_bytes)
     }
@@ -222,7 +227,7 @@ impl CommandResult {
     }
 
     /// Builds the result of a plain operation, replacing invalid UTF-8.
-    fn text(value: Option<Bytes>) -> Self {
+    fn from_plain_value(value: Option<Bytes>) -> Self {
         Self::Value(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
     }
 
@@ -230,8 +235,8 @@ impl CommandResult {
     #[must_use]
     pub fn decode_shared(bytes: &Bytes) -> Option<Self> {
         const ITEM_VARIANT: u8 = 4;
-        if let Some((&ITEM_VARIANT, rest)) = bytes.split_first() {
-            let fields: Option<(&[u8], _, _)> = postcard::from_bytes(rest).ok()?;
+        if let Some((&ITEM_VARIANT, encoded_fields)) = bytes.split_first() {
+            let fields: Option<(&[u8], _, _)> = postcard::from_bytes(encoded_fields).ok()?;
             let item =
                 fields.map(|(value, revision, expires)| Item { value: bytes.slice_ref(value), revision, expires });
             return Some(Self::Item(item));
@@ -279,18 +284,19 @@ impl KeyValue {
 
     fn set(&mut self, key: String, value: String, expires: Option<ExpiryTime>) -> Option<Bytes> {
         let revision = self.revision_at(self.index);
-        self.put(key, StoredValue { value: value.into(), expires, revision })
+        self.store_value(key, StoredValue { value: value.into(), expires, revision })
     }
 
     /// Stores a value, and updates the history, the tree and the expiry queue. Returns the previous value.
-    fn put(&mut self, key: String, new_value: StoredValue) -> Option<Bytes> {
+    fn store_value(&mut self, key: String, new_value: StoredValue) -> Option<Bytes> {
         self.record_event(HistoryEvent {
             revision: new_value.revision,
             kind: HistoryEventKind::Set,
             key: &key,
             value: &new_value.value,
         });
-        tree::update(&mut self.tree, &key, Some(&new_value));
+        tree::update_item(&mut self.tree, &key, Some(&new_value));
+
         match self.entries.get_mut(&key) {
             Some(stored) => {
                 let old_value = core::mem::replace(stored, new_value);
@@ -308,20 +314,22 @@ impl KeyValue {
 
     fn remove(&mut self, key: &str, kind: HistoryEventKind) -> Option<Bytes> {
         let stored = self.entries.remove(key)?;
-        tree::update(&mut self.tree, key, None);
+        tree::update_item(&mut self.tree, key, None);
         self.expiry.cancel(stored.expires);
         self.record_event(HistoryEvent { revision: self.revision_at(self.index), kind, key, value: &[] });
         Some(stored.value)
     }
 
     fn from_entries(entries: PagedMap<String, StoredValue>) -> Self {
-        let expiry = ExpiryQueue::of(entries.iter().map(|(key, stored)| (key, stored.expires)));
+        let expiry = ExpiryQueue::from_names(entries.iter().map(|(key, stored)| (key, stored.expires)));
         Self { entries, expiry, origin: 0, history: None, index: LogIndex::ZERO, tree: None }
     }
 
-    fn read(&self, operation: &Operation) -> CommandResult {
+    fn evaluate_read(&self, operation: &Operation) -> CommandResult {
         match operation {
-            Operation::Get { key } => CommandResult::text(self.entries.get(key).map(|stored| stored.value.clone())),
+            Operation::Get { key } => {
+                CommandResult::from_plain_value(self.entries.get(key).map(|stored| stored.value.clone()))
+            }
             Operation::Read { key } => CommandResult::Item(self.item(key)),
             Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. } | Operation::Update(_) => {
                 CommandResult::Malformed
@@ -344,18 +352,20 @@ impl RawStateMachine for KeyValue {
         self.begin_entry(index);
         self.advance(log_time);
         let result = match Operation::decode(command) {
-            Some(Operation::Set { key, value }) => CommandResult::text(self.set(key, value, None)),
-            Some(Operation::Delete { key }) => CommandResult::text(self.remove(&key, HistoryEventKind::Deleted)),
+            Some(Operation::Set { key, value }) => CommandResult::from_plain_value(self.set(key, value, None)),
+            Some(Operation::Delete { key }) => {
+                CommandResult::from_plain_value(self.remove(&key, HistoryEventKind::Deleted))
+            }
             // A TTL of zero expires the key immediately.
             Some(Operation::SetFor { key, ttl: TimeDelta(0), .. }) => {
-                CommandResult::text(self.remove(&key, HistoryEventKind::Expired))
+                CommandResult::from_plain_value(self.remove(&key, HistoryEventKind::Expired))
             }
             Some(Operation::SetFor { key, value, ttl }) => {
-                let expires = ExpiryTime { at: log_time + ttl, by: index };
-                CommandResult::text(self.set(key, value, Some(expires)))
+                let expires = ExpiryTime { log_time: log_time + ttl, set_by: index };
+                CommandResult::from_plain_value(self.set(key, value, Some(expires)))
             }
-            Some(Operation::Update(update)) => self.update(*update, log_time),
-            Some(read @ (Operation::Get { .. } | Operation::Read { .. })) => self.read(&read),
+            Some(Operation::Update(update)) => self.apply_update(*update, log_time),
+            Some(read @ (Operation::Get { .. } | Operation::Read { .. })) => self.evaluate_read(&read),
             None => CommandResult::Malformed,
         };
         result.encode()
@@ -366,11 +376,11 @@ impl RawStateMachine for KeyValue {
     }
 
     fn snapshot(&self) -> Bytes {
-        collect(&|out| self.write_state(out)).into()
+        collect_bytes(&|out| self.write_state(out)).into()
     }
 
     fn write_snapshot(&self, out: Sink<'_>) {
-        put(out, &length_of(&|out| self.write_state(out)));
+        put(out, &count_bytes(&|out| self.write_state(out)));
         self.write_state(out);
     }
 
@@ -394,7 +404,7 @@ impl RawStateMachine for KeyValue {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let (entries, origin, history): (_, _, Option<SavedHistory>) = read_state(bytes)?;
+        let (entries, origin, history): (_, _, Option<SavedHistory>) = decode_state(bytes)?;
         *self = Self { origin, history: history.map(History::from), ..Self::from_entries(entries) };
         Ok(())
     }
@@ -430,19 +440,19 @@ impl RawStateMachine for KeyValue {
     fn advance(&mut self, log_time: WallTime) {
         while let Some(key) = self.expiry.pop_expired(log_time) {
             self.entries.remove(&key);
-            tree::update(&mut self.tree, &key, None);
+            tree::update_item(&mut self.tree, &key, None);
             let revision = self.revision_at(self.index).saturating_sub(1);
             self.record_event(HistoryEvent { revision, kind: HistoryEventKind::Expired, key: &key, value: &[] });
         }
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        self.expiry.next()
+        self.expiry.next_time()
     }
 
     fn query(&self, command: &[u8]) -> Bytes {
         let result = match Operation::decode(command) {
-            Some(operation) => self.read(&operation),
+            Some(operation) => self.evaluate_read(&operation),
             None => CommandResult::Malformed,
         };
         result.encode()
@@ -453,7 +463,7 @@ impl RawStateMachine for KeyValue {
         matches!(postcard::from_bytes(command), Ok(GET_VARIANT | READ_VARIANT))
     }
 
-    fn outcome_of(&self, result: &Bytes) -> Bytes {
+    fn retry_outcome(&self, result: &Bytes) -> Bytes {
         CommandResult::without_previous(result)
     }
 
@@ -474,7 +484,7 @@ impl RawStateMachine for KeyValue {
                 entries.push(key.clone(), stored.clone());
             }
         }
-        let history = self.history.as_ref().map(|history| History::after(history.last()));
+        let history = self.history.as_ref().map(|history| History::starting_after(history.last_revision()));
         Self { origin: self.origin, history, ..Self::from_entries(entries) }
     }
 }

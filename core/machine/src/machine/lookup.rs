@@ -12,7 +12,7 @@ use super::any::MachineKind;
 use super::{cluster, is_word, workflow};
 
 /// The first byte of every encoded query, which distinguishes it from commands.
-pub const MARK: u8 = 0x4C;
+pub const QUERY_PREFIX: u8 = 0x4C;
 
 /// A query for the value of a name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -51,7 +51,7 @@ impl LookupQuery {
                 }
             }
             MachineKind::Cluster => {
-                let is_valid = name == "epoch" || (is_word(suffix) && cluster::KINDS.contains(&prefix));
+                let is_valid = name == "epoch" || (is_word(suffix) && cluster::OBJECT_KINDS.contains(&prefix));
                 if !is_valid {
                     return Err(InvalidName::Cluster);
                 }
@@ -75,21 +75,21 @@ impl LookupQuery {
     /// Encodes the query for a log entry or a read request.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let machine = match self.machine {
+        let machine_prefix = match self.machine {
             MachineKind::Kv => 0,
-            MachineKind::Workflow => workflow::MARK,
-            MachineKind::Cluster => cluster::MARK,
+            MachineKind::Workflow => workflow::COMMAND_PREFIX,
+            MachineKind::Cluster => cluster::COMMAND_PREFIX,
         };
-        [&[MARK, machine], self.name.as_bytes()].concat().into()
+        [&[QUERY_PREFIX, machine_prefix], self.name.as_bytes()].concat().into()
     }
 
     /// Decodes a query. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (machine, name) = bytes.strip_prefix(&[MARK])?.split_first()?;
-        let machine = match *machine {
-            cluster::MARK => MachineKind::Cluster,
-            workflow::MARK => MachineKind::Workflow,
+        let (machine_prefix, name) = bytes.strip_prefix(&[QUERY_PREFIX])?.split_first()?;
+        let machine = match *machine_prefix {
+            cluster::COMMAND_PREFIX => MachineKind::Cluster,
+            workflow::COMMAND_PREFIX => MachineKind::Workflow,
             _ => return None,
         };
         Self::new(machine, core::str::from_utf8(name).ok()?).ok()
@@ -114,12 +114,19 @@ mod tests {
 
     #[test]
     fn lookup_rejects_invalid_names() {
-        let workflow = |name| LookupQuery::new(MachineKind::Workflow, name).err();
-        assert_eq!(["c1", "c1/owner", "node/n1"].map(workflow), [None; 3]);
-        assert_eq!(["", "c 1", "/owner", "c1/"].map(workflow), [Some(InvalidName::Case); 4]);
-        let cluster = |name| LookupQuery::new(MachineKind::Cluster, name).err();
-        assert_eq!(["epoch", "node/n1", "agent/a1", "resource/r1", "setting/s", "evidence/e"].map(cluster), [None; 6]);
-        assert_eq!(["", "n1", "epoch/1", "node/", "node/ n1", "case/c1"].map(cluster), [Some(InvalidName::Cluster); 6]);
+        let workflow_error = |name| LookupQuery::new(MachineKind::Workflow, name).err();
+        assert_eq!(["c1", "c1/owner", "node/n1"].map(workflow_error), [None; 3]);
+        assert_eq!(["", "c 1", "/owner", "c1/"].map(workflow_error), [Some(InvalidName::Case); 4]);
+
+        let cluster_error = |name| LookupQuery::new(MachineKind::Cluster, name).err();
+        assert_eq!(
+            ["epoch", "node/n1", "agent/a1", "resource/r1", "setting/s", "evidence/e"].map(cluster_error),
+            [None; 6]
+        );
+        assert_eq!(
+            ["", "n1", "epoch/1", "node/", "node/ n1", "case/c1"].map(cluster_error),
+            [Some(InvalidName::Cluster); 6]
+        );
         assert_eq!(LookupQuery::new(MachineKind::Kv, "x"), Err(InvalidName::Store));
     }
 
@@ -130,7 +137,7 @@ mod tests {
         assert_eq!(LookupQuery::decode(&bytes), Some(lookup));
         bytes[1] = 0;
         assert_eq!(LookupQuery::decode(&bytes), None);
-        assert_eq!(LookupQuery::decode(&[MARK, cluster::MARK, b'n', 0xff]), None);
-        assert_eq!(LookupQuery::decode(&[MARK]), None);
+        assert_eq!(LookupQuery::decode(&[QUERY_PREFIX, cluster::COMMAND_PREFIX, b'n', 0xff]), None);
+        assert_eq!(LookupQuery::decode(&[QUERY_PREFIX]), None);
     }
 }

@@ -150,7 +150,7 @@ pub trait RawStateMachine: Sized {
 
     /// The part of a command's `result` that tells a client what its write did, in the same encoding. A one-off write
     /// stores only this for its retries.
-    fn outcome_of(&self, result: &Bytes) -> Bytes {
+    fn retry_outcome(&self, result: &Bytes) -> Bytes {
         result.clone()
     }
 
@@ -185,7 +185,7 @@ fn encode(value: &impl serde::Serialize, expected_bytes: usize) -> Bytes {
 }
 
 /// Decodes a snapshot and rejects trailing bytes.
-fn read_state<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, InvalidSnapshot> {
+fn decode_state<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, InvalidSnapshot> {
     match postcard::take_from_bytes(bytes) {
         Ok((state, [])) => Ok(state),
         Ok(_) | Err(_) => Err(InvalidSnapshot),

@@ -16,7 +16,7 @@ pub(super) fn serialize<V: Serialize, S: Serializer>(map: &NameMap<V>, serialize
 /// Fails unless the names are strictly increasing, so that a state has only one encoding.
 pub(super) fn deserialize<'de, V: Deserialize<'de>, D: Deserializer<'de>>(input: D) -> Result<NameMap<V>, D::Error> {
     let pairs = Vec::<(String, Box<V>)>::deserialize(input)?;
-    if !pairs.is_sorted_by(|(a, _), (b, _)| a < b) {
+    if !pairs.is_sorted_by(|(name, _), (next_name, _)| name < next_name) {
         return Err(D::Error::custom("the names are not sorted"));
     }
     Ok(LiteMap::from_sorted_store_unchecked(pairs))

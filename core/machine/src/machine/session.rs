@@ -35,8 +35,8 @@ use quorumscope_bft::epoch::change;
 use quorumscope_bft::evidence::{Evidence, submission};
 use serde::{Deserialize, Serialize};
 
-use crate::machine::stream::{Sink, collect, put};
-use crate::machine::{InvalidSnapshot, RawStateMachine, read_state};
+use crate::machine::stream::{Sink, collect_bytes, put};
+use crate::machine::{InvalidSnapshot, RawStateMachine, decode_state};
 
 mod changes;
 mod last_uses;
@@ -52,7 +52,7 @@ pub(super) use changes::{SessionChanges, SessionTable};
 use last_uses::LastUses;
 pub use one_off::OneOff;
 pub use owner::{Fingerprint, MAX_OWNED_SESSIONS};
-pub use payload::{SIGNED_SESSION, SessionResponse, ranges, signed_as};
+pub use payload::{SIGNED_SESSION, SessionResponse, ranges_of_payload, signed_request_id};
 pub use quorumscope_base::session::{Owner, Payload, session_of};
 
 /// The maximum number of open sessions. Each session uses memory on every replica.
@@ -115,6 +115,10 @@ impl Session {
 
     fn has_result(&self, number: RequestNumber) -> bool {
         self.results.binary_search_by_key(&number, |(stored_number, _)| *stored_number).is_ok()
+    }
+
+    fn has_sorted_results(&self) -> bool {
+        self.results.is_sorted_by(|(number, _), (next_number, _)| number < next_number)
     }
 
     fn result_bytes(&self) -> usize {
@@ -201,7 +205,7 @@ impl<S: RawStateMachine> Sessions<S> {
 
     /// The convictions applied so far, in log order.
     #[must_use]
-    pub fn convicted(&self) -> &[Conviction] {
+    pub fn convictions(&self) -> &[Conviction] {
         &self.convicted
     }
 
@@ -215,11 +219,11 @@ impl<S: RawStateMachine> Sessions<S> {
     /// Also discards the results of one-off writes, whose deadlines cannot move. Servers bind such a write to its
     /// cluster's ID, so no copy reaches the restored cluster's log.
     pub(crate) fn rewind_sessions(&mut self, delta: TimeDelta) {
-        self.close(one_off::SHARED_CLIENT);
+        self.close_session(one_off::SHARED_CLIENT);
         for session in self.sessions.values_mut() {
             session.last_used_at = WallTime(session.last_used_at.0.saturating_sub(delta.0));
         }
-        self.index_last_uses();
+        self.rebuild_last_uses();
     }
 
     /// The disk format that the cluster was upgraded to, or 0 if it was never upgraded.
@@ -235,7 +239,7 @@ impl<S: RawStateMachine> Sessions<S> {
     }
 
     /// Wraps `machine`, with no open sessions.
-    pub fn of(machine: S) -> Self {
+    pub fn new(machine: S) -> Self {
         Self {
             sessions: BTreeMap::new(),
             owners: BTreeMap::new(),
@@ -292,7 +296,7 @@ impl<S: RawStateMachine> Sessions<S> {
     /// sessions, a replica restored from the snapshot would execute retried commands again (thesis §6.3).
     #[must_use]
     pub fn snapshot(&self) -> Bytes {
-        collect(&|out| self.write_snapshot(out)).into()
+        collect_bytes(&|out| self.write_snapshot(out)).into()
     }
 
     /// Writes the output of [`Sessions::snapshot`] in chunks.
@@ -333,8 +337,8 @@ impl<S: RawStateMachine> Sessions<S> {
     /// # Errors
     /// Fails if `bytes` is not a snapshot of this state machine. The state is then unchanged.
     pub fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let DecodedSnapshot { sessions, machine, subscription, convicted, owners, format } = read_state(bytes)?;
-        let are_results_sorted = sessions.values().all(|session| session.results.is_sorted_by(|(a, _), (b, _)| a < b));
+        let DecodedSnapshot { sessions, machine, subscription, convicted, owners, format } = decode_state(bytes)?;
+        let are_results_sorted = sessions.values().all(Session::has_sorted_results);
         let are_owners_valid = owners.keys().all(|client| sessions.contains_key(client));
         if !are_results_sorted || !are_owners_valid {
             return Err(InvalidSnapshot);
@@ -346,7 +350,7 @@ impl<S: RawStateMachine> Sessions<S> {
         self.convicted = convicted;
         self.owners = owners;
         self.format = format;
-        self.index_last_uses();
+        self.rebuild_last_uses();
         Ok(())
     }
 
@@ -378,7 +382,7 @@ impl<S: RawStateMachine> Sessions<S> {
             return;
         }
         while let Some(client) = self.first_idle_client(log_time) {
-            self.close(client);
+            self.close_session(client);
         }
     }
 
@@ -390,7 +394,7 @@ impl<S: RawStateMachine> Sessions<S> {
     }
 
     /// Ends a session. Returns whether it was open.
-    fn close(&mut self, client: ClientId) -> bool {
+    fn close_session(&mut self, client: ClientId) -> bool {
         self.owners.remove(&client);
         let Some(session) = self.sessions.remove(&client) else { return false };
         self.last_uses.remove(session.last_used_at);
@@ -401,7 +405,7 @@ impl<S: RawStateMachine> Sessions<S> {
         self.idle_limit.unwrap_or(SESSION_IDLE_LIMIT)
     }
 
-    fn index_last_uses(&mut self) {
+    fn rebuild_last_uses(&mut self) {
         self.last_uses = LastUses::default();
         for session in self.sessions.values() {
             self.last_uses.insert(session.last_used_at);
@@ -421,20 +425,22 @@ impl<S: RawStateMachine> Sessions<S> {
         if client == one_off::SHARED_CLIENT {
             return SessionResponse::Malformed;
         }
+
         if submission::is_evidence(payload) {
             return self.apply_conviction(log_time, submission::in_payload(client, payload));
         }
         if change::is_change(payload) {
             return SessionResponse::Result(Bytes::new());
         }
+
         match PayloadRef::read(payload) {
             None => SessionResponse::Malformed,
-            Some(PayloadRef::Open) => SessionResponse::Opened(self.open(client, None, number, index, log_time)),
+            Some(PayloadRef::Open) => SessionResponse::Opened(self.open_session(client, None, number, index, log_time)),
             Some(PayloadRef::OpenFor { owner }) => {
-                SessionResponse::Opened(self.open(client, Some(owner), number, index, log_time))
+                SessionResponse::Opened(self.open_session(client, Some(owner), number, index, log_time))
             }
             Some(PayloadRef::Close) => {
-                let was_open = self.close(client);
+                let was_open = self.close_session(client);
                 if was_open { SessionResponse::Closed } else { SessionResponse::NoSession }
             }
             Some(PayloadRef::Command { session, acknowledged, command }) => {
@@ -460,7 +466,7 @@ impl<S: RawStateMachine> Sessions<S> {
                 Some(ApplyResult { index, client, number, result })
             }
             EntryKind::Elided => {
-                self.skip(index, log_time, client, number, entry.payload);
+                self.apply_elided(index, log_time, client, number, entry.payload);
                 None
             }
             EntryKind::Configuration | EntryKind::NoOp | EntryKind::Tick => {
@@ -484,7 +490,7 @@ impl<S: RawStateMachine> Sessions<S> {
     }
 
     /// Applies an elided command, which updates only its session.
-    pub fn skip(
+    pub fn apply_elided(
         &mut self,
         index: LogIndex,
         log_time: WallTime,
@@ -503,7 +509,7 @@ impl<S: RawStateMachine> Sessions<S> {
 
     /// Opens a session. Lower request numbers belong to an earlier session, whose results are gone. The new session
     /// never executes them, because the earlier one may have done so.
-    fn open(
+    fn open_session(
         &mut self,
         client: ClientId,
         owner: Option<Owner>,
@@ -518,7 +524,7 @@ impl<S: RawStateMachine> Sessions<S> {
             return session.opened;
         }
         if let Some(evicted_client) = owner::session_to_evict(&self.sessions, &self.owners, owner) {
-            self.close(evicted_client);
+            self.close_session(evicted_client);
         }
 
         if let Some(owner) = owner {
@@ -542,10 +548,11 @@ impl<S: RawStateMachine> Sessions<S> {
         request: SessionCommand<'_>,
     ) -> SessionResponse {
         let SessionCommand { session_id, acknowledged, command } = request;
-        if OneOff::is_marked(session_id) {
+        if OneOff::is_one_off_session(session_id) {
             let write = OneOff { nonce: session_id.0, deadline: WallTime(acknowledged.0) };
             return self.apply_one_off(index, log_time, write, command);
         }
+
         let is_pipelined = number.0.saturating_sub(acknowledged.0) > 1;
         let is_restricted = is_pipelined && self.exceeds_share_of_full_table(client);
         let max_result_bytes = if is_restricted { MIN_RESULT_BYTES } else { MAX_RESULT_BYTES };
@@ -563,26 +570,28 @@ impl<S: RawStateMachine> Sessions<S> {
         // An owned session binds each result to its command's fingerprint. An edge stores neither.
         let is_edge = self.subscription.is_some();
         let is_owned = self.owners.contains_key(&client);
-        let is_bound = is_owned && !is_edge;
-        let read_marker = match command {
-            Some(command) if !is_edge && S::is_read_only(command) => Some(marker_of_read(command, is_bound)),
+        let has_fingerprint = is_owned && !is_edge;
+        let read_placeholder = match command {
+            Some(command) if !is_edge && S::is_read_only(command) => {
+                Some(placeholder_for_read(command, has_fingerprint))
+            }
             Some(_) | None => None,
         };
 
         let position = session.position_of(number);
         let stored_result = session.result_at(position, number);
         let is_new = stored_result.is_none();
-        let is_retried_read = !is_new && stored_result == read_marker.as_ref();
+        let is_retried_read = !is_new && stored_result == read_placeholder.as_ref();
         if !self.deduplication_off && !is_retried_read {
             // 2. Never execute a request number twice.
             if let Some(result) = stored_result {
-                return response_for(result.clone(), is_bound);
+                return stored_result_to_response(result.clone(), has_fingerprint);
             }
             if self.swallows_late
                 && let Some((highest_number, result)) = session.results.last()
                 && number < *highest_number
             {
-                return response_for(result.clone(), is_bound);
+                return stored_result_to_response(result.clone(), has_fingerprint);
             }
             if number <= session.acknowledged {
                 return SessionResponse::Forgotten;
@@ -606,17 +615,17 @@ impl<S: RawStateMachine> Sessions<S> {
 
         // 4. Execute the command, and store its result for retries.
         let result = match command {
-            Some(command) if is_bound => {
+            Some(command) if has_fingerprint => {
                 let fingerprint = Fingerprint::of(command);
                 fingerprint.prepend_to(&self.machine.apply(index, log_time, command))
             }
             Some(_) | None => Self::execute(&mut self.machine, self.subscription.as_deref(), index, log_time, command),
         };
         if !self.deduplication_off && is_new {
-            let stored_result = read_marker.unwrap_or_else(|| result.clone());
+            let stored_result = read_placeholder.unwrap_or_else(|| result.clone());
             session.results.insert(position, (number, stored_result));
         }
-        response_for(result, is_bound)
+        stored_result_to_response(result, has_fingerprint)
     }
 
     /// Whether `client` has an owned session with [`MIN_RESULT_BYTES`], in a table with [`MAX_TABLE_BYTES`].
@@ -664,15 +673,16 @@ impl<S: RawStateMachine> Sessions<S> {
     }
 }
 
-/// The bytes that a session stores for a read in place of its result: the fingerprint if `is_bound`, or else nothing.
-fn marker_of_read(command: &[u8], is_bound: bool) -> Bytes {
-    if is_bound { Fingerprint::of(command).prepend_to(&[]) } else { Bytes::new() }
+/// The bytes that a session stores for a read in place of its result: the fingerprint if `has_fingerprint`, or else
+/// nothing.
+fn placeholder_for_read(command: &[u8], has_fingerprint: bool) -> Bytes {
+    if has_fingerprint { Fingerprint::of(command).prepend_to(&[]) } else { Bytes::new() }
 }
 
-/// Converts a result from its stored form, which starts with a fingerprint if `is_bound`.
+/// Converts a result from its stored form, which starts with a fingerprint if `has_fingerprint`.
 #[inline]
-fn response_for(stored_result: Bytes, is_bound: bool) -> SessionResponse {
-    if is_bound && let Some((request, result)) = Fingerprint::split(&stored_result) {
+fn stored_result_to_response(stored_result: Bytes, has_fingerprint: bool) -> SessionResponse {
+    if has_fingerprint && let Some((request, result)) = Fingerprint::split(&stored_result) {
         return SessionResponse::Bound { request, result };
     }
     SessionResponse::Result(stored_result)

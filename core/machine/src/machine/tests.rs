@@ -13,20 +13,20 @@ use super::*;
 /// The log time that elapses before a command, and the command.
 type Step = (u64, AnyCommand);
 
-fn key() -> impl Strategy<Value = String> {
+fn arbitrary_key() -> impl Strategy<Value = String> {
     "[abc](/[xy])?"
 }
 
 fn kv_command() -> impl Strategy<Value = AnyCommand> {
     prop_oneof![
-        (key(), "[0-9]{1,2}").prop_map(|(key, value)| Operation::Set { key, value }),
-        (key(), "[0-9]{1,2}", 0u64..40).prop_map(|(key, value, ttl)| Operation::SetFor {
+        (arbitrary_key(), "[0-9]{1,2}").prop_map(|(key, value)| Operation::Set { key, value }),
+        (arbitrary_key(), "[0-9]{1,2}", 0u64..40).prop_map(|(key, value, ttl)| Operation::SetFor {
             key,
             value,
             ttl: TimeDelta(ttl)
         }),
-        key().prop_map(|key| Operation::Get { key }),
-        key().prop_map(|key| Operation::Delete { key }),
+        arbitrary_key().prop_map(|key| Operation::Get { key }),
+        arbitrary_key().prop_map(|key| Operation::Delete { key }),
     ]
     .prop_map(AnyCommand::Kv)
 }
@@ -44,7 +44,7 @@ fn workflow_command() -> impl Strategy<Value = AnyCommand> {
         format!("{verb} {case} v{version}{field} {word}")
     });
     let text = prop_oneof![9 => changes, 1 => "get c[12](/fact|/policies)?"];
-    text.prop_map(|text| AnyCommand::read(MachineKind::Workflow, &text).expect("a command"))
+    text.prop_map(|text| AnyCommand::parse(MachineKind::Workflow, &text).expect("a command"))
 }
 
 fn cluster_command() -> impl Strategy<Value = AnyCommand> {
@@ -68,7 +68,7 @@ fn cluster_command() -> impl Strategy<Value = AnyCommand> {
     let changes =
         (text, prop_oneof![9 => Just(0u64), 1 => 0u64..3]).prop_map(|(text, epoch)| format!("epoch {epoch} {text}"));
     let text = prop_oneof![9 => changes, 1 => "get (epoch|(node|agent|resource|setting|evidence)/[ab])"];
-    text.prop_map(|text| AnyCommand::read(MachineKind::Cluster, &text).expect("a command"))
+    text.prop_map(|text| AnyCommand::parse(MachineKind::Cluster, &text).expect("a command"))
 }
 
 fn machine_and_steps() -> impl Strategy<Value = (MachineKind, Vec<Step>)> {
@@ -81,23 +81,23 @@ fn machine_and_steps() -> impl Strategy<Value = (MachineKind, Vec<Step>)> {
 }
 
 /// Applies a step at the next log index.
-fn apply(machine: &mut AnyMachine, position: &mut LogPosition, (elapsed, command): &Step) -> CommandResult {
-    position.time += elapsed;
+fn apply_step(machine: &mut AnyMachine, position: &mut LogPosition, (elapsed_us, command): &Step) -> CommandResult {
+    position.time_us += elapsed_us;
     position.index += 1;
-    CommandResult::decode(&machine.apply(LogIndex(position.index), WallTime(position.time), &command.encode()))
-        .expect("a result")
+    let result = machine.apply(LogIndex(position.index), WallTime(position.time_us), &command.encode());
+    CommandResult::decode(&result).expect("a result")
 }
 
 /// A replica's log time and applied index.
 #[derive(Clone, Copy, Default)]
 struct LogPosition {
-    time: u64,
+    time_us: u64,
     index: u64,
 }
 
-/// The reference model of a store with TTLs: the last write to each key, unless it has expired by `now`.
-fn model(now: u64, writes: &BTreeMap<String, (String, Option<u64>)>) -> BTreeMap<String, String> {
-    let live_writes = writes.iter().filter(|(_, (_, expires))| expires.is_none_or(|expiry| expiry > now));
+/// The reference model of a store with TTLs: the last write to each key, unless it has expired by `now_us`.
+fn live_contents(now_us: u64, writes: &BTreeMap<String, (String, Option<u64>)>) -> BTreeMap<String, String> {
+    let live_writes = writes.iter().filter(|(_, (_, expires))| expires.is_none_or(|expiry| expiry > now_us));
     live_writes.map(|(key, (value, _))| (key.clone(), value.clone())).collect()
 }
 
@@ -108,27 +108,29 @@ proptest! {
         for (_, command) in steps {
             prop_assert_eq!(AnyCommand::decode(&command.encode()), Some(command.clone()));
             if kind != MachineKind::Kv {
-                prop_assert_eq!(AnyCommand::read(kind, &command.to_string()), Ok(command));
+                prop_assert_eq!(AnyCommand::parse(kind, &command.to_string()), Ok(command));
             }
         }
     }
 
     #[test]
-    fn restored_machine_behaves_like_original((kind, steps) in machine_and_steps(), cut in 0usize..60) {
+    fn restored_machine_behaves_like_original((kind, steps) in machine_and_steps(), snapshot_step in 0usize..60) {
         let mut original = AnyMachine::new(kind);
         let mut position = LogPosition::default();
-        let cut = cut.min(steps.len());
-        for step in &steps[..cut] {
-            apply(&mut original, &mut position, step);
+        let snapshot_step = snapshot_step.min(steps.len());
+        for step in &steps[..snapshot_step] {
+            apply_step(&mut original, &mut position, step);
         }
+
         let mut restored = AnyMachine::new(kind);
         prop_assert_eq!(restored.restore(&original.snapshot()), Ok(()));
         prop_assert_eq!(&restored, &original);
         prop_assert_eq!(restored.next_expiry(), original.next_expiry());
+
         let mut restored_position = position;
-        for step in &steps[cut..] {
-            let result = apply(&mut restored, &mut restored_position, step);
-            prop_assert_eq!(result, apply(&mut original, &mut position, step));
+        for step in &steps[snapshot_step..] {
+            let result = apply_step(&mut restored, &mut restored_position, step);
+            prop_assert_eq!(result, apply_step(&mut original, &mut position, step));
             prop_assert_eq!(restored.digest(), original.digest());
         }
         prop_assert_eq!(restored.snapshot(), original.snapshot());
@@ -141,18 +143,22 @@ proptest! {
         let mut machine = AnyMachine::new(kind);
         let mut position = LogPosition::default();
         for step in &steps {
-            apply(&mut machine, &mut position, step);
+            apply_step(&mut machine, &mut position, step);
         }
+
+        // Every truncated snapshot is rejected.
         let snapshot = machine.snapshot();
         let old_machine = machine.clone();
         for length in 0..snapshot.len() {
             prop_assert_eq!(machine.restore(&snapshot[..length]), Err(InvalidSnapshot));
         }
         prop_assert_eq!(&machine, &old_machine, "a rejected command changes nothing");
-        let mut damaged = snapshot.to_vec();
-        let offset = byte_index.index(damaged.len());
-        damaged[offset] ^= mask;
-        match machine.restore(&damaged) {
+
+        // A snapshot with a changed byte is rejected, or is a usable state.
+        let mut corrupt = snapshot.to_vec();
+        let offset = byte_index.index(corrupt.len());
+        corrupt[offset] ^= mask;
+        match machine.restore(&corrupt) {
             Ok(()) => machine.advance(WallTime(u64::MAX)),
             Err(InvalidSnapshot) => prop_assert_eq!(&machine, &old_machine, "a rejected command changes nothing"),
         }
@@ -164,9 +170,10 @@ proptest! {
         let mut position = LogPosition::default();
         let mut states: Vec<AnyMachine> = vec![machine.clone()];
         for step in &steps {
-            apply(&mut machine, &mut position, step);
+            apply_step(&mut machine, &mut position, step);
             states.push(machine.clone());
         }
+
         for left in &states {
             for right in &states {
                 prop_assert_eq!(left == right, left.digest() == right.digest());
@@ -183,23 +190,29 @@ proptest! {
         let mut position = LogPosition::default();
         let mut writes = BTreeMap::new();
         for step in &steps {
-            let (elapsed, command) = step;
-            let old_contents = model(position.time + elapsed, &writes);
-            let response = apply(&mut machine, &mut position, step);
+            let (elapsed_us, command) = step;
+            let old_contents = live_contents(position.time_us + elapsed_us, &writes);
+            let response = apply_step(&mut machine, &mut position, step);
             let AnyCommand::Kv(operation) = command else { unreachable!("only key-value commands are generated") };
             prop_assert_eq!(response, CommandResult::Value(old_contents.get(operation.key()).cloned()));
+
             match operation.clone() {
                 Operation::Set { key, value } => drop(writes.insert(key, (value, None))),
-                Operation::SetFor { key, value, ttl } => drop(writes.insert(key, (value, Some(position.time + ttl.0)))),
+                Operation::SetFor { key, value, ttl } => {
+                    let expiry_us = position.time_us + ttl.0;
+                    writes.insert(key, (value, Some(expiry_us)));
+                }
                 Operation::Delete { key } => drop(writes.remove(&key)),
                 Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_) => {}
             }
+
             let AnyMachine::Kv(store) = &machine else { unreachable!("the machine remains a key-value store") };
             let contents: BTreeMap<String, String> =
                 store.iter().map(|(key, value)| (key.into(), value.into())).collect();
-            prop_assert_eq!(contents, model(position.time, &writes));
+            prop_assert_eq!(contents, live_contents(position.time_us, &writes));
+
             let expiries = writes.values().filter_map(|(_, expires)| *expires);
-            let next_expiry = expiries.filter(|expiry| *expiry > position.time).min();
+            let next_expiry = expiries.filter(|expiry| *expiry > position.time_us).min();
             prop_assert_eq!(store.next_expiry(), next_expiry.map(WallTime));
         }
     }
@@ -209,15 +222,15 @@ proptest! {
         let mut with_ticks = AnyMachine::new(kind);
         let mut without_ticks = AnyMachine::new(kind);
         let mut position = LogPosition::default();
-        let mut other_position = LogPosition::default();
+        let mut position_without_ticks = LogPosition::default();
         for step in &steps {
-            let (elapsed, _) = *step;
-            for offset in 0..=elapsed.min(5) {
-                with_ticks.advance(WallTime(position.time + offset));
+            let (elapsed_us, _) = *step;
+            for offset in 0..=elapsed_us.min(5) {
+                with_ticks.advance(WallTime(position.time_us + offset));
             }
-            with_ticks.advance(WallTime(position.time + elapsed));
-            let result = apply(&mut with_ticks, &mut position, step);
-            prop_assert_eq!(result, apply(&mut without_ticks, &mut other_position, step));
+            with_ticks.advance(WallTime(position.time_us + elapsed_us));
+            let result = apply_step(&mut with_ticks, &mut position, step);
+            prop_assert_eq!(result, apply_step(&mut without_ticks, &mut position_without_ticks, step));
         }
         prop_assert_eq!(with_ticks, without_ticks);
     }
@@ -228,16 +241,16 @@ proptest! {
         let mut original = AnyMachine::new(kind);
         let mut edge = AnyMachine::new(kind);
         let mut position = LogPosition::default();
-        let mut other_position = LogPosition::default();
+        let mut edge_position = LogPosition::default();
         for step in &steps {
-            apply(&mut original, &mut position, step);
+            apply_step(&mut original, &mut position, step);
             let (_, command) = step;
             let command_ranges = AnyMachine::ranges(&command.encode());
             if command_ranges.is_empty() || command_ranges.iter().any(|range| ranges.contains(range)) {
-                apply(&mut edge, &mut other_position, step);
+                apply_step(&mut edge, &mut edge_position, step);
             } else {
-                other_position = position;
-                edge.advance(WallTime(other_position.time));
+                edge_position = position;
+                edge.advance(WallTime(edge_position.time_us));
             }
             prop_assert_eq!(&edge, &original.project(&ranges));
         }
@@ -247,22 +260,24 @@ proptest! {
     /// change once.
     #[test]
     fn duplicate_workflow_commands_are_idempotent(
-        words in prop::collection::vec("[a-d]", 1..20), copies in prop::collection::vec(any::<prop::sample::Index>(), 0..40)
+        words in prop::collection::vec("[a-d]", 1..20),
+        copies in prop::collection::vec(any::<prop::sample::Index>(), 0..40)
     ) {
         let text = |index: usize| match index {
             0 => format!("create case c1 {}", words[0]),
             index => format!("update case c1 v{} {}", index + 1, words[index]),
         };
-        let step = |index: usize| (0, AnyCommand::read(MachineKind::Workflow, &text(index)).expect("a command"));
+        let step = |index: usize| (0, AnyCommand::parse(MachineKind::Workflow, &text(index)).expect("a command"));
         let mut applied_once = AnyMachine::new(MachineKind::Workflow);
         let mut applied_repeatedly = AnyMachine::new(MachineKind::Workflow);
         let mut position = LogPosition::default();
+
         for index in 0..words.len() {
-            apply(&mut applied_once, &mut position, &step(index));
-            let first_response = apply(&mut applied_repeatedly, &mut position, &step(index));
+            apply_step(&mut applied_once, &mut position, &step(index));
+            let first_response = apply_step(&mut applied_repeatedly, &mut position, &step(index));
             prop_assert!(matches!(first_response, CommandResult::Value(_)));
             for copy in &copies {
-                let response = apply(&mut applied_repeatedly, &mut position, &step(copy.index(index + 1)));
+                let response = apply_step(&mut applied_repeatedly, &mut position, &step(copy.index(index + 1)));
                 prop_assert_eq!(response, CommandResult::Value(applied_once.lookup("c1")));
             }
             prop_assert_eq!(&applied_once, &applied_repeatedly);
@@ -282,10 +297,13 @@ proptest! {
         let mut responses = BTreeMap::new();
         for (index, number) in (2..).zip(&arrivals) {
             let command = Operation::Set { key: "x".into(), value: number.to_string() }.encode();
-            let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command: command.clone() }.encode();
+            let acknowledged = RequestNumber(0);
+            let payload = Payload::Command { session: LogIndex(1), acknowledged, command: command.clone() }.encode();
             let response = sessions.apply(LogIndex(index), WallTime(0), client, RequestNumber(*number), &payload);
-            let first = responses.entry(*number).or_insert_with(|| model.apply(LogIndex(index), WallTime(0), &command));
-            prop_assert_eq!(response, SessionResponse::Result(first.clone()));
+
+            let apply_to_model = || model.apply(LogIndex(index), WallTime(0), &command);
+            let first_result = responses.entry(*number).or_insert_with(apply_to_model);
+            prop_assert_eq!(response, SessionResponse::Result(first_result.clone()));
             prop_assert_eq!(sessions.machine(), &model);
         }
     }

@@ -31,7 +31,8 @@ pub use disk::{DiskMachine, Imports, PinnedState};
 use erased::{DynStateMachine, Execution};
 use payload::Header;
 pub use payload::{
-    AdmissionError, MARK, admit, decode_command, decode_output, encode_command, encode_command_for, split_command,
+    AdmissionError, COMMAND_PREFIX, admit, decode_command, decode_output, encode_command, encode_command_for,
+    split_command,
 };
 pub use position::AppliedEntry;
 use quorumscope_base::entry::{EntryRef, Tags};
@@ -39,14 +40,14 @@ use quorumscope_base::types::{ClientId, Digest, LogIndex, WallTime};
 pub use reporter::{Reporter, ReporterAction};
 
 use super::encoding::EncodingError;
-pub use super::fingerprint::shapes_of;
-use super::fingerprint::{Fingerprint, combine, extend, hash_unordered};
+pub use super::fingerprint::command_shapes;
+use super::fingerprint::{Fingerprint, combine_hashes, extend_hash, hash_unordered};
 use super::stream::{Sink, put};
 use super::typed::{Context, StateMachine};
 use super::{InvalidSnapshot, RawStateMachine};
 
-const FORMAT_CHANGED: &str = "this binary saves the same state as other bytes, and a Byzantine protocol signs those \
-    bytes; raise `StateMachine::VERSION`, and describe the old format in `StateMachine::previous`";
+const FORMAT_CHANGED_ERROR: &str = "this binary saves the same state as other bytes, and a Byzantine protocol signs \
+    those bytes; raise `StateMachine::VERSION`, and describe the old format in `StateMachine::previous`";
 
 /// Splits the snapshot of a [`UserMachine`] into its agreement and the application's bytes. Those are empty while no
 /// version is active.
@@ -163,7 +164,7 @@ impl UserMachine {
     #[must_use]
     pub fn fingerprint(&self) -> Option<Fingerprint> {
         let version = self.agreement.version?;
-        self.inspect("hashing the state", |state| state.fingerprint(version))?
+        self.inspect_state("hashing the state", |state| state.fingerprint(version))?
     }
 
     /// Reports every later change to `observer`.
@@ -206,7 +207,7 @@ impl UserMachine {
     /// Fails, and so does the machine, if this binary cannot run the agreement's version.
     pub fn restore_agreement(&mut self, mut agreement: Agreement) -> Result<(), InvalidSnapshot> {
         if let Some(version) = agreement.version {
-            self.modify(format_args!("checking its version"), |state| state.check_version(version))
+            self.modify_state(format_args!("checking its version"), |state| state.check_version(version))
                 .ok_or(InvalidSnapshot)?;
         }
         if let Some(replica) = &self.replica
@@ -217,6 +218,7 @@ impl UserMachine {
             agreement = Agreement::new(replica, agreement.version);
             agreement.history = history;
         }
+
         self.agreement = agreement;
         self.has_unpublished_changes = true;
         Ok(())
@@ -224,7 +226,7 @@ impl UserMachine {
 
     /// Replaces the application's state. If the snapshot `is_signed`, saving the state must reproduce it.
     fn restore_state(&mut self, version: u32, snapshot: &[u8], is_signed: bool) -> Option<()> {
-        self.modify(format_args!("restoring a snapshot"), |state| {
+        self.modify_state(format_args!("restoring a snapshot"), |state| {
             state.restore(version, snapshot)?;
             if !is_signed {
                 return Ok(());
@@ -234,24 +236,25 @@ impl UserMachine {
                 // A binary that corrects the arbitrary order of its own `save` must be able to start.
                 None => hash_unordered(&state.save(version)?) == hash_unordered(snapshot),
             };
-            if is_reproduced { Ok(()) } else { Err(FORMAT_CHANGED.into()) }
+            if is_reproduced { Ok(()) } else { Err(FORMAT_CHANGED_ERROR.into()) }
         })
     }
 
     fn apply_command(&mut self, context: Context, payload: &[u8]) -> Option<Bytes> {
-        let Some((Header { version: Some(version), .. }, command)) = payload::unframe(payload) else {
+        let Some((Header { version: Some(version), .. }, command)) = payload::split_header(payload) else {
             self.on_undecodable(&EncodingError::new("it is not an application's command"));
             return None;
         };
         if version > context.version {
             return None;
         }
+
         let is_signed = self.is_signed;
         let apply = |state: &mut dyn DynStateMachine| state.apply(command, &context, is_signed);
-        match self.modify(format_args!("applying entry {}", context.index), apply)? {
+        match self.modify_state(format_args!("applying entry {}", context.index), apply)? {
             Execution::Applied { result, output_hash } => {
-                let history_with_command = extend(self.agreement.history, payload);
-                self.agreement.history = combine(history_with_command, output_hash);
+                let history_with_command = extend_hash(self.agreement.history, payload);
+                self.agreement.history = combine_hashes(history_with_command, output_hash);
                 self.on_state_changed();
                 self.notify(StateChange::Applied { context, command: payload, result: &result });
                 Some(result)
@@ -293,13 +296,17 @@ impl UserMachine {
     }
 
     /// Calls application code that reads the state. `action` describes the call in a failure message.
-    fn inspect<T>(&self, action: &str, call: impl FnOnce(&dyn DynStateMachine) -> Result<T, String>) -> Option<T> {
+    fn inspect_state<T>(
+        &self,
+        action: &str,
+        call: impl FnOnce(&dyn DynStateMachine) -> Result<T, String>,
+    ) -> Option<T> {
         let state = self.state.as_deref()?;
         run_guarded(&self.failure, format_args!("{action}"), || call(state))
     }
 
     /// Calls application code that changes the state. `action` describes the call in a failure message.
-    fn modify<T>(
+    fn modify_state<T>(
         &mut self,
         action: fmt::Arguments<'_>,
         call: impl FnOnce(&mut dyn DynStateMachine) -> Result<T, String>,
@@ -327,10 +334,10 @@ impl UserMachine {
         }
         // Until a version is active, every node still has its initial state.
         let Some(version) = self.version() else { return Bytes::new() };
-        self.inspect("saving a snapshot", |state| self.save_as(state, version)).unwrap_or_default().into()
+        self.inspect_state("saving a snapshot", |state| self.save_in_version(state, version)).unwrap_or_default().into()
     }
 
-    fn save_as(&self, state: &dyn DynStateMachine, version: u32) -> Result<Vec<u8>, String> {
+    fn save_in_version(&self, state: &dyn DynStateMachine, version: u32) -> Result<Vec<u8>, String> {
         if self.is_signed
             && let Some(saved) = state.save_deterministic(version)?
         {
@@ -385,12 +392,13 @@ impl RawStateMachine for UserMachine {
         self.advance(log_time);
         if let Some(control) = Control::decode(command) {
             if let Some(replica) = &self.replica
-                && let Some(from) = (replica.sender_of)(self.client)
+                && let Some(sender) = (replica.sender_of)(self.client)
             {
-                self.apply_control(index, log_time, from, &control);
+                self.apply_control(index, log_time, sender, &control);
             }
             return Bytes::new();
         }
+
         let Some(version) = self.version() else { return Bytes::new() };
         let result = self.apply_command(Context::new(index, log_time).with_version(version), command);
         // The leader appends no tick for an expiry that log time has already reached.
@@ -445,8 +453,9 @@ impl RawStateMachine for UserMachine {
         if log_time < expiry {
             return;
         }
+
         let context = Context::new(self.agreement.index, log_time).with_version(version);
-        let Some(results) = self.modify(format_args!("expiring data"), |state| Ok(state.expire(&context))) else {
+        let Some(results) = self.modify_state(format_args!("expiring data"), |state| Ok(state.expire(&context))) else {
             return;
         };
         // An expiry that stays due would make the entries of each check cause another.
@@ -475,7 +484,7 @@ impl RawStateMachine for UserMachine {
 
     /// Returns a frozen copy of the whole state, because any command may touch all of it.
     fn project(&self, _ranges: &[u64]) -> Self {
-        let state = self.inspect("freezing the state", |state| Ok(state.freeze())).flatten();
+        let state = self.inspect_state("freezing the state", |state| Ok(state.freeze())).flatten();
         let snapshot_cache = if state.is_some() { OnceLock::new() } else { OnceLock::from(self.save()) };
         Self {
             state,

@@ -19,10 +19,10 @@ use super::any::MachineKind;
 use super::kv::CommandResult;
 use super::lookup::LookupQuery;
 use super::name_map::{self, NameMap};
-use super::{CommandRejection, InvalidSnapshot, RawStateMachine, is_word, range_of, read_state};
+use super::{CommandRejection, InvalidSnapshot, RawStateMachine, decode_state, is_word, range_of};
 
 /// The first byte of every encoded command, which distinguishes it from commands of other state machines.
-pub const MARK: u8 = 0x57;
+pub const COMMAND_PREFIX: u8 = 0x57;
 
 /// The number of recent changes per case that are kept to recognize duplicates. Older duplicates are rejected.
 pub const MAX_RECENT_CHANGES: usize = 64;
@@ -84,15 +84,15 @@ impl Command {
     /// Encodes the command for a log entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        postcard::to_extend(self, vec![MARK]).expect("strings always encode").into()
+        postcard::to_extend(self, vec![COMMAND_PREFIX]).expect("strings always encode").into()
     }
 
     /// Decodes a command. Each name must be a single word.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let command: Self = postcard::from_bytes(bytes.strip_prefix(&[MARK])?).ok()?;
-        let (first_word, second_word) = command.change.words();
-        let is_valid = is_word(&command.case) && is_word(first_word) && second_word.is_none_or(is_word);
+        let command: Self = postcard::from_bytes(bytes.strip_prefix(&[COMMAND_PREFIX])?).ok()?;
+        let (first_argument, second_argument) = command.change.arguments();
+        let is_valid = is_word(&command.case) && is_word(first_argument) && second_argument.is_none_or(is_word);
         if is_valid { Some(command) } else { None }
     }
 
@@ -102,13 +102,13 @@ impl Command {
         format!("{} v{}", self.case, self.version)
     }
 
-    fn digest(&self) -> u64 {
+    fn change_digest(&self) -> u64 {
         Digest::of(&self.change).0
     }
 }
 
 impl CaseChange {
-    fn words(&self) -> (&str, Option<&str>) {
+    fn arguments(&self) -> (&str, Option<&str>) {
         match self {
             Self::Create(word) | Self::Update(word) | Self::Policy(word) | Self::Overlay(word) => (word, None),
             Self::Custom(name, value) => (name, Some(value)),
@@ -127,9 +127,12 @@ impl fmt::Display for Command {
             CaseChange::Overlay(_) => "deploy overlay",
             CaseChange::Custom(..) => "custom",
         };
-        let (one, two) = change.words();
-        write!(f, "{verb} {case} v{version} {one}")?;
-        two.map_or(Ok(()), |two| write!(f, " {two}"))
+        let (first_argument, second_argument) = change.arguments();
+        write!(f, "{verb} {case} v{version} {first_argument}")?;
+        if let Some(second_argument) = second_argument {
+            write!(f, " {second_argument}")?;
+        }
+        Ok(())
     }
 }
 
@@ -138,24 +141,26 @@ impl FromStr for Command {
 
     fn from_str(text: &str) -> Result<Self, ParseCommandError> {
         let words: Vec<&str> = text.split_whitespace().collect();
-        let owned = |word: &&str| String::from(*word);
+        let to_string = |word: &&str| String::from(*word);
         let (case, version, change) = match words.as_slice() {
-            ["create", "case", case, state] => (case, &"v1", CaseChange::Create(owned(state))),
-            ["create", "case", case, version, state] => (case, version, CaseChange::Create(owned(state))),
-            ["update", "case", case, version, state] => (case, version, CaseChange::Update(owned(state))),
-            ["apply", "policy", case, version, policy] => (case, version, CaseChange::Policy(owned(policy))),
-            ["deploy", "overlay", case, version, overlay] => (case, version, CaseChange::Overlay(owned(overlay))),
-            ["custom", case, version, name, value] => (case, version, CaseChange::Custom(owned(name), owned(value))),
+            ["create", "case", case, state] => (case, &"v1", CaseChange::Create(to_string(state))),
+            ["create", "case", case, version, state] => (case, version, CaseChange::Create(to_string(state))),
+            ["update", "case", case, version, state] => (case, version, CaseChange::Update(to_string(state))),
+            ["apply", "policy", case, version, policy] => (case, version, CaseChange::Policy(to_string(policy))),
+            ["deploy", "overlay", case, version, overlay] => (case, version, CaseChange::Overlay(to_string(overlay))),
+            ["custom", case, version, name, value] => {
+                (case, version, CaseChange::Custom(to_string(name), to_string(value)))
+            }
             _ => return Err(ParseCommandError),
         };
         let version = version.strip_prefix('v').and_then(|number| number.parse().ok()).ok_or(ParseCommandError)?;
-        Ok(Self { case: owned(case), version, change })
+        Ok(Self { case: to_string(case), version, change })
     }
 }
 
 impl Case {
     /// Formats the case's state and version.
-    fn text(&self) -> String {
+    fn describe(&self) -> String {
         format!("{} v{}", self.state, self.version)
     }
 
@@ -173,6 +178,7 @@ impl Case {
                 self.facts.insert(name.clone(), Box::new(value.clone()));
             }
         }
+
         self.version = command.version;
         if self.changes.len() == MAX_RECENT_CHANGES {
             self.changes.remove(0);
@@ -215,7 +221,7 @@ impl Workflow {
     }
 
     fn execute(&mut self, command: &Command) -> Result<String, CommandRejection> {
-        let digest = command.digest();
+        let digest = command.change_digest();
         let is_create = matches!(command.change, CaseChange::Create(_));
         let Some(case) = self.cases.get_mut(&command.case) else {
             if !is_create || command.version != 1 {
@@ -223,12 +229,13 @@ impl Workflow {
             }
             let mut case = Case::default();
             case.apply_change(command, digest);
-            let text = case.text();
+            let text = case.describe();
             self.cases.insert(command.case.clone(), Box::new(case));
             return Ok(text);
         };
+
         if case.is_duplicate(command, digest) {
-            return Ok(case.text());
+            return Ok(case.describe());
         }
         if is_create {
             return Err(CommandRejection::Taken);
@@ -237,7 +244,7 @@ impl Workflow {
             return Err(CommandRejection::Version(case.version));
         }
         case.apply_change(command, digest);
-        Ok(case.text())
+        Ok(case.describe())
     }
 }
 
@@ -270,7 +277,7 @@ impl RawStateMachine for Workflow {
     }
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
-        let Self { cases } = read_state(bytes)?;
+        let Self { cases } = decode_state(bytes)?;
         if cases.values().any(|case| case.changes.len() > MAX_RECENT_CHANGES) {
             return Err(InvalidSnapshot);
         }
@@ -296,10 +303,10 @@ impl RawStateMachine for Workflow {
     }
 
     fn lookup(&self, name: &str) -> Option<String> {
-        let (case, part) = name.split_once('/').unwrap_or((name, ""));
+        let (case, field) = name.split_once('/').unwrap_or((name, ""));
         let case = self.cases.get(case)?;
-        match part {
-            "" => Some(case.text()),
+        match field {
+            "" => Some(case.describe()),
             "policies" => Some(case.policies.join(", ")),
             "overlays" => Some(case.overlays.join(", ")),
             fact => case.facts.get(fact).map(Box::as_ref).cloned(),
@@ -307,7 +314,7 @@ impl RawStateMachine for Workflow {
     }
 
     fn is_read_only(command: &[u8]) -> bool {
-        command.first() == Some(&super::lookup::MARK)
+        command.first() == Some(&super::lookup::QUERY_PREFIX)
     }
 
     fn ranges(command: &[u8]) -> Tags {
@@ -340,7 +347,7 @@ mod tests {
         CommandResult::decode(&machine.apply(LogIndex(1), WallTime(0), &command.encode())).expect("a result")
     }
 
-    fn value(text: &str) -> CommandResult {
+    fn value_result(text: &str) -> CommandResult {
         CommandResult::Value(Some(text.into()))
     }
 
@@ -351,15 +358,16 @@ mod tests {
             apply_text(&mut machine, "update case c1 v1 open"),
             CommandResult::Rejected(CommandRejection::Unknown)
         );
-        assert_eq!(apply_text(&mut machine, "create case c1 open"), value("open v1"));
+        assert_eq!(apply_text(&mut machine, "create case c1 open"), value_result("open v1"));
         assert_eq!(
             apply_text(&mut machine, "update case c1 v3 done"),
             CommandResult::Rejected(CommandRejection::Version(1))
         );
-        assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
-        assert_eq!(apply_text(&mut machine, "apply policy c1 v3 strict"), value("done v3"));
-        assert_eq!(apply_text(&mut machine, "deploy overlay c1 v4 eu"), value("done v4"));
-        assert_eq!(apply_text(&mut machine, "custom c1 v5 owner ann"), value("done v5"));
+        assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value_result("done v2"));
+        assert_eq!(apply_text(&mut machine, "apply policy c1 v3 strict"), value_result("done v3"));
+        assert_eq!(apply_text(&mut machine, "deploy overlay c1 v4 eu"), value_result("done v4"));
+        assert_eq!(apply_text(&mut machine, "custom c1 v5 owner ann"), value_result("done v5"));
+
         assert_eq!(machine.lookup("c1").as_deref(), Some("done v5"));
         assert_eq!(machine.lookup("c1/policies").as_deref(), Some("strict"));
         assert_eq!(machine.lookup("c1/overlays").as_deref(), Some("eu"));
@@ -373,8 +381,8 @@ mod tests {
         apply_text(&mut machine, "create case c1 open");
         apply_text(&mut machine, "update case c1 v2 done");
         let old_digest = machine.digest();
-        assert_eq!(apply_text(&mut machine, "create case c1 open"), value("done v2"));
-        assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
+        assert_eq!(apply_text(&mut machine, "create case c1 open"), value_result("done v2"));
+        assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value_result("done v2"));
         assert_eq!(
             apply_text(&mut machine, "update case c1 v2 lost"),
             CommandResult::Rejected(CommandRejection::Version(2))
@@ -390,12 +398,15 @@ mod tests {
         for version in 2..=MAX_RECENT_CHANGES + 1 {
             apply_text(&mut machine, &format!("update case c1 v{version} s{version}"));
         }
-        let latest = MAX_RECENT_CHANGES as u64 + 1;
-        assert_eq!(apply_text(&mut machine, "update case c1 v2 s2"), value(&format!("s{latest} v{latest}")));
-        apply_text(&mut machine, &format!("update case c1 v{} late", latest + 1));
+        let latest_version = MAX_RECENT_CHANGES as u64 + 1;
         assert_eq!(
             apply_text(&mut machine, "update case c1 v2 s2"),
-            CommandResult::Rejected(CommandRejection::Version(latest + 1))
+            value_result(&format!("s{latest_version} v{latest_version}"))
+        );
+        apply_text(&mut machine, &format!("update case c1 v{} late", latest_version + 1));
+        assert_eq!(
+            apply_text(&mut machine, "update case c1 v2 s2"),
+            CommandResult::Rejected(CommandRejection::Version(latest_version + 1))
         );
     }
 
@@ -415,6 +426,7 @@ mod tests {
             assert_eq!(Workflow::ranges(&lookup).iter().copied().collect::<Vec<_>>(), [range_of(name)]);
         }
         assert_eq!(machine.digest(), old_digest);
+
         let cluster_query = LookupQuery::new(MachineKind::Cluster, "epoch").expect("a name").encode();
         let write_command = "update case c1 v3 done".parse::<Command>().expect("a command").encode();
         for bytes in [cluster_query, write_command] {

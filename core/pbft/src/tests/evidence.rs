@@ -53,7 +53,7 @@ fn known_convictions_are_prefix_of_committed_ones() {
         cluster.run_with_faults(25);
         cluster.run_millis(3_000);
         for node in cluster.honest_replicas() {
-            let (recorded, known) = (node.machine().convicted(), node.protocol().accuser.convictions());
+            let (recorded, known) = (node.machine().convictions(), node.protocol().accuser.convictions());
             assert!(recorded.starts_with(known), "seed {seed}: a replica knows {known:?} of {recorded:?}");
             decided += known.len();
         }

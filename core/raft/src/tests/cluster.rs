@@ -162,7 +162,7 @@ impl Cluster {
         let sent = member.outbox.messages.drain(..);
         self.network.extend(sent.map(|sent| Envelope { from: node, to: sent.to, message: sent.message }));
         for frozen in std::mem::take(&mut member.outbox.snapshots) {
-            let taken = frozen.make(RecordingMachine::with_snapshot_bytes(self.snapshot_bytes)).expect("a state");
+            let taken = frozen.into_snapshot(RecordingMachine::with_snapshot_bytes(self.snapshot_bytes)).expect("a state");
             self.unfinished = Some((node, Input::SnapshotTaken(Box::new(taken))));
             if !self.snapshots_wait {
                 self.finish_snapshot();

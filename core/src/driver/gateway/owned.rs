@@ -19,7 +19,7 @@ impl Session {
     /// Whether a gateway could have opened this session for a caller.
     #[must_use]
     pub fn is_valid(&self) -> bool {
-        gateway_of(self.client).is_some() && !is_internal(self.client) && !OneOff::is_marked(self.opened)
+        gateway_of(self.client).is_some() && !is_internal(self.client) && !OneOff::is_one_off_session(self.opened)
     }
 
     /// Resolves this session ID for `owner`. A session without an owner is returned unchanged.

@@ -192,7 +192,7 @@ fn snapshots_bound_log_and_survive_restart() {
         let is_accepted = |response: &ClientResponse| response.outcome != Outcome::Overloaded;
         assert!(responses.iter().any(is_accepted), "request {number}");
         if let Some(state) = node.outbox().snapshots.pop() {
-            let snapshot = state.make(Values::default()).expect("the last snapshot is readable");
+            let snapshot = state.into_snapshot(Values::default()).expect("the last snapshot is readable");
             assert!(states.contains(&(snapshot.index, snapshot.digest)), "the rebuilt state is the node's");
             node.on_snapshot_made(snapshot);
             sync(&mut node, &mut image);

@@ -49,7 +49,7 @@ fn assert_recovers<S: TestProtocol>(cluster: &mut Cluster<S>) {
     cluster.wait_for(10_000, Cluster::has_converged);
     cluster.assert_acks_retained(&cluster.accepted_replies());
     assert_eq!(disputes(cluster), [None; 4]);
-    assert!(cluster.honest_replicas().all(|node| node.machine().convicted().is_empty()));
+    assert!(cluster.honest_replicas().all(|node| node.machine().convictions().is_empty()));
 }
 
 under_each_protocol!(diverged_replica_stops_and_recovers);

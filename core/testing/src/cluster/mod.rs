@@ -152,7 +152,7 @@ pub fn rules_with(rule: Rule, is_on: bool) -> Switches {
 /// The state machine accepts any session ID, because test clients open a session and use it in the same bundle, before
 /// they know its ID.
 fn blank_machine() -> Sessions<KeyValue> {
-    Sessions::of(KeyValue::without_history()).accepting_any_session()
+    Sessions::new(KeyValue::without_history()).accepting_any_session()
 }
 
 impl<S: TestProtocol> Cluster<S> {

@@ -160,7 +160,7 @@ impl<S: TestProtocol> Cluster<S> {
             self.schedule_report(node, Input::Staged { index: snapshot.meta.index, fits: !self.are_disks_full });
         }
         for (frozen, _) in take(&mut self.node_mut(node).outbox.checkpoints) {
-            let mut taken = frozen.make(blank_machine()).expect("the latest snapshot can be decoded");
+            let mut taken = frozen.into_snapshot(blank_machine()).expect("the latest snapshot can be decoded");
             if let Some(noise) = faults.noise {
                 let mut tree = taken.data.tree().expect("a checkpoint is a tree");
                 tree.insert(TreeItem::new(b"noise", &[noise], Default::default()));

@@ -34,7 +34,7 @@ impl CrossShardView<'_> {
             first_key.cmp(second_key).then(second.revision.cmp(&first.revision))
         });
         items.dedup_by_key(|(key, _)| *key);
-        Some(list.fill(items.into_iter(), PAGE_BYTES))
+        Some(list.fill_page(items.into_iter(), PAGE_BYTES))
     }
 
     fn serves_all_slots(&self) -> bool {
@@ -68,7 +68,7 @@ impl CrossShardView<'_> {
         if after.0.len() != self.0.len() {
             return Err(WatchError::Foreign);
         }
-        let oldest = Cursor(self.0.iter().map(|store| store.history().oldest()).collect());
+        let oldest = Cursor(self.0.iter().map(|store| store.history().oldest_revision()).collect());
         if after.0.iter().zip(&oldest.0).any(|(position, oldest)| position < oldest) {
             return Err(WatchError::Gone { oldest });
         }
@@ -76,7 +76,7 @@ impl CrossShardView<'_> {
         let mut batch = ChangeBatch { changes: Vec::new(), next: after.clone() };
         // Only groups with unread changes share the budget, or a watcher could not keep up with a single busy group.
         let busy_groups =
-            self.0.iter().zip(&after.0).filter(|(store, position)| store.history().last() > **position).count();
+            self.0.iter().zip(&after.0).filter(|(store, position)| store.history().last_revision() > **position).count();
         for (index, store) in self.0.iter().enumerate() {
             read_changes(store, index, prefix, BATCH_BYTES / busy_groups.max(1), &mut batch);
         }
@@ -105,7 +105,7 @@ fn read_changes(store: &Store, index: usize, prefix: &str, budget: usize, batch:
     let ChangeBatch { changes, next: cursor } = batch;
     let start_revision = cursor.0[index];
     let mut bytes = 0;
-    for event in store.history().since(start_revision) {
+    for event in store.history().events_after(start_revision) {
         let waits_for_source =
             matches!(event.kind, HistoryEventKind::Arrived { from, through } if !has_reached(cursor, from, through));
         if waits_for_source || bytes >= budget {
@@ -114,10 +114,10 @@ fn read_changes(store: &Store, index: usize, prefix: &str, budget: usize, batch:
             return;
         }
         cursor.0[index] = event.revision;
-        if let Some(change) = event.change(prefix) {
+        if let Some(change) = event.change_for_prefix(prefix) {
             changes.push((change, cursor.clone()));
         }
-        bytes += event.cost(prefix);
+        bytes += event.batch_bytes(prefix);
     }
     cursor.0[index] = start_revision.max(store.revision);
 }

@@ -5,7 +5,7 @@ use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::executor::LogApplier;
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::kv::Update;
-use quorumscope_core::machine::stream::{Sink, Stream, collect, put};
+use quorumscope_core::machine::stream::{Sink, Stream, collect_bytes, put};
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, WallTime};
@@ -134,7 +134,7 @@ impl LogApplier for Group {
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
         let (digest, write) = self.stream();
-        (digest, collect(&write).into())
+        (digest, collect_bytes(&write).into())
     }
 
     fn stream(&self) -> (Digest, Stream<'_>) {

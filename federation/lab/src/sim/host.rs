@@ -107,7 +107,7 @@ impl Replica {
                 Some(written) => written.map(Input::Written).map_err(|gap| StopReason::Storage(gap.to_string())),
                 None => {
                     let Some(state) = executor.outbox.snapshots.pop() else { return };
-                    let snapshot = state.make(initial_state.clone());
+                    let snapshot = state.into_snapshot(initial_state.clone());
                     snapshot.map(|snapshot| Input::SnapshotTaken(Box::new(snapshot)))
                 }
             };

@@ -290,7 +290,7 @@ fn liveness_command(machine: MachineKind, number: u64) -> AnyCommand {
         (MachineKind::Cluster, number) => format!("configure setting calm v {number}"),
     };
     let set = || Operation::Set { key: "calm".into(), value: number.to_string() }.into();
-    AnyCommand::read(machine, &text).unwrap_or_else(|_| set())
+    AnyCommand::parse(machine, &text).unwrap_or_else(|_| set())
 }
 
 /// Builds a membership change request for the leader.

@@ -241,7 +241,7 @@ impl Drivers {
         for proposal in &mut proposals {
             self.on_proposal(world, index, proposal);
             if world.has_edges(index) {
-                edge::tagged::<AnyMachine>(proposal);
+                edge::tag_proposal::<AnyMachine>(proposal);
             }
             let body = || Body::Proposed { client: proposal.client, number: proposal.number };
             cause = world.recorder.emit(world.stamp(index, Some(cause)), body);

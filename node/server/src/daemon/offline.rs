@@ -49,7 +49,7 @@ impl Daemon {
         let meta = offline::restored_meta(&config.replica(), &saved.meta);
         let rewind = config.cluster.library().restore_rewind(saved.meta.log_time);
         let (digest, data) =
-            kv::restored(&saved, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
+            kv::snapshot_from_backup(&saved, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
         let log_time = WallTime(saved.meta.log_time.0 - rewind.0);
         let snapshot = Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() };
         offline::format(&config.replica(), Some(snapshot))

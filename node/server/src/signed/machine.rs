@@ -119,7 +119,7 @@ impl AuthenticatedStore {
             return Ok(RequestResult::Item { item: self.values.machine().item(key), now: entry.log_time });
         }
         let is_one_off =
-            matches!(signed.request.payload, Payload::Command { session, .. } if OneOff::is_marked(session));
+            matches!(signed.request.payload, Payload::Command { session, .. } if OneOff::is_one_off_session(session));
         let result = match self.apply_in_session(signed, entry) {
             SessionResponse::Bound { request, result } if request == Fingerprint::of(command) => result,
             SessionResponse::Result(result) if is_one_off => result,
@@ -169,7 +169,7 @@ fn readable_page(store: &KeyValue, list: &ListRequest, capability: &Capability) 
 
 impl LogApplier for AuthenticatedStore {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
-        let is_ordinary = || session::signed_as(entry.payload).is_none() && self.accepts_unsigned(entry);
+        let is_ordinary = || session::signed_request_id(entry.payload).is_none() && self.accepts_unsigned(entry);
         if entry.kind != EntryKind::Command || is_ordinary() {
             // Only a node itself receives the results of its internal session.
             if is_internal(entry.client) && gateway_of(entry.client) != Some(self.node) {
@@ -227,8 +227,8 @@ impl LogApplier for AuthenticatedStore {
         self.values.next_expiry()
     }
 
-    fn convicted(&self) -> &[Conviction] {
-        self.values.convicted()
+    fn convictions(&self) -> &[Conviction] {
+        self.values.convictions()
     }
 
     fn format(&self) -> u8 {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorumscope_core::driver::{STALL_TIMEOUT, gateway_of, is_internal};
 use quorumscope_core::machine::user::{
-    AdmissionError, Agreement, Announcement, ReplicaInfo, Reporter, ReporterAction, Scope, shapes_of,
+    AdmissionError, Agreement, Announcement, ReplicaInfo, Reporter, ReporterAction, Scope, command_shapes,
 };
 use quorumscope_core::quorum::byzantine_quorum;
 use quorumscope_core::types::LogIndex;
@@ -69,14 +69,14 @@ impl Connection {
 
     /// Waits until the node may serve a linearizable read of the entries that it has applied.
     pub(super) async fn verified(&self, deadline: Instant) -> Result<(), Rejection> {
-        let skipped = self.verification.borrow().agreement.skipped();
+        let skipped = self.verification.borrow().agreement.last_skipped_index();
         let is_verified = |Verification { agreement, has_started, .. }: &Verification| {
-            *has_started && agreement.disputed().is_none() && agreement.is_confirmed(Scope::Outputs, skipped)
+            *has_started && agreement.disputed_index().is_none() && agreement.is_confirmed(Scope::Outputs, skipped)
         };
         if self.wait_until(deadline, is_verified).await? {
             return Ok(());
         }
-        let disputed = self.verification.borrow().agreement.disputed();
+        let disputed = self.verification.borrow().agreement.disputed_index();
         match disputed {
             Some(index) => Err(Rejection::Diverged { index }),
             None => Err(Rejection::Unavailable),
@@ -86,7 +86,7 @@ impl Connection {
     /// Whether commands may bypass [`Self::admit`].
     pub(super) fn admits_all(&self) -> bool {
         let verification = self.verification.borrow();
-        verification.has_started && verification.admits_all && verification.agreement.disputed().is_none()
+        verification.has_started && verification.admits_all && verification.agreement.disputed_index().is_none()
     }
 
     /// Waits until the node may propose, and converts an encoded command to the active version.
@@ -115,7 +115,7 @@ impl Connection {
         if !self.config.cluster.protocol.is_byzantine() {
             return BTreeSet::new();
         }
-        let mut shapes = shapes_of(command);
+        let mut shapes = command_shapes(command);
         let verification = self.verification.borrow();
         shapes.retain(|shape| !verification.confirmed_shapes.contains(shape));
         shapes
@@ -159,7 +159,7 @@ impl Connection {
             return;
         }
         // A Byzantine replica stores only checkpoints. One is imminent only after an upgrade.
-        let upgraded = self.verification.borrow().agreement.upgraded();
+        let upgraded = self.verification.borrow().agreement.last_upgrade_index();
         let index = if self.config.cluster.protocol.is_byzantine() { upgraded } else { applied };
         drop(timeout(STALL_TIMEOUT, self.administrator(None).snapshot_through(index)).await);
     }
@@ -234,9 +234,9 @@ impl Connection {
         let mut upgraded = LogIndex::ZERO;
         loop {
             let has_new_upgrade =
-                |verification: &Verification| verification.has_started && verification.agreement.upgraded() > upgraded;
+                |verification: &Verification| verification.has_started && verification.agreement.last_upgrade_index() > upgraded;
             drop(changes.wait_for(has_new_upgrade).await);
-            upgraded = changes.borrow().agreement.upgraded();
+            upgraded = changes.borrow().agreement.last_upgrade_index();
             if self.config.cluster.protocol.is_byzantine() {
                 self.store_checkpoint_after(upgraded).await?;
             } else {

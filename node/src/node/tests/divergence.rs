@@ -199,7 +199,7 @@ async fn byzantine_voter_cannot_stop_the_others() {
         for check in (next..next + 12).map(LogIndex) {
             forged_commands.push(Control::Report { check, hashes: Some(Hashes::default()) }.encode());
         }
-        forged_commands.push(Control::Announce(Announcement::of::<Forged<9>>()).encode());
+        forged_commands.push(Control::Announce(Announcement::for_machine::<Forged<9>>()).encode());
         forged_commands.push(encode_command::<Forged<1>>(&"not a number".into(), "").unwrap());
         forged_commands.push(encode_command::<Forged<9>>(&"too new".into(), "").unwrap());
         forged_commands.push(Bytes::from_static(b"not a command"));

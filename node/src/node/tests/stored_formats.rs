@@ -33,7 +33,7 @@ async fn application_reads_its_backup() {
 
     // A restore discards most of the agreement, which a restart on the same snapshot would need.
     let snapshot = OpenBackup::open(&path).expect(ADVICE).snapshot;
-    let mut sessions = Sessions::of(UserMachine::new(Bank::default()));
+    let mut sessions = Sessions::new(UserMachine::new(Bank::default()));
     sessions.install(&snapshot).expect(ADVICE);
     let values = format!("{:#?}\n", sessions.machine().agreement());
     if bless.is_some() {

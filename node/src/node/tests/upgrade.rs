@@ -73,7 +73,7 @@ async fn byzantine_snapshot_format_changes_only_with_version() {
         new.push(cluster.restart_as(index, Versioned::<2, 2>::default).await.unwrap());
     }
     status_when(&new[0], |status| status.version == Some(2)).await;
-    let upgraded = new[0].connection.verification.borrow().agreement.upgraded();
+    let upgraded = new[0].connection.verification.borrow().agreement.last_upgrade_index();
     status_when(&new[0], |status| status.snapshot_index >= upgraded).await;
     new.remove(0).shutdown().await;
     let third = cluster.restart_as(3, Versioned::<2, 3>::default).await.unwrap();

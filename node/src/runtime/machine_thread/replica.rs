@@ -83,7 +83,7 @@ impl<P: NativeProtocol> Replica<P> {
             let copy = self.copy();
             return then(self, copy);
         }
-        self.with_machine(FrozenState::of, |replica, state| {
+        self.with_machine(FrozenState::from_machine, |replica, state| {
             let blank = replica.executor.machine().blank();
             let copy = replica.executor.applied_meta().map(|meta| StateCopy { meta, state, blank });
             then(replica, copy);

@@ -27,7 +27,7 @@ impl MachineSummary {
     pub(super) fn of(machine: &Machine) -> Self {
         Self {
             next_expiry: machine.next_expiry(),
-            convicted: machine.convicted().to_vec(),
+            convicted: machine.convictions().to_vec(),
             failure: match machine.failure() {
                 Some(failure) => OnceCell::from(failure.to_owned()),
                 None => OnceCell::new(),
@@ -67,7 +67,7 @@ impl LogApplier for MachineSummary {
         self.next_expiry
     }
 
-    fn convicted(&self) -> &[Conviction] {
+    fn convictions(&self) -> &[Conviction] {
         &self.convicted
     }
 

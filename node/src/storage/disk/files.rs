@@ -9,7 +9,7 @@ use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use quorumscope_core::machine::stream::{Sink, collect, length_of};
+use quorumscope_core::machine::stream::{Sink, collect_bytes, count_bytes};
 use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::types::{Digest, LogIndex};
 
@@ -255,11 +255,11 @@ impl Files {
         digest: Digest,
         write: &dyn Fn(Sink<'_>),
     ) -> Result<Blob, StoreError> {
-        let length = length_of(write);
+        let length = count_bytes(write);
         if self.streams(length) {
             return self.stage_stream(index, digest, length, write);
         }
-        let data = collect(write);
+        let data = collect_bytes(write);
         self.add_staged(index, digest, self.write_small_snapshot(&data, false)?);
         Ok(data.into())
     }

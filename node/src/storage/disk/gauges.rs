@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use quorumscope_core::machine::stream::{Sink, collect};
+use quorumscope_core::machine::stream::{Sink, collect_bytes};
 use quorumscope_core::snapshot::Blob;
 use quorumscope_core::types::{Digest, LogIndex};
 
@@ -85,7 +85,7 @@ impl Disk {
         digest: Digest,
         write: &dyn Fn(Sink<'_>),
     ) -> Result<Blob, StoreError> {
-        let Some(files) = lock(&self.0.files).clone() else { return Ok(collect(write).into()) };
+        let Some(files) = lock(&self.0.files).clone() else { return Ok(collect_bytes(write).into()) };
         files.upgrade().ok_or_else(super::closed)?.stage(index, digest, write)
     }
 

@@ -23,7 +23,7 @@ use super::tasks::MachineTask;
 pub const MAX_BACKLOG_BYTES: u64 = 64 << 20;
 
 /// The size of a write or a task without its payloads, in bytes. Through it, the limit also bounds their number.
-pub(super) const ITEM_BYTES: u64 = 1 << 10;
+pub(super) const ITEM_OVERHEAD_BYTES: u64 = 1 << 10;
 
 /// A step that begins below a limit is completed, and the work in progress can cause further items.
 const ITEMS_OVER_LIMIT: u64 = 8;
@@ -31,7 +31,7 @@ const ITEMS_OVER_LIMIT: u64 = 8;
 /// The memory that a pending write keeps alive. A snapshot does not count, because the node holds it in any case.
 #[inline]
 pub(super) fn write_bytes<H: Hard>(write: &Write<H>) -> u64 {
-    ITEM_BYTES + write.append.payload_bytes() + write.hard.as_ref().map_or(0, H::payload_bytes)
+    ITEM_OVERHEAD_BYTES + write.append.payload_bytes() + write.hard.as_ref().map_or(0, H::payload_bytes)
 }
 
 impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
@@ -48,7 +48,7 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
     /// The time at which to deliver [`Input::DeadlineReached`]. There is none if the node has halted, or while its
     /// backlog exceeds twice the limit.
     pub fn next_deadline(&self) -> Option<MonoTime> {
-        if self.stop_reason.is_some() || self.backlog_bytes > self.timer_limit() {
+        if self.stop_reason.is_some() || self.backlog_bytes > self.max_bytes_for_timers() {
             return None;
         }
         if let Some(deadline) = self.protocol.next_deadline() {
@@ -76,12 +76,14 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
             bytes += item_bytes;
             largest_item_bytes = item_bytes.max(largest_item_bytes);
         }
-        let limit_bytes = self.timer_limit().saturating_add(ITEMS_OVER_LIMIT * largest_item_bytes);
+
+        let limit_bytes = self.max_bytes_for_timers().saturating_add(ITEMS_OVER_LIMIT * largest_item_bytes);
         usage.push(BufferUsage { name: "backlog", bytes, limit_bytes });
         self.protocol.buffers(usage);
     }
 
-    fn timer_limit(&self) -> u64 {
+    /// The size of the backlog above which timers are suspended.
+    fn max_bytes_for_timers(&self) -> u64 {
         self.max_backlog_bytes.saturating_mul(2)
     }
 
@@ -89,7 +91,7 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
     #[cold]
     pub(super) fn step_backlogged(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
         let is_disk_slow = self.backlog_bytes - self.task_bytes > self.max_backlog_bytes;
-        let is_throttled = !is_disk_slow && self.backlog_bytes <= self.timer_limit();
+        let is_throttled = !is_disk_slow && self.backlog_bytes <= self.max_bytes_for_timers();
         match input {
             Input::Receive { from, mut message } if is_throttled => {
                 if self.protocol.throttle(&mut message) {

@@ -37,7 +37,7 @@ pub struct FinishedBatch<M> {
     pub has_failed: bool,
     outputs: Vec<TaskOutput<M>>,
     /// The share of the backlog that the batch frees.
-    bytes: u64,
+    freed_bytes: u64,
 }
 
 impl<M> FinishedBatch<M> {
@@ -54,30 +54,31 @@ impl TaskQueue {
         self.tasks.is_empty()
     }
 
-    /// Moves all tasks of `later` to the end of this queue.
-    pub fn append(&mut self, later: &mut Self) {
-        self.discarded_bytes += std::mem::take(&mut later.discarded_bytes);
-        for task in later.tasks.drain(..) {
+    /// Moves all tasks of `later_queue` to the end of this queue.
+    pub fn append(&mut self, later_queue: &mut Self) {
+        self.discarded_bytes += std::mem::take(&mut later_queue.discarded_bytes);
+        for task in later_queue.tasks.drain(..) {
             self.push(task);
         }
     }
 
-    /// Applies entries until `is_due` returns true, or runs one task of another kind. `is_due` is called after each
-    /// entry, so a long burst of entries yields its results in several batches.
+    /// Applies entries until `should_stop` returns true, or runs one task of another kind. `should_stop` is called
+    /// after each entry, so a long burst of entries yields its results in several batches.
     pub fn run_batch<M: LogApplier>(
         &mut self,
         machine: &mut M,
         hook: &mut impl ApplyHook<M>,
-        mut is_due: impl FnMut() -> bool,
+        mut should_stop: impl FnMut() -> bool,
     ) -> FinishedBatch<M> {
-        let bytes = std::mem::take(&mut self.discarded_bytes);
-        let mut batch = FinishedBatch { entries: 0, applied: None, has_failed: false, outputs: Vec::new(), bytes };
+        let freed_bytes = std::mem::take(&mut self.discarded_bytes);
+        let mut batch =
+            FinishedBatch { entries: 0, applied: None, has_failed: false, outputs: Vec::new(), freed_bytes };
         while let Some(mut task) = self.tasks.pop_front() {
             let mut applied_count = 0;
             let mut may_continue = false;
             let mut output = task.run(machine, hook, || {
                 applied_count += 1;
-                may_continue = !is_due();
+                may_continue = !should_stop();
                 !may_continue
             });
 
@@ -95,16 +96,17 @@ impl TaskQueue {
             }
             batch.outputs.push(output);
             batch.entries += applied_count as u64;
-            batch.bytes += task.bytes();
+            batch.freed_bytes += task.bytes();
 
             // Put back the entries that an interrupted task has left out.
             if let MachineTask::Apply { entries, through } = &mut task
                 && batch.applied != Some(*through)
             {
                 entries.skip(applied_count);
-                batch.bytes -= task.bytes();
+                batch.freed_bytes -= task.bytes();
                 self.tasks.push_front(task);
             }
+
             let is_next_apply = matches!(self.tasks.front(), Some(MachineTask::Apply { .. }));
             if !may_continue || !is_next_apply {
                 break;
@@ -122,9 +124,9 @@ impl TaskQueue {
     /// snapshot after another.
     fn push(&mut self, task: MachineTask) {
         if let MachineTask::Restore(_) = task {
-            let is_change =
+            let changes_state =
                 |task: &mut MachineTask| matches!(task, MachineTask::Apply { .. } | MachineTask::Restore(_));
-            while let Some(obsolete) = self.tasks.pop_back_if(is_change) {
+            while let Some(obsolete) = self.tasks.pop_back_if(changes_state) {
                 self.discarded_bytes += obsolete.bytes();
             }
         }
@@ -153,10 +155,10 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// Takes the results of the oldest unfinished batch. Call [`Self::set_summary`] first if the batch has changed the
     /// summary. The caller then passes each [report](Self::next_report) to the node.
     pub fn finish_batch(&mut self, batch: FinishedBatch<M>) {
-        self.release_task_bytes(batch.bytes);
+        self.release_task_bytes(batch.freed_bytes);
         for output in batch.outputs {
             if self.is_running()
-                && let Err(reason) = self.finish(output)
+                && let Err(reason) = self.finish_task(output)
             {
                 self.halt(reason);
             }

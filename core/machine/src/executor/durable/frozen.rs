@@ -60,8 +60,9 @@ impl<M: LogApplier> StateSource<M> {
 
 impl<M: LogApplier> FrozenState<M> {
     /// Captures a machine outside an executor, which has applied the entries up to `index`.
-    pub fn of(machine: &M, index: LogIndex) -> Self {
-        Self { index, source: StateSource::capture(machine).unwrap_or_else(|| StateSource::serialize(machine)) }
+    pub fn from_machine(machine: &M, index: LogIndex) -> Self {
+        let source = StateSource::capture(machine).unwrap_or_else(|| StateSource::serialize(machine));
+        Self { index, source }
     }
 
     /// Makes the snapshot in memory, in time proportional to the state, or to the changes if the state is a tree.
@@ -70,12 +71,12 @@ impl<M: LogApplier> FrozenState<M> {
     ///
     /// # Errors
     /// Fails if the state machine cannot decode the previous snapshot, or [fails](LogApplier::failure) to serialize.
-    pub fn make(self, initial_state: M) -> Result<TakenSnapshot, StopReason> {
-        self.make_with(Some(initial_state))
+    pub fn into_snapshot(self, initial_state: M) -> Result<TakenSnapshot, StopReason> {
+        self.try_into_snapshot(Some(initial_state))
     }
 
-    /// Like [`Self::make`], but a replay fails without `initial_state`.
-    pub(crate) fn make_with(self, initial_state: Option<M>) -> Result<TakenSnapshot, StopReason> {
+    /// Like [`Self::into_snapshot`], but a replay fails without `initial_state`.
+    pub(crate) fn try_into_snapshot(self, initial_state: Option<M>) -> Result<TakenSnapshot, StopReason> {
         let (digest, data) = match self.source {
             StateSource::Serialized(digest, data) => (digest, data),
             StateSource::Copy(machine) => {
@@ -94,10 +95,10 @@ impl<M: LogApplier> FrozenState<M> {
     }
 
     /// Calls `write` with the snapshot's index, digest and [stream](LogApplier::stream). `initial_state` is as for
-    /// [`Self::make`].
+    /// [`Self::into_snapshot`].
     ///
     /// # Errors
-    /// As for [`Self::make`]. The caller must then discard what was written.
+    /// As for [`Self::into_snapshot`]. The caller must then discard what was written.
     pub fn stream<T>(
         self,
         initial_state: M,
@@ -113,6 +114,7 @@ impl<M: LogApplier> FrozenState<M> {
             StateSource::Copy(machine) => machine,
             StateSource::Replay(snapshot, entries) => replay(initial_state, snapshot, &entries)?,
         };
+
         let (digest, stream) = machine.stream();
         let result = write(self.index, digest, stream);
         check_failure(&machine)?;
@@ -154,7 +156,7 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
 
     /// Completes the result of [`StateSource::capture`] for the applied state.
     pub(super) fn complete_capture(&self, captured: Option<StateSource<M>>) -> FrozenState<M> {
-        let source = captured.or_else(|| self.replay_to(self.applied));
+        let source = captured.or_else(|| self.replay_source_for(self.applied));
         let source = source.unwrap_or_else(|| StateSource::serialize(&self.machine));
         FrozenState { index: self.applied, source }
     }
@@ -165,7 +167,7 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
     /// does not [allow replay](LogApplier::allows_replay).
     pub fn freeze_at(&self, index: LogIndex) -> Option<(SnapshotMeta, FrozenState<M>)> {
         let meta = self.meta_at(index)?;
-        match self.replay_to(index) {
+        match self.replay_source_for(index) {
             Some(source) => Some((meta, FrozenState { index, source })),
             None if index == self.applied => Some((meta, self.freeze())),
             None => None,
@@ -174,13 +176,15 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
 
     /// `None` if the machine does not allow replay, or if the log lacks the entries. A received snapshot may have
     /// replaced the log before the machine has restored it.
-    fn replay_to(&self, index: LogIndex) -> Option<StateSource<M>> {
+    fn replay_source_for(&self, index: LogIndex) -> Option<StateSource<M>> {
         let snapshot_index = self.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
-        let has_entries = self.log.base().index <= snapshot_index && snapshot_index <= index && index <= self.applied;
+        let log_follows_snapshot = self.log.base().index <= snapshot_index;
+        let has_entries = log_follows_snapshot && snapshot_index <= index && index <= self.applied;
         let can_replay = self.may_replay && self.machine.allows_replay() && has_entries;
         if !can_replay {
             return None;
         }
+
         let entries = self.log.entries(snapshot_index.next(), index);
         Some(StateSource::Replay(self.snapshot.clone(), entries))
     }

@@ -7,8 +7,8 @@
 //! 3. Pass [`Input::Written`] once a write is durable.
 //!
 //! **A message is held until the write that it depends on is durable**: see `DurableExecutor::send_or_hold` and
-//! `DurableExecutor::release`. See `tasks` for the state machine, `batch` for one on another thread, `backlog` for the
-//! limit on pending work, `hook` for callbacks and `frozen` for snapshots.
+//! `DurableExecutor::on_write_durable`. See `tasks` for the state machine, `batch` for one on another thread, `backlog`
+//! for the limit on pending work, `hook` for callbacks and `frozen` for snapshots.
 
 mod backlog;
 mod batch;
@@ -37,7 +37,7 @@ use super::{LogApplier, StopReason};
 
 /// The maximum number of messages waiting for a write. On overflow the oldest is dropped, which is safe because every
 /// protocol tolerates message loss.
-const MAX_HELD: usize = 4_096;
+const MAX_HELD_MESSAGES: usize = 4_096;
 
 /// The maximum payload bytes in the messages that wait for a write, for each receiver. The limit is not shared, because
 /// the copies of a broadcast share their payload, and one peer's requests must not displace the messages for another.
@@ -167,6 +167,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             stepped_at: now,
             reported_convictions: 0,
         };
+
         if let Some(snapshot) = &image.snapshot {
             match node.hook.restore(&mut node.machine, snapshot) {
                 Ok(()) => node.on_restored(snapshot),
@@ -205,11 +206,12 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     #[inline]
     pub fn begin_step(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
         if let Input::Written(write_id) = input {
-            self.release(write_id);
+            self.on_write_durable(write_id);
         }
         if !self.is_running() {
             return;
         }
+
         self.latest_time = self.latest_time.max(now.wall);
         self.initial_expiry = None;
         self.stepped_at = now;
@@ -276,26 +278,26 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
 
     #[inline]
     fn try_execute(&mut self, effect: EffectOf<P>) -> Result<(), StopReason> {
-        let id = self.hook.on_effect(&effect);
+        let record_id = self.hook.on_effect(&effect);
         match effect {
             Effect::Send { to, message, after } => {
-                self.enqueue(Outgoing { to, id, cause: self.hook.cause(), after, message });
+                self.enqueue_or_hold(Outgoing { to, id: record_id, cause: self.hook.cause(), after, message });
             }
-            Effect::Write(write) => self.write(write)?,
+            Effect::Write(write) => self.start_write(write)?,
             Effect::Apply { from, through } => self.request_apply(from, through)?,
             Effect::Restore { index } => self.request_restore(index)?,
-            Effect::Snapshot { .. } => self.submit(MachineTask::Snapshot)?,
-            Effect::Checkpoint { is_final, .. } => self.submit(MachineTask::Checkpoint { is_final })?,
+            Effect::Snapshot { .. } => self.submit_task(MachineTask::Snapshot)?,
+            Effect::Checkpoint { is_final, .. } => self.submit_task(MachineTask::Checkpoint { is_final })?,
             Effect::Stage(snapshot) => self.outbox.staging.push(snapshot),
-            Effect::Project { edge, .. } => self.submit(MachineTask::Project(edge))?,
+            Effect::Project { edge, .. } => self.submit_task(MachineTask::Project(edge))?,
             Effect::Read { index, .. } if index > self.apply_requested => {
                 return Err(StopReason::Invariant("a read is served only after its index is applied"));
             }
             Effect::Read { request, index, consistency } => {
-                self.submit(MachineTask::Read { request, index, consistency })?
+                self.submit_task(MachineTask::Read { request, index, consistency })?
             }
             Effect::Respond { client, number, outcome } => {
-                self.outbox.responses.push(ClientResponse { from: self.id, client, number, id, outcome });
+                self.outbox.responses.push(ClientResponse { from: self.id, client, number, id: record_id, outcome });
             }
             Effect::RespondToOperator(response) => self.outbox.operator.push(response),
             Effect::Note(_) | Effect::Evaluated(_) => {}
@@ -317,12 +319,13 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             self.hook.on_sent(message.id);
             return Some(message);
         }
+
         let bytes = P::payload_bytes(&message.message);
         if bytes > 0 {
             self.limit_held_bytes(message.to, bytes);
         }
         self.held_messages.push_back(message);
-        if self.held_messages.len() > MAX_HELD {
+        if self.held_messages.len() > MAX_HELD_MESSAGES {
             self.drop_oldest_held();
         }
         None
@@ -336,6 +339,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         if total_bytes <= MAX_HELD_BYTES {
             return;
         }
+
         for _ in 0..self.held_messages.len() {
             let Some(outgoing) = self.held_messages.pop_front() else { break };
             let bytes = counted_bytes(&outgoing);
@@ -357,15 +361,16 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
 
     /// Sends the messages that waited for this write or an earlier one. They may overtake a message that waits for a
     /// later write.
-    fn release(&mut self, written: WriteId) {
-        self.last_durable_write = self.last_durable_write.max(Some(written));
-        while let Some(write) = self.pending_writes.pop_front_if(|write| write.id <= written) {
+    fn on_write_durable(&mut self, durable_write: WriteId) {
+        self.last_durable_write = self.last_durable_write.max(Some(durable_write));
+        while let Some(write) = self.pending_writes.pop_front_if(|write| write.id <= durable_write) {
             self.backlog_bytes -= write.bytes;
         }
+
         for _ in 0..self.held_messages.len() {
             let Some(message) = self.held_messages.pop_front() else { break };
             if message.after <= self.last_durable_write {
-                self.enqueue(message);
+                self.enqueue_or_hold(message);
             } else {
                 self.held_messages.push_back(message);
             }
@@ -373,14 +378,14 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     }
 
     #[inline]
-    fn enqueue(&mut self, message: Outgoing<P::Message>) {
+    fn enqueue_or_hold(&mut self, message: Outgoing<P::Message>) {
         if let Some(message) = self.send_or_hold(message) {
             self.outbox.messages.push(message);
         }
     }
 
     #[inline]
-    fn write(&mut self, write: Write<P::Hard>) -> Result<(), StopReason> {
+    fn start_write(&mut self, write: Write<P::Hard>) -> Result<(), StopReason> {
         if let Some(hard) = &write.hard {
             self.hard.merge(hard.clone());
         }
@@ -396,6 +401,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         if !self.log.extend(&write.append) {
             return Err(StopReason::Invariant("writes leave no gap in the log"));
         }
+
         let bytes = backlog::write_bytes(&write);
         self.backlog_bytes += bytes;
         self.pending_writes.push_back(PendingWrite { id: write.write_id, bytes });

@@ -3,8 +3,8 @@
 //! Each becomes a task that owns its input, because the log may be compacted before the task runs. Tasks run in the
 //! order of their effects: at once by default, or when the caller chooses.
 //!
-//! `MachineTask::run` needs only the machine, and `DurableExecutor::finish` only its output. `batch` therefore runs the
-//! same code with the two on different threads.
+//! `MachineTask::run` needs only the machine, and `DurableExecutor::finish_task` only its output. `batch` therefore
+//! runs the same code with the two on different threads.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use quorumscope_base::protocol::{ApplyResult, Effect, Input, Outcome, Protocol, 
 use quorumscope_base::snapshot::Snapshot;
 use quorumscope_base::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTime};
 
-use super::backlog::ITEM_BYTES;
+use super::backlog::ITEM_OVERHEAD_BYTES;
 use super::frozen::StateSource;
 use super::{ApplyHook, DurableExecutor, Hook};
 use crate::executor::{LogApplier, StopReason};
@@ -72,20 +72,21 @@ impl MachineTask {
             Self::Read { request, .. } => request.query.len() as u64,
             Self::Restore(_) | Self::Snapshot | Self::Checkpoint { .. } | Self::Project(_) => 0,
         };
-        ITEM_BYTES + payload_bytes
+        ITEM_OVERHEAD_BYTES + payload_bytes
     }
 
-    /// Runs the task. `is_due` is called after each entry, and the remaining entries are left out once it returns true.
+    /// Runs the task. `should_stop` is called after each entry, and the remaining entries are left out once it returns
+    /// true.
     #[inline]
     pub(super) fn run<M: LogApplier>(
         &self,
         machine: &mut M,
         hook: &mut impl ApplyHook<M>,
-        is_due: impl FnMut() -> bool,
+        should_stop: impl FnMut() -> bool,
     ) -> TaskOutput<M> {
         match self {
             Self::Apply { entries, through } => {
-                TaskOutput::Apply(apply_entries(entries, *through, machine, hook, is_due))
+                TaskOutput::Apply(apply_entries(entries, *through, machine, hook, should_stop))
             }
             Self::Restore(snapshot) => {
                 TaskOutput::Restore(hook.restore(machine, snapshot).map(|()| Arc::clone(snapshot)))
@@ -115,12 +116,12 @@ fn apply_entries<M: LogApplier>(
     through: LogIndex,
     machine: &mut M,
     hook: &mut impl ApplyHook<M>,
-    mut is_due: impl FnMut() -> bool,
+    mut should_stop: impl FnMut() -> bool,
 ) -> AppliedEntries {
     let mut applied = AppliedEntries { through, ..AppliedEntries::default() };
     let mut is_interrupted = false;
-    for run in entries.runs() {
-        run.visit(0..run.count(), |entry: EntryRef<'_>| {
+    for entry_run in entries.runs() {
+        entry_run.visit(0..entry_run.count(), |entry: EntryRef<'_>| {
             if is_interrupted {
                 return;
             }
@@ -133,7 +134,7 @@ fn apply_entries<M: LogApplier>(
             {
                 applied.members = Some(members);
             }
-            if is_due() {
+            if should_stop() {
                 is_interrupted = true;
                 applied.through = entry.index;
             }
@@ -163,7 +164,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         let Some(task) = self.tasks.pop_front() else { return };
         self.release_task_bytes(task.bytes());
         if self.is_running()
-            && let Err(reason) = self.run(&task)
+            && let Err(reason) = self.run_task(&task)
         {
             self.halt(reason);
         }
@@ -190,17 +191,17 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             return Some(Input::Applied { through, results });
         }
 
-        let is_distant = self.is_expiry_distant();
-        if self.has_machine_changed || (self.is_expiry_postponed && !is_distant) {
+        let is_expiry_distant = self.is_expiry_distant();
+        if self.has_machine_changed || (self.is_expiry_postponed && !is_expiry_distant) {
             let expiry = self.machine.next_expiry();
-            self.is_expiry_postponed = is_distant && expiry > self.reported_expiry;
+            self.is_expiry_postponed = is_expiry_distant && expiry > self.reported_expiry;
             if expiry != self.reported_expiry && !self.is_expiry_postponed {
                 self.reported_expiry = expiry;
                 return Some(Input::ExpiryAt(expiry));
             }
 
             self.has_machine_changed = false;
-            let convictions = self.machine.convicted();
+            let convictions = self.machine.convictions();
             let has_new_convictions = convictions.len() > self.reported_convictions;
             self.reported_convictions = convictions.len();
             if has_new_convictions {
@@ -216,7 +217,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             return Err(StopReason::Invariant("only logged entries are applied, in order"));
         }
         self.apply_requested = through;
-        self.submit(MachineTask::Apply { entries: self.log.entries(from, through), through })
+        self.submit_task(MachineTask::Apply { entries: self.log.entries(from, through), through })
     }
 
     pub(super) fn request_restore(&mut self, index: LogIndex) -> Result<(), StopReason> {
@@ -224,13 +225,13 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             return Err(StopReason::Invariant("the snapshot to restore is the latest in the store"));
         };
         self.apply_requested = index;
-        self.submit(MachineTask::Restore(snapshot))
+        self.submit_task(MachineTask::Restore(snapshot))
     }
 
     #[inline]
-    pub(super) fn submit(&mut self, task: MachineTask) -> Result<(), StopReason> {
+    pub(super) fn submit_task(&mut self, task: MachineTask) -> Result<(), StopReason> {
         if !self.defers_tasks {
-            return self.run(&task);
+            return self.run_task(&task);
         }
         let bytes = task.bytes();
         self.task_bytes += bytes;
@@ -244,17 +245,17 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         self.backlog_bytes -= bytes;
     }
 
-    fn run(&mut self, task: &MachineTask) -> Result<(), StopReason> {
+    fn run_task(&mut self, task: &MachineTask) -> Result<(), StopReason> {
         let output = task.run(&mut self.machine, &mut self.hook, || false);
         if let TaskOutput::Apply(_) = output {
             self.machine.end_batch();
         }
-        self.finish(output)
+        self.finish_task(output)
     }
 
     /// Takes the output of the oldest unfinished task.
     #[inline]
-    pub(super) fn finish(&mut self, output: TaskOutput<M>) -> Result<(), StopReason> {
+    pub(super) fn finish_task(&mut self, output: TaskOutput<M>) -> Result<(), StopReason> {
         match output {
             TaskOutput::Apply(applied) => self.on_applied(applied),
             TaskOutput::Restore(snapshot) => {
@@ -289,6 +290,7 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
             }
             None => self.unreported_results = Some(UnreportedResults { through, results }),
         }
+
         if let Some(members) = members {
             self.members = members;
         }

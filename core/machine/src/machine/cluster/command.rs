@@ -14,7 +14,7 @@ use strum::VariantArray;
 use crate::machine::is_word;
 
 /// The first byte of every encoded command, which distinguishes it from commands of other state machines.
-pub const MARK: u8 = 0x43;
+pub const COMMAND_PREFIX: u8 = 0x43;
 
 /// A controller's command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -26,9 +26,9 @@ pub struct Command {
     /// The name of the target node, agent, resource or setting.
     pub name: String,
     /// The verb's text argument: a zone, node, agent, value, reason or evidence. Empty if the verb takes none.
-    pub word: String,
+    pub text_argument: String,
     /// The verb's numeric argument: a capacity, amount or version. 0 if the verb takes none.
-    pub number: u64,
+    pub numeric_argument: u64,
     /// The allocation's lifetime; 0 for unlimited.
     pub ttl: TimeDelta,
 }
@@ -48,7 +48,7 @@ pub enum Verb {
     Allocate,
     /// Frees a resource.
     Free,
-    /// Updates a setting. `number` is the new version.
+    /// Updates a setting. `numeric_argument` is the new version.
     Configure,
     /// Quarantines a node, with a reason. No new agents or resources are placed on it.
     Quarantine,
@@ -72,25 +72,46 @@ pub struct ParseCommandError;
 
 impl Verb {
     fn from_keyword(keyword: &str) -> Option<Self> {
-        Self::VARIANTS.iter().copied().find(|verb| {
-            let (verb_keyword, ..) = verb.form();
-            verb_keyword == keyword
-        })
+        Self::VARIANTS.iter().copied().find(|verb| verb.keyword() == keyword)
     }
 
-    /// The verb's syntax: its keyword, the kind of object, and whether a word and a number follow the name.
-    fn form(self) -> (&'static str, &'static str, bool, bool) {
+    /// The first word of the verb's text form.
+    fn keyword(self) -> &'static str {
         match self {
-            Self::Join => ("join", "node", true, true),
-            Self::Leave => ("leave", "node", false, false),
-            Self::Spawn => ("spawn", "agent", true, false),
-            Self::Kill => ("kill", "agent", false, false),
-            Self::Allocate => ("allocate", "resource", true, true),
-            Self::Free => ("free", "resource", false, false),
-            Self::Configure => ("configure", "setting", true, true),
-            Self::Quarantine => ("quarantine", "node", true, false),
-            Self::Release => ("release", "node", false, false),
-            Self::Slash => ("slash", "node", true, true),
+            Self::Join => "join",
+            Self::Leave => "leave",
+            Self::Spawn => "spawn",
+            Self::Kill => "kill",
+            Self::Allocate => "allocate",
+            Self::Free => "free",
+            Self::Configure => "configure",
+            Self::Quarantine => "quarantine",
+            Self::Release => "release",
+            Self::Slash => "slash",
+        }
+    }
+
+    /// The kind of object that the verb acts on, which follows the keyword.
+    fn object_kind(self) -> &'static str {
+        match self {
+            Self::Join | Self::Leave | Self::Quarantine | Self::Release | Self::Slash => "node",
+            Self::Spawn | Self::Kill => "agent",
+            Self::Allocate | Self::Free => "resource",
+            Self::Configure => "setting",
+        }
+    }
+
+    fn takes_text_argument(self) -> bool {
+        match self {
+            Self::Join | Self::Spawn | Self::Allocate | Self::Configure | Self::Quarantine | Self::Slash => true,
+            Self::Leave | Self::Kill | Self::Free | Self::Release => false,
+        }
+    }
+
+    fn takes_numeric_argument(self) -> bool {
+        match self {
+            Self::Join | Self::Allocate | Self::Configure | Self::Slash => true,
+            Self::Leave | Self::Spawn | Self::Kill | Self::Free | Self::Quarantine | Self::Release => false,
         }
     }
 }
@@ -99,47 +120,46 @@ impl Command {
     /// Encodes the command for a log entry.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        postcard::to_extend(self, vec![MARK]).expect("strings always encode").into()
+        postcard::to_extend(self, vec![COMMAND_PREFIX]).expect("strings always encode").into()
     }
 
     /// Decodes a command. Each name must be a single word.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let command: Self = postcard::from_bytes(bytes.strip_prefix(&[MARK])?).ok()?;
+        let command: Self = postcard::from_bytes(bytes.strip_prefix(&[COMMAND_PREFIX])?).ok()?;
         if command.is_well_formed() { Some(command) } else { None }
     }
 
     /// Whether the command has exactly the arguments that its verb takes.
     fn is_well_formed(&self) -> bool {
-        let (_, _, has_word, has_number) = self.verb.form();
-        let is_word_valid = if has_word { is_word(&self.word) } else { self.word.is_empty() };
-        let is_number_valid = has_number || self.number == 0;
+        let is_text_valid =
+            if self.verb.takes_text_argument() { is_word(&self.text_argument) } else { self.text_argument.is_empty() };
+        let is_number_valid = self.verb.takes_numeric_argument() || self.numeric_argument == 0;
         let is_ttl_valid = self.verb == Verb::Allocate || self.ttl == TimeDelta(0);
-        is_word(&self.name) && is_word_valid && is_number_valid && is_ttl_valid
+        is_word(&self.name) && is_text_valid && is_number_valid && is_ttl_valid
     }
 
     /// A short label for displaying the command in a log view.
     #[must_use]
     pub fn label(&self) -> String {
-        format!("{} {}", self.verb.form().0, self.name)
+        format!("{} {}", self.verb.keyword(), self.name)
     }
 }
 
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (verb, kind, word, number) = self.verb.form();
         if self.epoch > 0 {
             write!(f, "epoch {} ", self.epoch)?;
         }
-        write!(f, "{verb} {kind} {}", self.name)?;
-        if word {
-            write!(f, " {}", self.word)?;
+        write!(f, "{} {} {}", self.verb.keyword(), self.verb.object_kind(), self.name)?;
+        if self.verb.takes_text_argument() {
+            write!(f, " {}", self.text_argument)?;
         }
-        if number {
-            write!(f, " {}", self.number)?;
+        if self.verb.takes_numeric_argument() {
+            write!(f, " {}", self.numeric_argument)?;
         }
         if self.ttl > TimeDelta(0) {
-            write!(f, " for {}", self.ttl.0 / 1_000)?;
+            write!(f, " for {}", self.ttl.0 / MICROS_PER_MILLI)?;
         }
         Ok(())
     }
@@ -160,14 +180,13 @@ impl FromStr for Command {
             keyword = next_word()?;
         }
         let verb = Verb::from_keyword(keyword).ok_or(ParseCommandError)?;
-        let (_, kind, has_word, has_number) = verb.form();
-        if next_word()? != kind {
+        if next_word()? != verb.object_kind() {
             return Err(ParseCommandError);
         }
 
         let name = next_word()?.into();
-        let word = if has_word { next_word()?.into() } else { String::new() };
-        let number = if has_number { parse_number(next_word()?)? } else { 0 };
+        let text_argument = if verb.takes_text_argument() { next_word()?.into() } else { String::new() };
+        let numeric_argument = if verb.takes_numeric_argument() { parse_number(next_word()?)? } else { 0 };
         let ttl = match next_word() {
             Ok("for") if verb == Verb::Allocate => {
                 let millis = parse_number(next_word()?)?;
@@ -179,7 +198,7 @@ impl FromStr for Command {
         if next_word().is_ok() {
             return Err(ParseCommandError);
         }
-        Ok(Self { epoch, verb, name, word, number, ttl })
+        Ok(Self { epoch, verb, name, text_argument, numeric_argument, ttl })
     }
 }
 

@@ -1,7 +1,7 @@
 //! Locates a difference between two encoded values without knowing their types.
 
 use super::item::{Item, MAX_DEPTH, Reader, key_segment};
-use super::leaves::first_unmatched;
+use super::leaves::first_unmatched_leaf;
 
 /// Returns the path of the first difference between two encoded values, such as `.jobs[3].worker`.
 ///
@@ -14,13 +14,13 @@ pub fn first_difference(left: &[u8], right: &[u8]) -> Option<String> {
     }
     let mut path = String::new();
     if is_single_value(left) && is_single_value(right) {
-        path = first_unmatched(left, right).unwrap_or_else(|| first_differing_position(left, right));
+        path = first_unmatched_leaf(left, right).unwrap_or_else(|| first_differing_position(left, right));
     }
     Some(if path.is_empty() { ".".into() } else { path })
 }
 
 fn is_single_value(bytes: &[u8]) -> bool {
-    Reader::new(bytes).value() == Ok(bytes)
+    Reader::new(bytes).read_value() == Ok(bytes)
 }
 
 /// An entry in which two containers differ. The bytes of a missing entry are empty.
@@ -46,9 +46,10 @@ fn first_differing_position<'a>(mut left: &'a [u8], mut right: &'a [u8]) -> Stri
 fn first_differing_entry<'a>(left: &'a [u8], right: &'a [u8]) -> Option<DifferingEntry<'a>> {
     let mut left_reader = Reader::new(left);
     let mut right_reader = Reader::new(right);
-    let left_header = left_reader.item().ok()?;
-    let right_header = right_reader.item().ok()?;
-    let mut next_values = || (left_reader.value().unwrap_or_default(), right_reader.value().unwrap_or_default());
+    let left_header = left_reader.read_item().ok()?;
+    let right_header = right_reader.read_item().ok()?;
+    let mut next_values =
+        || (left_reader.read_value().unwrap_or_default(), right_reader.read_value().unwrap_or_default());
 
     match (left_header, right_header) {
         (Item::Array(left_len), Item::Array(right_len)) => {
@@ -63,7 +64,8 @@ fn first_differing_entry<'a>(left: &'a [u8], right: &'a [u8]) -> Option<Differin
             for _ in 0..left_len.max(right_len) {
                 let (left_key, right_key) = next_values();
                 if left_key != right_key {
-                    let unmatched_key = [left_key, right_key].into_iter().filter(|key| !key.is_empty()).min()?;
+                    let present_keys = [left_key, right_key].into_iter().filter(|key| !key.is_empty());
+                    let unmatched_key = present_keys.min()?;
                     return Some(DifferingEntry { segment: key_segment(unmatched_key), left: &[], right: &[] });
                 }
                 let (left, right) = next_values();

@@ -45,12 +45,12 @@ struct Entries<'a, 'de> {
     len: usize,
     read_count: usize,
     /// The input from the latest key on, for the path of an error.
-    key: &'de [u8],
+    from_latest_key: &'de [u8],
 }
 
 impl<'de> Decoder<'de> {
     /// Calls `visit` one nesting level deeper.
-    fn nested<T>(&mut self, visit: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    fn visit_nested<T>(&mut self, visit: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth == MAX_DEPTH {
             return Err(EncodingError::too_deep(MAX_DEPTH));
         }
@@ -61,9 +61,9 @@ impl<'de> Decoder<'de> {
     }
 
     /// Calls `visit` with the next `len` entries, and fails unless it reads them all.
-    fn entries<T>(&mut self, len: usize, visit: impl FnOnce(&mut Entries<'_, 'de>) -> Result<T>) -> Result<T> {
-        self.nested(|decoder| {
-            let mut entries = Entries { decoder, len, read_count: 0, key: &[] };
+    fn visit_entries<T>(&mut self, len: usize, visit: impl FnOnce(&mut Entries<'_, 'de>) -> Result<T>) -> Result<T> {
+        self.visit_nested(|decoder| {
+            let mut entries = Entries { decoder, len, read_count: 0, from_latest_key: &[] };
             let value = visit(&mut entries)?;
             if entries.read_count < len {
                 return Err(EncodingError::new("the data has more elements than the type"));
@@ -77,9 +77,9 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     type Error = EncodingError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.reader.item()? {
+        match self.reader.read_item()? {
             Item::None => visitor.visit_none(),
-            Item::Some => self.nested(|decoder| visitor.visit_some(decoder)),
+            Item::Some => self.visit_nested(|decoder| visitor.visit_some(decoder)),
             Item::Unit => visitor.visit_unit(),
             Item::Bool(value) => visitor.visit_bool(value),
             Item::Unsigned(value) => match u64::try_from(value) {
@@ -95,8 +95,8 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
             Item::Text(text) => visitor.visit_borrowed_str(text),
             Item::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
             Item::ByteArray(bytes) => SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor),
-            Item::Array(len) => self.entries(len, |entries| visitor.visit_seq(entries)),
-            Item::Map(len) => self.entries(len, |entries| visitor.visit_map(entries)),
+            Item::Array(len) => self.visit_entries(len, |entries| visitor.visit_seq(entries)),
+            Item::Map(len) => self.visit_entries(len, |entries| visitor.visit_map(entries)),
         }
     }
 
@@ -104,29 +104,29 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         if starts_with_option(self.reader.remaining) {
             return self.deserialize_any(visitor);
         }
-        self.nested(|decoder| visitor.visit_some(decoder))
+        self.visit_nested(|decoder| visitor.visit_some(decoder))
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value> {
-        self.nested(|decoder| visitor.visit_newtype_struct(decoder))
+        self.visit_nested(|decoder| visitor.visit_newtype_struct(decoder))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         name: &'static str,
-        declared: &'static [&'static str],
+        declared_names: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        match self.reader.item()? {
+        match self.reader.read_item()? {
             Item::Text(variant) => {
                 if let Some(variants) = &mut self.variants
-                    && let Some(&declared_name) = declared.iter().find(|name| **name == variant)
+                    && let Some(&declared_name) = declared_names.iter().find(|candidate| **candidate == variant)
                 {
                     variants.insert(declared_name);
                 }
                 visitor.visit_enum(BorrowedStrDeserializer::new(variant))
             }
-            Item::Map(1) => self.entries(1, |entries| visitor.visit_enum(MapAccessDeserializer::new(entries))),
+            Item::Map(1) => self.visit_entries(1, |entries| visitor.visit_enum(MapAccessDeserializer::new(entries))),
             _ => Err(EncodingError::new(format_args!("the data is not a variant of `{name}`"))),
         }
     }
@@ -153,7 +153,7 @@ impl<'de> de::SeqAccess<'de> for Entries<'_, 'de> {
             return Ok(None);
         }
         self.read_count += 1;
-        seed.deserialize(&mut *self.decoder).map(Some).map_err(|error| error.inside(&format!("[{index}]")))
+        seed.deserialize(&mut *self.decoder).map(Some).map_err(|error| error.prepend_path(&format!("[{index}]")))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -169,12 +169,12 @@ impl<'de> de::MapAccess<'de> for Entries<'_, 'de> {
             return Ok(None);
         }
         self.read_count += 1;
-        self.key = self.decoder.reader.remaining;
+        self.from_latest_key = self.decoder.reader.remaining;
         seed.deserialize(&mut *self.decoder).map(Some)
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
-        seed.deserialize(&mut *self.decoder).map_err(|error| error.inside(&key_segment(self.key)))
+        seed.deserialize(&mut *self.decoder).map_err(|error| error.prepend_path(&key_segment(self.from_latest_key)))
     }
 
     fn size_hint(&self) -> Option<usize> {

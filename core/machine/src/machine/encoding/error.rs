@@ -5,16 +5,16 @@ use core::fmt;
 
 use cbor4ii::core::error::{DecodeError, EncodeError};
 
-/// serde quotes an unexpected string, which may be as long as a command.
+/// Limits the length of a reason. serde quotes an unexpected string, which may be as long as a command.
 const MAX_REASON_CHARS: usize = 400;
 
 /// A value that cannot be converted to or from its bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EncodingError(Box<Detail>);
+pub struct EncodingError(Box<ErrorDetail>);
 
-/// Boxed, because every item of a value returns a `Result`.
+/// The content of an error. It is boxed, because every item of a value returns a `Result`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Detail {
+struct ErrorDetail {
     /// A path such as `.jobs[3].worker`, or empty for the whole value.
     path: String,
     reason: String,
@@ -24,7 +24,7 @@ impl EncodingError {
     #[cold]
     pub(crate) fn new(reason: impl fmt::Display) -> Self {
         let reason = reason.to_string().chars().take(MAX_REASON_CHARS).collect();
-        Self(Box::new(Detail { path: String::new(), reason }))
+        Self(Box::new(ErrorDetail { path: String::new(), reason }))
     }
 
     pub(super) fn malformed() -> Self {
@@ -47,7 +47,7 @@ impl EncodingError {
     }
 
     /// Prepends `segment` to the path.
-    pub(super) fn inside(mut self, segment: &str) -> Self {
+    pub(super) fn prepend_path(mut self, segment: &str) -> Self {
         self.0.path.insert_str(0, segment);
         self
     }

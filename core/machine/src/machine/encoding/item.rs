@@ -59,9 +59,11 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a scalar, or the header of a container.
-    pub(super) fn item(&mut self) -> Result<Item<'a>, EncodingError> {
-        let Some((&first, rest)) = self.remaining.split_first() else { return Err(EncodingError::malformed()) };
-        Ok(match (dec::if_major(first), first) {
+    pub(super) fn read_item(&mut self) -> Result<Item<'a>, EncodingError> {
+        let Some((&first_byte, after_first_byte)) = self.remaining.split_first() else {
+            return Err(EncodingError::malformed());
+        };
+        Ok(match (dec::if_major(first_byte), first_byte) {
             (major::UNSIGNED, _) | (_, POSITIVE_BIGNUM) => Item::Unsigned(u128::decode(self)?),
             (major::NEGATIVE, _) | (_, NEGATIVE_BIGNUM) => Item::Negative(i128::decode(self)?),
             (major::STRING, _) => Item::Text(<&str>::decode(self)?),
@@ -76,19 +78,19 @@ impl<'a> Reader<'a> {
             (_, marker::F32) => Item::F32(f32::decode(self)?),
             (_, marker::F64) => Item::F64(f64::decode(self)?),
             (_, marker::NULL | marker::UNDEFINED) => {
-                self.remaining = rest;
-                if first == marker::NULL { Item::None } else { Item::Unit }
+                self.remaining = after_first_byte;
+                if first_byte == marker::NULL { Item::None } else { Item::Unit }
             }
             _ => Item::Bool(bool::decode(self)?),
         })
     }
 
     /// Reads an item with all its contents, without recursion, and returns its bytes.
-    pub(super) fn value(&mut self) -> Result<&'a [u8], EncodingError> {
+    pub(super) fn read_value(&mut self) -> Result<&'a [u8], EncodingError> {
         let start = self.remaining;
         let mut pending_items: usize = 1;
         while pending_items > 0 {
-            let child_count = match self.item()? {
+            let child_count = match self.read_item()? {
                 Item::Some => 1,
                 Item::Array(len) => len,
                 Item::Map(len) => len.saturating_mul(2),
@@ -104,7 +106,7 @@ impl<'a> dec::Read<'a> for Reader<'a> {
     type Error = Infallible;
 
     #[inline]
-    fn fill<'short>(&'short mut self, _want: usize) -> Result<dec::Reference<'a, 'short>, Infallible> {
+    fn fill<'short>(&'short mut self, _wanted_len: usize) -> Result<dec::Reference<'a, 'short>, Infallible> {
         Ok(dec::Reference::Long(self.remaining))
     }
 
@@ -132,8 +134,11 @@ pub(super) fn starts_with_option(bytes: &[u8]) -> bool {
 
 /// The path segment for the map key at the start of `bytes`.
 pub(super) fn key_segment(bytes: &[u8]) -> String {
-    match Reader::new(bytes).item() {
-        Ok(Item::Text(name)) => format!(".{}", name.escape_debug().take(MAX_KEY_CHARS).collect::<String>()),
+    match Reader::new(bytes).read_item() {
+        Ok(Item::Text(name)) => {
+            let shortened_name: String = name.escape_debug().take(MAX_KEY_CHARS).collect();
+            format!(".{shortened_name}")
+        }
         Ok(Item::Unsigned(number)) => format!("[{number}]"),
         Ok(Item::Negative(number)) => format!("[{number}]"),
         _ => "[…]".into(),

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::error::EncodingError;
 use super::item::{Item, MAX_DEPTH, Reader, key_segment};
-use crate::machine::fingerprint::{combine, extend};
+use crate::machine::fingerprint::{combine_hashes, extend_hash};
 
 type Result<T = ()> = core::result::Result<T, EncodingError>;
 
@@ -29,7 +29,7 @@ pub(super) struct Allowances<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+enum ContentKind {
     Nothing,
     Bool,
     Unsigned,
@@ -41,28 +41,30 @@ enum Kind {
 
 /// The value of a leaf. Equal numbers have equal contents, whatever their types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Content {
+struct LeafContent {
     hash: u64,
-    kind: Kind,
+    kind: ContentKind,
     is_empty: bool,
 }
 
-/// The hashes of all keys that lead to a leaf, of all but the last, and of the last.
+/// Identifies the map keys that lead to a leaf.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Path {
-    keys: u64,
-    parent: u64,
-    last_key: u64,
+    /// A hash of all keys.
+    keys_hash: u64,
+    /// A hash of all keys but the last.
+    parent_hash: u64,
+    last_key_hash: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Leaf {
     path: Path,
-    content: Content,
+    content: LeafContent,
 }
 
 /// Receives a leaf and the number of its occurrences.
-type Visit<'a> = &'a mut dyn FnMut(Leaf, i64) -> Result;
+type LeafVisitor<'a> = &'a mut dyn FnMut(Leaf, i64) -> Result;
 
 /// Checks that every leaf of `stored` is still in `reencoded`, which is `stored` after decoding and encoding.
 ///
@@ -72,21 +74,25 @@ pub(super) fn check_nothing_lost(stored: &[u8], reencoded: &[u8], allowances: &A
     if hash_leaves(stored)? == hash_leaves(reencoded)? {
         return Ok(());
     }
-    let skipped_keys: BTreeSet<_> = allowances.skipped_fields.iter().map(|name| Content::text(name).hash).collect();
+
+    // An empty field that `skip_serializing_if` omits is not lost.
+    let skipped_keys: BTreeSet<_> =
+        allowances.skipped_fields.iter().map(|name| LeafContent::from_text(name).hash).collect();
     let mut surplus = count_surplus(stored, reencoded)?;
-    let is_skipped = |leaf: &Leaf| leaf.content.is_empty && skipped_keys.contains(&leaf.path.last_key);
+    let is_skipped = |leaf: &Leaf| leaf.content.is_empty && skipped_keys.contains(&leaf.path.last_key_hash);
     surplus.retain(|leaf, count| *count < 0 || !is_skipped(leaf));
 
     // A positive count is lost content, and a negative one is new content.
-    let mut balance = BTreeMap::<Content, i64>::new();
+    let mut balance = BTreeMap::<LeafContent, i64>::new();
     for (leaf, count) in &surplus {
         *balance.entry(leaf.content).or_default() += count;
     }
     // An empty field may have been renamed to one with another default.
     let has_new_data = balance.iter().any(|(content, count)| *count < 0 && !content.is_empty);
-    let lost_text_count: i64 =
-        balance.iter().filter(|(content, _)| content.kind == Kind::Text).map(|(_, count)| count).sum();
+    let text_balances = balance.iter().filter(|(content, _)| content.kind == ContentKind::Text);
+    let lost_text_count: i64 = text_balances.map(|(_, count)| count).sum();
 
+    // Remove the allowed differences from the lost content.
     let mut lost_contents = balance;
     lost_contents.retain(|_, count| *count > 0);
     if allowances.may_drop_empty && !has_new_data {
@@ -94,38 +100,44 @@ pub(super) fn check_nothing_lost(stored: &[u8], reencoded: &[u8], allowances: &A
     }
     if !lost_contents.is_empty() && lost_text_count <= 0 {
         for variant in (allowances.declared_variants)() {
-            lost_contents.remove(&Content::text(variant));
+            lost_contents.remove(&LeafContent::from_text(variant));
         }
     }
     if lost_contents.is_empty() {
         return Ok(());
     }
+
     surplus.retain(|leaf, _| lost_contents.contains_key(&leaf.content));
-    Err(EncodingError::new(DATA_LOSS_REASON).inside(&lost_path(stored, &surplus)))
+    Err(EncodingError::new(DATA_LOSS_REASON).prepend_path(&path_of_lost_leaf(stored, &surplus)))
 }
 
 /// Chooses the leaf to blame. One whose content has appeared in the same map was probably only renamed.
-fn lost_path(stored: &[u8], surplus: &BTreeMap<Leaf, i64>) -> String {
-    let map_and_content = |leaf: &Leaf| (leaf.path.parent, leaf.content);
-    let added_leaves: BTreeSet<_> =
-        surplus.iter().filter(|(_, count)| **count < 0).map(|(leaf, _)| map_and_content(leaf)).collect();
+fn path_of_lost_leaf(stored: &[u8], surplus: &BTreeMap<Leaf, i64>) -> String {
+    let map_and_content = |leaf: &Leaf| (leaf.path.parent_hash, leaf.content);
+    let mut added_leaves = BTreeSet::new();
+    for (leaf, count) in surplus {
+        if *count < 0 {
+            added_leaves.insert(map_and_content(leaf));
+        }
+    }
+
     let is_missing = |leaf: &Leaf| surplus.get(leaf).is_some_and(|count| *count > 0);
     let path_not_renamed = find_leaf(stored, |leaf| is_missing(leaf) && !added_leaves.contains(&map_and_content(leaf)));
     path_not_renamed.or_else(|| find_leaf(stored, is_missing)).unwrap_or_default()
 }
 
 /// Returns the path of a leaf that occurs more often in one value than in the other.
-pub(super) fn first_unmatched(left: &[u8], right: &[u8]) -> Option<String> {
+pub(super) fn first_unmatched_leaf(left: &[u8], right: &[u8]) -> Option<String> {
     let surplus = count_surplus(left, right).ok()?;
-    let count = |leaf: &Leaf| surplus.get(leaf).copied().unwrap_or(0);
-    find_leaf(left, |leaf| count(leaf) > 0).or_else(|| find_leaf(right, |leaf| count(leaf) < 0))
+    let surplus_of = |leaf: &Leaf| surplus.get(leaf).copied().unwrap_or(0);
+    find_leaf(left, |leaf| surplus_of(leaf) > 0).or_else(|| find_leaf(right, |leaf| surplus_of(leaf) < 0))
 }
 
 /// How much more often each leaf occurs in `left` than in `right`. No count is zero.
 fn count_surplus(left: &[u8], right: &[u8]) -> Result<BTreeMap<Leaf, i64>> {
     let mut counts = BTreeMap::<Leaf, i64>::new();
     for (value, sign) in [(left, 1), (right, -1)] {
-        walk(&mut Reader::new(value), Path::default(), 0, &mut |leaf, count| {
+        walk_value(&mut Reader::new(value), Path::default(), 0, &mut |leaf, count| {
             *counts.entry(leaf).or_default() += sign * count;
             Ok(())
         })?;
@@ -136,7 +148,7 @@ fn count_surplus(left: &[u8], right: &[u8]) -> Result<BTreeMap<Leaf, i64>> {
 
 fn hash_leaves(value: &[u8]) -> Result<u64> {
     let mut sum = 0_u64;
-    walk(&mut Reader::new(value), Path::default(), 0, &mut |leaf, count| {
+    walk_value(&mut Reader::new(value), Path::default(), 0, &mut |leaf, count| {
         sum = sum.wrapping_add(leaf.hash(count));
         Ok(())
     })?;
@@ -147,28 +159,29 @@ fn hash_leaves(value: &[u8]) -> Result<u64> {
 fn find_leaf(value: &[u8], is_wanted: impl Fn(&Leaf) -> bool) -> Option<String> {
     // An error ends the walk, and collects the path as it propagates.
     let stop_if_wanted = &mut |leaf, _| if is_wanted(&leaf) { Err(EncodingError::new("found")) } else { Ok(()) };
-    walk(&mut Reader::new(value), Path::default(), 0, stop_if_wanted).err().map(EncodingError::into_path)
+    walk_value(&mut Reader::new(value), Path::default(), 0, stop_if_wanted).err().map(EncodingError::into_path)
 }
 
 /// Reads one value, and visits its leaves. An error of `visit` gets the leaf's position.
-fn walk(reader: &mut Reader<'_>, path: Path, depth: usize, visit: Visit<'_>) -> Result {
+fn walk_value(reader: &mut Reader<'_>, path: Path, depth: usize, visit: LeafVisitor<'_>) -> Result {
     if depth > MAX_DEPTH {
         return Err(EncodingError::too_deep(MAX_DEPTH));
     }
-    let item = reader.item()?;
-    visit(Leaf { path, content: Content::of(item) }, 1)?;
+    let item = reader.read_item()?;
+    visit(Leaf { path, content: LeafContent::from_item(item) }, 1)?;
     match item {
-        Item::Some => walk(reader, path, depth + 1, visit)?,
+        Item::Some => walk_value(reader, path, depth + 1, visit)?,
         Item::Bytes(bytes) | Item::ByteArray(bytes) => walk_bytes(bytes, path, visit)?,
         Item::Array(len) => {
             for index in 0..len {
-                walk(reader, path, depth + 1, visit).map_err(|error| error.inside(&format!("[{index}]")))?;
+                walk_value(reader, path, depth + 1, visit)
+                    .map_err(|error| error.prepend_path(&format!("[{index}]")))?;
             }
         }
         Item::Map(len) => {
             for _ in 0..len {
                 let key = reader.remaining;
-                walk_entry(reader, path, depth + 1, visit).map_err(|error| error.inside(&key_segment(key)))?;
+                walk_entry(reader, path, depth + 1, visit).map_err(|error| error.prepend_path(&key_segment(key)))?;
             }
         }
         _ => {}
@@ -177,28 +190,32 @@ fn walk(reader: &mut Reader<'_>, path: Path, depth: usize, visit: Visit<'_>) -> 
 }
 
 /// A text key may be the name of a field, so it is only part of the path. Any other key also has leaves.
-fn walk_entry(reader: &mut Reader<'_>, parent: Path, depth: usize, visit: Visit<'_>) -> Result {
-    let mut last_key = 0_u64;
+fn walk_entry(reader: &mut Reader<'_>, parent: Path, depth: usize, visit: LeafVisitor<'_>) -> Result {
+    let mut last_key_hash = 0_u64;
     let mut after_key = Reader::new(reader.remaining);
-    if let Item::Text(name) = after_key.item()? {
-        last_key = Content::text(name).hash;
+    if let Item::Text(name) = after_key.read_item()? {
+        last_key_hash = LeafContent::from_text(name).hash;
         *reader = after_key;
     } else {
-        walk(reader, parent, depth, &mut |leaf, count| {
-            last_key = last_key.wrapping_add(leaf.hash(count));
+        walk_value(reader, parent, depth, &mut |leaf, count| {
+            last_key_hash = last_key_hash.wrapping_add(leaf.hash(count));
             visit(leaf, count)
         })?;
     }
-    let path = Path { keys: combine(parent.keys, last_key), parent: parent.keys, last_key };
-    walk(reader, path, depth, visit)
+    let path = Path {
+        keys_hash: combine_hashes(parent.keys_hash, last_key_hash),
+        parent_hash: parent.keys_hash,
+        last_key_hash,
+    };
+    walk_value(reader, path, depth, visit)
 }
 
 /// Visits bytes like the elements of an array, in at most 256 calls.
-fn walk_bytes(bytes: &[u8], path: Path, visit: Visit<'_>) -> Result {
-    let leaf = |byte: u8| Leaf { path, content: Content::of(Item::Unsigned(byte.into())) };
+fn walk_bytes(bytes: &[u8], path: Path, visit: LeafVisitor<'_>) -> Result {
+    let leaf_of = |byte: u8| Leaf { path, content: LeafContent::from_item(Item::Unsigned(byte.into())) };
     if bytes.len() <= BYTE_VALUES {
         for byte in bytes {
-            visit(leaf(*byte), 1)?;
+            visit(leaf_of(*byte), 1)?;
         }
         return Ok(());
     }
@@ -209,7 +226,7 @@ fn walk_bytes(bytes: &[u8], path: Path, visit: Visit<'_>) -> Result {
     }
     for (byte, count) in (0..=u8::MAX).zip(counts) {
         if count > 0 {
-            visit(leaf(byte), count)?;
+            visit(leaf_of(byte), count)?;
         }
     }
     Ok(())
@@ -218,42 +235,42 @@ fn walk_bytes(bytes: &[u8], path: Path, visit: Visit<'_>) -> Result {
 impl Leaf {
     /// The term of `count` such leaves in a sum of hashes.
     fn hash(&self, count: i64) -> u64 {
-        combine(self.path.keys, self.content.hash).wrapping_mul(count.cast_unsigned())
+        combine_hashes(self.path.keys_hash, self.content.hash).wrapping_mul(count.cast_unsigned())
     }
 }
 
-impl Content {
-    fn new(kind: Kind, bytes: &[u8], is_empty: bool) -> Self {
-        Self { hash: extend(kind as u64, bytes), kind, is_empty }
+impl LeafContent {
+    fn new(kind: ContentKind, bytes: &[u8], is_empty: bool) -> Self {
+        Self { hash: extend_hash(kind as u64, bytes), kind, is_empty }
     }
 
-    fn of(item: Item<'_>) -> Self {
+    fn from_item(item: Item<'_>) -> Self {
         match item {
-            Item::None | Item::Unit => Self::new(Kind::Nothing, &[], true),
-            Item::Bool(value) => Self::new(Kind::Bool, &[value.into()], !value),
-            Item::Unsigned(value) => Self::new(Kind::Unsigned, &value.to_le_bytes(), value == 0),
-            Item::Negative(value) => Self::new(Kind::Negative, &value.to_le_bytes(), false),
-            Item::F32(value) => Self::float(value.into()),
-            Item::F64(value) => Self::float(value),
-            Item::Text(text) => Self::text(text),
-            Item::Some => Self::new(Kind::Container, b"some", false),
-            Item::Array(_) | Item::Bytes(_) | Item::ByteArray(_) => Self::new(Kind::Container, b"array", true),
-            Item::Map(_) => Self::new(Kind::Container, b"map", true),
+            Item::None | Item::Unit => Self::new(ContentKind::Nothing, &[], true),
+            Item::Bool(value) => Self::new(ContentKind::Bool, &[value.into()], !value),
+            Item::Unsigned(value) => Self::new(ContentKind::Unsigned, &value.to_le_bytes(), value == 0),
+            Item::Negative(value) => Self::new(ContentKind::Negative, &value.to_le_bytes(), false),
+            Item::F32(value) => Self::from_float(value.into()),
+            Item::F64(value) => Self::from_float(value),
+            Item::Text(text) => Self::from_text(text),
+            Item::Some => Self::new(ContentKind::Container, b"some", false),
+            Item::Array(_) | Item::Bytes(_) | Item::ByteArray(_) => Self::new(ContentKind::Container, b"array", true),
+            Item::Map(_) => Self::new(ContentKind::Container, b"map", true),
         }
     }
 
-    fn text(text: &str) -> Self {
-        Self::new(Kind::Text, text.as_bytes(), text.is_empty())
+    fn from_text(text: &str) -> Self {
+        Self::new(ContentKind::Text, text.as_bytes(), text.is_empty())
     }
 
-    fn float(value: f64) -> Self {
+    fn from_float(value: f64) -> Self {
         let integer = value as i128;
         if integer as f64 != value {
-            return Self::new(Kind::Fraction, &value.to_le_bytes(), false);
+            return Self::new(ContentKind::Fraction, &value.to_le_bytes(), false);
         }
         match u128::try_from(integer) {
-            Ok(unsigned) => Self::of(Item::Unsigned(unsigned)),
-            Err(_) => Self::of(Item::Negative(integer)),
+            Ok(unsigned) => Self::from_item(Item::Unsigned(unsigned)),
+            Err(_) => Self::from_item(Item::Negative(integer)),
         }
     }
 }

@@ -4,10 +4,10 @@
 //! guarantee these names, so no encoded byte depends on this module.
 
 /// Types that pass on the order of their first type parameter.
-const WRAPPERS: &[&str] = &["alloc::boxed::", "alloc::sync::", "alloc::rc::", "core::iter::adapters::"];
+const WRAPPER_TYPE_PREFIXES: &[&str] = &["alloc::boxed::", "alloc::sync::", "alloc::rc::", "core::iter::adapters::"];
 
 /// Collections whose order is part of their value.
-const ORDERED: &[&str] = &[
+const ORDERED_TYPE_PREFIXES: &[&str] = &[
     "alloc::vec::",
     "[",
     "core::slice::",
@@ -18,7 +18,7 @@ const ORDERED: &[&str] = &[
 ];
 
 /// Collections whose order follows from their elements.
-const SORTED: &[&str] = &[
+const SORTED_TYPE_PREFIXES: &[&str] = &[
     "alloc::collections::btree::map::BTreeMap<",
     "alloc::collections::btree::set::BTreeSet<",
     "rpds::map::red_black_tree_map::",
@@ -26,7 +26,7 @@ const SORTED: &[&str] = &[
 ];
 
 /// Hash tables and their iterators.
-const HASHED: &[&str] = &[
+const HASHED_TYPE_PREFIXES: &[&str] = &[
     "std::collections::hash::",
     "hashbrown::",
     "dashmap::",
@@ -45,25 +45,26 @@ pub(in crate::machine) enum Order {
     Derived,
     /// Equal values may have different orders.
     Arbitrary,
+    /// The type is not listed in this module.
     Unknown,
 }
 
 impl Order {
     /// Classifies a result of `type_name`.
-    pub(in crate::machine) fn of(type_name: &str) -> Self {
+    pub(in crate::machine) fn from_type_name(type_name: &str) -> Self {
         let name = type_name.trim_start_matches('&');
-        let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
-        if is_among(ORDERED) {
+        let has_any_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+        if has_any_prefix(ORDERED_TYPE_PREFIXES) {
             // References cannot be decoded, so a `Serialize` has collected them, perhaps from a hash table.
             if name.contains('&') { Self::Derived } else { Self::Significant }
-        } else if is_among(SORTED) {
+        } else if has_any_prefix(SORTED_TYPE_PREFIXES) {
             Self::Derived
-        } else if is_among(HASHED) {
+        } else if has_any_prefix(HASHED_TYPE_PREFIXES) {
             Self::Arbitrary
-        } else if is_among(WRAPPERS)
+        } else if has_any_prefix(WRAPPER_TYPE_PREFIXES)
             && let Some((_, parameters)) = name.split_once('<')
         {
-            Self::of(parameters)
+            Self::from_type_name(parameters)
         } else {
             Self::Unknown
         }

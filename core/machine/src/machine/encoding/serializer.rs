@@ -44,7 +44,7 @@ pub(super) struct Encoder {
 }
 
 #[derive(Clone, Copy)]
-enum Kind {
+enum ContainerKind {
     Array,
     Map,
     Bytes,
@@ -53,7 +53,7 @@ enum Kind {
 /// An open array or map.
 pub(super) struct Container<'a> {
     encoder: &'a mut Encoder,
-    kind: Kind,
+    kind: ContainerKind,
     /// The header's position in the output. It is rewritten if `len` ends up different from `announced_len`.
     header: core::ops::Range<usize>,
     announced_len: usize,
@@ -61,19 +61,19 @@ pub(super) struct Container<'a> {
     /// The position of the latest key in the output, for the path of an error.
     key_start: usize,
     /// `None` for a tuple or a struct.
-    collection: Option<Collection>,
+    collection: Option<CollectionHashes>,
     /// The encoder's depth once this container has ended.
     outer_depth: usize,
 }
 
 /// The hashes of an open sequence or map.
-struct Collection {
+struct CollectionHashes {
     /// The encoder's hash before the first entry.
     outer_hash: DigestChain,
     /// The sum of the entries' hashes, which does not depend on their order.
-    sum: u64,
+    unordered_hash: u64,
     /// The entries' hashes in their order.
-    order: DigestChain,
+    ordered_hash: DigestChain,
     /// The key in `Encoded::orders`, if the order must survive decoding.
     ordered_type: Option<&'static str>,
 }
@@ -98,7 +98,7 @@ impl Encoder {
     }
 
     pub(super) fn encode<T: Serialize + ?Sized>(mut self, value: &T) -> Result<Encoded> {
-        self.value(value)?;
+        self.write_value(value)?;
         Ok(Encoded {
             bytes: self.out.bytes,
             hash: self.hash.finish(),
@@ -107,14 +107,14 @@ impl Encoder {
         })
     }
 
-    fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+    fn write_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.current_type = type_name::<T>();
         value.serialize(self)
     }
 
-    fn nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+    fn write_nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         self.descend()?;
-        self.value(value)?;
+        self.write_value(value)?;
         self.depth -= 1;
         Ok(())
     }
@@ -129,13 +129,13 @@ impl Encoder {
     }
 
     #[inline]
-    fn note_type(&mut self, name: &str) {
+    fn hash_type_name(&mut self, name: &str) {
         self.hash.write(name.as_bytes());
     }
 
     #[inline]
-    fn scalar(&mut self, name: &str, item: impl Encode) -> Result {
-        self.note_type(name);
+    fn write_scalar(&mut self, name: &str, item: impl Encode) -> Result {
+        self.hash_type_name(name);
         let start = self.out.bytes.len();
         item.encode(&mut self.out)?;
         self.hash.write(&self.out.bytes[start..]);
@@ -143,15 +143,15 @@ impl Encoder {
     }
 
     /// Starts a map from a variant's name to its contents.
-    fn variant(&mut self, name: &str, variant: &str) -> Result {
-        Kind::Map.write_header(1, &mut self.out)?;
-        self.scalar(name, variant)
+    fn write_variant_header(&mut self, name: &str, variant: &str) -> Result {
+        ContainerKind::Map.write_header(1, &mut self.out)?;
+        self.write_scalar(name, variant)
     }
 
-    fn open(&mut self, name: &str, kind: Kind, announced_len: usize) -> Result<Container<'_>> {
+    fn open_container(&mut self, name: &str, kind: ContainerKind, announced_len: usize) -> Result<Container<'_>> {
         let outer_depth = self.depth;
         self.descend()?;
-        self.note_type(name);
+        self.hash_type_name(name);
         let start = self.out.bytes.len();
         kind.write_header(announced_len, &mut self.out)?;
         Ok(Container {
@@ -167,9 +167,9 @@ impl Encoder {
     }
 
     /// Opens a sequence or a map of `current_type`.
-    fn open_collection(&mut self, kind: Kind, announced_len: usize) -> Result<Container<'_>> {
-        let is_map = matches!(kind, Kind::Map);
-        let is_ordered = match Order::of(self.current_type) {
+    fn open_collection(&mut self, kind: ContainerKind, announced_len: usize) -> Result<Container<'_>> {
+        let is_map = matches!(kind, ContainerKind::Map);
+        let is_ordered = match Order::from_type_name(self.current_type) {
             Order::Arbitrary if self.rejects_hash_tables => return Err(EncodingError::unordered()),
             Order::Arbitrary => false,
             Order::Significant => true,
@@ -177,40 +177,45 @@ impl Encoder {
             Order::Derived | Order::Unknown => !is_map,
         };
         let ordered_type = if is_ordered { Some(self.current_type) } else { None };
+
         let name = if is_map { "map" } else { "seq" };
-        let container = self.open(name, kind, announced_len)?;
+        let container = self.open_container(name, kind, announced_len)?;
         let outer_hash = core::mem::take(&mut container.encoder.hash);
-        let collection = Collection { outer_hash, sum: 0, order: DigestChain::new(), ordered_type };
+        let collection =
+            CollectionHashes { outer_hash, unordered_hash: 0, ordered_hash: DigestChain::new(), ordered_type };
         Ok(Container { collection: Some(collection), ..container })
     }
 
-    fn open_variant(&mut self, name: &str, variant: &str, kind: Kind, len: usize) -> Result<Container<'_>> {
+    fn open_variant(&mut self, name: &str, variant: &str, kind: ContainerKind, len: usize) -> Result<Container<'_>> {
         let outer_depth = self.depth;
-        self.variant(name, variant)?;
+        self.write_variant_header(name, variant)?;
         self.descend()?;
-        Ok(Container { outer_depth, ..self.open("", kind, len)? })
+        Ok(Container { outer_depth, ..self.open_container("", kind, len)? })
     }
 
     /// Writes a sequence of `u8` with one byte per element. An array would need up to two.
-    fn byte_array(&mut self, bytes: impl Iterator<Item: Serialize>) -> Result {
+    fn write_byte_array(&mut self, bytes: impl Iterator<Item: Serialize>) -> Result {
         types::Tag(BYTE_ARRAY_TAG, types::Nothing).encode(&mut self.out)?;
-        let is_list = Order::of(self.current_type) == Order::Significant;
+        let is_list = Order::from_type_name(self.current_type) == Order::Significant;
         let (min_len, _) = bytes.size_hint();
-        let mut array = self.open_collection(Kind::Bytes, min_len)?;
+        let mut array = self.open_collection(ContainerKind::Bytes, min_len)?;
+
         let out = &mut array.encoder.out.bytes;
         out.extend(bytes.map(|byte| byte.serialize(ByteSerializer).expect("the caller has checked the type")));
         let encoded_bytes = &out[array.header.end..];
         array.len = encoded_bytes.len();
+
         if let Some(collection) = &mut array.collection {
-            collection.order.write(encoded_bytes);
+            collection.ordered_hash.write(encoded_bytes);
             // Counting the bytes of every `Vec<u8>` would be slower than encoding them.
-            collection.sum = if is_list { collection.order.finish() } else { hash_unordered(encoded_bytes) };
+            collection.unordered_hash =
+                if is_list { collection.ordered_hash.finish() } else { hash_unordered(encoded_bytes) };
         }
         array.close()
     }
 }
 
-impl Kind {
+impl ContainerKind {
     fn write_header(self, len: usize, out: &mut Writer) -> Result {
         match self {
             Self::Array => types::Array::bounded(len, out)?,
@@ -226,19 +231,19 @@ impl Container<'_> {
     fn end_entry(&mut self) {
         self.len += 1;
         if let Some(collection) = &mut self.collection {
-            let entry = core::mem::take(&mut self.encoder.hash).finish();
-            collection.sum = collection.sum.wrapping_add(entry);
-            collection.order.write_u64(entry);
+            let entry_hash = core::mem::take(&mut self.encoder.hash).finish();
+            collection.unordered_hash = collection.unordered_hash.wrapping_add(entry_hash);
+            collection.ordered_hash.write_u64(entry_hash);
         }
     }
 
-    fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.encoder.value(value).map_err(|error| error.inside(&format!("[{}]", self.len)))?;
+    fn write_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.encoder.write_value(value).map_err(|error| error.prepend_path(&format!("[{}]", self.len)))?;
         self.end_entry();
         Ok(())
     }
 
-    fn field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
+    fn write_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
         self.serialize_entry(name, value)
     }
 
@@ -249,27 +254,29 @@ impl Container<'_> {
             self.kind.write_header(self.len, &mut header)?;
             self.encoder.out.bytes.splice(self.header, header.bytes);
         }
+
         if let Some(collection) = self.collection {
             self.encoder.hash = collection.outer_hash;
-            self.encoder.hash.write_u64(collection.sum);
+            self.encoder.hash.write_u64(collection.unordered_hash);
             if let Some(name) = collection.ordered_type
                 && self.len > 1
             {
                 let sum = self.encoder.orders.entry(name).or_default();
-                *sum = sum.wrapping_add(collection.order.finish());
+                *sum = sum.wrapping_add(collection.ordered_hash.finish());
             }
         }
+
         self.encoder.hash.write_usize(self.len);
         self.encoder.depth = self.outer_depth;
         Ok(())
     }
 }
 
-macro_rules! scalars {
+macro_rules! serialize_scalars {
     ($($method:ident: $type:ty),*) => {$(
         #[inline]
         fn $method(self, value: $type) -> Result {
-            self.scalar(stringify!($type), value)
+            self.write_scalar(stringify!($type), value)
         }
     )*};
 }
@@ -285,26 +292,27 @@ impl<'a> ser::Serializer for &'a mut Encoder {
     type SerializeStruct = Container<'a>;
     type SerializeStructVariant = Container<'a>;
 
-    scalars!(serialize_bool: bool, serialize_str: &str, serialize_f32: f32, serialize_f64: f64);
-    scalars!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64, serialize_i128: i128);
-    scalars!(serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64, serialize_u128: u128);
+    serialize_scalars!(serialize_bool: bool, serialize_str: &str, serialize_f32: f32, serialize_f64: f64);
+    serialize_scalars!(serialize_i8: i8, serialize_i16: i16, serialize_i32: i32, serialize_i64: i64);
+    serialize_scalars!(serialize_u8: u8, serialize_u16: u16, serialize_u32: u32, serialize_u64: u64);
+    serialize_scalars!(serialize_i128: i128, serialize_u128: u128);
 
     fn serialize_char(self, value: char) -> Result {
-        self.scalar("char", &*value.encode_utf8(&mut [0; 4]))
+        self.write_scalar("char", &*value.encode_utf8(&mut [0; 4]))
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Result {
-        self.scalar("bytes", types::Bytes(value))
+        self.write_scalar("bytes", types::Bytes(value))
     }
 
     fn serialize_none(self) -> Result {
-        self.scalar("None", types::Null)
+        self.write_scalar("None", types::Null)
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
         let start = self.out.bytes.len();
-        self.note_type("Some");
-        self.nested(value)?;
+        self.hash_type_name("Some");
+        self.write_nested(value)?;
         if starts_with_option(&self.out.bytes[start..]) {
             self.out.bytes.splice(start..start, SOME_PREFIX);
         }
@@ -312,40 +320,40 @@ impl<'a> ser::Serializer for &'a mut Encoder {
     }
 
     fn serialize_unit(self) -> Result {
-        self.scalar("()", types::Undefined)
+        self.write_scalar("()", types::Undefined)
     }
 
     fn serialize_unit_struct(self, name: &'static str) -> Result {
-        self.scalar(name, types::Undefined)
+        self.write_scalar(name, types::Undefined)
     }
 
     fn serialize_unit_variant(self, name: &'static str, _: u32, variant: &'static str) -> Result {
-        self.scalar(name, variant)
+        self.write_scalar(name, variant)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result {
-        self.note_type(name);
-        self.nested(value)
+        self.hash_type_name(name);
+        self.write_nested(value)
     }
 
     fn serialize_newtype_variant<T>(self, name: &'static str, _: u32, variant: &'static str, value: &T) -> Result
     where
         T: Serialize + ?Sized,
     {
-        self.variant(name, variant)?;
-        self.nested(value).map_err(|error| error.inside(&format!(".{variant}")))
+        self.write_variant_header(name, variant)?;
+        self.write_nested(value).map_err(|error| error.prepend_path(&format!(".{variant}")))
     }
 
     fn serialize_seq(self, len: Option<usize>) -> Result<Container<'a>> {
-        self.open_collection(Kind::Array, len.unwrap_or(0))
+        self.open_collection(ContainerKind::Array, len.unwrap_or(0))
     }
 
     fn serialize_tuple(self, len: usize) -> Result<Container<'a>> {
-        self.open("tuple", Kind::Array, len)
+        self.open_container("tuple", ContainerKind::Array, len)
     }
 
     fn serialize_tuple_struct(self, name: &'static str, len: usize) -> Result<Container<'a>> {
-        self.open(name, Kind::Array, len)
+        self.open_container(name, ContainerKind::Array, len)
     }
 
     fn serialize_tuple_variant(
@@ -355,15 +363,15 @@ impl<'a> ser::Serializer for &'a mut Encoder {
         variant: &'static str,
         len: usize,
     ) -> Result<Container<'a>> {
-        self.open_variant(name, variant, Kind::Array, len)
+        self.open_variant(name, variant, ContainerKind::Array, len)
     }
 
     fn serialize_map(self, len: Option<usize>) -> Result<Container<'a>> {
-        self.open_collection(Kind::Map, len.unwrap_or(0))
+        self.open_collection(ContainerKind::Map, len.unwrap_or(0))
     }
 
     fn serialize_struct(self, name: &'static str, len: usize) -> Result<Container<'a>> {
-        self.open(name, Kind::Map, len)
+        self.open_container(name, ContainerKind::Map, len)
     }
 
     fn serialize_struct_variant(
@@ -373,19 +381,19 @@ impl<'a> ser::Serializer for &'a mut Encoder {
         variant: &'static str,
         len: usize,
     ) -> Result<Container<'a>> {
-        self.open_variant(name, variant, Kind::Map, len)
+        self.open_variant(name, variant, ContainerKind::Map, len)
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, collection: I) -> Result {
         let elements = collection.into_iter();
         self.current_type = type_name::<I>();
         if type_name::<I::Item>() == type_name::<&u8>() {
-            return self.byte_array(elements);
+            return self.write_byte_array(elements);
         }
         let (min_len, _) = elements.size_hint();
         let mut array = self.serialize_seq(Some(min_len))?;
         for element in elements {
-            array.element(&element)?;
+            array.write_element(&element)?;
         }
         array.close()
     }
@@ -408,13 +416,13 @@ impl ser::SerializeMap for Container<'_> {
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result {
         self.key_start = self.encoder.out.bytes.len();
-        self.encoder.value(key)
+        self.encoder.write_value(key)
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        if let Err(error) = self.encoder.value(value) {
+        if let Err(error) = self.encoder.write_value(value) {
             let key = &self.encoder.out.bytes[self.key_start..];
-            return Err(error.inside(&key_segment(key)));
+            return Err(error.prepend_path(&key_segment(key)));
         }
         self.end_entry();
         Ok(())
@@ -426,7 +434,7 @@ impl ser::SerializeMap for Container<'_> {
 }
 
 /// Implements one of serde's container traits by a method of `Container`.
-macro_rules! container {
+macro_rules! impl_container_trait {
     ($trait:ident::$method:ident($($name:ident)?) => $target:ident) => {
         impl ser::$trait for Container<'_> {
             type Ok = ();
@@ -448,9 +456,9 @@ macro_rules! container {
     };
 }
 
-container!(SerializeSeq::serialize_element() => element);
-container!(SerializeTuple::serialize_element() => element);
-container!(SerializeTupleStruct::serialize_field() => element);
-container!(SerializeTupleVariant::serialize_field() => element);
-container!(SerializeStruct::serialize_field(name) => field);
-container!(SerializeStructVariant::serialize_field(name) => field);
+impl_container_trait!(SerializeSeq::serialize_element() => write_element);
+impl_container_trait!(SerializeTuple::serialize_element() => write_element);
+impl_container_trait!(SerializeTupleStruct::serialize_field() => write_element);
+impl_container_trait!(SerializeTupleVariant::serialize_field() => write_element);
+impl_container_trait!(SerializeStruct::serialize_field(name) => write_field);
+impl_container_trait!(SerializeStructVariant::serialize_field(name) => write_field);

@@ -61,7 +61,7 @@ serde_types! {
     struct List(Option<Box<List>>);
 }
 
-fn json() -> impl Strategy<Value = Value> {
+fn arbitrary_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
         any::<i64>().prop_map(Value::from),
@@ -72,20 +72,20 @@ fn json() -> impl Strategy<Value = Value> {
     leaf.prop_recursive(3, 12, 3, |inner| {
         prop_oneof![
             vec(inner.clone(), 0..3).prop_map(Value::from),
-            btree_map(key(), inner, 0..3).prop_map(Value::from_iter)
+            btree_map(arbitrary_key(), inner, 0..3).prop_map(Value::from_iter)
         ]
     })
 }
 
-fn key() -> impl Strategy<Value = String> {
+fn arbitrary_key() -> impl Strategy<Value = String> {
     (0..200).prop_map(|number| format!("k{number}"))
 }
 
 prop_compose! {
-    fn job()(
+    fn arbitrary_job()(
         (priority, address, body) in any::<(Option<u32>, IpAddr, Vec<u8>)>(),
         nested in any::<Option<Option<Option<()>>>>(),
-        json in proptest::option::of(json()),
+        json in proptest::option::of(arbitrary_json()),
         labels in hash_set(any::<u8>(), 0..30),
         by_pair in hash_map(any::<(i64, bool)>(), any::<Result<char, ()>>(), 0..30),
     ) -> Job {
@@ -106,7 +106,7 @@ fn assert_fails<T: Debug>(result: Result<T, super::EncodingError>, expected: &st
     assert!(message.contains(expected), "{message}");
 }
 
-fn upgrade<New: Serialize + DeserializeOwned>(old: &Value) -> Result<New, super::EncodingError> {
+fn decode_as_new_type<New: Serialize + DeserializeOwned>(old: &Value) -> Result<New, super::EncodingError> {
     decode_lossless(&encode(old).unwrap())
 }
 
@@ -114,7 +114,10 @@ proptest! {
     #![proptest_config(quorumscope_base::property_config!(128))]
 
     #[test]
-    fn values_survive_in_every_representation(job in job(), rest in hash_map(key(), json(), 0..4)) {
+    fn values_survive_in_every_representation(
+        job in arbitrary_job(),
+        rest in hash_map(arbitrary_key(), arbitrary_json(), 0..4),
+    ) {
         assert_round_trip(&job);
         assert_round_trip(&[Internal::Unit, Internal::Holds { value: job.clone() }]);
         assert_round_trip(&Untagged::<u8, _>::Second(job.clone()));
@@ -128,8 +131,8 @@ proptest! {
     }
 
     #[test]
-    fn floats_keep_their_bits(random: u64) {
-        for bits in [random, random | f64::INFINITY.to_bits(), f64::NAN.to_bits(), (-0.0_f64).to_bits()] {
+    fn floats_keep_their_bits(random_bits: u64) {
+        for bits in [random_bits, random_bits | f64::INFINITY.to_bits(), f64::NAN.to_bits(), (-0.0_f64).to_bits()] {
             let narrow_bits = (bits >> 32) as u32;
             let bytes = encode_checked(&(f64::from_bits(bits), f32::from_bits(narrow_bits))).unwrap();
             let (wide, narrow): (f64, f32) = decode_lossless(&bytes).unwrap();
@@ -144,7 +147,10 @@ proptest! {
 
     /// A state must be able to save any command that a Byzantine voter gets past the decoder.
     #[test]
-    fn corrupt_command_is_rejected_or_valid(job in job(), edits in vec(any::<(prop::sample::Index, u8)>(), 8)) {
+    fn corrupt_command_is_rejected_or_valid(
+        job in arbitrary_job(),
+        edits in vec(any::<(prop::sample::Index, u8)>(), 8),
+    ) {
         let original = encode(&job).unwrap();
         for (position, byte) in edits {
             let mut corrupt = original.clone();
@@ -182,6 +188,7 @@ fn value_that_decodes_differently_is_rejected() {
         encode_checked(&[Retry { attempts: 0 }, Retry { attempts: 3 }]),
         "at `[1].attempts`, the value changes",
     );
+
     assert_fails(encode_checked(&[Untagged::<u32, u64>::Second(5)]), "another variant");
     assert_fails(encode_checked(&[Untagged::<UserId, _>::Second(GroupId(5))]), "another variant");
     assert_fails(encode_checked(&Untagged::<u64, u64>::Second(5)), "another variant");
@@ -238,17 +245,17 @@ serde_types! {
 #[test]
 fn compatible_type_reads_old_data() {
     let old = json!({ "jobs": 20, "next": [{ "children": [] }], "state": "Active", "load": 0.5, "workers": [2, 1] });
-    let queue: Queue = upgrade(&old).unwrap();
+    let queue: Queue = decode_as_new_type(&old).unwrap();
     assert_eq!(queue.count, 20);
     assert_eq!(queue.state, State::Running);
     assert_eq!(queue.children.len(), 1);
 
     // serde does not reveal here whether the variant was read through its alias or through `other`.
     let mut tagged = json!({ "type": "Holds", "value": old });
-    assert_fails(upgrade::<Internal<Queue>>(&tagged), "at `.value.state`");
+    assert_fails(decode_as_new_type::<Internal<Queue>>(&tagged), "at `.value.state`");
     tagged["value"]["state"] = "Running".into();
-    assert_eq!(upgrade(&tagged), Ok(Internal::Holds { value: queue.clone() }));
-    assert_eq!(upgrade(&json!(vec![old; 100])), Ok(vec![queue; 100]));
+    assert_eq!(decode_as_new_type(&tagged), Ok(Internal::Holds { value: queue.clone() }));
+    assert_eq!(decode_as_new_type(&json!(vec![old; 100])), Ok(vec![queue; 100]));
 }
 
 #[test]
@@ -263,18 +270,21 @@ fn alias_works_for_any_number_of_distinct_records() {
         }
     }
     let old: Value = (0..1_000).map(|name| json!({ "name": name, format!("label-{name}"): 1 })).collect();
-    assert_eq!(upgrade::<Vec<Item>>(&old).unwrap()[999].title, 999);
-    assert_eq!(upgrade::<HashSet<Item>>(&old).unwrap().len(), 1_000);
+    assert_eq!(decode_as_new_type::<Vec<Item>>(&old).unwrap()[999].title, 999);
+    assert_eq!(decode_as_new_type::<HashSet<Item>>(&old).unwrap().len(), 1_000);
 }
 
 #[test]
 fn keys_that_become_equal_are_rejected() {
     for balance in [0, 5, 900] {
-        for other in ["::a", "0::a"] {
-            assert_fails(upgrade::<BTreeMap<IpAddr, u64>>(&json!({ "::A": balance, other: 900 })), "would drop");
+        for equal_key in ["::a", "0::a"] {
+            assert_fails(
+                decode_as_new_type::<BTreeMap<IpAddr, u64>>(&json!({ "::A": balance, equal_key: 900 })),
+                "would drop",
+            );
         }
     }
-    assert_eq!(upgrade::<BTreeMap<IpAddr, u64>>(&json!({ "::A": 5, "::B": 900 })).unwrap().len(), 2);
+    assert_eq!(decode_as_new_type::<BTreeMap<IpAddr, u64>>(&json!({ "::A": 5, "::B": 900 })).unwrap().len(), 2);
 }
 
 #[test]
@@ -297,12 +307,13 @@ fn type_that_drops_old_data_is_rejected() {
     ];
     for (old, path) in losses {
         decode::<Queue>(&encode(&old).unwrap()).unwrap();
-        assert_fails(upgrade::<Queue>(&old), path);
-        assert_fails(upgrade::<Internal<Queue>>(&json!({ "type": "Holds", "value": old })), path);
+        assert_fails(decode_as_new_type::<Queue>(&old), path);
+        assert_fails(decode_as_new_type::<Internal<Queue>>(&json!({ "type": "Holds", "value": old })), path);
     }
-    assert_fails(upgrade::<Owner>(&json!([1])), "would drop or change");
-    assert_fails(upgrade::<(u8,)>(&json!([1, 2])), "more elements");
-    assert_fails(upgrade::<Queue>(&json!({ "owner": {} })), "at `.owner`, the field `id` is missing");
+
+    assert_fails(decode_as_new_type::<Owner>(&json!([1])), "would drop or change");
+    assert_fails(decode_as_new_type::<(u8,)>(&json!([1, 2])), "more elements");
+    assert_fails(decode_as_new_type::<Queue>(&json!({ "owner": {} })), "at `.owner`, the field `id` is missing");
 }
 
 /// No honest node proposes this command. A state that stored it could not be saved, which would stop all nodes.
@@ -322,32 +333,37 @@ fn forged_command_without_round_trip_is_rejected() {
 fn command_drops_empty_field_unless_default_replaces_it() {
     serde_types! {
         struct Retry {
-            #[serde(default = "three")]
+            #[serde(default = "default_attempts")]
             attempts: u8,
         }
     }
 
-    fn three() -> u8 {
+    fn default_attempts() -> u8 {
         3
     }
 
-    let command = |fields: Value| decode_command::<Retry>(&encode(&fields).unwrap());
-    assert_eq!(command(json!({ "attempts": 1, "delay": 0 })), Ok(Retry { attempts: 1 }));
-    assert_fails(command(json!({ "attempts": 1, "delay": 5 })), ".delay`");
-    assert_fails(command(json!({ "retries": 0 })), ".retries`");
+    let decode_retry = |fields: Value| decode_command::<Retry>(&encode(&fields).unwrap());
+    assert_eq!(decode_retry(json!({ "attempts": 1, "delay": 0 })), Ok(Retry { attempts: 1 }));
+    assert_fails(decode_retry(json!({ "attempts": 1, "delay": 5 })), ".delay`");
+    assert_fails(decode_retry(json!({ "retries": 0 })), ".retries`");
 }
 
 #[test]
 fn nesting_is_limited() {
-    let nested = |depth| (0..depth).fold(Value::Null, |inner, _| Value::from_iter([("a", inner)]));
-    assert_round_trip(&Untagged::<u8, _>::Second(nested(256)));
-    assert_fails(encode(&nested(257)), "more than 256 levels");
-    encode_command(&nested(128)).unwrap();
-    assert_fails(encode_command(&nested(129)), "more than 128 levels");
-    assert_fails(decode_command::<Value>(&encode(&nested(129)).unwrap()), "more than 128 levels");
-    for level in [&b"\x81"[..], b"\xa1\x61a", b"\xd8\x7a"] {
-        assert_fails(decode::<Value>(&level.repeat(100_000)), "more than 256 levels");
+    let nested_maps = |depth| (0..depth).fold(Value::Null, |inner, _| Value::from_iter([("a", inner)]));
+    assert_round_trip(&Untagged::<u8, _>::Second(nested_maps(256)));
+    assert_fails(encode(&nested_maps(257)), "more than 256 levels");
+
+    // Commands have a lower limit.
+    encode_command(&nested_maps(128)).unwrap();
+    assert_fails(encode_command(&nested_maps(129)), "more than 128 levels");
+    assert_fails(decode_command::<Value>(&encode(&nested_maps(129)).unwrap()), "more than 128 levels");
+
+    // The headers of an array with one element, of a map with one key, and of `Some`.
+    for header in [&b"\x81"[..], b"\xa1\x61a", b"\xd8\x7a"] {
+        assert_fails(decode::<Value>(&header.repeat(100_000)), "more than 256 levels");
     }
+
     // This type recurses without consuming input.
     assert_fails(decode::<List>(&[0]), "more than 256 levels");
 }
@@ -355,20 +371,23 @@ fn nesting_is_limited() {
 /// `SmallVec` reserves whatever length it is given.
 #[test]
 fn forged_length_reserves_no_memory() {
-    let forged = |first: u8| [first, 0x0f, 0, 0, 0, 0, 0, 0, 0];
-    assert_fails(decode::<smallvec::SmallVec<[u64; 1]>>(&forged(0x9b)), "truncated");
-    for first in [0x5b, 0x7b, 0x9b, 0xbb] {
-        assert_fails(decode::<Value>(&forged(first)), "truncated");
+    // The initial byte is followed by a huge 64-bit length.
+    let forged_header = |initial_byte: u8| [initial_byte, 0x0f, 0, 0, 0, 0, 0, 0, 0];
+    let [byte_string, text_string, array, map] = [0x5b_u8, 0x7b, 0x9b, 0xbb];
+    assert_fails(decode::<smallvec::SmallVec<[u64; 1]>>(&forged_header(array)), "truncated");
+    for initial_byte in [byte_string, text_string, array, map] {
+        assert_fails(decode::<Value>(&forged_header(initial_byte)), "truncated");
     }
 }
 
 #[test]
 fn first_difference_names_the_path() {
-    let path = |left: Value, right: Value| first_difference(&encode(&left).unwrap(), &encode(&right).unwrap());
-    let queue = |worker| json!({ "id": 1, "jobs": [0, { "worker": worker }] });
-    assert_eq!(path(queue("a"), queue("a")), None);
-    assert_eq!(path(queue("a"), queue("b")).unwrap(), ".jobs[1].worker");
-    assert_eq!(path(json!([1]), json!([1, 2])).unwrap(), "[1]");
-    assert_eq!(path(json!({ "b": 1 }), json!({ "a": 1, "b": 1 })).unwrap(), ".a");
+    let differing_path =
+        |left: Value, right: Value| first_difference(&encode(&left).unwrap(), &encode(&right).unwrap());
+    let queue_with = |worker| json!({ "id": 1, "jobs": [0, { "worker": worker }] });
+    assert_eq!(differing_path(queue_with("a"), queue_with("a")), None);
+    assert_eq!(differing_path(queue_with("a"), queue_with("b")).unwrap(), ".jobs[1].worker");
+    assert_eq!(differing_path(json!([1]), json!([1, 2])).unwrap(), "[1]");
+    assert_eq!(differing_path(json!({ "b": 1 }), json!({ "a": 1, "b": 1 })).unwrap(), ".a");
     assert_eq!(first_difference(b"\x81\x01 other", b"\x81\x02 format").unwrap(), ".");
 }

@@ -4,22 +4,22 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use serde::Serialize;
 
-use super::{Fingerprint, MAX_FIELDS, hash_of, shapes_of};
+use super::{Fingerprint, MAX_FIELDS, command_shapes, hash_value};
 
 #[test]
 fn hash_ignores_order_of_sequences_and_width_of_numbers() {
-    assert_eq!(hash_of(&vec![1_u8, 2, 0]), hash_of(&vec![0_i64, 2, 1]));
-    assert_eq!(hash_of(&f64::NAN), hash_of(&-f32::NAN));
+    assert_eq!(hash_value(&vec![1_u8, 2, 0]), hash_value(&vec![0_i64, 2, 1]));
+    assert_eq!(hash_value(&f64::NAN), hash_value(&-f32::NAN));
 }
 
 #[test]
 fn hash_distinguishes_values() {
-    assert_ne!(hash_of(&(1, 2)), hash_of(&(2, 1)));
-    assert_ne!(hash_of(&vec![0]), hash_of(&vec![0, 0]));
-    assert_ne!(hash_of(&Some(0)), hash_of(&None::<u8>));
-    assert_ne!(hash_of(&Ok::<(), ()>(())), hash_of(&Err::<(), ()>(())));
-    assert_ne!(hash_of(&BTreeMap::from([("a", 1), ("b", 2)])), hash_of(&BTreeMap::from([("a", 2), ("b", 1)])));
-    assert_ne!(hash_of(&BTreeMap::from([("a", 0)])), hash_of(&BTreeMap::from([("b", 0)])));
+    assert_ne!(hash_value(&(1, 2)), hash_value(&(2, 1)));
+    assert_ne!(hash_value(&vec![0]), hash_value(&vec![0, 0]));
+    assert_ne!(hash_value(&Some(0)), hash_value(&None::<u8>));
+    assert_ne!(hash_value(&Ok::<(), ()>(())), hash_value(&Err::<(), ()>(())));
+    assert_ne!(hash_value(&BTreeMap::from([("a", 1), ("b", 2)])), hash_value(&BTreeMap::from([("a", 2), ("b", 1)])));
+    assert_ne!(hash_value(&BTreeMap::from([("a", 0)])), hash_value(&BTreeMap::from([("b", 0)])));
 }
 
 #[test]
@@ -33,22 +33,23 @@ fn new_nested_field_leaves_other_hashes_unchanged() {
         attempts: u32,
         id: u64,
     }
-    let old = Fingerprint::of(&vec![Some(Old { id: 0 })]).unwrap().fields;
-    let mut new = Fingerprint::of(&vec![Some(New { attempts: 3, id: 0 })]).unwrap().fields;
-    assert_eq!(new.len(), old.len() + 1);
-    new.retain(|path, _| old.contains_key(path));
-    assert_eq!(new, old);
+
+    let old_fields = Fingerprint::of(&vec![Some(Old { id: 0 })]).unwrap().fields;
+    let mut new_fields = Fingerprint::of(&vec![Some(New { attempts: 3, id: 0 })]).unwrap().fields;
+    assert_eq!(new_fields.len(), old_fields.len() + 1);
+    new_fields.retain(|path, _| old_fields.contains_key(path));
+    assert_eq!(new_fields, old_fields);
 }
 
 #[test]
 fn flattened_map_has_bounded_fingerprint() {
     #[derive(Serialize)]
-    struct Open {
+    struct Extensible {
         #[serde(flatten)]
-        rest: BTreeMap<String, u32>,
+        extra_fields: BTreeMap<String, u32>,
     }
-    let rest = (0..1_000).map(|number| (format!("{number}"), number)).collect();
-    assert_eq!(Fingerprint::of(&Open { rest }).unwrap().fields.len(), MAX_FIELDS);
+    let extra_fields = (0..1_000).map(|number| (format!("{number}"), number)).collect();
+    assert_eq!(Fingerprint::of(&Extensible { extra_fields }).unwrap().fields.len(), MAX_FIELDS);
 }
 
 #[test]
@@ -91,10 +92,11 @@ fn shapes_distinguish_variants_and_widths_but_not_values() {
         Push { job: String },
         Cancel { job: String },
     }
-    let push = shapes_of(&Tagged::Push { job: "a".into() });
-    assert_eq!(push, shapes_of(&Tagged::Push { job: "another".into() }));
-    assert_ne!(push, shapes_of(&Tagged::Cancel { job: "a".into() }));
-    assert_eq!(shapes_of(&vec![1]), shapes_of(&vec![2; 300]));
-    assert_ne!(shapes_of(&1), shapes_of(&256));
-    assert_ne!(shapes_of(&1), shapes_of("a"));
+
+    let push_shapes = command_shapes(&Tagged::Push { job: "a".into() });
+    assert_eq!(push_shapes, command_shapes(&Tagged::Push { job: "another".into() }));
+    assert_ne!(push_shapes, command_shapes(&Tagged::Cancel { job: "a".into() }));
+    assert_eq!(command_shapes(&vec![1]), command_shapes(&vec![2; 300]));
+    assert_ne!(command_shapes(&1), command_shapes(&256));
+    assert_ne!(command_shapes(&1), command_shapes("a"));
 }

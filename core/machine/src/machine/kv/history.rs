@@ -53,7 +53,7 @@ struct Block {
 pub struct SavedHistory {
     /// The base revision and the encoded events of each block.
     blocks: Vec<(u64, Bytes)>,
-    last: u64,
+    last_revision: u64,
 }
 
 /// One event of a history.
@@ -90,19 +90,19 @@ pub enum HistoryEventKind {
 impl History {
     /// An empty history that will hold the changes after `revision`.
     #[must_use]
-    pub fn after(revision: u64) -> Self {
+    pub fn starting_after(revision: u64) -> Self {
         Self { last_revision: revision, ..Self::default() }
     }
 
     /// The revision after which the history is complete.
     #[must_use]
-    pub fn oldest(&self) -> u64 {
+    pub fn oldest_revision(&self) -> u64 {
         self.blocks.front().map_or(self.last_revision, |block| block.base_revision)
     }
 
     /// The revision of the last event, or the starting revision if there is none.
     #[must_use]
-    pub fn last(&self) -> u64 {
+    pub fn last_revision(&self) -> u64 {
         self.last_revision
     }
 
@@ -154,7 +154,7 @@ impl History {
     /// Retains the events after `revision` until the hold is dropped, or needs more than [`MAX_HELD_BYTES`].
     #[must_use]
     pub fn hold(&self, revision: u64) -> HistoryHold {
-        match self.blocks.get(self.block_after(revision)) {
+        match self.blocks.get(self.first_block_after(revision)) {
             Some(block) => block.holders.hold(),
             None => self.early_holders.hold(),
         }
@@ -178,27 +178,27 @@ impl History {
     }
 
     /// Iterates over the retained events after `revision`. Some may be missing if `revision` precedes
-    /// [`History::oldest`].
-    pub fn since(&self, revision: u64) -> impl Iterator<Item = HistoryEvent<'_>> {
-        let blocks = self.blocks.range(self.block_after(revision)..);
+    /// [`History::oldest_revision`].
+    pub fn events_after(&self, revision: u64) -> impl Iterator<Item = HistoryEvent<'_>> {
+        let blocks = self.blocks.range(self.first_block_after(revision)..);
         blocks.flat_map(Block::decode_events).skip_while(move |event| event.revision <= revision)
     }
 
     /// The position of the first block that may contain events after `revision`.
-    fn block_after(&self, revision: u64) -> usize {
+    fn first_block_after(&self, revision: u64) -> usize {
         self.blocks.partition_point(|block| block.base_revision <= revision).saturating_sub(1)
     }
 
     /// Copies the newest blocks that fit in `limit_bytes`. The newest block is always included.
     #[must_use]
     pub fn save(&self, limit_bytes: usize) -> SavedHistory {
-        let blocks = self.newest_blocks(limit_bytes).filter_map(|number| self.block(number));
+        let blocks = self.newest_block_numbers(limit_bytes).filter_map(|number| self.block(number));
         let blocks = blocks.map(|(base_revision, events)| (base_revision, Bytes::copy_from_slice(events))).collect();
-        SavedHistory { blocks, last: self.last_revision }
+        SavedHistory { blocks, last_revision: self.last_revision }
     }
 
     /// The numbers of the blocks that [`History::save`] copies.
-    pub(super) fn newest_blocks(&self, limit_bytes: usize) -> Range<u64> {
+    pub(super) fn newest_block_numbers(&self, limit_bytes: usize) -> Range<u64> {
         let mut bytes = 0;
         let mut count = 0_u64;
         for block in self.blocks.iter().rev() {
@@ -208,6 +208,7 @@ impl History {
             }
             count += 1;
         }
+
         let end = self.first_block_number + self.blocks.len() as u64;
         end - count..end
     }
@@ -220,30 +221,30 @@ impl History {
     }
 
     /// The history with these blocks, which are numbered from `first_block_number`.
-    pub(super) fn of_blocks(first_block_number: u64, blocks: Vec<(u64, Bytes)>, last: u64) -> Self {
-        Self { first_block_number, ..SavedHistory { blocks, last }.into() }
+    pub(super) fn from_blocks(first_block_number: u64, blocks: Vec<(u64, Bytes)>, last_revision: u64) -> Self {
+        Self { first_block_number, ..SavedHistory { blocks, last_revision }.into() }
     }
 }
 
 impl From<SavedHistory> for History {
-    fn from(SavedHistory { blocks, last }: SavedHistory) -> Self {
+    fn from(SavedHistory { blocks, last_revision }: SavedHistory) -> Self {
         let bytes = blocks.iter().map(|(_, events)| events.len()).sum();
-        let block = |(base_revision, events): (u64, Bytes)| Block {
+        let to_block = |(base_revision, events): (u64, Bytes)| Block {
             base_revision,
             events: events.into(),
             holders: Holders::default(),
         };
-        let blocks: Vec<_> = blocks.into_iter().map(block).collect();
-        Self { blocks: blocks.into(), bytes, ..Self::after(last) }
+        let blocks: Vec<_> = blocks.into_iter().map(to_block).collect();
+        Self { blocks: blocks.into(), bytes, ..Self::starting_after(last_revision) }
     }
 }
 
 impl Block {
     fn decode_events(&self) -> impl Iterator<Item = HistoryEvent<'_>> {
-        let mut rest = self.events.as_slice();
+        let mut undecoded = self.events.as_slice();
         core::iter::from_fn(move || {
-            let ((revision_offset, kind, key, value), remaining) = postcard::take_from_bytes(rest).ok()?;
-            rest = remaining;
+            let ((revision_offset, kind, key, value), after_event) = postcard::take_from_bytes(undecoded).ok()?;
+            undecoded = after_event;
             Some(HistoryEvent { revision: self.base_revision.saturating_add(revision_offset), kind, key, value })
         })
     }
@@ -252,7 +253,7 @@ impl Block {
 impl HistoryEvent<'_> {
     /// Returns the change to deliver to a watcher of `prefix`, if any.
     #[must_use]
-    pub fn change(&self, prefix: &str) -> Option<KeyChange> {
+    pub fn change_for_prefix(&self, prefix: &str) -> Option<KeyChange> {
         if !self.key.starts_with(prefix) {
             return None;
         }
@@ -267,7 +268,7 @@ impl HistoryEvent<'_> {
 
     /// The number of bytes that this event counts against [`BATCH_BYTES`](super::BATCH_BYTES).
     #[must_use]
-    pub fn cost(&self, prefix: &str) -> usize {
+    pub fn batch_bytes(&self, prefix: &str) -> usize {
         let is_delivered = self.key.starts_with(prefix);
         let payload_bytes = if is_delivered { self.key.len() + self.value.len() } else { 0 };
         EVENT_OVERHEAD_BYTES + payload_bytes

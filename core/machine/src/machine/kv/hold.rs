@@ -55,14 +55,16 @@ mod tests {
     use super::*;
 
     const VALUE_BYTES: usize = 1 << 20;
+    const SPACE_FOR_ONE_EVENT: usize = VALUE_BYTES * 3 / 2;
+    const SPACE_FOR_TWO_EVENTS: usize = VALUE_BYTES * 5 / 2;
 
     /// Appends events of 1 MiB to a history that has space for two.
-    fn push(history: &mut History, count: usize) {
+    fn push_events(history: &mut History, count: usize) {
         let value = vec![0; VALUE_BYTES];
         for _ in 0..count {
-            let revision = history.last() + 1;
+            let revision = history.last_revision() + 1;
             let event = HistoryEvent { revision, kind: HistoryEventKind::Set, key: "k", value: &value };
-            history.push(event, VALUE_BYTES * 5 / 2);
+            history.push(event, SPACE_FOR_TWO_EVENTS);
         }
     }
 
@@ -70,32 +72,33 @@ mod tests {
     fn hold_retains_events_until_dropped() {
         let mut history = History::default();
         let first_hold = history.hold(0);
-        push(&mut history, 9);
-        assert_eq!(history.since(0).count(), 9);
-        assert_eq!(History::from(history.save(VALUE_BYTES * 3 / 2)).oldest(), 8, "a snapshot ignores holds");
+        push_events(&mut history, 9);
+        assert_eq!(history.events_after(0).count(), 9);
+        assert_eq!(History::from(history.save(SPACE_FOR_ONE_EVENT)).oldest_revision(), 8, "a snapshot ignores holds");
 
         let second_hold = history.hold(4);
         drop(first_hold);
         history.trim();
-        assert_eq!(history.oldest(), 4);
+        assert_eq!(history.oldest_revision(), 4);
+
         drop(second_hold);
         history.trim();
-        assert_eq!(history.oldest(), 7);
+        assert_eq!(history.oldest_revision(), 7);
         assert_eq!(history.held_bytes(), 0);
     }
 
     #[test]
     fn hold_ends_at_size_limit_or_revocation() {
         let mut history = History::default();
-        let _lagging = history.hold(0);
-        push(&mut history, MAX_HELD_BYTES / VALUE_BYTES + 3);
-        assert_eq!(history.oldest(), history.last() - 2);
+        let _lagging_hold = history.hold(0);
+        push_events(&mut history, MAX_HELD_BYTES / VALUE_BYTES + 3);
+        assert_eq!(history.oldest_revision(), history.last_revision() - 2);
 
-        let _revoked = history.hold(history.last());
-        push(&mut history, 5);
+        let _revoked_hold = history.hold(history.last_revision());
+        push_events(&mut history, 5);
         assert!(history.held_bytes() > 3 * VALUE_BYTES);
         history.revoke_oldest_hold();
         history.trim();
-        assert_eq!(history.oldest(), history.last() - 2);
+        assert_eq!(history.oldest_revision(), history.last_revision() - 2);
     }
 }

@@ -38,15 +38,15 @@ pub struct Page {
 impl ListRequest {
     /// The lower bound of the page's keys.
     #[must_use]
-    pub fn start(&self) -> Bound<&str> {
+    pub fn start_bound(&self) -> Bound<&str> {
         match self.after.as_deref() {
-            Some(after) if after >= self.prefix.as_str() => Bound::Excluded(after),
+            Some(last_key) if last_key >= self.prefix.as_str() => Bound::Excluded(last_key),
             Some(_) | None => Bound::Included(&self.prefix),
         }
     }
 
-    /// Fills a page of about `max_bytes` from the keys that follow [`ListRequest::start`], in order.
-    pub fn fill<'a>(&self, sorted_items: impl Iterator<Item = (&'a str, Item)>, max_bytes: usize) -> Page {
+    /// Fills a page of about `max_bytes` from the keys that follow [`ListRequest::start_bound`], in order.
+    pub fn fill_page<'a>(&self, sorted_items: impl Iterator<Item = (&'a str, Item)>, max_bytes: usize) -> Page {
         let limit = self.limit.clamp(1, MAX_PAGE_KEYS) as usize;
         let mut page = Page::default();
         let mut used_bytes = 0;

@@ -18,24 +18,27 @@ use crate::machine::expiry::ExpiryTime;
 use crate::machine::session::Sessions;
 use crate::machine::stream::{Sink, put};
 
+/// Each entry has one revision for its write, and one for the keys that expire before it.
+const REVISIONS_PER_ENTRY: u64 = 2;
+
 /// The minimum gap between a backup's revision and the revisions of the restored store, regardless of the clock.
 pub const RESTORE_REVISION_GAP: u64 = 1 << 33;
 
 /// Returns the digest and snapshot data for a new cluster that starts from `backup` at log index `index`.
 ///
 /// The old cluster may have continued after the backup, and the backup may have been restored before. Revisions are
-/// fencing tokens, so new ones must exceed all that those clusters issued. `floor` is the time of this restore in
-/// microseconds and must be the same on all nodes. It is high enough because no cluster issues a million revisions per
-/// second. Keys keep their revisions, and the history is dropped.
+/// fencing tokens, so new ones must exceed all that those clusters issued. `revision_floor` is the time of this restore
+/// in microseconds and must be the same on all nodes. It is high enough because no cluster issues a million revisions
+/// per second. Keys keep their revisions, and the history is dropped.
 ///
 /// The new cluster's log time starts `rewind` before the backup's. Keys and sessions keep their remaining lifetimes.
 ///
 /// # Errors
 /// Fails if the backup does not contain a key-value store.
-pub fn restored(
+pub fn snapshot_from_backup(
     backup: &Snapshot,
     index: LogIndex,
-    floor: u64,
+    revision_floor: u64,
     rewind: TimeDelta,
 ) -> Result<(Digest, Bytes), InvalidSnapshot> {
     let mut state = Sessions::<KeyValue>::default();
@@ -43,16 +46,17 @@ pub fn restored(
     state.clear_convictions();
     state.rewind_sessions(rewind);
     let store = state.machine_mut();
+
     // The expiry queue is not part of a snapshot, so it needs no update.
     for stored in store.entries.values_mut() {
         if let Some(expires) = &mut stored.expires {
-            expires.at = WallTime(expires.at.0.saturating_sub(rewind.0));
+            expires.log_time = WallTime(expires.log_time.0.saturating_sub(rewind.0));
         }
     }
 
-    let first_revision = store.revision_at(backup.meta.index).saturating_add(RESTORE_REVISION_GAP).max(floor);
-    store.origin = first_revision.saturating_sub(index.0.saturating_mul(2));
-    store.history = Some(History::after(store.revision_at(index)));
+    let first_revision = store.revision_at(backup.meta.index).saturating_add(RESTORE_REVISION_GAP).max(revision_floor);
+    store.origin = first_revision.saturating_sub(index.0.saturating_mul(REVISIONS_PER_ENTRY));
+    store.history = Some(History::starting_after(store.revision_at(index)));
     Ok((state.snapshot_digest(), state.snapshot()))
 }
 
@@ -60,7 +64,7 @@ impl KeyValue {
     /// The revision of a write at this index.
     #[must_use]
     pub fn revision_at(&self, index: LogIndex) -> u64 {
-        self.origin.saturating_add(index.0.saturating_mul(2))
+        self.origin.saturating_add(index.0.saturating_mul(REVISIONS_PER_ENTRY))
     }
 
     /// The value under `key`, with its revision.
@@ -71,21 +75,21 @@ impl KeyValue {
 
     /// One page of the clients' keys. Keys that start with NUL are reserved and never listed.
     #[must_use]
-    pub fn list(&self, list: &ListRequest) -> Page {
-        let keys = self.entries.iter_from::<str>(list.start()).filter(|(key, _)| !key.starts_with('\0'));
-        list.fill(keys.map(|(key, stored)| (key.as_str(), stored.item())), PAGE_BYTES)
+    pub fn list(&self, request: &ListRequest) -> Page {
+        let keys = self.entries.iter_from::<str>(request.start_bound()).filter(|(key, _)| !key.starts_with('\0'));
+        request.fill_page(keys.map(|(key, stored)| (key.as_str(), stored.item())), PAGE_BYTES)
     }
 
     /// Evaluates the condition and applies the change atomically.
-    pub(super) fn update(&mut self, update: Update, log_time: WallTime) -> CommandResult {
-        let current = self.entries.get(&update.key).map(|stored| stored.revision);
-        if let Some(written) = update.action.rejection(&update.condition, current) {
+    pub(super) fn apply_update(&mut self, update: Update, log_time: WallTime) -> CommandResult {
+        let current_revision = self.entries.get(&update.key).map(|stored| stored.revision);
+        if let Some(written) = update.action.rejection(&update.condition, current_revision) {
             return CommandResult::Written { written, previous: None };
         }
 
         let Update { key, action, .. } = update;
         let index = self.index;
-        let expiry_after = |ttl| ExpiryTime { at: log_time + ttl, by: index };
+        let expiry_after = |ttl| ExpiryTime { log_time: log_time + ttl, set_by: index };
         let mut revision = self.revision_at(index);
         let previous = match action {
             Action::Delete => self.remove(&key, HistoryEventKind::Deleted),
@@ -93,20 +97,23 @@ impl KeyValue {
                 self.remove(&key, HistoryEventKind::Expired)
             }
             Action::Set { value, ttl } => {
-                self.put(key, StoredValue { value, expires: ttl.map(expiry_after), revision })
+                self.store_value(key, StoredValue { value, expires: ttl.map(expiry_after), revision })
             }
             Action::Renew { ttl } => {
                 if let Some(stored) = self.entries.get_mut(&key) {
                     self.expiry.cancel(stored.expires);
                     stored.expires = Some(expiry_after(ttl));
                     self.expiry.schedule(stored.expires, &key);
-                    super::tree::update(&mut self.tree, &key, Some(stored));
+                    super::tree::update_item(&mut self.tree, &key, Some(stored));
                 }
-                revision = current.unwrap_or_default();
+                revision = current_revision.unwrap_or_default();
                 None
             }
         };
-        CommandResult::Written { written: WriteResult::Done { revision, existed: current.is_some() }, previous }
+        CommandResult::Written {
+            written: WriteResult::Done { revision, existed: current_revision.is_some() },
+            previous,
+        }
     }
 
     pub(super) fn record_event(&mut self, event: HistoryEvent<'_>) {
@@ -124,6 +131,10 @@ impl KeyValue {
 
 impl StoredValue {
     fn item(&self) -> Item {
-        Item { value: self.value.clone(), revision: self.revision, expires: self.expires.map(|expires| expires.at) }
+        Item {
+            value: self.value.clone(),
+            revision: self.revision,
+            expires: self.expires.map(|expires| expires.log_time),
+        }
     }
 }

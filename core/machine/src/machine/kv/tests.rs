@@ -17,17 +17,18 @@ fn set_and_delete_return_previous_value() {
     assert_eq!(store.get("x"), None);
 }
 
-fn set_for(value: &str, ttl: u64) -> Bytes {
-    Operation::SetFor { key: "x".into(), value: value.into(), ttl: TimeDelta(ttl) }.encode()
+fn encode_set_with_ttl(value: &str, ttl: TimeDelta) -> Bytes {
+    Operation::SetFor { key: "x".into(), value: value.into(), ttl }.encode()
 }
 
 #[test]
 fn key_expires_at_its_log_time() {
     let mut store = KeyValue::default();
-    store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+    store.apply(LogIndex(1), WallTime(100), &encode_set_with_ttl("1", TimeDelta(50)));
     assert_eq!(store.next_expiry(), Some(WallTime(150)));
     store.advance(WallTime(149));
     assert_eq!(store.get("x"), Some("1"));
+
     let old_digest = store.digest();
     store.advance(WallTime(150));
     assert_eq!(store.get("x"), None);
@@ -38,7 +39,7 @@ fn key_expires_at_its_log_time() {
 #[test]
 fn expiry_precedes_command() {
     let mut store = KeyValue::default();
-    store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+    store.apply(LogIndex(1), WallTime(100), &encode_set_with_ttl("1", TimeDelta(50)));
     let get = Operation::Get { key: "x".into() }.encode();
     assert_eq!(CommandResult::decode(&store.apply(LogIndex(2), WallTime(150), &get)), Some(CommandResult::Value(None)));
 }
@@ -46,21 +47,26 @@ fn expiry_precedes_command() {
 #[test]
 fn set_replaces_previous_ttl() {
     let mut store = KeyValue::default();
-    store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+    store.apply(LogIndex(1), WallTime(100), &encode_set_with_ttl("1", TimeDelta(50)));
     store.apply(LogIndex(2), WallTime(120), &Operation::Set { key: "x".into(), value: "2".into() }.encode());
     store.advance(WallTime(9_999));
     assert_eq!(store.get("x"), Some("2"));
-    store.apply(LogIndex(3), WallTime(10_000), &set_for("3", 0));
+
+    // A TTL of zero removes the key.
+    store.apply(LogIndex(3), WallTime(10_000), &encode_set_with_ttl("3", TimeDelta(0)));
     assert_eq!(store.get("x"), None);
 }
 
 #[test]
 fn query_serves_get_and_rejects_ttl_write() {
     let mut store = KeyValue::default();
-    store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+    store.apply(LogIndex(1), WallTime(100), &encode_set_with_ttl("1", TimeDelta(50)));
     let get = Operation::Get { key: "x".into() }.encode();
     assert_eq!(CommandResult::decode(&store.query(&get)), Some(CommandResult::Value(Some("1".into()))));
-    assert_eq!(CommandResult::decode(&store.query(&set_for("2", 9))), Some(CommandResult::Malformed));
+    assert_eq!(
+        CommandResult::decode(&store.query(&encode_set_with_ttl("2", TimeDelta(9)))),
+        Some(CommandResult::Malformed)
+    );
 }
 
 #[test]
@@ -75,6 +81,7 @@ fn snapshot_round_trips_and_is_canonical() {
         apply(&mut descending, &set(key));
     }
     assert_eq!(ascending.snapshot(), descending.snapshot());
+
     let mut restored = KeyValue::default();
     assert_eq!(restored.restore(&ascending.snapshot()), Ok(()));
     assert_eq!(restored.digest(), ascending.digest());
@@ -87,6 +94,7 @@ fn restore_rejects_invalid_snapshot() {
     apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
     let old_store = store.clone();
     assert_eq!(store.restore(&[9, 9, 9]), Err(InvalidSnapshot));
+
     let stored = || StoredValue { value: "1".into(), expires: None, revision: 2 };
     for keys in [["y", "x"], ["x", "x"]] {
         let entries = keys.map(|key| (key, stored())).to_vec();
@@ -102,6 +110,7 @@ fn query_reads_value_without_mutation() {
     let set = Operation::Set { key: "x".into(), value: "1".into() };
     apply(&mut store, &set);
     let old_store = store.clone();
+
     let read = |query: &Operation| CommandResult::decode(&old_store.query(&query.encode())).expect("a result");
     assert_eq!(read(&Operation::Get { key: "x".into() }), CommandResult::Value(Some("1".into())));
     assert_eq!(read(&set), CommandResult::Malformed);

@@ -9,29 +9,32 @@ use quorumscope_base::types::TimeDelta;
 
 use super::{Action, Condition, Operation, Revisions, Update};
 
+const MICROS_PER_MILLI: u64 = 1_000;
+
 impl Operation {
     /// Parses the text form of an update or a read.
     #[must_use]
     pub fn from_text(text: &str) -> Option<Self> {
         let words: Vec<&str> = text.split_whitespace().collect();
+        // The head is `set KEY = VALUE`, or else a verb and a key.
         let head_len = if words.first() == Some(&"set") { 4 } else { 2 };
-        let (head, mut rest) = words.split_at_checked(head_len)?;
+        let (head, mut clauses) = words.split_at_checked(head_len)?;
 
         let mut ttl = None;
-        if let ["for", number, "ms", after_ttl @ ..] = rest {
+        if let ["for", number, "ms", after_ttl @ ..] = clauses {
             let millis: u64 = number.parse().ok()?;
-            ttl = Some(TimeDelta(millis.checked_mul(1_000)?));
-            rest = after_ttl;
+            ttl = Some(TimeDelta(millis.checked_mul(MICROS_PER_MILLI)?));
+            clauses = after_ttl;
         }
 
         let (key, action) = match (head, ttl) {
-            (["read", key], None) if rest.is_empty() => return Some(Self::Read { key: (*key).into() }),
+            (["read", key], None) if clauses.is_empty() => return Some(Self::Read { key: (*key).into() }),
             (["set", key, "=", value], ttl) => (key, Action::Set { value: String::from(*value).into(), ttl }),
             (["delete", key], None) => (key, Action::Delete),
             (["renew", key], Some(ttl)) => (key, Action::Renew { ttl }),
             _ => return None,
         };
-        let condition = parse_condition(rest)?;
+        let condition = parse_condition(clauses)?;
         Some(Update { key: (*key).into(), action, condition }.into())
     }
 }
@@ -69,32 +72,46 @@ impl fmt::Display for Update {
             Action::Renew { .. } => write!(f, "renew {key}")?,
         }
         if let Action::Set { ttl: Some(ttl), .. } | Action::Renew { ttl } = action {
-            write!(f, " for {} ms", ttl.0 / 1_000)?;
+            write!(f, " for {} ms", ttl.0 / MICROS_PER_MILLI)?;
         }
-        for (part, any, word) in [(&condition.one_of, "exists", "if"), (&condition.none_of, "absent", "unless")] {
-            match part {
-                Some(Revisions::Any) => write!(f, " if {any}")?,
-                Some(Revisions::These(these)) => {
-                    write!(f, " {word} revision")?;
-                    these.iter().try_for_each(|revision| write!(f, " {revision}"))?;
-                }
-                None => {}
-            }
+        match &condition.one_of {
+            Some(Revisions::Any) => f.write_str(" if exists")?,
+            Some(Revisions::These(revisions)) => write_revision_clause(f, "if", revisions)?,
+            None => {}
+        }
+        match &condition.none_of {
+            Some(Revisions::Any) => f.write_str(" if absent")?,
+            Some(Revisions::These(revisions)) => write_revision_clause(f, "unless", revisions)?,
+            None => {}
         }
         Ok(())
     }
 }
 
+fn write_revision_clause(f: &mut fmt::Formatter<'_>, keyword: &str, revisions: &[u64]) -> fmt::Result {
+    write!(f, " {keyword} revision")?;
+    for revision in revisions {
+        write!(f, " {revision}")?;
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 #[test]
 fn operation_text_round_trips_and_rejects_invalid() {
-    for text in
-        ["read x", "set if = for if absent", "delete x if exists unless revision 4 6", "renew x for 5 ms if revision 2"]
-    {
+    let valid_texts = [
+        "read x",
+        "set if = for if absent",
+        "delete x if exists unless revision 4 6",
+        "renew x for 5 ms if revision 2",
+    ];
+    for text in valid_texts {
         assert_eq!(Operation::from_text(text).map(|operation| operation.to_string()).as_deref(), Some(text));
     }
-    for text in ["", "set x 1", "renew x", "delete x for 5 ms", "read x if exists", "delete x if exists if revision 2"]
-    {
+
+    let invalid_texts =
+        ["", "set x 1", "renew x", "delete x for 5 ms", "read x if exists", "delete x if exists if revision 2"];
+    for text in invalid_texts {
         assert_eq!(Operation::from_text(text), None, "{text}");
     }
 }

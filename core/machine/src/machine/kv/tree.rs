@@ -16,7 +16,7 @@ use quorumscope_base::tree::{StateTree, TreeItem};
 use serde::{Deserialize, Serialize};
 
 use super::{History, KeyValue, SAVED_HISTORY_BYTES, StoredValue};
-use crate::machine::{InvalidSnapshot, encode, read_state};
+use crate::machine::{InvalidSnapshot, decode_state, encode};
 use crate::paged::PagedMap;
 
 const KEY_PREFIX: &[u8] = b"k";
@@ -52,12 +52,12 @@ fn block_key(number: u64) -> Vec<u8> {
 }
 
 fn read_metadata(tree: &StateTree) -> Result<Metadata, InvalidSnapshot> {
-    read_state(tree.get(METADATA_KEY).ok_or(InvalidSnapshot)?.header())
+    decode_state(tree.get(METADATA_KEY).ok_or(InvalidSnapshot)?.header())
 }
 
 /// Sets or removes the item of `key`, if the store has a tree.
 #[inline]
-pub(super) fn update(tree: &mut Option<StateTree>, key: &str, stored: Option<&StoredValue>) {
+pub(super) fn update_item(tree: &mut Option<StateTree>, key: &str, stored: Option<&StoredValue>) {
     let Some(tree) = tree else { return };
     match stored {
         Some(StoredValue { value, expires, revision }) => {
@@ -76,14 +76,15 @@ impl KeyValue {
         if self.tree.is_none() {
             self.tree = Some(StateTree::default());
             for (key, stored) in self.entries.iter() {
-                update(&mut self.tree, key, Some(stored));
+                update_item(&mut self.tree, key, Some(stored));
             }
         }
+
         let tree = self.tree.as_mut()?;
         let mut metadata = Metadata { origin: self.origin, history: None };
         if let Some(history) = &self.history {
             let block_numbers = update_history(tree, history);
-            metadata.history = Some(HistoryMetadata { block_numbers, last_revision: history.last() });
+            metadata.history = Some(HistoryMetadata { block_numbers, last_revision: history.last_revision() });
         }
         tree.insert(TreeItem::new(METADATA_KEY, &encode(&metadata, HEADER_CAPACITY), Bytes::new()));
         Some(tree)
@@ -95,7 +96,7 @@ impl KeyValue {
         for item in tree.items() {
             let Some(key) = item.key().strip_prefix(KEY_PREFIX) else { continue };
             let key = str::from_utf8(key).map_err(|_| InvalidSnapshot)?;
-            let (expires, revision) = read_state(item.header())?;
+            let (expires, revision) = decode_state(item.header())?;
             entries.insert(key.to_owned(), StoredValue { value: item.value().clone(), expires, revision });
         }
 
@@ -107,21 +108,23 @@ impl KeyValue {
 
 /// Replaces the blocks in the tree with those that a snapshot holds. Returns their numbers.
 fn update_history(tree: &mut StateTree, history: &History) -> Range<u64> {
-    let numbers = history.newest_blocks(SAVED_HISTORY_BYTES);
+    let block_numbers = history.newest_block_numbers(SAVED_HISTORY_BYTES);
     if let Ok(Metadata { history: Some(old_history), .. }) = read_metadata(tree) {
-        for number in old_history.block_numbers.take_while(|number| *number < numbers.start) {
+        for number in old_history.block_numbers.take_while(|number| *number < block_numbers.start) {
             tree.remove(&block_key(number));
         }
     }
-    for number in numbers.clone() {
+
+    for number in block_numbers.clone() {
         let Some((base_revision, events)) = history.block(number) else { continue };
         let key = block_key(number);
         // A block changes only by growing.
         if tree.get(&key).is_none_or(|item| item.value().len() != events.len()) {
-            tree.insert(TreeItem::new(&key, &encode(&base_revision, MAX_VARINT_BYTES), Bytes::copy_from_slice(events)));
+            let header = encode(&base_revision, MAX_VARINT_BYTES);
+            tree.insert(TreeItem::new(&key, &header, Bytes::copy_from_slice(events)));
         }
     }
-    numbers
+    block_numbers
 }
 
 fn read_history(tree: &StateTree, metadata: HistoryMetadata) -> Result<History, InvalidSnapshot> {
@@ -129,7 +132,7 @@ fn read_history(tree: &StateTree, metadata: HistoryMetadata) -> Result<History, 
     let mut blocks = Vec::new();
     for number in metadata.block_numbers {
         let item = tree.get(&block_key(number)).ok_or(InvalidSnapshot)?;
-        blocks.push((read_state(item.header())?, item.value().clone()));
+        blocks.push((decode_state(item.header())?, item.value().clone()));
     }
-    Ok(History::of_blocks(first_number, blocks, metadata.last_revision))
+    Ok(History::from_blocks(first_number, blocks, metadata.last_revision))
 }

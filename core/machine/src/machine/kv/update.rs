@@ -153,12 +153,12 @@ impl Condition {
     /// Whether the condition holds. `current` is the key's revision, or `None` if the key does not exist.
     #[must_use]
     pub fn holds(&self, current: Option<u64>) -> bool {
-        let has_current = |revisions: &Revisions| match revisions {
+        let contains_current = |revisions: &Revisions| match revisions {
             Revisions::Any => current.is_some(),
             Revisions::These(listed) => listed.iter().any(|revision| current == Some(*revision)),
         };
-        let is_included = self.one_of.as_ref().is_none_or(has_current);
-        let is_excluded = self.none_of.as_ref().is_some_and(has_current);
+        let is_included = self.one_of.as_ref().is_none_or(contains_current);
+        let is_excluded = self.none_of.as_ref().is_some_and(contains_current);
         is_included && !is_excluded
     }
 }
@@ -166,7 +166,7 @@ impl Condition {
 impl Item {
     /// The remaining TTL at `now`, or `None` if the value never expires.
     #[must_use]
-    pub fn remaining(&self, now: WallTime) -> Option<TimeDelta> {
+    pub fn remaining_ttl(&self, now: WallTime) -> Option<TimeDelta> {
         self.expires.map(|expires| TimeDelta(expires.0.saturating_sub(now.0)))
     }
 }

@@ -117,29 +117,29 @@ impl KeyValue {
         self.history.as_ref().map(|history| history.hold(complete_revision)).unwrap_or_default()
     }
 
-    /// Returns the next batch of changes to keys with this prefix. `now` is the revision of the last applied entry. A
-    /// cursor beyond `now` is returned unchanged, because this replica may be lagging.
+    /// Returns the next batch of changes to keys with this prefix. `applied_revision` is the revision of the last
+    /// applied entry. A cursor beyond `applied_revision` is returned unchanged, because this replica may be lagging.
     ///
     /// # Errors
     /// Fails if the cursor precedes the retained history or is not valid for this store.
-    pub fn changes(&self, prefix: &str, after: &Cursor, now: u64) -> Result<ChangeBatch, WatchError> {
+    pub fn changes(&self, prefix: &str, start: &Cursor, applied_revision: u64) -> Result<ChangeBatch, WatchError> {
         // The watcher has all changes up to `complete_revision`, and `delivered_count` changes of the next revision.
-        let (complete_revision, delivered_count) = match after.0[..] {
+        let (complete_revision, delivered_count) = match start.0[..] {
             [revision] => (revision, 0),
             [revision @ 1..=u64::MAX, count] => (revision - 1, count),
             _ => return Err(WatchError::Foreign),
         };
-        let mut batch = ChangeBatch { changes: Vec::new(), next: after.clone() };
+        let mut batch = ChangeBatch { changes: Vec::new(), next: start.clone() };
         let Some(history) = &self.history else { return Ok(batch) };
-        if complete_revision < history.oldest() {
-            return Err(WatchError::Gone { oldest: Cursor::after(history.oldest()) });
+        if complete_revision < history.oldest_revision() {
+            return Err(WatchError::Gone { oldest: Cursor::after(history.oldest_revision()) });
         }
 
-        let mut events = history.since(complete_revision).peekable();
+        let mut events = history.events_after(complete_revision).peekable();
         let mut earlier_in_revision = 0;
-        let mut bytes = 0;
+        let mut batch_bytes = 0;
         while let Some(event) = events.next() {
-            let ends_revision = events.peek().is_none_or(|next| next.revision != event.revision);
+            let ends_revision = events.peek().is_none_or(|next_event| next_event.revision != event.revision);
             let ordinal = earlier_in_revision + 1;
             earlier_in_revision = if ends_revision { 0 } else { ordinal };
             let is_delivered = event.revision - 1 == complete_revision && ordinal <= delivered_count;
@@ -147,20 +147,20 @@ impl KeyValue {
                 continue;
             }
 
-            let cursor =
+            let cursor_after_event =
                 || if ends_revision { Cursor::after(event.revision) } else { Cursor(vec![event.revision, ordinal]) };
-            if let Some(change) = event.change(prefix) {
-                batch.changes.push((change, cursor()));
+            if let Some(change) = event.change_for_prefix(prefix) {
+                batch.changes.push((change, cursor_after_event()));
             }
-            bytes += event.cost(prefix);
-            if bytes >= BATCH_BYTES {
-                batch.next = cursor();
+            batch_bytes += event.batch_bytes(prefix);
+            if batch_bytes >= BATCH_BYTES {
+                batch.next = cursor_after_event();
                 return Ok(batch);
             }
         }
 
-        if now > complete_revision {
-            batch.next = Cursor::after(now);
+        if applied_revision > complete_revision {
+            batch.next = Cursor::after(applied_revision);
         }
         Ok(batch)
     }

@@ -16,9 +16,9 @@ pub(in crate::machine) struct SessionTable(BTreeMap<ClientId, Session>);
 /// The changes to the sessions, the convictions and the format within one batch.
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::machine) struct SessionChanges {
-    closed: Vec<ClientId>,
+    closed_clients: Vec<ClientId>,
     /// The sessions that were opened or used, each with only its new results.
-    used: Vec<(ClientId, Session, Option<Owner>)>,
+    used_sessions: Vec<(ClientId, Session, Option<Owner>)>,
     convicted: Vec<Conviction>,
     format: u8,
 }
@@ -29,9 +29,9 @@ impl<S: RawStateMachine> Sessions<S> {
         let is_closed = |client: &ClientId, old_session: &mut Session| {
             self.sessions.get(client).is_none_or(|session| session.opened != old_session.opened)
         };
-        let closed = table.extract_if(.., is_closed).map(|(client, _)| client).collect();
+        let closed_clients = table.extract_if(.., is_closed).map(|(client, _)| client).collect();
 
-        let mut used = Vec::new();
+        let mut used_sessions = Vec::new();
         for (client, session) in &self.sessions {
             // One-off results expire without a use of their session, so `acknowledged` is compared too.
             if let Some(old_session) = table.get(client)
@@ -40,12 +40,13 @@ impl<S: RawStateMachine> Sessions<S> {
             {
                 continue;
             }
+
             let old_session = table.insert(*client, session.clone()).unwrap_or_default();
-            let mut change = session.clone();
-            change.results.retain(|(number, _)| !old_session.has_result(*number));
-            used.push((*client, change, self.owners.get(client).copied()));
+            let mut session_with_new_results = session.clone();
+            session_with_new_results.results.retain(|(number, _)| !old_session.has_result(*number));
+            used_sessions.push((*client, session_with_new_results, self.owners.get(client).copied()));
         }
-        SessionChanges { closed, used, convicted: self.convicted.clone(), format: self.format }
+        SessionChanges { closed_clients, used_sessions, convicted: self.convicted.clone(), format: self.format }
     }
 
     /// Replaces the sessions with the result of a series of changes that starts from an empty table.
@@ -53,11 +54,12 @@ impl<S: RawStateMachine> Sessions<S> {
         self.sessions.clear();
         self.owners.clear();
         for changes in series {
-            for client in changes.closed {
+            for client in changes.closed_clients {
                 self.sessions.remove(&client);
                 self.owners.remove(&client);
             }
-            for (client, mut session, owner) in changes.used {
+
+            for (client, mut session, owner) in changes.used_sessions {
                 let old_session = self.sessions.remove(&client).unwrap_or_default();
                 for (number, result) in old_session.results {
                     if number > session.acknowledged {
@@ -70,9 +72,10 @@ impl<S: RawStateMachine> Sessions<S> {
                     self.owners.insert(client, owner);
                 }
             }
+
             self.convicted = changes.convicted;
             self.format = changes.format;
         }
-        self.index_last_uses();
+        self.rebuild_last_uses();
     }
 }

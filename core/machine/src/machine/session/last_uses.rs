@@ -18,7 +18,7 @@ impl LastUses {
     }
 
     pub(super) fn insert(&mut self, time: WallTime) {
-        let position = self.times_us.partition_point(|other| *other <= time.0);
+        let position = self.times_us.partition_point(|stored_us| *stored_us <= time.0);
         self.times_us.insert(position, time.0);
     }
 
@@ -30,10 +30,10 @@ impl LastUses {
     }
 
     #[inline]
-    pub(super) fn replace(&mut self, old: WallTime, new: WallTime) {
-        if old != new {
-            self.remove(old);
-            self.insert(new);
+    pub(super) fn replace(&mut self, old_time: WallTime, new_time: WallTime) {
+        if old_time != new_time {
+            self.remove(old_time);
+            self.insert(new_time);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! One-off writes: exactly-once execution with one log entry, for a client that has no open session.
 //!
-//! A one-off write has a deadline in log time. Until then its [outcome](RawStateMachine::outcome_of) is stored, and
+//! A one-off write has a deadline in log time. Until then its [outcome](RawStateMachine::retry_outcome) is stored, and
 //! each later copy gets that outcome. From then on no copy executes. Log time never decreases, so no clock can cause a
 //! second execution.
 //!
@@ -63,7 +63,7 @@ impl OneOff {
     /// Whether the `session` of a [`Payload::Command`] denotes a one-off write.
     #[inline]
     #[must_use]
-    pub fn is_marked(session: LogIndex) -> bool {
+    pub fn is_one_off_session(session: LogIndex) -> bool {
         session.0 & ONE_OFF_BIT != 0
     }
 }
@@ -82,21 +82,26 @@ impl<S: RawStateMachine> Sessions<S> {
         if is_late || deadline - log_time > self.idle_timeout() {
             return SessionResponse::Forgotten;
         }
+
         let period_us = self.period_us();
-        self.open(SHARED_CLIENT, None, RequestNumber(0), index, log_time);
+        self.open_session(SHARED_CLIENT, None, RequestNumber(0), index, log_time);
         let Some(session) = self.sessions.get_mut(&SHARED_CLIENT) else { return SessionResponse::Forgotten };
 
+        // A later copy gets the stored outcome. Another write with the same deadline is declined.
         let number = RequestNumber(deadline.0);
         let position = session.position_of(number);
         let fingerprint = Fingerprint::keyed(nonce, command.unwrap_or_default());
-        if let Some(stored) = session.result_at(position, number) {
-            return match Fingerprint::split(stored) {
-                Some((request, result)) if request == fingerprint => SessionResponse::Result(result),
+        if let Some(stored_result) = session.result_at(position, number) {
+            return match Fingerprint::split(stored_result) {
+                Some((stored_fingerprint, result)) if stored_fingerprint == fingerprint => {
+                    SessionResponse::Result(result)
+                }
                 Some(_) => SessionResponse::TooManyOutstanding,
                 None => SessionResponse::Forgotten,
             };
         }
 
+        // Decline the write if the period of its deadline is full.
         let period_start = deadline.0 - deadline.0 % period_us;
         let period_end = period_start.saturating_add(period_us);
         let writes_in_period =
@@ -107,11 +112,13 @@ impl<S: RawStateMachine> Sessions<S> {
 
         // An edge does not know the sizes of results, so they must not decide whether a write executes.
         let result = Self::execute(&mut self.machine, self.subscription.as_deref(), index, log_time, command);
-        let outcome = self.machine.outcome_of(&result);
-        let fits = outcome.len() <= SMALL_RESULT_BYTES || session.result_bytes() + outcome.len() <= MAX_RESULT_BYTES;
-        let stored = if fits && self.subscription.is_none() { fingerprint.prepend_to(&outcome) } else { Bytes::new() };
+        let outcome = self.machine.retry_outcome(&result);
+        let outcome_fits =
+            outcome.len() <= SMALL_RESULT_BYTES || session.result_bytes() + outcome.len() <= MAX_RESULT_BYTES;
+        let stored_result =
+            if outcome_fits && self.subscription.is_none() { fingerprint.prepend_to(&outcome) } else { Bytes::new() };
         if !self.deduplication_off {
-            session.results.insert(position, (number, stored));
+            session.results.insert(position, (number, stored_result));
         }
         SessionResponse::Result(result)
     }

@@ -40,8 +40,8 @@ impl Fingerprint {
 
     /// Splits the output of [`Self::prepend_to`] into fingerprint and result.
     pub(super) fn split(stored: &Bytes) -> Option<(Self, Bytes)> {
-        let request = *stored.first_chunk()?;
-        Some((Self(request), stored.slice(size_of::<Self>()..)))
+        let hash = *stored.first_chunk()?;
+        Some((Self(hash), stored.slice(size_of::<Self>()..)))
     }
 }
 
@@ -55,13 +55,15 @@ pub(super) fn session_to_evict(
     owners: &BTreeMap<ClientId, Owner>,
     owner: Option<Owner>,
 ) -> Option<ClientId> {
-    let target_owner = if owner.is_some_and(|owner| session_count(owners, owner) >= MAX_OWNED_SESSIONS) {
+    let is_owner_at_limit = owner.is_some_and(|owner| session_count(owners, owner) >= MAX_OWNED_SESSIONS);
+    let target_owner = if is_owner_at_limit {
         owner
     } else if sessions.len() >= MAX_SESSIONS {
         largest_owner(sessions, owners)
     } else {
         return None;
     };
+
     let candidates =
         sessions.iter().filter(|(client, _)| **client != SHARED_CLIENT && owners.get(client).copied() == target_owner);
     let (client, _) = candidates.min_by_key(|(client, session)| (session.last_used, **client))?;
@@ -69,7 +71,7 @@ pub(super) fn session_to_evict(
 }
 
 fn session_count(owners: &BTreeMap<ClientId, Owner>, owner: Owner) -> usize {
-    owners.values().filter(|other| **other == owner).count()
+    owners.values().filter(|session_owner| **session_owner == owner).count()
 }
 
 /// The owner with the most sessions, or `None` if at least as many sessions are unowned.
@@ -95,14 +97,17 @@ mod tests {
     use crate::machine::kv::{KeyValue, Operation};
     use crate::machine::session::{Payload, SessionResponse, Sessions};
 
+    const OWNER: Owner = Owner(7);
+    const OTHER_OWNER: Owner = Owner(8);
+
     /// Opens a session for client `number` at log index `number`.
-    fn open(sessions: &mut Sessions<KeyValue>, number: usize, owner: u64) {
+    fn open_session(sessions: &mut Sessions<KeyValue>, number: usize, owner: Owner) {
         let number = number as u64;
-        let payload = Payload::OpenFor { owner: Owner(owner) }.encode();
+        let payload = Payload::OpenFor { owner }.encode();
         sessions.apply(LogIndex(number), WallTime(0), ClientId(number), RequestNumber(1), &payload);
     }
 
-    fn set(sessions: &mut Sessions<KeyValue>, key: &str) -> (Fingerprint, SessionResponse) {
+    fn set_as_request_two(sessions: &mut Sessions<KeyValue>, key: &str) -> (Fingerprint, SessionResponse) {
         let command = Operation::Set { key: key.into(), value: "v".into() }.encode();
         let request = Fingerprint::of(&command);
         let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode();
@@ -112,44 +117,48 @@ mod tests {
     #[test]
     fn cached_response_stays_bound_to_request_after_snapshot() {
         let mut sessions = Sessions::default();
-        open(&mut sessions, 1, 7);
-        let (first, response) = set(&mut sessions, "x");
-        assert!(matches!(&response, SessionResponse::Bound { request, .. } if *request == first));
+        open_session(&mut sessions, 1, OWNER);
+        let (first_fingerprint, response) = set_as_request_two(&mut sessions, "x");
+        assert!(matches!(&response, SessionResponse::Bound { request, .. } if *request == first_fingerprint));
+
         let mut restored = Sessions::default();
         restored.restore(&sessions.snapshot()).expect("its own snapshot");
         assert_eq!(restored.digest(), sessions.digest());
-        let (second, replayed) = set(&mut restored, "y");
-        assert_ne!(second, first);
-        assert_eq!(replayed, response);
+
+        // A different command reuses the request number.
+        let (second_fingerprint, second_response) = set_as_request_two(&mut restored, "y");
+        assert_ne!(second_fingerprint, first_fingerprint);
+        assert_eq!(second_response, response);
         assert_eq!(restored.machine().get("y"), None);
     }
 
     #[test]
     fn owner_at_limit_evicts_own_sessions() {
         let mut sessions = Sessions::default();
-        open(&mut sessions, 1, 7);
+        open_session(&mut sessions, 1, OWNER);
         for number in 2..MAX_OWNED_SESSIONS + 4 {
-            open(&mut sessions, number, 8);
+            open_session(&mut sessions, number, OTHER_OWNER);
         }
         assert_eq!(sessions.open_count(), MAX_OWNED_SESSIONS as u64 + 1);
-        let first: Vec<_> = sessions.sessions.keys().take(2).collect();
-        assert_eq!(first, [&ClientId(1), &ClientId(4)]);
+        let oldest_clients: Vec<_> = sessions.sessions.keys().take(2).collect();
+        assert_eq!(oldest_clients, [&ClientId(1), &ClientId(4)]);
     }
 
     #[test]
     fn full_table_evicts_from_largest_owner() {
         let session = |number: u64| (ClientId(number), Session { last_used: LogIndex(number), ..Session::default() });
         let sessions: BTreeMap<_, _> = (0..MAX_SESSIONS as u64).map(session).collect();
-        let owner = |client: &ClientId| (*client, Owner(if client.0 < 9 { 0 } else { 1 + client.0 / 1_000 }));
-        let owners = sessions.keys().map(owner).collect();
+        // Owner 0 has the oldest sessions, but few. Owner 4, from client 3,000 on, is the last of the largest.
+        let with_owner = |client: &ClientId| (*client, Owner(if client.0 < 9 { 0 } else { 1 + client.0 / 1_000 }));
+        let owners = sessions.keys().map(with_owner).collect();
         assert_eq!(session_to_evict(&sessions, &owners, Some(Owner(99))), Some(ClientId(3_000)));
     }
 
     #[test]
     fn owner_is_removed_with_session() {
         let mut sessions = Sessions::default();
-        open(&mut sessions, 1, 7);
-        open(&mut sessions, 2, 7);
+        open_session(&mut sessions, 1, OWNER);
+        open_session(&mut sessions, 2, OWNER);
         sessions.apply(LogIndex(3), WallTime(0), ClientId(1), RequestNumber(2), &Payload::Close.encode());
         assert_eq!(sessions.owners.len(), 1);
         sessions.advance(WallTime(0) + TimeDelta::from_secs(600));

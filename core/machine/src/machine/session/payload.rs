@@ -50,7 +50,7 @@ pub enum SessionResponse {
 /// A node proposes a verifying client's request under its own name. The client's name then follows the `Payload`,
 /// with a signature that the server checks. The session layer ignores these bytes.
 #[must_use]
-pub fn signed_as(payload: &[u8]) -> Option<(ClientId, RequestNumber)> {
+pub fn signed_request_id(payload: &[u8]) -> Option<(ClientId, RequestNumber)> {
     let (_, client, number): (PayloadRef<'_>, ClientId, _) = postcard::from_bytes(payload).ok()?;
     let is_signed = client.0 & SIGNED_SESSION != 0;
     if is_signed { Some((client, number)) } else { None }
@@ -58,7 +58,7 @@ pub fn signed_as(payload: &[u8]) -> Option<(ClientId, RequestNumber)> {
 
 /// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.
 #[must_use]
-pub fn ranges<S: RawStateMachine>(payload: &[u8]) -> Tags {
+pub fn ranges_of_payload<S: RawStateMachine>(payload: &[u8]) -> Tags {
     match PayloadRef::read(payload) {
         Some(PayloadRef::Command { command, .. }) => S::ranges(command),
         Some(PayloadRef::Open | PayloadRef::OpenFor { .. } | PayloadRef::Close | PayloadRef::RaiseFormat { .. })
@@ -70,18 +70,20 @@ impl SessionResponse {
     /// Encodes the response.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let Self::Result(result) = self else { return encode(self, 1) };
-        // The length is a varint with seven bits in each byte.
-        let length_bytes = result.len().max(1).ilog2() as usize / 7 + 1;
-        encode(self, 1 + length_bytes + result.len())
+        const VARIANT_BYTES: usize = 1;
+        const VARINT_BITS_PER_BYTE: usize = 7;
+
+        let Self::Result(result) = self else { return encode(self, VARIANT_BYTES) };
+        let length_bytes = result.len().max(1).ilog2() as usize / VARINT_BITS_PER_BYTE + 1;
+        encode(self, VARIANT_BYTES + length_bytes + result.len())
     }
 
     /// Like [`Self::decode`], but a [`Self::Result`] shares the memory of `bytes`.
     #[must_use]
     pub fn decode_shared(bytes: &Bytes) -> Option<Self> {
         const RESULT_VARIANT: u8 = 2;
-        if let Some((&RESULT_VARIANT, rest)) = bytes.split_first() {
-            let result: &[u8] = postcard::from_bytes(rest).ok()?;
+        if let Some((&RESULT_VARIANT, encoded_result)) = bytes.split_first() {
+            let result: &[u8] = postcard::from_bytes(encoded_result).ok()?;
             return Some(Self::Result(bytes.slice_ref(result)));
         }
         Self::decode(bytes)

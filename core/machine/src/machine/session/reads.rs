@@ -14,7 +14,7 @@ impl<S: RawStateMachine> Sessions<S> {
         // A session without an owner stores the same for a read as for an empty command. A one-off write does not.
         if let Some(PayloadRef::Command { session, acknowledged, command }) = PayloadRef::read(entry.payload)
             && S::is_read_only(command)
-            && !OneOff::is_marked(session)
+            && !OneOff::is_one_off_session(session)
             && !self.owners.contains_key(&entry.client)
         {
             let payload = Payload::Command { session, acknowledged, command: Bytes::new() }.encode();

@@ -3,7 +3,7 @@
 use quorumscope_base::snapshot::SnapshotReader;
 
 use super::Sessions;
-use crate::machine::{InvalidSnapshot, RawStateMachine, read_state};
+use crate::machine::{InvalidSnapshot, RawStateMachine, decode_state};
 
 impl<S: RawStateMachine> Sessions<S> {
     /// Like [`Sessions::restore`], but the state is unspecified after an error. The caller must compare the digest with
@@ -11,9 +11,9 @@ impl<S: RawStateMachine> Sessions<S> {
     pub(crate) fn restore_from(&mut self, mut reader: SnapshotReader) -> Result<(), InvalidSnapshot> {
         self.sessions = reader.take()?;
         self.machine.restore_from(&mut reader)?;
-        let rest = reader.take_bytes(reader.remaining())?;
-        (self.subscription, self.convicted, self.owners, self.format) = read_state(&rest)?;
-        self.index_last_uses();
+        let trailer = reader.take_bytes(reader.remaining())?;
+        (self.subscription, self.convicted, self.owners, self.format) = decode_state(&trailer)?;
+        self.rebuild_last_uses();
         Ok(())
     }
 }
@@ -60,7 +60,7 @@ mod tests {
 
     /// A state with a session, cached results and, for a key-value store, keys that expire and a history.
     fn sample_state<S: RawStateMachine>(machine: S) -> Sessions<S> {
-        let mut state = Sessions::of(machine);
+        let mut state = Sessions::new(machine);
         state.apply(LogIndex(1), WallTime(5), ClientId(1), RequestNumber(1), &Payload::Open.encode());
         for number in 2..8 {
             let key = format!("k{}", number % 4);
@@ -72,7 +72,7 @@ mod tests {
         state
     }
 
-    fn install<S: RawStateMachine + Default>(
+    fn install_snapshot<S: RawStateMachine + Default>(
         original: &Sessions<S>,
         data: Blob,
     ) -> Result<Sessions<S>, InvalidSnapshot> {
@@ -84,16 +84,16 @@ mod tests {
             digest: original.digest(),
             subscription: None,
         };
-        let mut state = Sessions::of(S::default());
+        let mut state = Sessions::new(S::default());
         state.install(&Snapshot { meta, data }).map(|()| state)
     }
 
     fn assert_file_restores_like_memory<S: RawStateMachine + Default>() {
         let state = sample_state(S::default());
         let bytes = state.snapshot();
-        let expected = install(&state, bytes.clone().into()).unwrap();
-        for size in [1, 2, 7, 64, bytes.len()] {
-            let restored = install(&state, file_blob(bytes.len(), bytes.clone(), size)).unwrap();
+        let expected = install_snapshot(&state, bytes.clone().into()).unwrap();
+        for part_bytes in [1, 2, 7, 64, bytes.len()] {
+            let restored = install_snapshot(&state, file_blob(bytes.len(), bytes.clone(), part_bytes)).unwrap();
             assert_eq!(restored.snapshot(), bytes);
             assert_eq!(restored.next_expiry(), expected.next_expiry());
         }
@@ -108,14 +108,16 @@ mod tests {
     /// The file ends early, a read fails, or bytes follow the state.
     #[test]
     fn stored_snapshot_of_wrong_length_is_rejected() {
+        const PART_BYTES: usize = 7;
         let state = sample_state(KeyValue::default());
         let bytes = state.snapshot();
         for cut_length in 0..bytes.len() {
             for length in [cut_length, bytes.len()] {
-                assert!(install(&state, file_blob(length, bytes.slice(..cut_length), 7)).is_err());
+                assert!(install_snapshot(&state, file_blob(length, bytes.slice(..cut_length), PART_BYTES)).is_err());
             }
         }
-        let longer = Bytes::from([&bytes[..], &[0]].concat());
-        assert!(install(&state, file_blob(longer.len(), longer, 7)).is_err());
+
+        let with_trailing_byte = Bytes::from([&bytes[..], &[0]].concat());
+        assert!(install_snapshot(&state, file_blob(with_trailing_byte.len(), with_trailing_byte, PART_BYTES)).is_err());
     }
 }

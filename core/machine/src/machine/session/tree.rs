@@ -1,11 +1,11 @@
 //! The sessions as items of the state machine's tree.
 //!
-//! A checkpoint compares each session's last use with the table in the tree, and rewrites only the sessions that
+//! A checkpoint compares each session's last use with the list in the tree, and rewrites only the sessions that
 //! differ. Each result is an item, so an unacknowledged result is hashed once.
 //!
 //! | key | header | value |
 //! | --- | --- | --- |
-//! | `T` | `Table` | |
+//! | `T` | `SessionList` | |
 //! | `S`, the client | `SessionHeader` | |
 //! | `R`, the client, the session's id, the request number | | the result |
 
@@ -18,9 +18,9 @@ use quorumscope_base::types::{ClientId, Digest, LogIndex, RequestNumber, WallTim
 use serde::{Deserialize, Serialize};
 
 use super::{Owner, Session, Sessions, one_off};
-use crate::machine::{InvalidSnapshot, RawStateMachine, encode, read_state};
+use crate::machine::{InvalidSnapshot, RawStateMachine, decode_state, encode};
 
-const TABLE_KEY: &[u8] = b"T";
+const SESSION_LIST_KEY: &[u8] = b"T";
 
 /// The sizes of the keys: one letter, and up to ten bytes for each number.
 const MAX_SESSION_KEY_BYTES: usize = 11;
@@ -28,7 +28,7 @@ const MAX_RESULT_KEY_BYTES: usize = 31;
 
 /// The list of sessions, and the state of the session layer that belongs to no session.
 #[derive(Default, Serialize, Deserialize)]
-struct Table {
+struct SessionList {
     /// Each session's client and `last_used`, sorted by client.
     rows: Vec<(ClientId, LogIndex)>,
     convicted: Vec<Conviction>,
@@ -54,12 +54,12 @@ fn result_key(client: ClientId, opened: LogIndex, number: RequestNumber) -> Byte
     encode(&(b'R', client, opened, number), MAX_RESULT_KEY_BYTES)
 }
 
-fn read_table(tree: &StateTree) -> Result<Table, InvalidSnapshot> {
-    read_state(tree.get(TABLE_KEY).ok_or(InvalidSnapshot)?.header())
+fn read_session_list(tree: &StateTree) -> Result<SessionList, InvalidSnapshot> {
+    decode_state(tree.get(SESSION_LIST_KEY).ok_or(InvalidSnapshot)?.header())
 }
 
 fn read_header(tree: &StateTree, client: ClientId) -> Result<SessionHeader, InvalidSnapshot> {
-    read_state(tree.get(&session_key(client)).ok_or(InvalidSnapshot)?.header())
+    decode_state(tree.get(&session_key(client)).ok_or(InvalidSnapshot)?.header())
 }
 
 impl<S: RawStateMachine> Sessions<S> {
@@ -70,7 +70,7 @@ impl<S: RawStateMachine> Sessions<S> {
             return None;
         }
         let tree = self.machine.tree()?;
-        let old_rows = read_table(tree).unwrap_or_default().rows;
+        let old_rows = read_session_list(tree).unwrap_or_default().rows;
         for (client, _) in &old_rows {
             if !self.sessions.contains_key(client) {
                 update_session(tree, *client, None, None);
@@ -87,8 +87,8 @@ impl<S: RawStateMachine> Sessions<S> {
             rows.push(row);
         }
 
-        let table = Table { rows, convicted: self.convicted.clone(), format: self.format };
-        tree.insert(TreeItem::new(TABLE_KEY, &encode(&table, 0), Bytes::new()));
+        let session_list = SessionList { rows, convicted: self.convicted.clone(), format: self.format };
+        tree.insert(TreeItem::new(SESSION_LIST_KEY, &encode(&session_list, 0), Bytes::new()));
         Some(tree.clone())
     }
 
@@ -101,7 +101,8 @@ impl<S: RawStateMachine> Sessions<S> {
         if tree.digest() != digest {
             return Err(InvalidSnapshot);
         }
-        let Table { rows, convicted, format } = read_table(tree)?;
+
+        let SessionList { rows, convicted, format } = read_session_list(tree)?;
         let mut sessions = BTreeMap::new();
         let mut owners = BTreeMap::new();
         for (client, last_used) in rows {
@@ -124,7 +125,7 @@ impl<S: RawStateMachine> Sessions<S> {
         self.owners = owners;
         self.sessions = sessions;
         self.format = format;
-        self.index_last_uses();
+        self.rebuild_last_uses();
         Ok(())
     }
 }
@@ -170,12 +171,12 @@ mod tests {
     use quorumscope_base::types::TimeDelta;
 
     use super::*;
-    use crate::machine::kv::{Action, Condition, HISTORY_BYTES, KeyValue, Operation, Update};
+    use crate::machine::kv::{Action, Condition, Cursor, HISTORY_BYTES, KeyValue, Operation, Update};
     use crate::machine::session::{OneOff, Payload};
 
-    fn random_payload(rng: &mut Rng, index: u64, value_bytes: u64) -> Bytes {
+    fn random_payload(rng: &mut Rng, index: u64, max_value_bytes: u64) -> Bytes {
         let key = format!("k{}", rng.below(40));
-        let value = "v".repeat(rng.below(value_bytes) as usize);
+        let value = "v".repeat(rng.below(max_value_bytes) as usize);
         let ttl = TimeDelta(rng.below(50));
         let operation = match rng.below(16) {
             0 => return Payload::Close.encode(),
@@ -197,17 +198,18 @@ mod tests {
 
     /// Runs three replicas: one updates its tree, one is restored from each checkpoint, and one builds a new tree each
     /// time. Returns the last one.
-    fn compare_replicas(entries: u64, value_bytes: u64) -> Sessions<KeyValue> {
+    fn compare_replicas(entry_count: u64, max_value_bytes: u64) -> Sessions<KeyValue> {
         let initial_state = Sessions::<KeyValue>::default().accepting_any_session().with_idle_limit(TimeDelta(25));
         let mut rng = Rng::new(1, 0);
         let mut replicas = [initial_state.clone(), initial_state.clone(), initial_state.clone()];
-        for index in 1..=entries {
+        for index in 1..=entry_count {
             let client = ClientId(rng.below(5));
-            let payload = random_payload(&mut rng, index, value_bytes);
+            let payload = random_payload(&mut rng, index, max_value_bytes);
             for replica in &mut replicas {
                 replica.machine_mut().begin_entry(LogIndex(index));
                 replica.apply(LogIndex(index), WallTime(index), client, RequestNumber(index), &payload);
             }
+
             let [updated, restored, rebuilt] = &mut replicas;
             if rng.below(12) == 0 {
                 let tree = updated.checkpoint().unwrap();
@@ -225,14 +227,20 @@ mod tests {
 
     #[test]
     fn updated_restored_and_rebuilt_trees_agree() {
-        compare_replicas(1_500, 2_000);
+        let entry_count = 1_500;
+        let max_value_bytes = 2_000;
+        compare_replicas(entry_count, max_value_bytes);
     }
 
     /// The replicas then keep different amounts of history in memory.
     #[test]
     fn trees_agree_after_history_is_trimmed() {
-        let store = compare_replicas(250, HISTORY_BYTES as u64 / 16);
-        assert!(store.machine().changes("", &crate::machine::kv::Cursor::after(0), 500).is_err());
+        let entry_count = 250;
+        let max_value_bytes = HISTORY_BYTES as u64 / 16;
+        let replica = compare_replicas(entry_count, max_value_bytes);
+
+        let applied_revision = replica.machine().revision_at(LogIndex(entry_count));
+        assert!(replica.machine().changes("", &Cursor::after(0), applied_revision).is_err());
     }
 
     #[test]

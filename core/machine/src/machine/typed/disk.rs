@@ -128,8 +128,8 @@ type Opener<D> = Box<dyn FnOnce(&Path) -> DiskResult<D> + Send>;
 /// Writes the data of a pinned snapshot.
 pub type ExportFn = Box<dyn FnOnce(&mut dyn Write) -> DiskResult + Send>;
 
-const NOT_OPEN: &str = "a state on disk runs only in a `Node` or a `TestCluster`";
-const NOT_IN_MEMORY: &str = "a state on disk is never loaded into memory; run it in a `Node`, and describe its \
+const NOT_OPEN_ERROR: &str = "a state on disk runs only in a `Node` or a `TestCluster`";
+const NOT_IN_MEMORY_ERROR: &str = "a state on disk is never loaded into memory; run it in a `Node`, and describe its \
     previous version with `Previous::same_formats` or `Previous::commands_of`";
 
 impl<D: DiskStateMachine> OnDisk<D> {
@@ -138,16 +138,16 @@ impl<D: DiskStateMachine> OnDisk<D> {
         Self { opener: Some(Box::new(open)), database: None, error: OnceCell::new() }
     }
 
-    fn get(&self) -> DiskResult<&D> {
+    fn opened_database(&self) -> DiskResult<&D> {
         if let Some(error) = self.error.get() {
             return Err(format!("expiring data: {error}").into());
         }
-        Ok(self.database.as_ref().ok_or(NOT_OPEN)?)
+        Ok(self.database.as_ref().ok_or(NOT_OPEN_ERROR)?)
     }
 
-    fn get_mut(&mut self) -> DiskResult<&mut D> {
-        self.get()?;
-        Ok(self.database.as_mut().ok_or(NOT_OPEN)?)
+    fn opened_database_mut(&mut self) -> DiskResult<&mut D> {
+        self.opened_database()?;
+        Ok(self.database.as_mut().ok_or(NOT_OPEN_ERROR)?)
     }
 
     /// Keeps the first error for the next call to report, and returns the default value in its place.
@@ -174,7 +174,7 @@ impl<D: DiskStateMachine> StateMachine for OnDisk<D> {
     }
 
     fn try_apply(&mut self, command: D::Command, context: &Context) -> DiskResult<D::Output> {
-        self.get_mut()?.apply(command, context)
+        self.opened_database_mut()?.apply(command, context)
     }
 
     fn previous() -> Option<Previous<Self>> {
@@ -190,12 +190,12 @@ impl<D: DiskStateMachine> StateMachine for OnDisk<D> {
     }
 
     fn next_expiry(&self) -> Option<WallTime> {
-        let database = self.get().ok()?;
+        let database = self.opened_database().ok()?;
         self.defer_error(database.next_expiry())
     }
 
     fn on_expiry(&mut self, context: &Context) -> Vec<D::Output> {
-        let result = self.get_mut().and_then(|database| database.on_expiry(context));
+        let result = self.opened_database_mut().and_then(|database| database.on_expiry(context));
         self.defer_error(result)
     }
 
@@ -211,11 +211,11 @@ impl<D: DiskStateMachine> StateMachine for OnDisk<D> {
 /// Both methods fail.
 impl<D> Snapshotter for OnDisk<D> {
     fn save(&self) -> DiskResult<Vec<u8>> {
-        Err(NOT_IN_MEMORY.into())
+        Err(NOT_IN_MEMORY_ERROR.into())
     }
 
     fn restore(&mut self, _: &[u8]) -> DiskResult {
-        Err(NOT_IN_MEMORY.into())
+        Err(NOT_IN_MEMORY_ERROR.into())
     }
 }
 
@@ -223,7 +223,7 @@ impl<D> Deref for OnDisk<D> {
     type Target = D;
 
     fn deref(&self) -> &D {
-        self.database.as_ref().expect(NOT_OPEN)
+        self.database.as_ref().expect(NOT_OPEN_ERROR)
     }
 }
 
@@ -255,35 +255,35 @@ impl<D: DiskStateMachine> Database for OnDisk<D> {
     }
 
     fn is_empty(&self) -> DiskResult<bool> {
-        self.get()?.is_empty()
+        self.opened_database()?.is_empty()
     }
 
     fn positions(&self) -> DiskResult<Vec<Vec<u8>>> {
-        self.get()?.positions()
+        self.opened_database()?.positions()
     }
 
     fn begin(&mut self) -> DiskResult {
-        self.get_mut()?.begin()
+        self.opened_database_mut()?.begin()
     }
 
     fn migrate(&mut self, context: &Context) -> DiskResult {
-        self.get_mut()?.migrate(context)
+        self.opened_database_mut()?.migrate(context)
     }
 
     fn commit(&mut self, position: Position) -> DiskResult {
-        self.get_mut()?.commit(position)
+        self.opened_database_mut()?.commit(position)
     }
 
     fn sync(&self) -> DiskResult {
-        self.get()?.sync()
+        self.opened_database()?.sync()
     }
 
     fn pin(&self, version: u32) -> DiskResult<ExportFn> {
-        let snapshot = self.get()?.snapshot()?;
+        let snapshot = self.opened_database()?.snapshot()?;
         Ok(Box::new(move |out| D::export(snapshot, version, out)))
     }
 
     fn install(&mut self, version: u32, input: &mut dyn BufRead) -> DiskResult {
-        self.get_mut()?.install(version, input)
+        self.opened_database_mut()?.install(version, input)
     }
 }

@@ -55,25 +55,25 @@ pub struct Previous<S> {
     pub(in crate::machine) version: u32,
     pub(in crate::machine) commands: CommandFormats,
     /// `None` if the state has the same format in both versions.
-    to_old: Option<Conversion<S>>,
-    restore: Restore<S>,
+    to_old: Option<ConversionFn<S>>,
+    restore: RestoreFn<S>,
     /// The fingerprint of the state in an old snapshot, if the old type can be decoded.
     fingerprint_stored: fn(&[u8]) -> Option<Fingerprint>,
     migrate: fn(&mut S, &Context),
 }
 
-type Conversion<S> = Box<dyn Fn(&S) -> Result<Box<dyn Snapshotter>, SnapshotError>>;
-type Restore<S> = fn(&mut S, &[u8]) -> Result<(), SnapshotError>;
-type Recode<T> = fn(&[u8]) -> Result<T, EncodingError>;
+type ConversionFn<S> = Box<dyn Fn(&S) -> Result<Box<dyn Snapshotter>, SnapshotError>>;
+type RestoreFn<S> = fn(&mut S, &[u8]) -> Result<(), SnapshotError>;
+type RecodeFn<T> = fn(&[u8]) -> Result<T, EncodingError>;
 
 /// Passes encoded commands and outputs through the old version's types.
 pub(in crate::machine) struct CommandFormats {
     /// Fails exactly if the old version cannot decode the command.
-    pub(in crate::machine) validate: Recode<()>,
+    pub(in crate::machine) validate_command: RecodeFn<()>,
     /// Drops the fields that the old version does not have.
-    pub(in crate::machine) command: Recode<Vec<u8>>,
+    pub(in crate::machine) convert_command: RecodeFn<Vec<u8>>,
     /// Returns the bytes and the hash that the old version has for the output.
-    pub(in crate::machine) output: Recode<(Vec<u8>, u64)>,
+    pub(in crate::machine) convert_output: RecodeFn<(Vec<u8>, u64)>,
 }
 
 impl<S: StateMachine> Previous<S> {
@@ -105,11 +105,11 @@ impl<S: StateMachine> Previous<S> {
     #[must_use]
     pub fn commands_of<Old: StateMachine>() -> Self {
         let commands = CommandFormats {
-            validate: |command| encoding::decode_command::<Old::Command>(command).map(drop),
-            command: |command| encoding::encode_command(&encoding::decode::<Old::Command>(command)?),
-            output: |output| {
+            validate_command: |command| encoding::decode_command::<Old::Command>(command).map(drop),
+            convert_command: |command| encoding::encode_command(&encoding::decode::<Old::Command>(command)?),
+            convert_output: |output| {
                 let output: Old::Output = encoding::decode(output)?;
-                Ok((encoding::encode(&output)?, fingerprint::hash_of(&output)))
+                Ok((encoding::encode(&output)?, fingerprint::hash_value(&output)))
             },
         };
         Self {
@@ -142,21 +142,22 @@ impl<S: StateMachine> Previous<S> {
     }
 
     /// Calls `read` with the state as the previous version represents it.
-    pub(in crate::machine) fn with_old<T>(
+    pub(in crate::machine) fn with_old_state<T>(
         &self,
         state: &S,
         read: impl FnOnce(&dyn Snapshotter) -> T,
     ) -> Result<T, SnapshotError> {
         let Some(to_old) = &self.to_old else { return Ok(read(state)) };
-        let old = to_old(state).map_err(|error| format!("it is not a state of version {}: {error}", self.version))?;
-        Ok(read(&*old))
+        let old_state =
+            to_old(state).map_err(|error| format!("it is not a state of version {}: {error}", self.version))?;
+        Ok(read(&*old_state))
     }
 
     /// Restores an old snapshot, and checks that the next one would not lose any of it.
     pub(in crate::machine) fn restore(&self, state: &mut S, snapshot: &[u8]) -> Result<(), SnapshotError> {
         (self.restore)(state, snapshot)?;
         let Some(stored_fingerprint) = (self.fingerprint_stored)(snapshot) else { return Ok(()) };
-        let restored_fingerprint = self.with_old(state, |old| old.fingerprint())?;
+        let restored_fingerprint = self.with_old_state(state, |old_state| old_state.fingerprint())?;
         if restored_fingerprint != Some(stored_fingerprint) {
             return Err("`Previous::of` would lose a renamed or removed field; use `Previous::converting`".into());
         }
@@ -169,7 +170,7 @@ impl<S: StateMachine> Previous<S> {
     /// the old format makes them equal.
     pub(in crate::machine) fn activate(&self, state: &mut S, context: &Context) -> Result<(), SnapshotError> {
         if self.to_old.is_some() {
-            let snapshot = self.with_old(state, |old| old.save())??;
+            let snapshot = self.with_old_state(state, |old_state| old_state.save())??;
             (self.restore)(state, &snapshot)?;
         }
         (self.migrate)(state, context);

@@ -77,7 +77,7 @@ pub struct Announcement {
 impl Announcement {
     /// The announcement of a node that runs `S`.
     #[must_use]
-    pub fn of<S: StateMachine>() -> Self {
+    pub fn for_machine<S: StateMachine>() -> Self {
         Self { version: S::VERSION }
     }
 }
@@ -117,23 +117,23 @@ pub(super) struct Check {
     pub(super) index: LogIndex,
     pub(super) scope: Scope,
     /// This replica's hashes. A snapshot passes them on with the state that they describe.
-    pub(super) own: Hashes,
+    pub(super) local_hashes: Hashes,
     pub(super) reports: BTreeMap<NodeId, Option<Hashes>>,
 }
 
 impl Check {
-    /// Reports that match `first` and each other. Two that match an older release may still differ in a new field.
-    fn reports_agreeing_with(&self, first: &Hashes) -> BTreeMap<NodeId, &Hashes> {
-        let mut agreeing = BTreeMap::<NodeId, &Hashes>::new();
+    /// Reports that match `reference` and each other. Two that match an older release may still differ in a new field.
+    fn reports_agreeing_with(&self, reference: &Hashes) -> BTreeMap<NodeId, &Hashes> {
+        let mut agreeing_reports = BTreeMap::<NodeId, &Hashes>::new();
         for (voter, report) in &self.reports {
             if let Some(hashes) = report
-                && hashes.matches(first)
-                && agreeing.values().all(|other| other.matches(hashes))
+                && hashes.matches(reference)
+                && agreeing_reports.values().all(|earlier| earlier.matches(hashes))
             {
-                agreeing.insert(*voter, hashes);
+                agreeing_reports.insert(*voter, hashes);
             }
         }
-        agreeing
+        agreeing_reports
     }
 }
 
@@ -204,17 +204,18 @@ impl Agreement {
 
     /// The index at which the last upgrade was activated, or 0 if there was none.
     #[must_use]
-    pub fn upgraded(&self) -> LogIndex {
+    pub fn last_upgrade_index(&self) -> LogIndex {
         self.upgraded
     }
 
     /// The voters that have not announced the next version. Empty if no upgrade is in progress.
     #[must_use]
-    pub fn upgrade_waits_for(&self) -> Vec<NodeId> {
+    pub fn voters_blocking_upgrade(&self) -> Vec<NodeId> {
         let mut newer_versions = self.announced_versions();
         newer_versions.retain(|version| Some(*version) > self.version);
         // The highest versions may be lies, which would put the blame on the honest voters.
-        let next_version = newer_versions.iter().nth_back(self.max_faulty()).or(newer_versions.first()).copied();
+        let highest_trusted_version = newer_versions.iter().nth_back(self.max_faulty());
+        let next_version = highest_trusted_version.or(newer_versions.first()).copied();
         if next_version.is_none() {
             return Vec::new();
         }
@@ -223,7 +224,7 @@ impl Agreement {
 
     /// The index of the last undecodable command that this replica skipped, or 0. Other replicas may have applied it.
     #[must_use]
-    pub fn skipped(&self) -> LogIndex {
+    pub fn last_skipped_index(&self) -> LogIndex {
         self.skipped
     }
 
@@ -236,12 +237,13 @@ impl Agreement {
     /// The index at which this replica differs from an honest voter or from its own past, while no quorum has decided
     /// which is right.
     #[must_use]
-    pub fn disputed(&self) -> Option<LogIndex> {
+    pub fn disputed_index(&self) -> Option<LogIndex> {
         if self.replay_mismatch.is_some() {
             return self.replay_mismatch;
         }
         let check = self.check.as_ref()?;
-        let differing_count = check.reports.values().flatten().filter(|hashes| !hashes.matches(&check.own)).count();
+        let reported_hashes = check.reports.values().flatten();
+        let differing_count = reported_hashes.filter(|hashes| !hashes.matches(&check.local_hashes)).count();
         if differing_count > self.max_faulty() { Some(check.index) } else { None }
     }
 
@@ -256,7 +258,7 @@ impl Agreement {
     }
 
     /// Whether `node` may request a check.
-    pub(super) fn may_request(&self, node: NodeId) -> bool {
+    pub(super) fn may_request_check(&self, node: NodeId) -> bool {
         self.version.is_some() && (!self.is_byzantine || self.is_voter(node))
     }
 
@@ -279,11 +281,11 @@ impl Agreement {
             Some(check) => check.index,
             None => self.last_confirmed(Scope::Outputs),
         };
-        let is_first = self.changed <= last_check;
-        if is_first {
+        let is_first_change = self.changed <= last_check;
+        if is_first_change {
             self.changed = self.index;
         }
-        is_first
+        is_first_change
     }
 
     /// Follows the protocol's membership. Returns whether the entry changes it.
@@ -302,6 +304,7 @@ impl Agreement {
         } else {
             return false;
         }
+
         self.announcements.retain(|node, _| self.members.is_voter(*node));
         if let Some(check) = &mut self.check {
             check.reports.retain(|node, _| self.members.is_voter(*node));
@@ -310,33 +313,33 @@ impl Agreement {
     }
 
     /// Records a control command from an authenticated node. Ignores one that is invalid or obsolete.
-    pub(super) fn on_control(&mut self, from: NodeId, control: &Control) {
+    pub(super) fn on_control(&mut self, sender: NodeId, control: &Control) {
         match control {
-            Control::Announce(announcement) => self.on_announce(from, announcement),
+            Control::Announce(announcement) => self.on_announce(sender, announcement),
             Control::Check { scope, from: index } => {
-                if self.may_request(from) && !self.has_check(*scope, *index) {
+                if self.may_request_check(sender) && !self.has_check(*scope, *index) {
                     self.requested = Some(*scope);
                 }
             }
-            Control::Report { check, hashes } => self.on_report(from, *check, hashes.as_ref()),
+            Control::Report { check, hashes } => self.on_report(sender, *check, hashes.as_ref()),
         }
     }
 
-    fn on_announce(&mut self, from: NodeId, announcement: &Announcement) {
-        if self.is_voter(from) {
-            self.announcements.insert(from, announcement.clone());
+    fn on_announce(&mut self, sender: NodeId, announcement: &Announcement) {
+        if self.is_voter(sender) {
+            self.announcements.insert(sender, announcement.clone());
         }
     }
 
-    fn on_report(&mut self, from: NodeId, index: LogIndex, hashes: Option<&Hashes>) {
+    fn on_report(&mut self, sender: NodeId, index: LogIndex, hashes: Option<&Hashes>) {
         let max_fields = if self.is_byzantine { 0 } else { MAX_FIELDS };
         let is_within_limit = hashes.is_none_or(|hashes| hashes.fields.len() <= max_fields);
-        if self.is_voter(from)
+        if self.is_voter(sender)
             && is_within_limit
             && let Some(check) = &mut self.check
             && check.index == index
         {
-            check.reports.insert(from, hashes.cloned());
+            check.reports.insert(sender, hashes.cloned());
         }
     }
 
@@ -345,13 +348,14 @@ impl Agreement {
         let versions = self.announced_versions();
         if self.version.is_some() {
             let newest = versions.last().copied();
-            let is_announced_by_all = newest > self.version && self.upgrade_waits_for().is_empty();
+            let is_announced_by_all = newest > self.version && self.voters_blocking_upgrade().is_empty();
             return if is_announced_by_all { newest } else { None };
         }
+
         if !self.is_quorum(|voter| self.announcements.contains_key(&voter)) {
             return None;
         }
-        // The lowest version that has an honest voter's at or below it, and one at or above it.
+        // Skip the lowest versions, which may be lies. The result lies between the versions of two honest voters.
         versions.get(self.max_faulty()).copied()
     }
 
@@ -359,9 +363,9 @@ impl Agreement {
     pub(super) fn verdict(&self) -> Option<Verdict> {
         let check = self.check.as_ref()?;
         for hashes in check.reports.values().flatten() {
-            let agreeing = check.reports_agreeing_with(hashes);
-            if self.is_quorum(|voter| agreeing.contains_key(&voter)) {
-                let is_confirmed = agreeing.values().all(|hashes| hashes.matches(&check.own));
+            let agreeing_reports = check.reports_agreeing_with(hashes);
+            if self.is_quorum(|voter| agreeing_reports.contains_key(&voter)) {
+                let is_confirmed = agreeing_reports.values().all(|hashes| hashes.matches(&check.local_hashes));
                 return Some(if is_confirmed { Verdict::Confirmed } else { Verdict::Outvoted(check.index) });
             }
         }
@@ -374,14 +378,14 @@ impl Agreement {
     }
 
     pub(super) fn open_check(&mut self, scope: Scope, local_hashes: Hashes) {
-        self.check = Some(Check { index: self.index, scope, own: local_hashes, reports: BTreeMap::new() });
+        self.check = Some(Check { index: self.index, scope, local_hashes, reports: BTreeMap::new() });
         self.history = self.index.0;
     }
 
     pub(super) fn close_check(&mut self) {
         let Some(check) = self.check.take() else { return };
         self.confirmed.insert(check.scope, check.index);
-        // The earlier run was the one that had diverged.
+        // A quorum has confirmed the replay, so the earlier run was the one that had diverged.
         let covers_mismatch = self.replay_mismatch.is_some_and(|index| index <= check.index);
         if covers_mismatch && check.scope >= Scope::State {
             self.replay_mismatch = None;
@@ -409,10 +413,12 @@ impl Agreement {
     }
 
     fn is_quorum(&self, includes: impl Fn(NodeId) -> bool) -> bool {
+        let is_weakened = false;
         if self.is_byzantine {
-            ByzantineQuorum::new(&self.members.voters, false).is_quorum(self.voters().filter(|voter| includes(*voter)))
+            let included_voters = self.voters().filter(|voter| includes(*voter));
+            ByzantineQuorum::new(&self.members.voters, is_weakened).is_quorum(included_voters)
         } else {
-            Majority::new(&self.members, false).is_quorum(includes)
+            Majority::new(&self.members, is_weakened).is_quorum(includes)
         }
     }
 }

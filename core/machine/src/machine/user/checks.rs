@@ -9,14 +9,15 @@ use serde::{Deserialize, Serialize};
 use super::agreement::{Agreement, Control, Hashes, Scope, Verdict};
 use super::{StateChange, UserMachine};
 use crate::machine::RawStateMachine as _;
-use crate::machine::fingerprint::{Fingerprint, combine, hash_unordered};
+use crate::machine::fingerprint::{Fingerprint, combine_hashes, hash_unordered};
 use crate::machine::typed::Context;
 
 /// Under a Byzantine protocol, checks hash a larger state at a limited rate, and otherwise compare only outputs. A faulty
 /// voter could keep all replicas busy without that limit.
 const SMALL_STATE_BYTES: u64 = 1 << 20;
 
-/// That rate, in log time. It is four times the rate at which an honest node requests checks.
+/// The rate at which checks may hash a large state, in log time. It is four times the rate at which an honest node
+/// requests checks.
 const MAX_HASHED_BYTES_PER_US: u64 = 4;
 
 /// A state up to this size is hashed after every batch, which takes microseconds.
@@ -80,7 +81,10 @@ impl UserMachine {
     /// [fails](crate::machine::RawStateMachine::failure) if it cannot run the recorded version, or if its
     /// initial state cannot be signed.
     pub fn supervise(&mut self, supervisor: Box<dyn Supervisor>, record: ReplayRecord) {
-        self.inspect("checking its version", |state| state.check_version(record.version.unwrap_or(state.version())));
+        self.inspect_state("checking its version", |state| {
+            let recorded_version = record.version.unwrap_or(state.version());
+            state.check_version(recorded_version)
+        });
         self.reject_hash_tables();
         let is_replaying = record.results.is_some();
         self.supervision = Some(Supervision { supervisor, record, is_replaying, state_bytes: 0 });
@@ -89,33 +93,37 @@ impl UserMachine {
     /// Fails a signed machine whose state has no fixed order. This includes the fields of a version that is not active yet.
     fn reject_hash_tables(&self) {
         if self.is_signed {
-            self.inspect("saving the state", |state| state.save_deterministic(state.version()));
+            self.inspect_state("saving the state", |state| state.save_deterministic(state.version()));
         }
     }
 
     /// Saves the state before the first entry, for [`Self::reset`]. Returns `None` after a failure.
     #[must_use]
     pub fn initial_state(&self) -> Option<(u32, Vec<u8>)> {
-        self.inspect("saving the initial state", |state| Ok((state.version(), self.save_as(state, state.version())?)))
+        self.inspect_state("saving the initial state", |state| {
+            let version = state.version();
+            let snapshot = self.save_in_version(state, version)?;
+            Ok((version, snapshot))
+        })
     }
 
     /// Returns to the [initial state](Self::initial_state) of the node's first run, before the whole log is replayed.
     /// A state in a file would otherwise receive each command twice.
-    pub fn reset(&mut self, version: u32, initial: &[u8]) {
-        let has_other_state = self.inspect("saving the initial state", |state| {
+    pub fn reset(&mut self, version: u32, initial_snapshot: &[u8]) {
+        let has_other_state = self.inspect_state("saving the initial state", |state| {
             // The log decides whether this binary can run, because the first one's version may never have been active.
-            Ok(state.check_version(version).is_ok() && state.save(version)? != initial)
+            Ok(state.check_version(version).is_ok() && state.save(version)? != initial_snapshot)
         });
         if has_other_state == Some(true) {
-            self.restore_state(version, initial, self.agreement.is_byzantine);
+            self.restore_state(version, initial_snapshot, self.agreement.is_byzantine);
         }
     }
 
-    /// Applies a control command that `from` has submitted. The caller has authenticated the sender.
-    pub fn apply_control(&mut self, index: LogIndex, log_time: WallTime, from: NodeId, control: &Control) {
+    /// Applies a control command that `sender` has submitted. The caller has authenticated the sender.
+    pub fn apply_control(&mut self, index: LogIndex, log_time: WallTime, sender: NodeId, control: &Control) {
         self.agreement.index = index;
         self.advance(log_time);
-        self.agreement.on_control(from, control);
+        self.agreement.on_control(sender, control);
         // A membership change activates nothing by itself, because a removed old binary may have to complete it.
         if matches!(control, Control::Announce(_))
             && let Some(version) = self.agreement.due_version()
@@ -139,6 +147,7 @@ impl UserMachine {
             Some(Verdict::Unconfirmable(index)) => return self.fail_diverged("its own before the restart", index),
             None => {}
         }
+
         if self.agreement.check.is_none()
             && let Some(scope) = self.agreement.requested.take()
         {
@@ -166,13 +175,15 @@ impl UserMachine {
 
     fn activate(&mut self, context: Context) {
         let old_version = self.agreement.version;
-        let result = self.modify(format_args!("activating version {}", context.version), |state| match old_version {
-            Some(from) => state.activate(from, &context),
-            None => state.check_version(context.version),
-        });
+        let result =
+            self.modify_state(format_args!("activating version {}", context.version), |state| match old_version {
+                Some(old_version) => state.activate(old_version, &context),
+                None => state.check_version(context.version),
+            });
         if result.is_none() {
             return;
         }
+
         self.agreement.version = Some(context.version);
         self.on_state_changed();
         if old_version.is_some() {
@@ -199,15 +210,16 @@ impl UserMachine {
                 self.reject_hash_tables();
             }
             if is_byzantine {
-                hashes.common = combine(hashes.common, fingerprint.total());
+                hashes.common = combine_hashes(hashes.common, fingerprint.combined_hash());
             } else {
                 hashes.fields = fingerprint.fields;
             }
         }
+
         if is_byzantine && scope == Scope::Format {
             let snapshot = self.save();
             self.agreement.state_bytes = snapshot.len() as u64;
-            hashes.common = combine(hashes.common, hash_unordered(&snapshot));
+            hashes.common = combine_hashes(hashes.common, hash_unordered(&snapshot));
         }
         hashes
     }
@@ -224,10 +236,10 @@ impl UserMachine {
 
     /// The results that no closed check covers.
     fn latest_results(&mut self, includes_state: bool) -> Hashes {
-        let open_check_hash = self.agreement.check.as_ref().map_or(0, |check| check.own.common);
+        let open_check_hash = self.agreement.check.as_ref().map_or(0, |check| check.local_hashes.common);
         let fingerprint = if includes_state { self.measure_state() } else { None };
         Hashes {
-            common: combine(open_check_hash, self.agreement.history),
+            common: combine_hashes(open_check_hash, self.agreement.history),
             fields: fingerprint.map(|fingerprint| fingerprint.fields).unwrap_or_default(),
         }
     }
@@ -238,6 +250,7 @@ impl UserMachine {
         if !supervision.is_replaying {
             return;
         }
+
         let applied_index = self.agreement.index;
         let Some((index, recorded_hashes)) = supervision.record.results.take_if(|(index, _)| *index <= applied_index)
         else {
@@ -262,11 +275,12 @@ impl UserMachine {
         if self.failure().is_some() {
             return;
         }
-        if self.agreement.disputed().is_some() {
+        if self.agreement.disputed_index().is_some() {
             self.withdraw_record();
         } else if self.has_unrecorded_results {
             self.update_record();
         }
+
         if let Some(supervision) = &mut self.supervision
             && self.has_unpublished_changes
         {

@@ -23,7 +23,7 @@ use crate::machine::RawStateMachine as _;
 use crate::machine::session::Sessions;
 use crate::machine::typed::{Database, DiskResult, ExportFn, SnapshotError};
 
-const REMEDY: &str = "put this node's own database back, or replace the node through `change_voters`";
+const WRONG_DATABASE_REMEDY: &str = "put this node's own database back, or replace the node through `change_voters`";
 
 /// Two keys suffice to show that the application stores positions, and keeps those with other keys.
 const KEYS_TO_VERIFY: u8 = 2;
@@ -64,7 +64,7 @@ pub struct PinnedState {
     /// A full position.
     header: Vec<u8>,
     /// `None` until a version is active, because the database is empty until then.
-    data: Option<ExportFn>,
+    export_data: Option<ExportFn>,
 }
 
 impl DiskMachine {
@@ -72,14 +72,14 @@ impl DiskMachine {
     #[must_use]
     pub fn open(machine: UserMachine, dir: &Path, imports: Box<dyn Imports>) -> Self {
         let mut disk_machine = Self {
-            sessions: Sessions::of(machine),
+            sessions: Sessions::new(machine),
             imports,
             applied: AppliedEntry::default(),
             is_in_transaction: false,
             positions: PositionWriter::default(),
             verified_keys: 0,
         };
-        disk_machine.call_mut("opening", |database| database.open(dir));
+        disk_machine.with_database_mut("opening", |database| database.open(dir));
         disk_machine
     }
 
@@ -96,39 +96,41 @@ impl DiskMachine {
             && let Some(mut export) = self.open_import(marker)?
         {
             // The interrupted installation may have left the positions unreadable.
-            let values = self.call("reading the positions", |database| Ok(database.positions().unwrap_or_default()))?;
-            if let Some(stored) = StoredState::decode(&values) {
+            let position_values =
+                self.with_database("reading the positions", |database| Ok(database.positions().unwrap_or_default()))?;
+            if let Some(stored) = StoredState::decode(&position_values) {
                 self.check_cluster(&stored)?;
             }
             return self.install_from(marker, &mut export);
         }
 
         let compacted_index = marker.map_or(LogIndex::ZERO, |marker| marker.index);
-        let values = self.stored_positions()?;
-        if values.is_empty() && marker.is_some() {
-            return self
-                .reject(format_args!("is missing or empty, but the log is compacted to index {compacted_index}"));
+        let position_values = self.stored_positions()?;
+        if position_values.is_empty() && marker.is_some() {
+            return self.reject_database(format_args!(
+                "is missing or empty, but the log is compacted to index {compacted_index}"
+            ));
         }
-        if values.is_empty() {
+        if position_values.is_empty() {
             return self.check_unused();
         }
-        let Some(stored) = StoredState::decode(&values) else {
-            return self.reject(format_args!("has a corrupt or incomplete position"));
+        let Some(stored) = StoredState::decode(&position_values) else {
+            return self.reject_database(format_args!("has a corrupt or incomplete position"));
         };
         self.check_cluster(&stored)?;
 
         let index = stored.applied.index;
         if index < compacted_index {
-            return self.reject(format_args!(
+            return self.reject_database(format_args!(
                 "is at index {index}, but the log is compacted to index {compacted_index}, so it is an old copy, \
                  its `sync` is not durable, or the log was repaired from a peer"
             ));
         }
         if index > last_index {
-            return self.reject(format_args!("is at index {index}, but the log ends at index {last_index}"));
+            return self.reject_database(format_args!("is at index {index}, but the log ends at index {last_index}"));
         }
 
-        self.positions = PositionWriter::after(&values);
+        self.positions = PositionWriter::superseding(&position_values);
         self.load_stored_state(stored)?;
         if let Some(marker) = marker {
             self.check_history(AppliedEntry { index: marker.index, log_time: marker.log_time })?;
@@ -147,12 +149,12 @@ impl DiskMachine {
     #[must_use]
     pub fn pin(&self) -> Option<PinnedState> {
         let version = self.sessions.machine().version();
-        let data = self.call("pinning a snapshot", |database| match version {
+        let export_data = self.with_database("pinning a snapshot", |database| match version {
             Some(version) => database.pin(version).map(Some),
             None => Ok(None),
         })?;
-        let header = PositionWriter::default().write(self.applied, &self.sessions).value;
-        Some(PinnedState { applied: self.applied, header, data })
+        let header = PositionWriter::default().next_position(self.applied, &self.sessions).value;
+        Some(PinnedState { applied: self.applied, header, export_data })
     }
 
     /// Applies an entry, unless the database had it at startup. No client waits for the result of such an entry.
@@ -162,7 +164,7 @@ impl DiskMachine {
             self.check_history(applied);
             return None;
         }
-        self.begin()?;
+        self.begin_transaction()?;
         self.applied = applied;
         self.sessions.apply_entry(entry)
     }
@@ -172,11 +174,13 @@ impl DiskMachine {
         if !self.is_in_transaction {
             return Some(());
         }
+
         self.is_in_transaction = false;
         self.check_replay()?;
-        let position = self.positions.write(self.applied, &self.sessions);
+        let position = self.positions.next_position(self.applied, &self.sessions);
         let key = position.key;
-        self.call_mut("committing a batch", |database| database.commit(position))?;
+        self.with_database_mut("committing a batch", |database| database.commit(position))?;
+
         if key == self.verified_keys && key < KEYS_TO_VERIFY {
             self.verified_keys += 1;
             self.verify_positions()?;
@@ -188,8 +192,8 @@ impl DiskMachine {
     /// Makes the applied entries durable, so that neither the log nor an export is needed for them.
     pub(crate) fn sync(&self) -> Option<()> {
         self.verify_positions()?;
-        self.call("syncing", |database| database.sync())?;
-        self.call("deleting a received snapshot", |_| Ok(self.imports.remove_through(self.applied.index)?))
+        self.with_database("syncing", |database| database.sync())?;
+        self.with_database("deleting a received snapshot", |_| Ok(self.imports.remove_through(self.applied.index)?))
     }
 
     /// Brings the database to `marker`, unless it is there already.
@@ -197,24 +201,26 @@ impl DiskMachine {
         match self.open_import(marker)? {
             Some(mut export) => self.install_from(marker, &mut export),
             None if marker.index <= self.applied.index => Some(()),
-            None => self.reject(format_args!("needs the snapshot at index {}, whose file is missing", marker.index)),
+            None => self
+                .reject_database(format_args!("needs the snapshot at index {}, whose file is missing", marker.index)),
         }
     }
 
     fn install_from(&mut self, marker: &SnapshotMeta, export: &mut dyn BufRead) -> Option<()> {
-        let mut stored = self.call("reading a snapshot", |_| read_header(export))?;
+        let mut stored = self.with_database("reading a snapshot", |_| read_header(export))?;
         if let Some(version) = stored.agreement.version {
-            self.sessions.machine().inspect("checking its version", |state| state.check_version(version))?;
-            self.call_mut("installing a snapshot", |database| {
+            self.sessions.machine().inspect_state("checking its version", |state| state.check_version(version))?;
+            self.with_database_mut("installing a snapshot", |database| {
                 database.install(version, export)?;
                 if export.fill_buf()?.is_empty() { Ok(()) } else { Err("`install` has not read all its input".into()) }
             })?;
         }
+
         // The database may now have its own old positions, the exporter's, or none.
-        self.positions = PositionWriter::after(&self.stored_positions()?);
+        self.positions = PositionWriter::superseding(&self.stored_positions()?);
         stored.applied = AppliedEntry { index: marker.index, log_time: marker.log_time };
         self.load_stored_state(stored)?;
-        self.begin()?;
+        self.begin_transaction()?;
         self.commit()?;
         self.sync()?;
         self.sessions.machine_mut().notify(StateChange::Restored);
@@ -227,26 +233,26 @@ impl DiskMachine {
         self.sessions.machine_mut().restore_agreement(stored.agreement).ok()
     }
 
-    fn begin(&mut self) -> Option<()> {
+    fn begin_transaction(&mut self) -> Option<()> {
         if !self.is_in_transaction {
-            self.call_mut("beginning a batch", |database| database.begin())?;
+            self.with_database_mut("beginning a batch", |database| database.begin())?;
             self.is_in_transaction = true;
         }
         Some(())
     }
 
     fn open_import(&self, marker: &SnapshotMeta) -> Option<Option<Box<dyn BufRead>>> {
-        self.call("reading a snapshot", |_| Ok(self.imports.open(marker)?))
+        self.with_database("reading a snapshot", |_| Ok(self.imports.open(marker)?))
     }
 
     fn stored_positions(&self) -> Option<Vec<Vec<u8>>> {
-        self.call("reading the positions", |database| database.positions())
+        self.with_database("reading the positions", |database| database.positions())
     }
 
     /// Checks that a restart would find the applied entry, while the log can still make up for a mistake.
     fn verify_positions(&self) -> Option<()> {
-        let values = self.stored_positions()?;
-        if StoredState::decode(&values).is_some_and(|stored| stored.applied == self.applied) {
+        let position_values = self.stored_positions()?;
+        if StoredState::decode(&position_values).is_some_and(|stored| stored.applied == self.applied) {
             return Some(());
         }
         self.fail(
@@ -266,7 +272,7 @@ impl DiskMachine {
     }
 
     fn check_unused(&self) -> Option<()> {
-        if self.stored_positions()?.is_empty() && self.call("opening", |database| database.is_empty())? {
+        if self.stored_positions()?.is_empty() && self.with_database("opening", |database| database.is_empty())? {
             return Some(());
         }
         self.fail("the database has data that did not come from this node's log; start with an empty database")
@@ -276,21 +282,22 @@ impl DiskMachine {
         let expected_cluster = self.sessions.machine().agreement.cluster;
         let stored_cluster = stored.agreement.cluster;
         if stored_cluster != expected_cluster {
-            return self
-                .reject(format_args!("belongs to cluster {stored_cluster:016x}, not to {expected_cluster:016x}"));
+            return self.reject_database(format_args!(
+                "belongs to cluster {stored_cluster:016x}, not to {expected_cluster:016x}"
+            ));
         }
         Some(())
     }
 
     fn check_history(&self, log_entry: AppliedEntry) -> Option<()> {
         if log_entry.index == self.applied.index && log_entry != self.applied {
-            return self.reject(format_args!("has another entry at index {} than the log", log_entry.index));
+            return self.reject_database(format_args!("has another entry at index {} than the log", log_entry.index));
         }
         Some(())
     }
 
-    fn reject(&self, problem: fmt::Arguments<'_>) -> Option<()> {
-        self.fail(&format!("the database {problem}; {REMEDY}"))
+    fn reject_database(&self, problem: fmt::Arguments<'_>) -> Option<()> {
+        self.fail(&format!("the database {problem}; {WRONG_DATABASE_REMEDY}"))
     }
 
     fn fail(&self, reason: &str) -> Option<()> {
@@ -299,22 +306,22 @@ impl DiskMachine {
     }
 
     /// Calls the database, and records an error or a panic as the machine's failure. `action` describes the call.
-    fn call<T>(&self, action: &str, call: impl FnOnce(&dyn Database) -> DiskResult<T>) -> Option<T> {
-        self.sessions.machine().inspect(action, |state| {
-            call(state.database().ok_or(IN_MEMORY)?).map_err(|error| database_failed(action, &error))
+    fn with_database<T>(&self, action: &str, call: impl FnOnce(&dyn Database) -> DiskResult<T>) -> Option<T> {
+        self.sessions.machine().inspect_state(action, |state| {
+            call(state.database().ok_or(NOT_ON_DISK_ERROR)?).map_err(|error| describe_database_error(action, &error))
         })
     }
 
-    fn call_mut(&mut self, action: &str, call: impl FnOnce(&mut dyn Database) -> DiskResult) -> Option<()> {
+    fn with_database_mut(&mut self, action: &str, call: impl FnOnce(&mut dyn Database) -> DiskResult) -> Option<()> {
         let UserMachine { state, failure, .. } = self.sessions.machine_mut();
         run_guarded(failure, format_args!("{action}"), || {
-            let database = state.as_mut().and_then(|state| state.database_mut()).ok_or(IN_MEMORY)?;
-            call(database).map_err(|error| database_failed(action, &error))
+            let database = state.as_mut().and_then(|state| state.database_mut()).ok_or(NOT_ON_DISK_ERROR)?;
+            call(database).map_err(|error| describe_database_error(action, &error))
         })
     }
 }
 
-const IN_MEMORY: &str = "the state machine is not an `OnDisk`";
+const NOT_ON_DISK_ERROR: &str = "the state machine is not an `OnDisk`";
 
 impl PinnedState {
     /// Writes the export, in time proportional to the state.
@@ -325,14 +332,17 @@ impl PinnedState {
         let write = || -> DiskResult {
             out.write_all(&(self.header.len() as u64).to_le_bytes())?;
             out.write_all(&self.header)?;
-            if let Some(data) = self.data {
-                data(out)?;
+            if let Some(export_data) = self.export_data {
+                export_data(out)?;
             }
             Ok(out.flush()?)
         };
+
         let action = "exporting a snapshot";
         let failure = OnceLock::new();
-        run_guarded(&failure, format_args!("{action}"), || write().map_err(|error| database_failed(action, &error)));
+        run_guarded(&failure, format_args!("{action}"), || {
+            write().map_err(|error| describe_database_error(action, &error))
+        });
         match failure.into_inner() {
             Some(reason) => Err(reason),
             None => Ok(()),
@@ -341,13 +351,13 @@ impl PinnedState {
 }
 
 fn read_header(export: &mut dyn BufRead) -> DiskResult<StoredState> {
-    let mut length = [0; 8];
-    export.read_exact(&mut length)?;
+    let mut length_bytes = [0; size_of::<u64>()];
+    export.read_exact(&mut length_bytes)?;
     let mut header = Vec::new();
-    export.take(u64::from_le_bytes(length)).read_to_end(&mut header)?;
+    export.take(u64::from_le_bytes(length_bytes)).read_to_end(&mut header)?;
     Ok(StoredState::decode(&[header]).ok_or("its header is corrupt")?)
 }
 
-pub(super) fn database_failed(action: &str, error: &SnapshotError) -> String {
+pub(super) fn describe_database_error(action: &str, error: &SnapshotError) -> String {
     format!("the database failed while {action}: {error}; the log is intact, so remove the cause and restart")
 }

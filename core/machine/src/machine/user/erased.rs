@@ -5,8 +5,8 @@ use core::any::Any;
 use bytes::Bytes;
 use quorumscope_base::types::WallTime;
 
-use super::disk::database_failed;
-use super::payload::{OutputError, encode_result, previous_for};
+use super::disk::describe_database_error;
+use super::payload::{OutputError, encode_result, previous_formats_for};
 use crate::machine::encoding::{self, EncodingError};
 use crate::machine::fingerprint::Fingerprint;
 use crate::machine::typed::{Context, Database, SnapshotError, Snapshotter, StateMachine};
@@ -22,8 +22,8 @@ pub(super) trait DynStateMachine: Any + Send {
     fn name(&self) -> &'static str;
     fn version(&self) -> u32;
     fn check_version(&self, version: u32) -> Result<(), String>;
-    /// Upgrades the state from version `from` to `context.version`.
-    fn activate(&mut self, from: u32, context: &Context) -> Result<(), String>;
+    /// Upgrades the state from version `old_version` to `context.version`.
+    fn activate(&mut self, old_version: u32, context: &Context) -> Result<(), String>;
     fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String>;
     fn save(&self, version: u32) -> Result<Vec<u8>, String>;
     fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String>;
@@ -50,14 +50,14 @@ impl<S: StateMachine> DynStateMachine for S {
         if S::previous().is_some_and(|previous| previous.version >= S::VERSION) {
             return Err("`StateMachine::VERSION` must be higher than the previous version's; raise it".into());
         }
-        previous_for::<S>(version).map(drop)
+        previous_formats_for::<S>(version).map(drop)
     }
 
-    fn activate(&mut self, from: u32, context: &Context) -> Result<(), String> {
+    fn activate(&mut self, old_version: u32, context: &Context) -> Result<(), String> {
         self.check_version(context.version)?;
-        let Some(previous) = previous_for::<S>(from)? else { return Ok(()) };
+        let Some(previous) = previous_formats_for::<S>(old_version)? else { return Ok(()) };
         if let Some(database) = self.as_database_mut() {
-            database.migrate(context).map_err(|error| database_failed("migrating its data", &error))?;
+            database.migrate(context).map_err(|error| describe_database_error("migrating its data", &error))?;
         }
         previous.activate(self, context).map_err(|error| {
             format!("version {} cannot be activated: {error}; correct `StateMachine::previous` and restart", S::VERSION)
@@ -65,10 +65,10 @@ impl<S: StateMachine> DynStateMachine for S {
     }
 
     fn apply(&mut self, command: &[u8], context: &Context, is_signed: bool) -> Result<Execution, String> {
-        let previous = previous_for::<S>(context.version)?;
+        let previous = previous_formats_for::<S>(context.version)?;
         // Old and new binaries must skip the same commands.
         if let Some(previous) = &previous
-            && let Err(error) = (previous.commands.validate)(command)
+            && let Err(error) = (previous.commands.validate_command)(command)
         {
             return Ok(Execution::Undecodable(error));
         }
@@ -76,24 +76,25 @@ impl<S: StateMachine> DynStateMachine for S {
             Ok(command) => command,
             Err(error) => return Ok(Execution::Undecodable(error)),
         };
+
         let output = self
             .try_apply(command, context)
-            .map_err(|error| database_failed(&format!("applying entry {}", context.index), &error))?;
-        let (result, output_hash) =
-            encode_result(&output, previous.as_ref(), is_signed).map_err(|error| output_failed(error, context))?;
+            .map_err(|error| describe_database_error(&format!("applying entry {}", context.index), &error))?;
+        let (result, output_hash) = encode_result(&output, previous.as_ref(), is_signed)
+            .map_err(|error| describe_output_error(error, context))?;
         Ok(Execution::Applied { result, output_hash })
     }
 
     fn save(&self, version: u32) -> Result<Vec<u8>, String> {
-        in_version(self, version, |state| state.save())?.map_err(|error| save_failed(&error))
+        read_in_version(self, version, |state| state.save())?.map_err(|error| describe_save_error(&error))
     }
 
     fn save_deterministic(&self, version: u32) -> Result<Option<Vec<u8>>, String> {
-        in_version(self, version, |state| state.save_deterministic())?.map_err(|error| save_failed(&error))
+        read_in_version(self, version, |state| state.save_deterministic())?.map_err(|error| describe_save_error(&error))
     }
 
     fn restore(&mut self, version: u32, snapshot: &[u8]) -> Result<(), String> {
-        let result = match previous_for::<S>(version)? {
+        let result = match previous_formats_for::<S>(version)? {
             Some(previous) => previous.restore(self, snapshot),
             None => Snapshotter::restore(self, snapshot),
         };
@@ -101,7 +102,7 @@ impl<S: StateMachine> DynStateMachine for S {
     }
 
     fn fingerprint(&self, version: u32) -> Result<Option<Fingerprint>, String> {
-        in_version(self, version, |state| state.fingerprint())
+        read_in_version(self, version, |state| state.fingerprint())
     }
 
     fn freeze(&self) -> Option<Box<dyn DynStateMachine>> {
@@ -122,9 +123,10 @@ impl<S: StateMachine> DynStateMachine for S {
 
     /// The results never leave the node, so they have the format of `S`.
     fn expire(&mut self, context: &Context) -> Vec<Bytes> {
+        let is_signed = false;
         let mut results = Vec::new();
         for output in &self.on_expiry(context) {
-            if let Ok((result, _)) = encode_result::<S>(output, None, false) {
+            if let Ok((result, _output_hash)) = encode_result::<S>(output, None, is_signed) {
                 results.push(result);
             }
         }
@@ -132,7 +134,7 @@ impl<S: StateMachine> DynStateMachine for S {
     }
 }
 
-fn output_failed(error: OutputError, context: &Context) -> String {
+fn describe_output_error(error: OutputError, context: &Context) -> String {
     let Context { index, version, .. } = context;
     match error {
         OutputError::Unordered(error) => format!(
@@ -145,14 +147,14 @@ fn output_failed(error: OutputError, context: &Context) -> String {
     }
 }
 
-fn save_failed(error: &SnapshotError) -> String {
+fn describe_save_error(error: &SnapshotError) -> String {
     format!("the state cannot be saved: {error}; correct its serialization and restart")
 }
 
 /// Calls `read` with the state as `version` represents it.
-fn in_version<S: StateMachine, T>(state: &S, version: u32, read: fn(&dyn Snapshotter) -> T) -> Result<T, String> {
-    let Some(previous) = previous_for::<S>(version)? else { return Ok(read(state)) };
-    previous.with_old(state, read).map_err(|error| {
+fn read_in_version<S: StateMachine, T>(state: &S, version: u32, read: fn(&dyn Snapshotter) -> T) -> Result<T, String> {
+    let Some(previous) = previous_formats_for::<S>(version)? else { return Ok(read(state)) };
+    previous.with_old_state(state, read).map_err(|error| {
         format!(
             "the state cannot be saved: {error}; check `Context::version` in `apply`, or use `Previous::converting`"
         )

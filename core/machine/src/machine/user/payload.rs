@@ -1,21 +1,21 @@
 //! The bytes of an application's commands and results, and the checks before a command enters the log.
 //!
-//! A payload is [`MARK`], a label, the version for which the command was encoded, and the command. A payload without a
-//! version holds a [`Control`] command.
+//! A payload is [`COMMAND_PREFIX`], a label, the version for which the command was encoded, and the command. A payload
+//! without a version holds a [`Control`] command.
 
 use bytes::Bytes;
 use serde::Deserialize;
 
 use super::agreement::{Agreement, Control};
 use crate::machine::encoding::{self, EncodingError};
-use crate::machine::fingerprint::hash_of;
+use crate::machine::fingerprint::hash_value;
 use crate::machine::typed::{Previous, StateMachine};
 
 /// The first byte of every encoded command, which distinguishes it from commands of the built-in state machines.
-pub const MARK: u8 = 0x55;
+pub const COMMAND_PREFIX: u8 = 0x55;
 
 /// The first byte of the result of an applied command, with and without an output. A skipped command's result is empty.
-const OUTPUT: u8 = 0;
+const ENCODED_OUTPUT: u8 = 0;
 const UNENCODABLE_OUTPUT: u8 = 1;
 const OVERSIZED_OUTPUT: u8 = 2;
 
@@ -39,7 +39,7 @@ pub enum AdmissionError {
 /// # Errors
 /// Fails if the command cannot be encoded, or does not decode to the same value.
 pub fn encode_command<S: StateMachine>(command: &S::Command, label: &str) -> Result<Bytes, EncodingError> {
-    frame(label, S::VERSION, &encoding::encode_command(command)?)
+    prepend_header(label, S::VERSION, &encoding::encode_command(command)?)
 }
 
 /// Like [`encode_command`], for a cluster in which `version` is active.
@@ -51,19 +51,21 @@ pub fn encode_command_for<S: StateMachine>(
     label: &str,
     version: u32,
 ) -> Result<Bytes, AdmissionError> {
-    let Some(previous) = previous_for::<S>(version).map_err(AdmissionError::NeedsUpgrade)? else {
+    let Some(previous) = previous_formats_for::<S>(version).map_err(AdmissionError::NeedsUpgrade)? else {
         return Ok(encode_command::<S>(command, label)?);
     };
-    let too_new = |reason: &dyn core::fmt::Display| {
+    let needs_upgrade_error = |reason: &dyn core::fmt::Display| {
         AdmissionError::NeedsUpgrade(format!("version {version} is active, and cannot express it: {reason}"))
     };
+
+    // Convert the command to the old format and back, and check that nothing is lost.
     let new_bytes = encoding::encode_command(command)?;
-    let old_bytes = (previous.commands.command)(&new_bytes).map_err(|error| too_new(&error))?;
+    let old_bytes = (previous.commands.convert_command)(&new_bytes).map_err(|error| needs_upgrade_error(&error))?;
     let converted_command: S::Command = encoding::decode_command(&old_bytes)?;
-    if let Some(path) = encoding::difference(command, &converted_command)? {
-        return Err(too_new(&format_args!("it would lose {path}")));
+    if let Some(path) = encoding::differing_path(command, &converted_command)? {
+        return Err(needs_upgrade_error(&format_args!("it would lose {path}")));
     }
-    Ok(frame(label, version, &old_bytes)?)
+    Ok(prepend_header(label, version, &old_bytes)?)
 }
 
 /// Converts the output of [`encode_command`] to the active version.
@@ -81,7 +83,7 @@ pub fn admit<S: StateMachine>(agreement: &Agreement, encoded: &[u8]) -> Result<B
 /// # Errors
 /// Fails if the bytes are not a command of this version of the state machine.
 pub fn decode_command<S: StateMachine>(bytes: &[u8]) -> Result<S::Command, EncodingError> {
-    match unframe(bytes) {
+    match split_header(bytes) {
         Some((Header { version: Some(_), .. }, command)) => encoding::decode_command(command),
         Some((Header { version: None, .. }, _)) | None => Err(EncodingError::new("it is not an application's command")),
     }
@@ -90,7 +92,7 @@ pub fn decode_command<S: StateMachine>(bytes: &[u8]) -> Result<S::Command, Encod
 /// Splits an encoded command into its label and the application's bytes. Returns `None` for any other payload.
 #[must_use]
 pub fn split_command(bytes: &[u8]) -> Option<(&str, &[u8])> {
-    unframe(bytes).map(|(header, command)| (header.label, command))
+    split_header(bytes).map(|(header, command)| (header.label, command))
 }
 
 /// Decodes the result of a command. Returns `None` if the command was skipped, because it is not one of the active
@@ -98,7 +100,7 @@ pub fn split_command(bytes: &[u8]) -> Option<(&str, &[u8])> {
 #[must_use]
 pub fn decode_output<S: StateMachine>(result: &[u8]) -> Option<Result<S::Output, EncodingError>> {
     match result.split_first()? {
-        (&OUTPUT, output) => Some(encoding::decode(output)),
+        (&ENCODED_OUTPUT, output) => Some(encoding::decode(output)),
         (&OVERSIZED_OUTPUT, _) => Some(Err(EncodingError::new("it is over 4 MiB; use a read for large results"))),
         _ => Some(Err(EncodingError::new("it does not survive encoding; `encoding::encode_checked` gives the reason"))),
     }
@@ -113,24 +115,26 @@ impl Control {
             Self::Check { .. } => "request check",
             Self::Report { .. } => "report hash",
         };
-        postcard::to_allocvec(&(MARK, label, None::<u32>, self)).expect("numbers and maps always encode").into()
+        postcard::to_allocvec(&(COMMAND_PREFIX, label, None::<u32>, self))
+            .expect("numbers and maps always encode")
+            .into()
     }
 
     /// Whether a payload has the header of a control command.
     #[must_use]
     pub fn has_header(bytes: &[u8]) -> bool {
-        matches!(unframe(bytes), Some((Header { version: None, .. }, _)))
+        matches!(split_header(bytes), Some((Header { version: None, .. }, _)))
     }
 
     /// Decodes the output of [`Self::encode`]. Returns `None` for any other payload.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (Header { version: None, .. }, control) = unframe(bytes)? else { return None };
+        let (Header { version: None, .. }, control) = split_header(bytes)? else { return None };
         postcard::from_bytes(control).ok()
     }
 }
 
-/// The part of a payload between [`MARK`] and the command.
+/// The part of a payload between [`COMMAND_PREFIX`] and the command.
 #[derive(Deserialize)]
 pub(super) struct Header<'a> {
     label: &'a str,
@@ -138,13 +142,13 @@ pub(super) struct Header<'a> {
     pub(super) version: Option<u32>,
 }
 
-fn frame(label: &str, version: u32, command: &[u8]) -> Result<Bytes, EncodingError> {
-    let header = postcard::to_allocvec(&(MARK, label, Some(version))).map_err(EncodingError::new)?;
+fn prepend_header(label: &str, version: u32, command: &[u8]) -> Result<Bytes, EncodingError> {
+    let header = postcard::to_allocvec(&(COMMAND_PREFIX, label, Some(version))).map_err(EncodingError::new)?;
     Ok([&header, command].concat().into())
 }
 
-pub(super) fn unframe(bytes: &[u8]) -> Option<(Header<'_>, &[u8])> {
-    postcard::take_from_bytes(bytes.strip_prefix(&[MARK])?).ok()
+pub(super) fn split_header(bytes: &[u8]) -> Option<(Header<'_>, &[u8])> {
+    postcard::take_from_bytes(bytes.strip_prefix(&[COMMAND_PREFIX])?).ok()
 }
 
 /// An output that would make the replicas differ.
@@ -172,21 +176,23 @@ pub(super) fn encode_result<S: StateMachine>(
         }
         Err(_) => return Ok((Bytes::from_static(&[UNENCODABLE_OUTPUT]), 0)),
     };
+
     let (bytes, hash) = match previous {
-        Some(previous) => (previous.commands.output)(&bytes).map_err(OutputError::TooNew)?,
-        None => (bytes, hash_of(output)),
+        Some(previous) => (previous.commands.convert_output)(&bytes).map_err(OutputError::TooNew)?,
+        None => (bytes, hash_value(output)),
     };
     if bytes.len() >= MAX_OUTPUT_BYTES {
         return Ok((Bytes::from_static(&[OVERSIZED_OUTPUT]), hash));
     }
-    Ok(([&[OUTPUT], &bytes[..]].concat().into(), hash))
+    Ok(([&[ENCODED_OUTPUT], &bytes[..]].concat().into(), hash))
 }
 
 /// Returns the formats of `version`, or `None` if it is that of `S`. The error explains why `S` cannot run it.
-pub(super) fn previous_for<S: StateMachine>(version: u32) -> Result<Option<Previous<S>>, String> {
+pub(super) fn previous_formats_for<S: StateMachine>(version: u32) -> Result<Option<Previous<S>>, String> {
     if version == S::VERSION {
         return Ok(None);
     }
+
     let previous = S::previous();
     let remedy = if version > S::VERSION {
         format!("an active version cannot be rolled back, so run version {version}")

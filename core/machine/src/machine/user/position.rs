@@ -100,15 +100,16 @@ pub(super) struct PositionWriter {
 
 impl PositionWriter {
     /// Creates a writer whose positions supersede `stored`.
-    pub(super) fn after(stored: &[Vec<u8>]) -> Self {
+    pub(super) fn superseding(stored: &[Vec<u8>]) -> Self {
         let sequences = stored.iter().filter_map(|value| PositionRecord::decode(value)).map(|record| record.sequence);
         Self { sequence: sequences.max().unwrap_or(0), ..Self::default() }
     }
 
-    pub(super) fn write(&mut self, applied: AppliedEntry, state: &Sessions<UserMachine>) -> Position {
+    pub(super) fn next_position(&mut self, applied: AppliedEntry, state: &Sessions<UserMachine>) -> Position {
         self.sequence += 1;
         if self.spare_bytes > 0 && self.key < u8::MAX {
-            let value = self.encode_record(applied, state, false);
+            let is_full = false;
+            let value = self.encode_record(applied, state, is_full);
             if value.len() <= self.spare_bytes {
                 self.spare_bytes -= value.len();
                 self.key += 1;
@@ -118,7 +119,8 @@ impl PositionWriter {
 
         // Start over with a full record.
         *self = Self { sequence: self.sequence, ..Self::default() };
-        let value = self.encode_record(applied, state, true);
+        let is_full = true;
+        let value = self.encode_record(applied, state, is_full);
         self.spare_bytes = value.len();
         Position { key: 0, value }
     }
@@ -163,25 +165,30 @@ mod tests {
     /// Three clients open, close, retry and acknowledge at random. A fourth leaves a large result unacknowledged.
     #[test]
     fn small_positions_restore_every_state() {
-        const ENTRIES: u64 = 600;
+        const ENTRY_COUNT: u64 = 600;
+        const LARGE_RESULT_BYTES: u64 = 20_000;
+
         let mut rng = Rng::new(1, 1);
-        let mut state = Sessions::of(UserMachine::new(Filler));
+        let mut state = Sessions::new(UserMachine::new(Filler));
         let mut writer = PositionWriter::default();
         let mut open_sessions = BTreeMap::new();
-        let mut stored = BTreeMap::new();
+        let mut stored_positions = BTreeMap::new();
         let mut written_bytes = 0;
-        for index in 1..=ENTRIES {
+
+        for index in 1..=ENTRY_COUNT {
+            // The first two entries create the large result.
             let client = ClientId(if index <= 2 { 9 } else { 1 + rng.below(3) });
             let payload = match open_sessions.get(&client) {
                 None => Payload::Open,
                 Some(_) if index > 2 && rng.below(10) == 0 => Payload::Close,
                 Some(session) => {
                     let acknowledged = RequestNumber(index.saturating_sub(10 + rng.below(20)));
-                    let output_bytes = if index == 2 { 20_000 } else { rng.below(9) };
+                    let output_bytes = if index == 2 { LARGE_RESULT_BYTES } else { rng.below(9) };
                     let command = encode_command::<Filler>(&output_bytes, "").unwrap();
                     Payload::Command { session: *session, acknowledged, command }
                 }
             };
+
             let applied = AppliedEntry { index: LogIndex(index), log_time: WallTime(index) };
             let number = RequestNumber(index + rng.below(index.min(8)));
             let response = state.apply(applied.index, applied.log_time, client, number, &payload.encode());
@@ -191,27 +198,33 @@ mod tests {
                 open_sessions.remove(&client);
             }
             if index % 100 == 0 {
-                state.machine_mut().agreement.announcements.insert(NodeId(index as _), Announcement::of::<Filler>());
+                let announcements = &mut state.machine_mut().agreement.announcements;
+                announcements.insert(NodeId(index as _), Announcement::for_machine::<Filler>());
             }
+
+            // A batch ends after about every second entry.
             if rng.below(2) == 0 {
                 continue;
             }
-            let position = writer.write(applied, &state);
+            let position = writer.next_position(applied, &state);
             written_bytes += position.value.len() as u64;
-            stored.insert(position.key, position.value);
+            stored_positions.insert(position.key, position.value);
 
-            let mut values: Vec<_> = stored.values().cloned().collect();
+            // The stored positions restore the state.
+            let mut values: Vec<_> = stored_positions.values().cloned().collect();
             let decoded = StoredState::decode(&values).unwrap();
             assert_eq!(decoded.applied, applied);
-            let mut restored = Sessions::of(UserMachine::new(Filler));
+            let mut restored = Sessions::new(UserMachine::new(Filler));
             restored.restore_changes(decoded.sessions);
             restored.machine_mut().restore_agreement(decoded.agreement).unwrap();
             assert!(restored.snapshot() == state.snapshot(), "the states differ at index {index}");
+
+            // A missing position is detected.
             if position.key == 2 {
                 values.remove(1);
                 assert!(StoredState::decode(&values).is_none());
             }
         }
-        assert!((20_000..200 * ENTRIES).contains(&written_bytes), "{written_bytes} bytes");
+        assert!((LARGE_RESULT_BYTES..200 * ENTRY_COUNT).contains(&written_bytes), "{written_bytes} bytes");
     }
 }

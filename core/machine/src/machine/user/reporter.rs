@@ -43,32 +43,40 @@ struct UncheckedChange {
 }
 
 impl Reporter {
-    /// Creates the reporter of a node that has started, and has then caught up by applying the entries to `applied`.
+    /// Creates the reporter of a node that has started, and has then caught up by applying the entries to
+    /// `applied_index`.
     #[must_use]
-    pub fn new(node: NodeId, announcement: Announcement, applied: LogIndex) -> Self {
-        Self { node, announcement, first_new_index: applied.next(), unchecked_outputs: None, unchecked_state: None }
+    pub fn new(node: NodeId, announcement: Announcement, applied_index: LogIndex) -> Self {
+        Self {
+            node,
+            announcement,
+            first_new_index: applied_index.next(),
+            unchecked_outputs: None,
+            unchecked_state: None,
+        }
     }
 
     /// Whether a quorum has confirmed the state with which the node started, and knows its version.
     #[must_use]
     pub fn has_started(&self, agreement: &Agreement) -> bool {
-        self.is_verified(agreement) && !self.must_announce(agreement)
+        self.is_start_state_confirmed(agreement) && !self.must_announce(agreement)
     }
 
-    /// Returns the next action. A snapshot at index `snapshot` waits for the confirmation of its state; 0 means none.
-    pub fn next_action(&mut self, agreement: &Agreement, snapshot: LogIndex, now: MonoTime) -> ReporterAction {
+    /// Returns the next action. A snapshot at index `snapshot_index` waits for the confirmation of its state; 0 means
+    /// none.
+    pub fn next_action(&mut self, agreement: &Agreement, snapshot_index: LogIndex, now: MonoTime) -> ReporterAction {
         // A binary that has diverged must not help to activate its version, which would prevent the rollback.
-        let is_upgrade = agreement.version.is_some_and(|active| active < self.announcement.version);
-        if self.must_announce(agreement) && (!is_upgrade || self.is_verified(agreement)) {
+        let is_upgrade = agreement.version.is_some_and(|active_version| active_version < self.announcement.version);
+        if self.must_announce(agreement) && (!is_upgrade || self.is_start_state_confirmed(agreement)) {
             return ReporterAction::Propose(Control::Announce(self.announcement.clone()));
         }
-        if !agreement.may_request(self.node) {
+        if !agreement.may_request_check(self.node) {
             return ReporterAction::Wait(None);
         }
 
         let urgent_checks = [
             (Scope::Format, self.first_new_index),
-            (Scope::State, snapshot.min(agreement.changed)),
+            (Scope::State, snapshot_index.min(agreement.changed)),
             (Scope::Outputs, agreement.skipped),
         ];
         for (scope, from) in urgent_checks {
@@ -79,7 +87,7 @@ impl Reporter {
 
         if let Some(check) = &agreement.check {
             let must_abstain = agreement.replay_mismatch.is_some();
-            let hashes = if must_abstain { None } else { Some(check.own.clone()) };
+            let hashes = if must_abstain { None } else { Some(check.local_hashes.clone()) };
             if agreement.is_voter(self.node) && check.reports.get(&self.node) != Some(&hashes) {
                 return ReporterAction::Propose(Control::Report { check: check.index, hashes });
             }
@@ -94,12 +102,12 @@ impl Reporter {
             (Scope::Outputs, &mut self.unchecked_outputs, CHECK_DELAY),
         ];
         let mut deadlines = Vec::new();
-        for (scope, unchecked, delay) in schedules {
-            unchecked.take_if(|change| agreement.has_check(scope, change.index));
+        for (scope, unchecked_change, delay) in schedules {
+            unchecked_change.take_if(|change| agreement.has_check(scope, change.index));
             if agreement.has_check(scope, agreement.changed) {
                 continue;
             }
-            let change = unchecked.get_or_insert(UncheckedChange { index: agreement.changed, noticed_at: now });
+            let change = unchecked_change.get_or_insert(UncheckedChange { index: agreement.changed, noticed_at: now });
             let deadline = change.noticed_at + delay;
             if deadline <= now {
                 return ReporterAction::Propose(Control::Check { scope, from: change.index });
@@ -109,7 +117,7 @@ impl Reporter {
         ReporterAction::Wait(deadlines.into_iter().min())
     }
 
-    fn is_verified(&self, agreement: &Agreement) -> bool {
+    fn is_start_state_confirmed(&self, agreement: &Agreement) -> bool {
         agreement.last_confirmed(Scope::Format) >= self.first_new_index
     }
 

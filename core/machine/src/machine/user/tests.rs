@@ -44,17 +44,20 @@ impl<const PARAMETER: bool> StateMachine for Leases<PARAMETER> {
     }
 }
 
-fn leases() -> UserMachine {
+fn empty_leases_machine() -> UserMachine {
     UserMachine::new(<Leases>::default())
 }
 
-fn grant(machine: &mut UserMachine, now: u64, name: &str) -> Option<usize> {
-    let command = encode_command::<Leases>(&Command::Grant(name.into(), 10), "").unwrap();
-    decode_output::<Leases>(&machine.apply(LogIndex(now), WallTime(now), &command)).map(Result::unwrap)
+const LEASE_TTL_US: u64 = 10;
+
+/// Grants a lease at `now`, and returns the number of leases.
+fn grant_lease(machine: &mut UserMachine, now: WallTime, name: &str) -> Option<usize> {
+    let command = encode_command::<Leases>(&Command::Grant(name.into(), LEASE_TTL_US), "").unwrap();
+    decode_output::<Leases>(&machine.apply(LogIndex(now.0), now, &command)).map(Result::unwrap)
 }
 
-/// A command with a variant that `Command` does not have.
-const NEWER_COMMAND: [u8; 6] = [super::MARK, 0, 1, 1, 0x61, b'X'];
+/// A command with a variant that `Command` does not have: an empty label, `Some` version 1, and the CBOR text "X".
+const NEWER_COMMAND: [u8; 6] = [super::COMMAND_PREFIX, 0, 1, 1, 0x61, b'X'];
 
 #[test]
 fn default_name_omits_path_and_parameters() {
@@ -63,10 +66,10 @@ fn default_name_omits_path_and_parameters() {
 
 #[test]
 fn command_never_observes_expired_data() {
-    let mut machine = leases();
-    assert_eq!(grant(&mut machine, 1, "a"), Some(1));
-    assert_eq!(grant(&mut machine, 5, "b"), Some(2));
-    assert_eq!(grant(&mut machine, 11, "c"), Some(2));
+    let mut machine = empty_leases_machine();
+    assert_eq!(grant_lease(&mut machine, WallTime(1), "a"), Some(1));
+    assert_eq!(grant_lease(&mut machine, WallTime(5), "b"), Some(2));
+    assert_eq!(grant_lease(&mut machine, WallTime(11), "c"), Some(2));
     assert_eq!(machine.next_expiry(), Some(WallTime(15)));
 }
 
@@ -80,7 +83,8 @@ fn data_that_expires_at_once_is_removed_and_reported() {
             EXPIRIES.fetch_add(1, Relaxed);
         }
     };
-    let mut machine = leases().with_observer(Box::new(count_expiries));
+
+    let mut machine = empty_leases_machine().with_observer(Box::new(count_expiries));
     machine.apply(LogIndex(1), WallTime(5), &encode_command::<Leases>(&Command::Grant("a".into(), 0), "").unwrap());
     assert_eq!(machine.state::<Leases>(), Some(&<Leases>::default()));
     assert_eq!(EXPIRIES.load(Relaxed), 1);
@@ -88,13 +92,14 @@ fn data_that_expires_at_once_is_removed_and_reported() {
 
 #[test]
 fn snapshot_restores_state_digest_and_expiry() {
-    let mut machine = leases();
-    grant(&mut machine, 1, "a");
+    let mut machine = empty_leases_machine();
+    grant_lease(&mut machine, WallTime(1), "a");
     let frozen = machine.freeze().unwrap();
     let state = machine.state::<Leases>().cloned();
-    grant(&mut machine, 2, "b");
-    let saved = Sessions::of(frozen);
-    let mut restored = Sessions::of(leases());
+    grant_lease(&mut machine, WallTime(2), "b");
+
+    let saved = Sessions::new(frozen);
+    let mut restored = Sessions::new(empty_leases_machine());
     restored.restore(&saved.snapshot()).unwrap();
     assert_eq!(restored.machine().state::<Leases>(), state.as_ref());
     assert_eq!(restored.digest(), saved.digest());
@@ -104,16 +109,16 @@ fn snapshot_restores_state_digest_and_expiry() {
 
 #[test]
 fn panic_fails_machine_and_hides_state() {
-    let mut machine = leases();
+    let mut machine = empty_leases_machine();
     machine.apply(LogIndex(7), WallTime(0), &encode_command::<Leases>(&Command::Panic, "").unwrap());
     assert!(machine.failure().unwrap().starts_with("the state machine panicked while applying entry 7: a bug;"));
-    assert_eq!(grant(&mut machine, 8, "a"), None);
+    assert_eq!(grant_lease(&mut machine, WallTime(8), "a"), None);
     assert_eq!(machine.state::<Leases>(), None);
 }
 
 #[test]
 fn unknown_command_fails_machine() {
-    let mut machine = leases();
+    let mut machine = empty_leases_machine();
     assert!(decode_output::<Leases>(&machine.apply(LogIndex(3), WallTime(0), &NEWER_COMMAND)).is_none());
     assert!(machine.failure().unwrap().starts_with("this version of Leases cannot decode the command in entry 3"));
 }
@@ -169,9 +174,10 @@ fn cheap_copy_is_serialized_later_and_only_once() {
     }
 
     let machine = UserMachine::new(Cheap);
-    let frozen = Sessions::of(machine.freeze().unwrap());
+    let frozen = Sessions::new(machine.freeze().unwrap());
     assert_eq!(SAVES.load(Relaxed), 0);
     assert_eq!(machine.failure(), None);
+
     drop(frozen.snapshot());
     assert_eq!(SAVES.load(Relaxed), 1);
     assert!(machine.failure().unwrap().contains("out of memory"), "the copy's failure must reach the live machine");

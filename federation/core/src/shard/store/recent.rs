@@ -75,10 +75,10 @@ impl Store {
 
     /// After a restore, raises the revision above any that the old cluster may have issued, and clears the history.
     /// `highest` is the highest revision of any group in the backup. For `floor`, see
-    /// [`restored`](quorumscope_core::machine::kv::restored).
+    /// [`snapshot_from_backup`](quorumscope_core::machine::kv::snapshot_from_backup).
     pub fn restart_revisions(&mut self, highest: u64, floor: u64) {
         self.revision = highest.max(self.revision).saturating_add(RESTORE_REVISION_GAP).max(floor);
-        self.recent.history = History::after(self.revision);
+        self.recent.history = History::starting_after(self.revision);
         self.recent.sources = BTreeMap::new();
     }
 
@@ -121,7 +121,7 @@ impl Store {
     pub(in crate::shard) fn sorted(&self, list: &ListRequest) -> impl Iterator<Item = (&str, Item)> {
         let index =
             self.recent.sorted.get_or_init(|| self.keys.keys().map(|(slot, key)| (key.clone(), *slot)).collect());
-        let start = match list.start() {
+        let start = match list.start_bound() {
             Bound::Excluded(key) => Bound::Excluded((key.to_owned(), Slot(u32::MAX))),
             other => other.map(|key| (key.to_owned(), Slot(0))),
         };

@@ -82,7 +82,7 @@ fn limit_parameter(head: &Parts) -> Result<u32, Problem> {
 
 fn describe<'a>(api: &ApiState, key: &'a str, item: &'a Item) -> Fields<'a> {
     let fields = Fields { revision: Some(item.revision), ..Fields::of(key) };
-    fields.with_value(&item.value, item.remaining(api.peers.log_time()))
+    fields.with_value(&item.value, item.remaining_ttl(api.peers.log_time()))
 }
 
 /// Parses a query parameter that contains a key or key prefix. As in form encoding, `+` decodes to a space.

@@ -262,7 +262,7 @@ async fn get<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Resp
         let revision = if item.revision == 0 { None } else { current };
         let response_fields = Fields { term: None, revision, ..served_at.fields() };
         let bytes = fields::encode(
-            &response_fields.with_value(&item.value, item.remaining(api.peers.log_time())),
+            &response_fields.with_value(&item.value, item.remaining_ttl(api.peers.log_time())),
             item.value.len(),
         );
         let charge = api.bodies.reserve(bytes.capacity())?;

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::machine::kv::{KeyValue, Update};
-use quorumscope_core::machine::session::{Sessions, signed_as};
+use quorumscope_core::machine::session::{Sessions, signed_request_id};
 use quorumscope_core::protocol::ReadConsistency::Index;
 use quorumscope_core::types::LogIndex;
 
@@ -132,7 +132,7 @@ async fn signed_entries_replay_without_keys() {
     let digests = cluster.daemons[0].as_ref().unwrap().node().local_read(|view| {
         let mut replayed = Sessions::<KeyValue>::default();
         for entry in (1..=view.applied.0).map(|index| view.log.get(LogIndex(index)).unwrap()) {
-            let (client, number) = signed_as(entry.payload).unwrap_or((entry.client, entry.number));
+            let (client, number) = signed_request_id(entry.payload).unwrap_or((entry.client, entry.number));
             replayed.apply_entry(EntryRef { client, number, ..entry });
         }
         (replayed.digest(), view.machine.recorded_digest())

@@ -8,7 +8,9 @@ use serde::de::{MapAccess, Visitor};
 use serde::ser::{SerializeMap as _, SerializeSeq as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{assert_fails, assert_round_trip, decode_lossless, encode, encode_checked, encode_deterministic, key};
+use super::{
+    arbitrary_key, assert_fails, assert_round_trip, decode_lossless, encode, encode_checked, encode_deterministic,
+};
 
 type Table = HashMap<String, Tree>;
 
@@ -43,8 +45,8 @@ enum Tree {
 struct LinkedMap(Vec<(String, Tree)>);
 
 impl Serialize for LinkedMap {
-    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        let mut map = out.serialize_map(Some(self.0.len()))?;
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(Some(self.0.len()))?;
         for (key, value) in &self.0 {
             map.serialize_entry(key, value)?;
         }
@@ -53,8 +55,8 @@ impl Serialize for LinkedMap {
 }
 
 impl<'de> Deserialize<'de> for LinkedMap {
-    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
-        input.deserialize_map(Self(Vec::new()))
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Self(Vec::new()))
     }
 }
 
@@ -76,46 +78,46 @@ impl<'de> Visitor<'de> for LinkedMap {
 struct Column<I>(I);
 
 impl<I: Iterator<Item: Serialize> + Clone> Serialize for Column<I> {
-    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        out.collect_seq(self.0.clone())
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.clone())
     }
 }
 
-fn write_columns<S: Serializer>(table: &Table, out: S) -> Result<S::Ok, S::Error> {
-    (Column(table.keys()), Column(table.values())).serialize(out)
+fn write_columns<S: Serializer>(table: &Table, serializer: S) -> Result<S::Ok, S::Error> {
+    (Column(table.keys()), Column(table.values())).serialize(serializer)
 }
 
-fn write_collected<S: Serializer>(table: &Table, out: S) -> Result<S::Ok, S::Error> {
-    (Vec::from_iter(table.keys()), Vec::from_iter(table.values())).serialize(out)
+fn write_collected<S: Serializer>(table: &Table, serializer: S) -> Result<S::Ok, S::Error> {
+    (Vec::from_iter(table.keys()), Vec::from_iter(table.values())).serialize(serializer)
 }
 
-fn write_rows<S: Serializer>(table: &Table, out: S) -> Result<S::Ok, S::Error> {
-    let mut rows = out.serialize_seq(None)?;
+fn write_rows<S: Serializer>(table: &Table, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut rows = serializer.serialize_seq(None)?;
     for row in table {
         rows.serialize_element(&row)?;
     }
     rows.end()
 }
 
-fn read_columns<'de, D: Deserializer<'de>>(input: D) -> Result<Table, D::Error> {
-    let (keys, values) = <(Vec<String>, Vec<Tree>)>::deserialize(input)?;
+fn read_columns<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Table, D::Error> {
+    let (keys, values) = <(Vec<String>, Vec<Tree>)>::deserialize(deserializer)?;
     Ok(keys.into_iter().zip(values).collect())
 }
 
-fn read_rows<'de, D: Deserializer<'de>>(input: D) -> Result<Table, D::Error> {
-    Vec::<(String, Tree)>::deserialize(input).map(Table::from_iter)
+fn read_rows<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Table, D::Error> {
+    Vec::<(String, Tree)>::deserialize(deserializer).map(Table::from_iter)
 }
 
-fn read_reversed<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Tree>, D::Error> {
-    Ok(Vec::deserialize(input)?.into_iter().rev().collect())
+fn read_reversed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Tree>, D::Error> {
+    Ok(Vec::deserialize(deserializer)?.into_iter().rev().collect())
 }
 
-fn read_truncated<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Tree>, D::Error> {
-    Ok(Vec::deserialize(input)?.into_iter().take(2).collect())
+fn read_truncated<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Tree>, D::Error> {
+    Ok(Vec::deserialize(deserializer)?.into_iter().take(2).collect())
 }
 
-fn read_swapped<'de, D: Deserializer<'de>>(input: D) -> Result<(u8, u8), D::Error> {
-    <(u8, u8)>::deserialize(input).map(|(first, second)| (second, first))
+fn read_swapped<'de, D: Deserializer<'de>>(deserializer: D) -> Result<(u8, u8), D::Error> {
+    <(u8, u8)>::deserialize(deserializer).map(|(first, second)| (second, first))
 }
 
 fn correct_leaf() -> impl Strategy<Value = Tree> {
@@ -136,16 +138,16 @@ fn any_leaf() -> impl Strategy<Value = Tree> {
     ]
 }
 
-fn tree(leaf: impl Strategy<Value = Tree> + 'static) -> impl Strategy<Value = Tree> {
+fn tree_with_leaves(leaf: impl Strategy<Value = Tree> + 'static) -> impl Strategy<Value = Tree> {
     leaf.prop_recursive(3, 24, 3, |inner| {
-        let table = || hash_map(key(), inner.clone(), 0..4);
-        let linked = || vec((key(), inner.clone()), 0..4).prop_map(LinkedMap);
+        let table = || hash_map(arbitrary_key(), inner.clone(), 0..4);
+        let linked_map = || vec((arbitrary_key(), inner.clone()), 0..4).prop_map(LinkedMap);
         prop_oneof![
             vec(inner.clone(), 0..4).prop_map(Tree::List),
-            btree_map(key(), inner.clone(), 0..4).prop_map(Tree::Sorted),
+            btree_map(arbitrary_key(), inner.clone(), 0..4).prop_map(Tree::Sorted),
             table().prop_map(Tree::Hashed),
-            linked().prop_map(Tree::Linked),
-            linked().prop_map(|entries| Tree::FlatLinked { entries }),
+            linked_map().prop_map(Tree::Linked),
+            linked_map().prop_map(|entries| Tree::FlatLinked { entries }),
             table().prop_map(|entries| Tree::FlatHashed { entries }),
             table().prop_map(Tree::Columns),
             table().prop_map(Tree::Collected),
@@ -158,12 +160,12 @@ proptest! {
     #![proptest_config(quorumscope_base::property_config!(128))]
 
     #[test]
-    fn correct_value_is_returned_unchanged(value in tree(correct_leaf())) {
+    fn correct_value_is_returned_unchanged(value in tree_with_leaves(correct_leaf())) {
         assert_round_trip(&value);
     }
 
     #[test]
-    fn value_is_rejected_exactly_if_it_would_change(value in tree(any_leaf())) {
+    fn value_is_rejected_exactly_if_it_would_change(value in tree_with_leaves(any_leaf())) {
         let is_unchanged = decode_lossless(&encode(&value).unwrap()).as_ref() == Ok(&value);
         assert_eq!(encode_checked(&value).is_ok(), is_unchanged);
     }

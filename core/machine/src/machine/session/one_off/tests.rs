@@ -11,7 +11,7 @@ use super::*;
 use crate::edge;
 use crate::machine::kv::{CommandResult, KeyValue, Operation, Update, WriteResult};
 use crate::machine::range_of;
-use crate::machine::session::{MAX_SESSIONS, Owner, SESSION_IDLE_LIMIT, SessionTable, ranges};
+use crate::machine::session::{MAX_SESSIONS, Owner, SESSION_IDLE_LIMIT, SessionTable, ranges_of_payload};
 
 #[derive(Default)]
 struct TestReplica {
@@ -39,7 +39,13 @@ impl TestReplica {
     }
 }
 
-fn set(nonce: u64, deadline_us: u64, key: &str, value: &str) -> Payload {
+/// The nonce of the tests in which it does not matter.
+const NONCE: u64 = 1;
+
+/// A deadline that is ahead of the log time 0 at which a replica starts.
+const DEADLINE_US: u64 = 9;
+
+fn one_off_set(nonce: u64, deadline_us: u64, key: &str, value: &str) -> Payload {
     let command = Operation::Set { key: key.into(), value: value.into() }.encode();
     OneOff { nonce, deadline: WallTime(deadline_us) }.payload(command)
 }
@@ -56,25 +62,37 @@ fn random_copies_execute_at_most_once() {
     let mut outcomes = BTreeMap::new();
     let mut table = SessionTable::default();
     let mut changes = Vec::new();
+
     for nonce in 0..1_000 {
+        // Advance log time, now and then by a leap, and create a write.
         replica.time.0 += if rng.below(60) == 0 { rng.below(400) } else { rng.below(4) };
         let key = if rng.below(2) == 0 { "x" } else { "y" };
-        writes.push((key, set(nonce, replica.time.0 + rng.below(250), key, &rng.below(3).to_string())));
+        let deadline_us = replica.time.0 + rng.below(250);
+        let value = rng.below(3).to_string();
+        writes.push((key, one_off_set(nonce, deadline_us, key, &value)));
+
+        // Apply a copy of one of the recent writes.
         let write_index = nonce.saturating_sub(rng.below(30)) as usize;
         let (key, write) = &writes[write_index];
         let response = replica.apply(write);
-        let is_first = matches!(response, SessionResponse::Result(_)) && !outcomes.contains_key(&write_index);
-        assert_eq!(replica.has_written(key), is_first);
+        let is_first_execution = matches!(response, SessionResponse::Result(_)) && !outcomes.contains_key(&write_index);
+        assert_eq!(replica.has_written(key), is_first_execution);
         if response != SessionResponse::Forgotten {
             assert_eq!(*outcomes.entry(write_index).or_insert(response.clone()), response);
         }
 
+        // The edge applies the same entry.
         let payload = write.encode();
-        let full_entry =
-            Entry { log_time: replica.time, tags: ranges::<KeyValue>(&payload), payload, ..entry(replica.index, 1) };
+        let full_entry = Entry {
+            log_time: replica.time,
+            tags: ranges_of_payload::<KeyValue>(&payload),
+            payload,
+            ..entry(replica.index, 1)
+        };
         edge.apply_entry(edge::entry_for(&subscription, &full_entry.into()).borrowed());
         assert_eq!(edge.digest(), replica.state.project(&subscription).digest());
 
+        // Pass the state through its stored forms.
         changes.push(replica.state.changes_since(&mut table));
         if nonce % 7 == 0 {
             let tree = replica.state.checkpoint().unwrap();
@@ -86,6 +104,7 @@ fn random_copies_execute_at_most_once() {
             replica.state.restore(&snapshot).unwrap();
         }
     }
+
     let digest = replica.state.digest();
     replica.state.restore_changes(changes);
     assert_eq!(replica.state.digest(), digest);
@@ -96,16 +115,18 @@ fn random_copies_execute_at_most_once() {
 #[test]
 fn result_is_stored_until_furthest_deadline() {
     let mut replica = TestReplica::default();
-    let limit = SESSION_IDLE_LIMIT.0;
-    for deadline in [0, limit + 1, u64::MAX] {
-        assert_eq!(replica.apply(&set(1, deadline, "x", "1")), SessionResponse::Forgotten);
+    let idle_limit_us = SESSION_IDLE_LIMIT.0;
+    for deadline in [0, idle_limit_us + 1, u64::MAX] {
+        assert_eq!(replica.apply(&one_off_set(NONCE, deadline, "x", "1")), SessionResponse::Forgotten);
     }
-    let write = set(1, limit, "x", "1");
+
+    let write = one_off_set(NONCE, idle_limit_us, "x", "1");
     let first_response = replica.apply(&write);
     assert!(replica.has_written("x"));
-    replica.time = WallTime(limit - 1);
+    replica.time = WallTime(idle_limit_us - 1);
     assert_eq!(replica.apply(&write), first_response);
-    for time in [limit, 2 * limit] {
+
+    for time in [idle_limit_us, 2 * idle_limit_us] {
         replica.time = WallTime(time);
         assert_eq!(replica.apply(&write), SessionResponse::Forgotten);
     }
@@ -116,7 +137,7 @@ fn result_is_stored_until_furthest_deadline() {
 fn shared_session_cannot_be_closed_or_evicted() {
     for is_owned in [false, true] {
         let mut replica = TestReplica::default();
-        let write = set(1, 9, "x", "1");
+        let write = one_off_set(NONCE, DEADLINE_US, "x", "1");
         let first_response = replica.apply(&write);
         assert_eq!(replica.apply_as(SHARED_CLIENT, &Payload::Close), SessionResponse::Malformed);
         for owner in (0..=MAX_SESSIONS as u64).map(Owner) {
@@ -130,26 +151,31 @@ fn shared_session_cannot_be_closed_or_evicted() {
 #[test]
 fn full_period_declines_until_its_end() {
     let mut replica = TestReplica::default();
-    let period = SESSION_IDLE_LIMIT.0 / PERIODS_PER_TIMEOUT;
+    let period_us = SESSION_IDLE_LIMIT.0 / PERIODS_PER_TIMEOUT;
     for offset in 0..MAX_WRITES_PER_PERIOD as u64 {
-        replica.apply(&set(1, period + offset, "x", "1"));
+        replica.apply(&one_off_set(NONCE, period_us + offset, "x", "1"));
         assert!(replica.has_written("x"));
     }
-    for time in [0, period, 2 * period - 2] {
+
+    for time in [0, period_us, 2 * period_us - 2] {
         replica.time = WallTime(time);
-        assert_eq!(replica.apply(&set(1, 2 * period - 1, "x", "2")), SessionResponse::TooManyOutstanding);
+        assert_eq!(
+            replica.apply(&one_off_set(NONCE, 2 * period_us - 1, "x", "2")),
+            SessionResponse::TooManyOutstanding
+        );
     }
-    replica.time = WallTime(2 * period);
-    replica.apply(&set(1, 2 * period + 1, "x", "3"));
+
+    replica.time = WallTime(2 * period_us);
+    replica.apply(&one_off_set(NONCE, 2 * period_us + 1, "x", "3"));
     assert_eq!(replica.state.sessions[&SHARED_CLIENT].results.len(), 1);
 }
 
 #[test]
 fn write_with_unstored_result_is_not_repeated() {
     let mut replica = TestReplica::default();
-    let large = Operation::Set { key: "x".into(), value: "v".repeat(MAX_RESULT_BYTES) };
-    replica.state.machine.apply(LogIndex::ZERO, replica.time, &large.encode());
-    let write = set(1, 9, "x", "1");
+    let large_set = Operation::Set { key: "x".into(), value: "v".repeat(MAX_RESULT_BYTES) };
+    replica.state.machine.apply(LogIndex::ZERO, replica.time, &large_set.encode());
+    let write = one_off_set(NONCE, DEADLINE_US, "x", "1");
     assert!(matches!(replica.apply(&write), SessionResponse::Result(_)));
     assert_eq!(replica.state.sessions[&SHARED_CLIENT].result_bytes(), 0);
     assert_eq!(replica.apply(&write), SessionResponse::Forgotten);
@@ -158,15 +184,17 @@ fn write_with_unstored_result_is_not_repeated() {
 
 #[test]
 fn update_stores_outcome_without_replaced_value() {
-    for bytes in [1, MAX_RESULT_BYTES] {
+    for old_value_bytes in [1, MAX_RESULT_BYTES] {
         let mut replica = TestReplica::default();
-        let old_value = Bytes::from(vec![0; bytes]);
+        let old_value = Bytes::from(vec![0; old_value_bytes]);
         replica.state.machine.apply(
             LogIndex::ZERO,
             replica.time,
             &Operation::from(Update::set("x", old_value.clone())).encode(),
         );
-        let write = OneOff { nonce: 1, deadline: WallTime(9) }.payload(Operation::from(Update::delete("x")).encode());
+
+        let write = OneOff { nonce: NONCE, deadline: WallTime(DEADLINE_US) }
+            .payload(Operation::from(Update::delete("x")).encode());
         let written = WriteResult::Done { revision: 2, existed: true };
         for previous in [Some(old_value), None] {
             assert!(
@@ -181,14 +209,14 @@ fn update_stores_outcome_without_replaced_value() {
 #[test]
 fn any_entry_discards_expired_results() {
     let mut replica = TestReplica::default();
-    let period = SESSION_IDLE_LIMIT.0 / PERIODS_PER_TIMEOUT;
-    replica.apply(&set(1, period - 1, "x", "1"));
-    replica.apply(&set(1, period, "x", "2"));
+    let period_us = SESSION_IDLE_LIMIT.0 / PERIODS_PER_TIMEOUT;
+    replica.apply(&one_off_set(NONCE, period_us - 1, "x", "1"));
+    replica.apply(&one_off_set(NONCE, period_us, "x", "2"));
     let mut table = SessionTable::default();
     let first_changes = replica.state.changes_since(&mut table);
     replica.state.checkpoint();
 
-    replica.state.advance(WallTime(period));
+    replica.state.advance(WallTime(period_us));
     assert_eq!(replica.state.sessions[&SHARED_CLIENT].results.len(), 1);
 
     let mut restored = Sessions::<KeyValue>::default();

@@ -17,12 +17,12 @@ enum Command {
 
 /// Multiplies each step by `FACTOR`, which no output reveals.
 #[derive(Default, Serialize, Deserialize)]
-struct Old<const FACTOR: u64 = 1> {
+struct SumV1<const FACTOR: u64 = 1> {
     #[serde(default)]
     sum: u64,
 }
 
-impl<const FACTOR: u64> StateMachine for Old<FACTOR> {
+impl<const FACTOR: u64> StateMachine for SumV1<FACTOR> {
     type Command = Command;
     type Output = ();
 
@@ -33,20 +33,20 @@ impl<const FACTOR: u64> StateMachine for Old<FACTOR> {
 
 /// Updates its new field even before it is active.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
-struct New {
+struct SumV2 {
     sum: u64,
     #[serde(default)]
     commands: u64,
 }
 
-impl StateMachine for New {
+impl StateMachine for SumV2 {
     type Command = Command;
     type Output = ();
 
     const VERSION: u32 = 2;
 
     fn previous() -> Option<Previous<Self>> {
-        Some(Previous::<Self>::of::<Old>().on_activation(|state, _| state.sum += 100))
+        Some(Previous::<Self>::of::<SumV1>().on_activation(|state, _| state.sum += 100))
     }
 
     fn apply(&mut self, Command::Add(step): Command, context: &Context) {
@@ -54,6 +54,12 @@ impl StateMachine for New {
         self.commands += 1;
     }
 }
+
+/// The voter that lies in the Byzantine tests.
+const BYZANTINE_NODE: u32 = 3;
+
+/// The number of rounds after which the reporters must be idle.
+const MAX_ROUNDS: u32 = 20;
 
 /// Four voters. One that is never started can lie through [`Cluster::append`].
 struct Cluster {
@@ -75,19 +81,28 @@ struct Replica {
 }
 
 impl Cluster {
+    fn crash_tolerant() -> Self {
+        Self::new(false)
+    }
+
+    fn byzantine() -> Self {
+        Self::new(true)
+    }
+
     fn new(is_byzantine: bool) -> Self {
         Self { is_byzantine, log: Vec::new(), replicas: Default::default(), now: MonoTime(0) }
     }
 
     /// Starts or restarts nodes, which replay the whole log.
-    fn start<S: StateMachine + Default>(&mut self, nodes: &[u32]) {
+    fn start_nodes<S: StateMachine + Default>(&mut self, nodes: &[u32]) {
         for &node in nodes {
             let info = ReplicaInfo::new(NodeId(node), (0..4).map(NodeId).collect(), self.is_byzantine);
             let mut machine = UserMachine::in_cluster(S::default(), info);
             for (index, entry) in (1..).zip(&self.log) {
-                apply(&mut machine, index, entry);
+                apply_entry(&mut machine, index, entry);
             }
-            let reporter = Reporter::new(NodeId(node), Announcement::of::<S>(), LogIndex(self.log.len() as u64));
+            let reporter =
+                Reporter::new(NodeId(node), Announcement::for_machine::<S>(), LogIndex(self.log.len() as u64));
             self.replicas[node as usize] = Some(Replica { machine, reporter });
         }
         self.run_until_idle();
@@ -96,19 +111,19 @@ impl Cluster {
     fn append(&mut self, from: u32, payload: Bytes) {
         let entry = LogEntry { from: NodeId(from), log_time: WallTime(self.now.0), payload };
         for Replica { machine, .. } in self.replicas.iter_mut().flatten() {
-            apply(machine, self.log.len() as u64 + 1, &entry);
+            apply_entry(machine, self.log.len() as u64 + 1, &entry);
         }
         self.log.push(entry);
     }
 
-    fn add(&mut self, step: u64) {
-        self.append(0, encode_command::<Old>(&Command::Add(step), "").unwrap());
+    fn add_and_settle(&mut self, step: u64) {
+        self.append(0, encode_command::<SumV1>(&Command::Add(step), "").unwrap());
         self.run_until_idle();
     }
 
     /// Runs the reporters until all are idle.
     fn run_until_idle(&mut self) {
-        for _ in 0..20 {
+        for _ in 0..MAX_ROUNDS {
             self.now = self.now + TimeDelta::from_secs(1);
             let mut is_idle = true;
             for node in 0..4 {
@@ -145,7 +160,7 @@ impl Cluster {
     }
 }
 
-fn apply(machine: &mut UserMachine, index: u64, entry: &LogEntry) {
+fn apply_entry(machine: &mut UserMachine, index: u64, entry: &LogEntry) {
     let LogEntry { from, log_time, payload } = entry;
     match Control::decode(payload) {
         Some(control) => machine.apply_control(LogIndex(index), *log_time, *from, &control),
@@ -157,46 +172,49 @@ fn apply(machine: &mut UserMachine, index: u64, entry: &LogEntry) {
 fn version_is_activated_once_all_voters_run_it() {
     for is_byzantine in [false, true] {
         let mut cluster = Cluster::new(is_byzantine);
-        cluster.start::<Old>(&[0, 1, 2, 3]);
-        cluster.add(1);
-        cluster.start::<New>(&[0, 1, 2]);
-        cluster.start::<Old>(&[1]);
-        cluster.start::<New>(&[3]);
-        cluster.add(1);
-        cluster.assert_healthy();
-        assert_eq!(cluster.machine(0).agreement().upgrade_waits_for(), [NodeId(1)]);
+        cluster.start_nodes::<SumV1>(&[0, 1, 2, 3]);
+        cluster.add_and_settle(1);
 
-        cluster.start::<New>(&[1]);
-        cluster.add(1);
+        // Node 1 is rolled back before the last node is upgraded.
+        cluster.start_nodes::<SumV2>(&[0, 1, 2]);
+        cluster.start_nodes::<SumV1>(&[1]);
+        cluster.start_nodes::<SumV2>(&[3]);
+        cluster.add_and_settle(1);
         cluster.assert_healthy();
-        assert_eq!(cluster.machine(0).state(), Some(&New { sum: 104, commands: 1 }));
+        assert_eq!(cluster.machine(0).agreement().voters_blocking_upgrade(), [NodeId(1)]);
 
-        cluster.start::<Old>(&[2]);
+        // The upgrade of node 1 activates version 2.
+        cluster.start_nodes::<SumV2>(&[1]);
+        cluster.add_and_settle(1);
+        cluster.assert_healthy();
+        assert_eq!(cluster.machine(0).state(), Some(&SumV2 { sum: 104, commands: 1 }));
+
+        cluster.start_nodes::<SumV1>(&[2]);
         assert!(cluster.machine(2).failure().unwrap().contains("cannot be rolled back"));
     }
 }
 
 #[test]
 fn new_cluster_starts_at_its_own_version() {
-    let mut cluster = Cluster::new(false);
-    cluster.start::<New>(&[0, 1, 2]);
-    cluster.add(1);
-    assert_eq!(cluster.machine(0).state(), Some(&New { sum: 2, commands: 1 }));
+    let mut cluster = Cluster::crash_tolerant();
+    cluster.start_nodes::<SumV2>(&[0, 1, 2]);
+    cluster.add_and_settle(1);
+    assert_eq!(cluster.machine(0).state(), Some(&SumV2 { sum: 2, commands: 1 }));
 }
 
 #[test]
 fn dispute_ends_when_corrected_binaries_report() {
     for is_byzantine in [false, true] {
         let mut cluster = Cluster::new(is_byzantine);
-        cluster.start::<Old>(&[0, 1]);
-        cluster.start::<Old<2>>(&[2, 3]);
-        cluster.add(1);
-        let index = cluster.machine(0).agreement().disputed().unwrap();
+        cluster.start_nodes::<SumV1>(&[0, 1]);
+        cluster.start_nodes::<SumV1<2>>(&[2, 3]);
+        cluster.add_and_settle(1);
+        let index = cluster.machine(0).agreement().disputed_index().unwrap();
         assert!((0..4).all(|node| cluster.machine(node).failure().is_none()));
 
-        cluster.start::<Old>(&[2]);
+        cluster.start_nodes::<SumV1>(&[2]);
         assert!(cluster.machine(3).failure().unwrap().contains(&format!("a quorum's at index {index},")));
-        cluster.start::<Old>(&[3]);
+        cluster.start_nodes::<SumV1>(&[3]);
         cluster.assert_healthy();
     }
 }
@@ -204,7 +222,7 @@ fn dispute_ends_when_corrected_binaries_report() {
 #[test]
 fn difference_in_unversioned_field_is_found_and_corrected_by_upgrade() {
     #[derive(Default, Serialize, Deserialize)]
-    struct Unversioned<const STEP: u64>(New);
+    struct Unversioned<const STEP: u64>(SumV2);
 
     impl<const STEP: u64> StateMachine for Unversioned<STEP> {
         type Command = Command;
@@ -216,55 +234,57 @@ fn difference_in_unversioned_field_is_found_and_corrected_by_upgrade() {
         }
     }
 
-    let mut cluster = Cluster::new(false);
-    cluster.start::<Old>(&[0, 1]);
-    cluster.start::<Unversioned<1>>(&[2]);
-    cluster.start::<Unversioned<2>>(&[3]);
-    cluster.add(1);
+    let mut cluster = Cluster::crash_tolerant();
+    cluster.start_nodes::<SumV1>(&[0, 1]);
+    cluster.start_nodes::<Unversioned<1>>(&[2]);
+    cluster.start_nodes::<Unversioned<2>>(&[3]);
+    cluster.add_and_settle(1);
+
     let has_stopped = [0, 1, 2, 3].map(|node| cluster.machine(node).failure().is_some());
     assert!(matches!(has_stopped, [false, false, third, fourth] if third != fourth), "{has_stopped:?}");
-    cluster.start::<New>(&[0, 1, 2, 3]);
+    cluster.start_nodes::<SumV2>(&[0, 1, 2, 3]);
     cluster.assert_healthy();
 }
 
 #[test]
 fn byzantine_voter_chooses_no_version_and_blocks_no_command() {
     for version in [0, 1, u32::MAX] {
-        let mut cluster = Cluster::new(true);
-        cluster.append(3, Control::Announce(Announcement { version }).encode());
-        cluster.start::<Old>(&[0, 1, 2]);
+        let mut cluster = Cluster::byzantine();
+        cluster.append(BYZANTINE_NODE, Control::Announce(Announcement { version }).encode());
+        cluster.start_nodes::<SumV1>(&[0, 1, 2]);
         assert_eq!(cluster.machine(0).version(), Some(1));
 
-        cluster.append(3, Control::Check { scope: Scope::Format, from: LogIndex(u64::MAX) }.encode());
+        cluster.append(BYZANTINE_NODE, Control::Check { scope: Scope::Format, from: LogIndex(u64::MAX) }.encode());
         let check = LogIndex(cluster.log.len() as u64);
         // Nodes 4 and 5 are not voters.
         for from in [3, 3, 4, 5] {
             cluster.append(from, Control::Report { check, hashes: Some(Hashes::default()) }.encode());
         }
-        assert_eq!(cluster.machine(0).agreement().disputed(), None);
-        cluster.append(3, Bytes::from_static(b"no command"));
-        cluster.append(3, encode_command::<New>(&Command::Add(7), "").unwrap());
-        cluster.add(1);
+        assert_eq!(cluster.machine(0).agreement().disputed_index(), None);
+
+        cluster.append(BYZANTINE_NODE, Bytes::from_static(b"no command"));
+        cluster.append(BYZANTINE_NODE, encode_command::<SumV2>(&Command::Add(7), "").unwrap());
+        cluster.add_and_settle(1);
         cluster.assert_healthy();
-        assert_eq!(cluster.machine(0).state::<Old>().unwrap().sum, 1);
+        assert_eq!(cluster.machine(0).state::<SumV1>().unwrap().sum, 1);
     }
 }
 
 /// An operator removes the voters that an upgrade waits for.
 #[test]
 fn upgrade_waits_for_byzantine_voter_with_higher_version() {
-    let mut cluster = Cluster::new(true);
-    cluster.start::<Old>(&[0, 1, 2]);
-    cluster.append(3, Control::Announce(Announcement { version: 9 }).encode());
-    cluster.start::<New>(&[0, 1, 2]);
+    let mut cluster = Cluster::byzantine();
+    cluster.start_nodes::<SumV1>(&[0, 1, 2]);
+    cluster.append(BYZANTINE_NODE, Control::Announce(Announcement { version: 9 }).encode());
+    cluster.start_nodes::<SumV2>(&[0, 1, 2]);
     assert_eq!(cluster.machine(0).version(), Some(1));
-    assert_eq!(cluster.machine(0).agreement().upgrade_waits_for(), [NodeId(3)]);
+    assert_eq!(cluster.machine(0).agreement().voters_blocking_upgrade(), [NodeId(3)]);
 }
 
 #[test]
 fn large_byzantine_state_is_compared_at_limited_rate() {
     #[derive(Default, Serialize, Deserialize)]
-    struct Large<const FACTOR: u64>(Old<FACTOR>, String);
+    struct Large<const FACTOR: u64>(SumV1<FACTOR>, String);
 
     impl<const FACTOR: u64> StateMachine for Large<FACTOR> {
         type Command = Command;
@@ -276,35 +296,43 @@ fn large_byzantine_state_is_compared_at_limited_rate() {
         }
     }
 
-    let mut cluster = Cluster::new(true);
-    cluster.start::<Large<1>>(&[0, 1, 2]);
-    cluster.start::<Large<2>>(&[3]);
-    cluster.add(0);
-    cluster.add(1);
+    let mut cluster = Cluster::byzantine();
+    cluster.start_nodes::<Large<1>>(&[0, 1, 2]);
+    cluster.start_nodes::<Large<2>>(&[3]);
+    cluster.add_and_settle(0);
+    cluster.add_and_settle(1);
     assert!(cluster.machine(3).failure().unwrap().contains("has diverged"));
 
     // No time passes between these requests, so only the first one is worth the cost.
     for should_hash in [true, false] {
         let history = cluster.machine(0).agreement().history;
-        cluster.append(3, Control::Check { scope: Scope::State, from: LogIndex(u64::MAX) }.encode());
+        cluster.append(BYZANTINE_NODE, Control::Check { scope: Scope::State, from: LogIndex(u64::MAX) }.encode());
         let check = cluster.machine(0).agreement().check.clone().unwrap();
-        assert_eq!(check.own.common != history, should_hash);
+        assert_eq!(check.local_hashes.common != history, should_hash);
         for from in 0..3 {
-            cluster.append(from, Control::Report { check: check.index, hashes: Some(check.own.clone()) }.encode());
+            let report = Control::Report { check: check.index, hashes: Some(check.local_hashes.clone()) };
+            cluster.append(from, report.encode());
         }
     }
 }
 
 #[test]
 fn backup_keeps_version_and_forgets_voters() {
-    let mut cluster = Cluster::new(false);
-    cluster.start::<Old>(&[0, 1, 2]);
+    let mut cluster = Cluster::crash_tolerant();
+    cluster.start_nodes::<SumV1>(&[0, 1, 2]);
+
     let info = ReplicaInfo { cluster: 7, ..ReplicaInfo::new(NodeId(9), vec![NodeId(9)], false) };
-    let mut restored = UserMachine::in_cluster(New::default(), info);
+    let mut restored = UserMachine::in_cluster(SumV2::default(), info);
     restored.restore(&cluster.machine(0).snapshot()).unwrap();
     assert_eq!(restored.version(), Some(1));
     assert_eq!(restored.digest(), cluster.machine(0).digest());
-    restored.apply_control(LogIndex(99), WallTime(0), NodeId(9), &Control::Announce(Announcement::of::<New>()));
+
+    restored.apply_control(
+        LogIndex(99),
+        WallTime(0),
+        NodeId(9),
+        &Control::Announce(Announcement::for_machine::<SumV2>()),
+    );
     assert_eq!(restored.version(), Some(2));
 }
 
@@ -323,23 +351,23 @@ fn conversion_that_loses_field_is_rejected() {
         const VERSION: u32 = 2;
 
         fn previous() -> Option<Previous<Self>> {
-            Some(Previous::of::<Old>())
+            Some(Previous::of::<SumV1>())
         }
 
         fn apply(&mut self, _: Command, _: &Context) {}
     }
 
     let mut machine = UserMachine::new(Renamed::default());
-    assert!(machine.restore(&UserMachine::new(Old::<1> { sum: 5 }).snapshot()).is_err());
+    assert!(machine.restore(&UserMachine::new(SumV1::<1> { sum: 5 }).snapshot()).is_err());
     assert!(machine.failure().unwrap().contains("use `Previous::converting`"));
 }
 
 #[test]
 fn unsupported_version_names_its_remedy() {
-    let skipped = encode_command_for::<New>(&Command::Add(1), "", 0).unwrap_err();
-    assert!(skipped.to_string().contains("upgrades only from version 1"));
-    let undescribed = encode_command_for::<Old>(&Command::Add(1), "", 0).unwrap_err();
-    assert!(undescribed.to_string().contains("`StateMachine::previous`"));
+    let skipped_version_error = encode_command_for::<SumV2>(&Command::Add(1), "", 0).unwrap_err();
+    assert!(skipped_version_error.to_string().contains("upgrades only from version 1"));
+    let undescribed_version_error = encode_command_for::<SumV1>(&Command::Add(1), "", 0).unwrap_err();
+    assert!(undescribed_version_error.to_string().contains("`StateMachine::previous`"));
 }
 
 /// The initial state does not show the type of its elements.
@@ -360,11 +388,11 @@ fn nested_hash_set_fails_first_byzantine_check_until_replaced() {
         }
     }
 
-    let mut cluster = Cluster::new(true);
-    cluster.start::<Teams<std::collections::HashSet<u64>>>(&[0, 1, 2, 3]);
-    cluster.add(5);
+    let mut cluster = Cluster::byzantine();
+    cluster.start_nodes::<Teams<std::collections::HashSet<u64>>>(&[0, 1, 2, 3]);
+    cluster.add_and_settle(5);
     let reason = cluster.machine(0).failure().unwrap();
     assert!(reason.contains("`.teams[0]`") && reason.contains("`BTreeSet`"), "{reason}");
-    cluster.start::<Teams<std::collections::BTreeSet<u64>>>(&[0, 1, 2, 3]);
+    cluster.start_nodes::<Teams<std::collections::BTreeSet<u64>>>(&[0, 1, 2, 3]);
     cluster.assert_healthy();
 }

@@ -73,7 +73,7 @@ impl VerifyingClient {
 }
 
 fn entry_of(key: String, item: Item, now: WallTime) -> Entry {
-    let ttl = item.remaining(now).map(|ttl| Duration::from_millis(ttl.0.div_ceil(1_000)));
+    let ttl = item.remaining_ttl(now).map(|ttl| Duration::from_millis(ttl.0.div_ceil(1_000)));
     Entry { key, value: item.value, revision: item.revision, ttl }
 }
 
