@@ -221,7 +221,7 @@ impl Connection {
             // A lasting stall is more informative than a momentary one, so it takes precedence.
             stall: observation.stall.or(not_ready.map(|(stall, _)| stall)).or(unverified),
             version: verification.agreement.version(),
-            upgrade_waits_for: verification.agreement.upgrade_waits_for(),
+            upgrade_waits_for: verification.agreement.voters_blocking_upgrade(),
             voters: observation.members.voters,
             learners: observation.members.learners,
             observers: observation.members.observers,
