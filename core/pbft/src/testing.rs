@@ -9,20 +9,25 @@ use quorumscope_bft::testing::{EpochProtocol, Promise, TestKeys, TestProtocol, T
 
 use super::{Config, Event, Message, Pbft, Settings};
 
+/// The first element of a promise's key, which distinguishes the three phases.
+const PRE_PREPARE_TAG: u64 = 3;
+const PREPARE_TAG: u64 = 4;
+const COMMIT_TAG: u64 = 5;
+
 /// Returns PBFT's settings for the test cluster, with a small window.
-pub fn pbft_settings(test: TestSettings) -> Settings {
+pub fn pbft_settings(test_settings: TestSettings) -> Settings {
     Settings {
-        checkpoint_interval: test.checkpoint_interval,
-        checkpoint_bytes: test.checkpoint_bytes,
-        limits: test.limits,
+        checkpoint_interval: test_settings.checkpoint_interval,
+        checkpoint_bytes: test_settings.checkpoint_bytes,
+        limits: test_settings.limits,
         window: 16,
         pipeline: 4,
-        chunk_bytes: test.chunk_bytes,
-        snapshot_log_bytes: test.snapshot_log_bytes,
-        retransmit: test.retransmit,
+        chunk_bytes: test_settings.chunk_bytes,
+        snapshot_log_bytes: test_settings.snapshot_log_bytes,
+        retransmit: test_settings.retransmit,
         idle_status: TimeDelta::from_millis(500),
-        request_timeout: test.request_timeout,
-        ..Settings::new(CLUSTER, test.voters)
+        request_timeout: test_settings.request_timeout,
+        ..Settings::new(CLUSTER, test_settings.voters)
     }
 }
 
@@ -35,17 +40,20 @@ impl TestProtocol for Pbft<Switches> {
 
     fn promise(message: &Message) -> Option<Promise> {
         let (kind, subject) = match message {
-            Message::Prepare(vote) => (4, vote.subject),
-            Message::Commit(vote) => (5, vote.subject),
+            Message::Prepare(vote) => (PREPARE_TAG, vote.subject),
+            Message::Commit(vote) => (COMMIT_TAG, vote.subject),
             _ => return None,
         };
         Some((vec![kind, subject.view.0, subject.sequence.0], subject.hash))
     }
 
     fn leaders_promise(message: &Message, from: NodeId, voters: &[NodeId]) -> Option<Promise> {
-        let Message::PrePrepare(said) = message else { return None };
-        let primary = voters[(said.view.0 % voters.len() as u64) as usize];
-        (from == primary).then(|| (vec![3, said.view.0, said.sequence.0], said.value.hash()))
+        let Message::PrePrepare(pre_prepare) = message else { return None };
+        let primary = voters[(pre_prepare.view.0 % voters.len() as u64) as usize];
+        if from != primary {
+            return None;
+        }
+        Some((vec![PRE_PREPARE_TAG, pre_prepare.view.0, pre_prepare.sequence.0], pre_prepare.value.hash()))
     }
 }
 

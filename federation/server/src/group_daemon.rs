@@ -5,7 +5,7 @@ use quorumscope_node::os::entropy::random_seed;
 use quorumscope_node::runtime::{NodeError, RunningNode};
 use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::config::NodeConfig;
-use quorumscope_server::daemon::{check_backup, check_needs_no_backup, failure, span_queue};
+use quorumscope_server::daemon::{check_backup, check_needs_no_backup, wait_for_failure, span_queue};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
@@ -80,7 +80,7 @@ impl GroupDaemon {
 
     /// Waits until the node or its API fails, or the federation permanently rejects the node, and returns the reason.
     pub async fn failure(&mut self) -> String {
-        failure(&self.node, &mut self.tasks).await
+        wait_for_failure(&self.node, &mut self.tasks).await
     }
 
     /// Shuts down gracefully: transfers the leadership of each group, completes pending writes, and releases the data

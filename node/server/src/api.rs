@@ -86,12 +86,12 @@ pub struct Context {
 }
 
 impl Context {
-    pub(crate) fn reading(&self, now: Observation) -> ReplicaReading {
-        ReplicaReading { group: None, now, disk: self.disk.clone() }
+    pub(crate) fn reading(&self, observation: Observation) -> ReplicaReading {
+        ReplicaReading { group: None, now: observation, disk: self.disk.clone() }
     }
 
-    fn service(self, limits: Limits) -> KvService {
-        let authenticator = Authenticator::of(&self.config.cluster).map(Mutex::new);
+    fn into_service(self, limits: Limits) -> KvService {
+        let authenticator = Authenticator::for_cluster(&self.config.cluster).map(Mutex::new);
         let state = ApiState::new(self.config.clone(), self.peers.clone(), limits);
         KvService { state, context: self, authenticator }
     }
@@ -102,39 +102,39 @@ impl Context {
 #[doc(hidden)]
 pub struct Limits {
     /// Maximum number of open connections. Each uses up to 40 KiB of buffers, plus TLS buffers.
-    connections: usize,
+    max_connections: usize,
     /// Timeout for each of: the TLS handshake plus the first request head, a later request head, a request body, and a
     /// blocked write.
-    stall: Duration,
+    stall_timeout: Duration,
     /// Maximum idle time between two requests on a connection.
-    idle: Duration,
+    idle_timeout: Duration,
     /// Memory budget for large request and response bodies, shared by all clients that have a token.
     body_bytes: usize,
     /// Memory budget for large request bodies whose signature has not been verified yet.
     unverified_bytes: usize,
     /// Maximum number of open event streams. Each buffers a batch of about 1 MiB of changes and one serialized event.
-    streams: usize,
+    max_streams: usize,
     /// Maximum number of open event streams per token subject.
-    subject_streams: usize,
+    max_streams_per_subject: usize,
 }
 
 impl Limits {
     /// Returns the default limits for a node whose stores keep `files` more file descriptors open than a single store.
     pub fn reserving_files(files: u64) -> Self {
-        Self { connections: connections::connection_limit(files), ..Self::default() }
+        Self { max_connections: connections::connection_limit(files), ..Self::default() }
     }
 }
 
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            connections: connections::connection_limit(0),
-            stall: Duration::from_secs(10),
-            idle: Duration::from_secs(120),
+            max_connections: connections::connection_limit(0),
+            stall_timeout: Duration::from_secs(10),
+            idle_timeout: Duration::from_secs(120),
             body_bytes: 64 << 20,
             unverified_bytes: 8 << 20,
-            streams: 128,
-            subject_streams: 32,
+            max_streams: 128,
+            max_streams_per_subject: 32,
         }
     }
 }
@@ -158,7 +158,7 @@ impl Deref for KvService {
 /// Serves the API and exports `spans` and metrics. Dropping the future closes all connections. The future completes
 /// only if the TLS certificate is unusable.
 pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::Receiver<TraceSpan>>) -> io::Error {
-    service::serve(context.service(Limits::default()), listener, spans).await
+    service::serve(context.into_service(Limits::default()), listener, spans).await
 }
 
 impl KvService {
@@ -168,6 +168,9 @@ impl KvService {
     }
 
     async fn observe(&self) -> Result<Observation, Problem> {
-        self.with_timeout(self.context.node.observe()).await.ok().flatten().ok_or_else(Problem::stopped)
+        match self.with_timeout(self.context.node.observe()).await {
+            Ok(Some(observation)) => Ok(observation),
+            Ok(None) | Err(_) => Err(Problem::stopped()),
+        }
     }
 }

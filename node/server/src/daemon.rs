@@ -64,6 +64,7 @@ impl Daemon {
         let (peers, packets) = Peers::start(&config.replica(), opened.incarnation).await?;
         let (tracing, spans) = span_queue(&config);
         let tabs = tabs::connect_if_configured(&config)?;
+
         tracing::info!(
             node = %config.node.id,
             cluster = format!("{:016x}", config.cluster.id),
@@ -73,10 +74,12 @@ impl Daemon {
             %api,
             "started"
         );
+
         let disk = opened.disk.clone();
         let options =
             Options { hooks: Box::new(hooks), tracing, tabs, ..kv::options_for(config.node.id, &config.cluster) };
-        let node = Node::of(opened.start((peers.clone(), packets), options)?);
+        let node = Node::from_running(opened.start((peers.clone(), packets), options)?);
+
         let context = api::Context { config: Arc::new(config), node: (*node).clone(), peers, disk };
         let mut tasks = JoinSet::new();
         tasks.spawn(async move { api::serve(listener, context, Some(spans)).await.to_string() });
@@ -115,7 +118,7 @@ impl Daemon {
 
     /// Waits until the node or its API fails and returns the reason. The process should then exit.
     pub async fn failure(&mut self) -> String {
-        failure(&self.node, &mut self.tasks).await
+        wait_for_failure(&self.node, &mut self.tasks).await
     }
 
     /// Shuts down gracefully: transfers leadership, completes pending writes, and releases the data directory and
@@ -135,7 +138,7 @@ fn check_kind(config: &NodeConfig) -> Result<(), NodeError> {
 }
 
 /// Waits until a node or the task that serves its API fails, and returns the reason.
-pub async fn failure(node: &Handle, api: &mut JoinSet<String>) -> String {
+pub async fn wait_for_failure(node: &Handle, api: &mut JoinSet<String>) -> String {
     tokio::select! {
         reason = node.failure() => reason,
         Some(result) = api.join_next() => result.unwrap_or_else(|error| error.to_string()),
@@ -158,7 +161,7 @@ pub fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), NodeErro
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
         let listener = socket.listen(LISTEN_BACKLOG)?;
-        listener.local_addr().map(|bound| (listener, bound))
+        listener.local_addr().map(|bound_address| (listener, bound_address))
     };
     bind().map_err(|error| NodeError::Listen(address, error))
 }

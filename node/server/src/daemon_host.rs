@@ -35,9 +35,9 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long an admin request may delay the next command.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-const UNSUPPORTED: &str = "the operation must be a set, a get or a delete";
+const UNSUPPORTED_OPERATION: &str = "the operation must be a set, a get or a delete";
 
-/// What the page wants done to a daemon's process.
+/// An action on a daemon's process that the page has requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProcessAction {
     /// Send SIGKILL.
@@ -51,7 +51,7 @@ pub enum ProcessAction {
 pub struct ProcessRequest {
     /// The daemon.
     pub node: NodeId,
-    /// What to do.
+    /// The requested action.
     pub action: ProcessAction,
     /// Receives the result. An error is a sentence for the page.
     pub done: oneshot::Sender<Result<(), String>>,
@@ -74,9 +74,9 @@ pub struct DaemonHost {
     clock: Clock,
     /// The daemons that are connected to the relay.
     running_nodes: BTreeSet<NodeId>,
-    cut: BTreeSet<(Endpoint, Endpoint)>,
+    cut_links: BTreeSet<(Endpoint, Endpoint)>,
     /// ID of the most recent `LinksCut` record.
-    last_cut: Option<RecordId>,
+    last_cut_record: Option<RecordId>,
     admin: Client,
     idle_clients: Vec<Client>,
     operations: JoinSet<FinishedOperation>,
@@ -102,12 +102,14 @@ impl DaemonHost {
         let endpoints: BTreeMap<_, _> = members.map(|member| (member.id, member.api.clone())).collect();
         // The file does not list nodes that were added later.
         let client = &ClientConfig { endpoints: endpoints.values().cloned().collect(), ..client.clone() };
+
         let mut abilities = vec![Capability::Propose, Capability::Crash, Capability::Links];
         if !first.cluster.protocol.is_byzantine() {
             abilities.push(Capability::Snapshot);
         }
         let nodes = endpoints.keys().copied().collect();
         let cluster = ClusterInfo { nodes, clients: vec![CLIENT], abilities, ..Daemon::describe(first) };
+
         Ok(Self {
             admin: Client::new(client, ADMIN_TIMEOUT)?,
             idle_clients: (0..CLIENT_COUNT)
@@ -119,8 +121,8 @@ impl DaemonHost {
             endpoints,
             supervisor,
             running_nodes: BTreeSet::new(),
-            cut: BTreeSet::new(),
-            last_cut: None,
+            cut_links: BTreeSet::new(),
+            last_cut_record: None,
             operations: JoinSet::new(),
             last_request: RequestNumber(0),
             sequence: 0,
@@ -167,8 +169,8 @@ impl DaemonHost {
             }
             Frame::Resync { round } => {
                 // A cause marks the record as a repetition.
-                if self.last_cut.is_some() {
-                    self.record_cuts(self.last_cut);
+                if self.last_cut_record.is_some() {
+                    self.record_cuts(self.last_cut_record);
                 }
                 let records = std::mem::take(&mut self.unpublished);
                 let at = self.clock.global(self.clock.now().mono);
@@ -182,7 +184,7 @@ impl DaemonHost {
     /// A restarted daemon has forgotten its injected faults.
     async fn on_joined(&mut self, node: NodeId) {
         self.running_nodes.insert(node);
-        if !self.cut.is_empty()
+        if !self.cut_links.is_empty()
             && let Err(problem) = self.inject_cuts(node).await
         {
             self.record(Some(node), None, Body::ConditionChanged { kind: ConditionKind::Notice, text: problem.text });
@@ -192,31 +194,31 @@ impl DaemonHost {
     async fn execute(&mut self, command: Command) -> Result<(), Problem> {
         match command {
             Command::Propose { to, operation } => return self.propose(to, &operation),
-            Command::Crash(node) => return self.supervise(node, ProcessAction::Kill).await,
-            Command::Restart(node) => return self.supervise(node, ProcessAction::Start).await,
+            Command::Crash(node) => return self.ask_supervisor(node, ProcessAction::Kill).await,
+            Command::Restart(node) => return self.ask_supervisor(node, ProcessAction::Start).await,
             Command::Snapshot(node) => {
-                return self.administer(node, Method::POST, "/raft/snapshot", String::new()).await;
+                return self.send_admin_request(node, Method::POST, "/raft/snapshot", String::new()).await;
             }
             Command::Cut(Direction { from: from @ Endpoint::Node(sender), to: to @ Endpoint::Node(receiver) }) => {
                 self.endpoint(sender)?;
                 self.endpoint(receiver)?;
-                self.cut.insert((from, to));
+                self.cut_links.insert((from, to));
             }
             Command::HealLink(Direction { from, to }) => {
-                self.cut.remove(&(from, to));
+                self.cut_links.remove(&(from, to));
             }
             Command::Partition(groups) => {
                 for node in groups.iter().flatten() {
                     self.endpoint(*node)?;
                 }
-                self.cut = links_between(&groups, &self.cluster.nodes);
+                self.cut_links = links_between(&groups, &self.cluster.nodes);
             }
-            Command::Heal => self.cut.clear(),
+            Command::Heal => self.cut_links.clear(),
             _ => {
                 return Err(ErrorCode::NotSupported.with("the page cannot do this to daemons; use `quorumscope serve`"));
             }
         }
-        self.last_cut = Some(self.record_cuts(None));
+        self.last_cut_record = Some(self.record_cuts(None));
         self.publish();
 
         // Every daemon is tried, and the first error is returned.
@@ -227,7 +229,7 @@ impl DaemonHost {
         result
     }
 
-    async fn supervise(&mut self, node: NodeId, action: ProcessAction) -> Result<(), Problem> {
+    async fn ask_supervisor(&mut self, node: NodeId, action: ProcessAction) -> Result<(), Problem> {
         let (done, result) = oneshot::channel();
         // If the supervisor has stopped, `done` is dropped.
         drop(self.supervisor.send(ProcessRequest { node, action, done }).await);
@@ -239,12 +241,18 @@ impl DaemonHost {
     }
 
     async fn inject_cuts(&mut self, node: NodeId) -> Result<(), Problem> {
-        let outgoing = self.cut.iter().filter(|(from, _)| *from == Endpoint::Node(node));
-        let cut: Vec<String> = outgoing.map(|(_, to)| to.to_string()).collect();
-        self.administer(node, Method::PUT, "/faults", json!({ "cut": cut }).to_string()).await
+        let outgoing = self.cut_links.iter().filter(|(from, _)| *from == Endpoint::Node(node));
+        let unreachable_peers: Vec<String> = outgoing.map(|(_, to)| to.to_string()).collect();
+        self.send_admin_request(node, Method::PUT, "/faults", json!({ "cut": unreachable_peers }).to_string()).await
     }
 
-    async fn administer(&mut self, node: NodeId, method: Method, path: &str, body: String) -> Result<(), Problem> {
+    async fn send_admin_request(
+        &mut self,
+        node: NodeId,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<(), Problem> {
         let failed = |reason: String| ErrorCode::WrongState.with(format!("{path} failed on {node}: {reason}"));
         let client = self.admin.with_endpoints(vec![self.endpoint(node)?]);
         let mut client = client.ok_or_else(|| failed("its API does not use TLS".into()))?;
@@ -253,7 +261,7 @@ impl DaemonHost {
 
     /// Starts an operation. The records show its first attempt and its result, but not the client's retries.
     fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
-        let operation = Operation::decode(operation).ok_or_else(|| ErrorCode::Malformed.with(UNSUPPORTED))?;
+        let operation = Operation::decode(operation).ok_or_else(|| ErrorCode::Malformed.with(UNSUPPORTED_OPERATION))?;
         let to = to.or_else(|| self.default_target());
         let to = to.ok_or_else(|| ErrorCode::WrongState.with("all nodes are down; restart one"))?;
         let endpoint = self.endpoint(to)?;
@@ -272,7 +280,7 @@ impl DaemonHost {
             self.record(None, Some(message), Body::Dropped { message, reason: DropReason::ReceiverDown });
         }
         self.operations.spawn(async move {
-            let result = send(&mut client, operation).await;
+            let result = execute_operation(&mut client, operation).await;
             FinishedOperation { client, number, result }
         });
         Ok(())
@@ -307,7 +315,7 @@ impl DaemonHost {
     }
 
     fn record_cuts(&mut self, cause: Option<RecordId>) -> RecordId {
-        self.record(None, cause, Body::LinksCut { cut: self.cut.iter().copied().collect() })
+        self.record(None, cause, Body::LinksCut { cut: self.cut_links.iter().copied().collect() })
     }
 
     fn record(&mut self, node: Option<NodeId>, cause: Option<RecordId>, body: Body) -> RecordId {
@@ -332,11 +340,11 @@ impl DaemonHost {
 }
 
 /// Executes an operation, and returns its result.
-async fn send(client: &mut Client, operation: Operation) -> Result<OperationResult, ClientError> {
+async fn execute_operation(client: &mut Client, operation: Operation) -> Result<OperationResult, ClientError> {
     match operation {
         Operation::Get { key } => client.get(&key, ReadConsistency::Index).await.map(OperationResult::value),
         Operation::Set { key, value } => client.set(&key, &value, None).await.map(|_| OperationResult::Done),
         Operation::Delete { key } => client.delete(&key).await.map(|_| OperationResult::Done),
-        _ => Err(ClientError::Config(UNSUPPORTED.into())),
+        _ => Err(ClientError::Config(UNSUPPORTED_OPERATION.into())),
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! The host's own records (crashes, cut links and client operations) have the origin `NodeId(0)`.
 //!
-//! Read `commands` next, then `client`, `records` and `stores`. `protocol` has what differs between the protocols.
+//! Read `commands` next, then `client`, `records` and `stores`. `protocol` has the settings of each protocol.
 //! `tabs` lets browser tabs join as nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,7 +112,7 @@ impl Host {
     /// # Errors
     /// Fails if the settings are invalid, a store is unusable, or the OS provides no randomness.
     pub fn start(settings: HostSettings) -> Result<Self, HostError> {
-        Self::run(HostLoop::new(settings)?)
+        Self::spawn(HostLoop::new(settings)?)
     }
 
     /// Like [`Self::start`], but also lets browser tabs join as nodes.
@@ -122,7 +122,7 @@ impl Host {
     pub fn start_with(settings: HostSettings, tabs: Tabs) -> Result<(Self, Presenter), HostError> {
         let mut host_loop = HostLoop::new(settings)?;
         let presenter = host_loop.admit_tabs(tabs, None)?;
-        Ok((Self::run(host_loop)?, presenter))
+        Ok((Self::spawn(host_loop)?, presenter))
     }
 
     /// Lets browser tabs join an existing cluster of daemons, without starting any nodes. `cluster` describes the
@@ -138,15 +138,15 @@ impl Host {
     ) -> Result<(Self, Presenter), HostError> {
         let config = quorumscope_node::runtime::settings::timed(&daemon.replica());
         let stored = StoredCluster { id: cluster.id, secret: random_secret()?, stores: Vec::new() };
-        let mut host_loop = HostLoop::of(HostSettings { config, ..settings }, cluster, stored)?;
+        let mut host_loop = HostLoop::with_cluster(HostSettings { config, ..settings }, cluster, stored)?;
         let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));
         let presenter = host_loop.admit_tabs(tabs, Some(keys.collect()))?;
-        Ok((Self::run(host_loop)?, presenter))
+        Ok((Self::spawn(host_loop)?, presenter))
     }
 
-    fn run(mut host_loop: HostLoop) -> Result<Self, HostError> {
+    fn spawn(mut host_loop: HostLoop) -> Result<Self, HostError> {
         for node in host_loop.nodes.keys().copied().collect::<Vec<_>>() {
-            host_loop.start(node)?;
+            host_loop.start_node(node)?;
         }
         let start_count = host_loop.nodes.values().next().map_or(0, |first| first.store.state().incarnation.0);
         host_loop.skip_client_runs(start_count.saturating_sub(1));
@@ -200,7 +200,7 @@ struct HostLoop {
     client: Client<()>,
     cut: BTreeSet<(Endpoint, Endpoint)>,
     /// ID of the most recent `LinksCut` record.
-    last_cut: Option<RecordId>,
+    last_cut_record: Option<RecordId>,
     sequence: u64,
     unpublished: Vec<Record>,
     tabs: Option<tabs::TabHost>,
@@ -225,10 +225,10 @@ impl HostLoop {
             abilities: protocol::capabilities(settings.protocol),
             store: if settings.data.is_some() { StoreKind::Disk } else { StoreKind::Memory },
         };
-        Self::of(settings, cluster, stored)
+        Self::with_cluster(settings, cluster, stored)
     }
 
-    fn of(settings: HostSettings, cluster: ClusterInfo, stored: StoredCluster) -> Result<Self, HostError> {
+    fn with_cluster(settings: HostSettings, cluster: ClusterInfo, stored: StoredCluster) -> Result<Self, HostError> {
         // The hello omits the cluster ID, because starting a new round changes it.
         let room = settings.room.clone();
         let token = settings.host_token.clone();
@@ -241,7 +241,7 @@ impl HostLoop {
             client: new_client(settings.protocol, &cluster),
             keys,
             cut: BTreeSet::new(),
-            last_cut: None,
+            last_cut_record: None,
             sequence: 0,
             unpublished: Vec::new(),
             tabs: None,
@@ -258,13 +258,13 @@ impl HostLoop {
             }
             self.flush_tabs();
             self.publish();
-            let wake = self.next_deadline().map(|deadline| self.clock.until(deadline));
+            let wake_after = self.next_deadline().map(|deadline| self.clock.until(deadline));
             tokio::select! {
                 event = self.link.socket.events.recv() => match event {
-                    Some(event) => self.on_link(event).await,
+                    Some(event) => self.on_link_event(event).await,
                     None => break,
                 },
-                event = tabs::next(self.tabs.as_mut()) => self.on_tabs(event).await,
+                event = tabs::next_event(self.tabs.as_mut()) => self.on_tab_event(event).await,
                 request = requests.recv() => {
                     let Some((node, response)) = request else { break };
                     let report = match self.nodes.get(&node).map(|hosted| &hosted.state) {
@@ -274,7 +274,7 @@ impl HostLoop {
                     // The caller may have gone.
                     let _ = response.send(report);
                 },
-                () = async { tokio::time::sleep(wake.unwrap_or_default()).await }, if wake.is_some() => self.on_wake(),
+                () = async { tokio::time::sleep(wake_after.unwrap_or_default()).await }, if wake_after.is_some() => self.on_wake(),
             }
         }
         self.kill_all().await;
@@ -298,7 +298,8 @@ impl HostLoop {
         self.nodes = stopped_nodes(&self.cluster.nodes, stored.stores);
         self.keys = ClusterKeys::new(stored.secret, &self.cluster.nodes);
         self.client = new_client(self.settings.protocol, &self.cluster);
-        self.last_cut = None;
+
+        self.last_cut_record = None;
         self.cut.clear();
         self.unpublished.clear();
         self.link.send(&Frame::Cluster(self.cluster.clone()));
@@ -330,7 +331,7 @@ impl HostLoop {
         self.wake_client(now);
     }
 
-    async fn on_link(&mut self, event: LinkEvent) {
+    async fn on_link_event(&mut self, event: LinkEvent) {
         match event {
             LinkEvent::Up => {
                 self.link.up = true;
@@ -389,7 +390,7 @@ impl HostLoop {
         }
     }
 
-    fn start(&mut self, node: NodeId) -> Result<(), HostError> {
+    fn start_node(&mut self, node: NodeId) -> Result<(), HostError> {
         let hello = Hello {
             role: Role::Node(node),
             room: self.settings.room.clone(),
@@ -404,11 +405,13 @@ impl HostLoop {
             seed: random_seed()?,
             clock: self.clock,
         };
+
         let tabs = self.tabs.as_ref().map(|tabs| tabs.connect(node, &self.keys)).transpose()?;
         if let Some(hosted) = self.nodes.get_mut(&node) {
-            let running_node = hosted.store.start(settings, self.keys.of_node(node), Options { tabs, ..kv::options() });
+            let running_node =
+                hosted.store.start(settings, self.keys.keys_for_node(node), Options { tabs, ..kv::options() });
             let running_node = running_node.map_err(|error| HostError::Node(node, stores::add_remedy(error)))?;
-            hosted.state = Lifecycle::Running { node: Node::of(running_node), paused: false };
+            hosted.state = Lifecycle::Running { node: Node::from_running(running_node), paused: false };
         }
         Ok(())
     }

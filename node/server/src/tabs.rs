@@ -23,12 +23,12 @@ struct Connection {
     link: ReplicaLink,
     socket: Socket<Option<Bytes>>,
     /// The last rejection that was logged, to avoid repeating it.
-    rejection: Option<RelayRejection>,
+    logged_rejection: Option<RelayRejection>,
 }
 
 pub(crate) fn connect(relay: &str, room: Room, key: Key, link: ReplicaLink) -> Result<Box<dyn TabRoom>, EntropyError> {
     let member = Member::native(room, key, unix_now_us(), Entropy::new(random_secret()?));
-    Ok(Box::new(Connection { member, link, socket: connect_to_switch(relay, random_seed()?), rejection: None }))
+    Ok(Box::new(Connection { member, link, socket: connect_to_switch(relay, random_seed()?), logged_rejection: None }))
 }
 
 /// Connects to the room for browser tabs, if `relay.tabs_host` is configured.
@@ -44,9 +44,9 @@ pub(crate) fn connect_if_configured(config: &NodeConfig) -> Result<Option<Box<dy
 
 /// Connects to the switch endpoint of the relay at this URL, ignoring its path. A `None` event signals a disconnect.
 pub(crate) fn connect_to_switch(relay: &str, seed: u64) -> Socket<Option<Bytes>> {
-    let (scheme, rest) = relay.split_once("://").unwrap_or(("ws", relay));
+    let (scheme, after_scheme) = relay.split_once("://").unwrap_or(("ws", relay));
     let scheme = if matches!(scheme, "https" | "wss") { "wss" } else { "ws" };
-    let authority = rest.split('/').next().unwrap_or(rest);
+    let authority = after_scheme.split('/').next().unwrap_or(after_scheme);
     let url = format!("{scheme}://{authority}{}", quorumscope_live::frame::PATH);
     Socket::spawn(url, None, seed, |frame| Some(Some(frame)), || None)
 }
@@ -62,9 +62,9 @@ impl TabRoom for Connection {
             TabPeer::Pbft(node) => self.link.on_frame(&mut self.member, now, frame, node),
         };
         if let Some(rejection) = rejection
-            && self.rejection != Some(rejection)
+            && self.logged_rejection != Some(rejection)
         {
-            self.rejection = Some(rejection);
+            self.logged_rejection = Some(rejection);
             tracing::warn!("no tab can reach this node: {rejection}");
         }
     }

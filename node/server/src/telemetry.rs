@@ -2,6 +2,6 @@
 
 mod logs;
 
-pub use logs::init_logs;
 #[cfg(test)]
-pub(crate) use logs::to_file;
+pub(crate) use logs::file_subscriber;
+pub use logs::init_logs;

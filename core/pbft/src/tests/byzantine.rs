@@ -11,51 +11,51 @@ use quorumscope_testing::cluster::Falsifiable;
 use quorumscope_testing::{properties, sign};
 
 use super::cluster::Cluster;
-use super::safety::{domain, other};
+use super::safety::{conflicting_pre_prepare, signing_domain};
 use crate::{Message, NewView, Pbft, ViewChange, Vote, VoteTarget};
 
-fn lies_in_vote(rng: &mut Rng, by: NodeId, vote: Vote, statement: fn(&VoteTarget, &Domain) -> Statement) -> Vote {
+fn falsify_vote(rng: &mut Rng, sender: NodeId, vote: Vote, statement: fn(&VoteTarget, &Domain) -> Statement) -> Vote {
     let subject = match rng.below(3) {
         0 => VoteTarget { hash: Hash256([7; 32]), ..vote.subject },
         1 => VoteTarget { sequence: Sequence(vote.subject.sequence.0 + 1), ..vote.subject },
         _ => VoteTarget { view: Term(vote.subject.view.0 + 1), ..vote.subject },
     };
-    Vote { subject, signature: sign(by, &statement(&subject, &domain())) }
+    Vote { subject, signature: sign(sender, &statement(&subject, &signing_domain())) }
 }
 
 impl Falsifiable for Pbft<Switches> {
-    fn falsify(rng: &mut Rng, by: NodeId, message: Message) -> Vec<Message> {
+    fn falsify(rng: &mut Rng, sender: NodeId, message: Message) -> Vec<Message> {
         match message {
-            Message::PrePrepare(signed) if signed.view.0 < 1_000 => {
-                let changed = other(&signed, by);
+            Message::PrePrepare(pre_prepare) if pre_prepare.view.0 < 1_000 => {
+                let conflicting = conflicting_pre_prepare(&pre_prepare, sender);
                 if rng.below(2) == 0 {
-                    vec![Message::PrePrepare(changed)]
+                    vec![Message::PrePrepare(conflicting)]
                 } else {
-                    vec![Message::PrePrepare(signed), Message::PrePrepare(changed)]
+                    vec![Message::PrePrepare(pre_prepare), Message::PrePrepare(conflicting)]
                 }
             }
-            Message::Prepare(vote) => vec![Message::Prepare(lies_in_vote(rng, by, vote, VoteTarget::prepare))],
-            Message::Commit(vote) => vec![Message::Commit(lies_in_vote(rng, by, vote, VoteTarget::commit))],
-            Message::ViewChange(change) if change.replica == by => {
-                let mut lie = ViewChange { ..(*change).clone() };
+            Message::Prepare(vote) => vec![Message::Prepare(falsify_vote(rng, sender, vote, VoteTarget::prepare))],
+            Message::Commit(vote) => vec![Message::Commit(falsify_vote(rng, sender, vote, VoteTarget::commit))],
+            Message::ViewChange(change) if change.replica == sender => {
+                let mut forged = ViewChange::clone(&change);
                 match rng.below(4) {
-                    0 => lie.prepared.clear(),
-                    1 => drop(lie.prepared.pop()),
-                    2 => lie.stable = None,
-                    _ => lie.view = Term(lie.view.0 + 3),
+                    0 => forged.prepared.clear(),
+                    1 => drop(forged.prepared.pop()),
+                    2 => forged.stable = None,
+                    _ => forged.view = Term(forged.view.0 + 3),
                 }
-                lie.signature = sign(by, &lie.statement(&domain()));
-                vec![Message::ViewChange(Arc::new(lie))]
+                forged.signature = sign(sender, &forged.statement(&signing_domain()));
+                vec![Message::ViewChange(Arc::new(forged))]
             }
             Message::NewView(new_view) => {
-                let mut lie = NewView { ..(*new_view).clone() };
+                let mut forged = NewView::clone(&new_view);
                 match rng.below(3) {
-                    0 => lie.pre_prepares.clear(),
-                    1 => drop(lie.pre_prepares.pop()),
-                    _ => drop(lie.view_changes.pop()),
+                    0 => forged.pre_prepares.clear(),
+                    1 => drop(forged.pre_prepares.pop()),
+                    _ => drop(forged.view_changes.pop()),
                 }
-                lie.signature = sign(by, &lie.statement(&domain()));
-                vec![Message::NewView(Arc::new(lie))]
+                forged.signature = sign(sender, &forged.statement(&signing_domain()));
+                vec![Message::NewView(Arc::new(forged))]
             }
             Message::StatusReport(mut report) => {
                 (report.executed, report.stable) = (Sequence(rng.below(40)), Sequence(rng.below(40)));
@@ -81,8 +81,8 @@ impl Falsifiable for Pbft<Switches> {
 
 #[test]
 fn tolerates_one_byzantine_replica_of_four() {
-    let kinds = ["PrePrepareRejected", "NewViewRejected", "Forged", "Ignored"];
-    properties::survives_random_faults(150, 25, |seed| Cluster::new(4, seed).with_f_byzantine(), &kinds);
+    let required_events = ["PrePrepareRejected", "NewViewRejected", "Forged", "Ignored"];
+    properties::survives_random_faults(150, 25, |seed| Cluster::new(4, seed).with_f_byzantine(), &required_events);
 }
 
 #[test]

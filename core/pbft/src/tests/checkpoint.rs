@@ -1,10 +1,10 @@
 //! Tests of checkpoint votes and of the window that they advance (§4.3).
 
 use quorumscope_base::crypto::Signature;
-use quorumscope_base::types::Sequence;
+use quorumscope_base::types::{NodeId, Sequence};
 
-use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
-use super::messages::{committed, stable};
+use super::cluster::{Cluster, ClusterExt as _, LoneReplica, SEED};
+use super::messages::{committed_batch, stable_checkpoint};
 use crate::slots::Slots;
 use crate::{Event, IgnoreReason, Message};
 
@@ -12,17 +12,17 @@ use crate::{Event, IgnoreReason, Message};
 #[test]
 fn unscheduled_checkpoint_is_rejected_only_after_execution() {
     let mut backup = LoneReplica::new(4);
-    backup.receive(1, committed(1));
-    let malformed = Event::Ignored { from: n(3), reason: IgnoreReason::Malformed };
+    backup.receive(1, committed_batch(1));
+    let malformed = Event::Ignored { from: NodeId(3), reason: IgnoreReason::Malformed };
     for (sequence, is_rejected) in [(1, true), (2, false)] {
-        let vote = Message::Checkpoint(Box::new((stable(sequence).checkpoint, Signature([0; 64]))));
+        let vote = Message::Checkpoint(Box::new((stable_checkpoint(sequence).checkpoint, Signature([0; 64]))));
         assert_eq!(backup.receive(3, vote).contains(&malformed), is_rejected);
     }
 }
 
 #[test]
 fn primary_proposes_nothing_above_high_watermark() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     cluster.lose(|_, _, message| matches!(message, Message::Checkpoint(_)));
     for number in 1..=18 {
         cluster.submit_one(1, &[number]);
@@ -35,9 +35,9 @@ fn primary_proposes_nothing_above_high_watermark() {
 /// The fourth batch ends the instance, at a sequence number where a checkpoint is due.
 #[test]
 fn ended_instance_neither_executes_nor_signs_final_checkpoint() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     for node in 1..=4 {
-        cluster.act(n(node), |replica, _, _| replica.ends_with(|value, _| value.batch().len() == 2, None));
+        cluster.act(NodeId(node), |replica, _, _| replica.ends_with(|value, _| value.batch().len() == 2, None));
     }
     let batches: [&[u64]; 5] = [&[1], &[2], &[3], &[4, 5], &[6]];
     for numbers in batches {
@@ -53,8 +53,8 @@ fn ended_instance_neither_executes_nor_signs_final_checkpoint() {
 fn slots_can_be_discarded_one_at_a_time() {
     let mut slots = Slots::after(Sequence(4));
     slots.at(Sequence(6));
-    for (through, left) in [(4, 2), (5, 1), (6, 0)] {
+    for (through, remaining_slots) in [(4, 2), (5, 1), (6, 0)] {
         slots.drop_through(Sequence(through));
-        assert_eq!(slots.len(), left);
+        assert_eq!(slots.len(), remaining_slots);
     }
 }

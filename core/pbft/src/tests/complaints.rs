@@ -1,13 +1,14 @@
 //! Tests of `Settings::complain_on_timeout`: no healthy replica stays outside the others' view.
 
 use quorumscope_base::rules::Switches;
+use quorumscope_base::types::NodeId;
 use quorumscope_testing::adapters::TestProtocol as _;
 use quorumscope_testing::{costly_seeds, properties};
 
-use super::cluster::{Cluster, ClusterExt as _, n, settings};
+use super::cluster::{Cluster, ClusterExt as _, SEED, settings};
 use crate::{Message, Pbft};
 
-fn start(nodes: u32, seed: u64) -> Cluster {
+fn cluster_with_complaints(nodes: u32, seed: u64) -> Cluster {
     let mut config = Pbft::config(settings(nodes), Switches::all_on());
     config.settings.complain_on_timeout = true;
     Cluster::of(nodes, seed, config)
@@ -22,16 +23,17 @@ fn assert_all_vote(cluster: &mut Cluster) {
     cluster.complete_all();
     cluster.settle(100);
     for node in cluster.honest().map(|node| node.protocol().id()) {
-        let has_voted = cluster.sent.iter().any(|(from, _, sent)| *from == node && matches!(sent, Message::Commit(_)));
+        let has_voted =
+            cluster.sent.iter().any(|(from, _, message)| *from == node && matches!(message, Message::Commit(_)));
         assert!(has_voted, "seed {}: {node} does not vote", cluster.seed);
     }
 }
 
 #[test]
 fn lone_timeout_keeps_replica_voting() {
-    let mut cluster = start(4, 1);
+    let mut cluster = cluster_with_complaints(4, SEED);
     cluster.cut_off(&[4]);
-    cluster.submit_at(&[n(4)], 1, &[1]);
+    cluster.submit_at(&[NodeId(4)], 1, &[1]);
     cluster.run(2_000);
     cluster.heal();
     assert_all_vote(&mut cluster);
@@ -40,9 +42,9 @@ fn lone_timeout_keeps_replica_voting() {
 
 #[test]
 fn lost_new_view_keeps_replica_voting() {
-    let mut cluster = start(7, 1);
+    let mut cluster = cluster_with_complaints(7, SEED);
     cluster.crash(1);
-    cluster.lose(|_, to, message| to == n(4) && matches!(message, Message::NewView(_)));
+    cluster.lose(|_, to, message| to == NodeId(4) && matches!(message, Message::NewView(_)));
     cluster.submit_to_all(1, 1);
     cluster.run(2_000);
     cluster.tamper = None;
@@ -55,14 +57,15 @@ fn lost_new_view_keeps_replica_voting() {
 #[test]
 fn complainers_follow_replica_that_left() {
     for restarts in [false, true] {
-        let mut cluster = start(4, 1);
-        cluster.lose(|_, to, _| to != n(4));
+        let mut cluster = cluster_with_complaints(4, SEED);
+        cluster.lose(|_, to, _| to != NodeId(4));
         cluster.submit_to_all(1, 1);
         cluster.run(400);
         cluster.lose(|_, _, message| matches!(message, Message::Complaint(_) | Message::ViewChange(_)));
         cluster.run(8_000);
         assert!(cluster.all_done());
         assert_eq!([1, 2, 3, 4].map(|node| cluster.view(node)), [0, 0, 0, 1]);
+
         if restarts {
             for node in 1..=4 {
                 cluster.restart(node);
@@ -75,7 +78,7 @@ fn complainers_follow_replica_that_left() {
 
 #[test]
 fn complaints_replace_consecutive_dead_primaries() {
-    let mut cluster = start(7, 1);
+    let mut cluster = cluster_with_complaints(7, SEED);
     cluster.crash(1);
     cluster.crash(2);
     assert_all_vote(&mut cluster);
@@ -84,13 +87,13 @@ fn complaints_replace_consecutive_dead_primaries() {
 
 #[test]
 fn overdue_expiry_causes_complaints() {
-    properties::expiry_outlives_the_leader(&mut start(4, 1));
+    properties::expiry_outlives_the_leader(&mut cluster_with_complaints(4, SEED));
 }
 
 #[test]
 fn all_replicas_vote_after_random_faults() {
     for seed in costly_seeds(0..30) {
-        let mut cluster = start(4, seed);
+        let mut cluster = cluster_with_complaints(4, seed);
         cluster.run_with_faults(40);
         assert_all_vote(&mut cluster);
     }
@@ -98,5 +101,5 @@ fn all_replicas_vote_after_random_faults() {
 
 #[test]
 fn complaints_tolerate_byzantine_replicas() {
-    properties::survives_random_faults(12, 30, |seed| start(4, seed).with_f_byzantine(), &[]);
+    properties::survives_random_faults(12, 30, |seed| cluster_with_complaints(4, seed).with_f_byzantine(), &[]);
 }

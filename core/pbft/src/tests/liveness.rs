@@ -2,11 +2,11 @@
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::{Rule, Switches};
-use quorumscope_base::types::{ClientId, Sequence, Term, WallTime};
+use quorumscope_base::types::{ClientId, NodeId, Sequence, Term, WallTime};
 use quorumscope_testing::properties::{self, stops_without};
 
-use super::cluster::{Cluster, ClusterExt as _, LoneReplica, n};
-use super::messages::{committed, ordered_at};
+use super::cluster::{Cluster, ClusterExt as _, LoneReplica, SEED};
+use super::messages::{committed_batch, pre_prepare_at};
 use crate::{Message, Pbft};
 
 /// §4.5.2: the timeout doubles until it is long enough for the network.
@@ -14,7 +14,7 @@ use crate::{Message, Pbft};
 fn view_timeout_grows_on_slow_network() {
     stops_without(Rule::PbftTimerGrows, |cluster: &mut Cluster| {
         cluster.network.delay = (400_000, 450_000);
-        cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[1, 2, 3, 4].map(NodeId), 1, &[1]);
         cluster.run_until(30_000, Cluster::all_done);
     });
 }
@@ -25,7 +25,7 @@ fn idle_replica_joins_view_change() {
     stops_without(Rule::PbftJoinViewChange, |cluster: &mut Cluster| {
         cluster.retry_ms = None;
         cluster.crash(1);
-        cluster.submit_at(&[2, 3].map(n), 1, &[1]);
+        cluster.submit_at(&[2, 3].map(NodeId), 1, &[1]);
         cluster.run_until(10_000, Cluster::all_done);
     });
 }
@@ -34,15 +34,15 @@ fn idle_replica_joins_view_change() {
 #[test]
 fn primary_censoring_one_client_is_replaced() {
     stops_without(Rule::PbftTimerOfOneRequest, |cluster: &mut Cluster| {
-        cluster.dropped_client = Some((n(1), ClientId(2)));
+        cluster.dropped_client = Some((NodeId(1), ClientId(2)));
         cluster.tamper = Some(Box::new(|_, to, message| match message {
-            Message::Requests(mut relayed) if to == n(1) => {
+            Message::Requests(mut relayed) if to == NodeId(1) => {
                 relayed.bundles.retain(|bundle| bundle.client() != ClientId(2));
                 vec![Message::Requests(relayed)]
             }
             message => vec![message],
         }));
-        cluster.submit_at(&[2, 3, 4].map(n), 2, &[1]);
+        cluster.submit_at(&[2, 3, 4].map(NodeId), 2, &[1]);
         for number in 1..=40 {
             cluster.submit_one(1, &[number]);
             cluster.run(100);
@@ -54,9 +54,9 @@ fn primary_censoring_one_client_is_replaced() {
 /// Without the rule, each execution resets the request timer, but no other step does.
 #[test]
 fn dead_primary_is_replaced_with_timer_of_any_request() {
-    let mut cluster = Cluster::without(4, 1, Rule::PbftTimerOfOneRequest);
+    let mut cluster = Cluster::without(4, SEED, Rule::PbftTimerOfOneRequest);
     cluster.crash(1);
-    cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
+    cluster.submit_at(&[2, 3, 4].map(NodeId), 1, &[1]);
     cluster.wait_for(2_000, Cluster::all_done);
 }
 
@@ -70,8 +70,8 @@ fn new_view_fills_gaps_with_null_requests() {
             Message::Commit(vote) if vote.subject.view == Term(0) => vec![],
             message => vec![message],
         }));
-        cluster.act(n(1), |primary, now, out| primary.send_pre_prepare(now, Vec::new(), out));
-        cluster.step(n(1), Input::ExpiryAt(None));
+        cluster.act(NodeId(1), |primary, now, out| primary.send_pre_prepare(now, Vec::new(), out));
+        cluster.step(NodeId(1), Input::ExpiryAt(None));
         cluster.run(50);
         cluster.submit_one(1, &[1]);
         cluster.run_until(8_000, Cluster::all_done);
@@ -81,17 +81,17 @@ fn new_view_fills_gaps_with_null_requests() {
 /// A due expiry makes the primary order exactly one batch, which advances log time.
 #[test]
 fn idle_cluster_commits_tick_on_expiry() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     cluster.submit_one(1, &[1]);
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.run(20);
-    let before = cluster.executed(1);
-    let at = WallTime(cluster.now + 100_000 + 60_000);
+    let executed_before = cluster.executed(1);
+    let expiry = WallTime(cluster.now + 100_000 + 60_000);
     for node in 1..=4 {
-        cluster.step(n(node), Input::ExpiryAt(Some(at)));
+        cluster.step(NodeId(node), Input::ExpiryAt(Some(expiry)));
     }
     cluster.run(1_000);
-    assert_eq!((1..=4).map(|node| cluster.executed(node)).collect::<Vec<_>>(), [before + 1; 4]);
+    assert_eq!((1..=4).map(|node| cluster.executed(node)).collect::<Vec<_>>(), [executed_before + 1; 4]);
     cluster.assert_agreement();
 }
 
@@ -99,10 +99,10 @@ fn idle_cluster_commits_tick_on_expiry() {
 /// without a vote, without polling, and without moving on to further views.
 #[test]
 fn replica_alone_in_view_change_keeps_executing() {
-    let mut cluster = Cluster::new(4, 1);
-    cluster.cut.insert((n(4), n(1)));
+    let mut cluster = Cluster::new(4, SEED);
+    cluster.cut.insert((NodeId(4), NodeId(1)));
     cluster.retry_ms = None;
-    cluster.submit_at(&[n(4)], 2, &[1]);
+    cluster.submit_at(&[NodeId(4)], 2, &[1]);
     cluster.run(400);
     cluster.cut.clear();
     cluster.sent.clear();
@@ -111,16 +111,17 @@ fn replica_alone_in_view_change_keeps_executing() {
         cluster.run(10);
         assert_eq!(cluster.executed(4), number);
     }
+
     cluster.settle(20_000);
     assert_eq!([1, 2, 3, 4].map(|node| cluster.view(node)), [0, 0, 0, 1]);
     let is_vote = |message: &Message| matches!(message, Message::Prepare(_) | Message::Commit(_));
-    assert!(!cluster.sent.iter().any(|(from, _, message)| *from == n(4) && is_vote(message)));
+    assert!(!cluster.sent.iter().any(|(from, _, message)| *from == NodeId(4) && is_vote(message)));
 }
 
 /// A replica that waits for a snapshot does not blame the primary for its own pending request.
 #[test]
 fn replica_behind_checkpoint_stays_in_view() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     cluster.crash(4);
     for number in 1..=30 {
         cluster.submit_one(1, &[number]);
@@ -128,7 +129,7 @@ fn replica_behind_checkpoint_stays_in_view() {
     }
     cluster.lose(|_, _, message| matches!(message, Message::Chunk(_)));
     cluster.restart(4);
-    cluster.submit_at(&[n(4)], 2, &[1]);
+    cluster.submit_at(&[NodeId(4)], 2, &[1]);
     cluster.run(2_000);
     assert_eq!((cluster.executed(4), cluster.view(4)), (0, 0));
 }
@@ -144,7 +145,7 @@ fn lost_checkpoint_votes_are_retransmitted() {
 
 #[test]
 fn overdue_expiry_replaces_dead_primary() {
-    properties::expiry_outlives_the_leader(&mut Cluster::new(4, 1));
+    properties::expiry_outlives_the_leader(&mut Cluster::new(4, SEED));
 }
 
 #[test]
@@ -154,12 +155,13 @@ fn primary_is_probed_only_until_instance_ends() {
         if has_ended {
             backup.replica.ends_with(|_, _| true, None);
         }
-        backup.receive(1, committed(1));
+        backup.receive(1, committed_batch(1));
         let mut sent = Vec::new();
         for sequence in 2..=12 {
-            sent.extend(
-                backup.sent(Input::Receive { from: n(1), message: Message::PrePrepare(ordered_at(0, sequence)) }),
-            );
+            sent.extend(backup.step_and_collect_messages(Input::Receive {
+                from: NodeId(1),
+                message: Message::PrePrepare(pre_prepare_at(Term(0), Sequence(sequence))),
+            }));
         }
         assert_eq!(sent.iter().any(|(_, message)| matches!(message, Message::Probe(_))), !has_ended);
     }

@@ -11,19 +11,20 @@ use quorumscope_machine::executor::{Executor, Output};
 use quorumscope_testing::executor::RecordingMachine;
 use quorumscope_testing::{TestSigner, bundle};
 
-use super::cluster::{Cluster, ClusterExt as _, n};
+use super::cluster::{Cluster, ClusterExt as _, SEED};
 use crate::{Event, Pbft, Phase};
 
 /// §4.2: "a request is executed by a replica once it is committed-local and all requests with lower numbers are
 /// executed", and §4.1: the client waits for f+1 replies.
 #[test]
 fn fault_free_requests_execute_in_same_order() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     for number in 1..=20 {
         cluster.submit_one(1, &[number]);
         cluster.run(3);
     }
     assert!(cluster.run_until(1_000, Cluster::all_done), "executed: {}", cluster.executed(1));
+
     cluster.settle(100);
     assert_eq!((1..=4).map(|node| cluster.view(node)).collect::<Vec<_>>(), [0; 4]);
 }
@@ -31,12 +32,13 @@ fn fault_free_requests_execute_in_same_order() {
 /// §4.4: a crashed primary is replaced by a view change, and no request is lost.
 #[test]
 fn silent_primary_is_replaced() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     cluster.crash(1);
     cluster.submit_one(1, &[1]);
     assert!(cluster.run_until(3_000, Cluster::all_done), "views: {:?}", [2, 3, 4].map(|node| cluster.view(node)));
     assert!(cluster.has_event(2, |event| matches!(event, Event::NewViewMade { .. })));
-    cluster.submit_at(&[n(2)], 1, &[2]);
+
+    cluster.submit_at(&[NodeId(2)], 1, &[2]);
     assert!(cluster.run_until(100, Cluster::all_done), "the new primary orders at once");
     cluster.assert_agreement();
 }
@@ -45,7 +47,7 @@ fn silent_primary_is_replaced() {
 #[test]
 fn batch_takes_2n_times_n_minus_1_messages() {
     for (nodes, expected) in [(1, 0), (2, 4), (4, 24), (7, 84), (10, 180)] {
-        let mut cluster = Cluster::new(nodes, 1);
+        let mut cluster = Cluster::new(nodes, SEED);
         cluster.submit_one(1, &[1, 2, 3]);
         cluster.run(60);
         assert_eq!(cluster.sent.len(), expected, "{nodes} replicas");
@@ -55,26 +57,32 @@ fn batch_takes_2n_times_n_minus_1_messages() {
 
 /// A signer that counts its signatures.
 #[derive(Debug)]
-struct Counted(TestSigner, Arc<AtomicU64>);
+struct CountingSigner {
+    inner: TestSigner,
+    signature_count: Arc<AtomicU64>,
+}
 
-impl Signer for Counted {
+impl Signer for CountingSigner {
     fn identity(&self) -> Identity {
-        self.0.identity()
+        self.inner.identity()
     }
 
     fn sign(&self, statement: &Statement) -> Signature {
-        self.1.fetch_add(1, Ordering::Relaxed);
-        self.0.sign(statement)
+        self.signature_count.fetch_add(1, Ordering::Relaxed);
+        self.inner.sign(statement)
     }
 }
 
 /// Counts the signatures of all replicas.
 #[derive(Debug)]
-struct CountedKeys(Arc<AtomicU64>);
+struct CountingSigners {
+    signature_count: Arc<AtomicU64>,
+}
 
-impl Signers for CountedKeys {
+impl Signers for CountingSigners {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
-        Some(Arc::new(Counted(TestSigner(Identity::Node(node)), Arc::clone(&self.0))))
+        let inner = TestSigner(Identity::Node(node));
+        Some(Arc::new(CountingSigner { inner, signature_count: Arc::clone(&self.signature_count) }))
     }
 }
 
@@ -83,9 +91,11 @@ impl Signers for CountedKeys {
 fn replica_signs_twice_per_batch_and_once_per_reply() {
     for (nodes, requests) in [(4, 1), (4, 5), (7, 3)] {
         let count = Arc::new(AtomicU64::new(0));
-        let mut cluster = Cluster::new(nodes, 1);
-        cluster.config.signers = Arc::new(CountedKeys(Arc::clone(&count)));
-        (1..=nodes).for_each(|node| cluster.restart(node));
+        let mut cluster = Cluster::new(nodes, SEED);
+        cluster.config.signers = Arc::new(CountingSigners { signature_count: Arc::clone(&count) });
+        for node in 1..=nodes {
+            cluster.restart(node);
+        }
         cluster.submit_one(1, &(1..=requests).collect::<Vec<_>>());
         cluster.run(60);
         assert_eq!(count.load(Ordering::Relaxed), u64::from(nodes) * (2 + requests));
@@ -95,7 +105,7 @@ fn replica_signs_twice_per_batch_and_once_per_reply() {
 /// An idle replica sends only occasional status reports.
 #[test]
 fn idle_cluster_sends_few_messages() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     for number in 1..=9 {
         cluster.submit_one(1, &[number]);
         cluster.run(20);
@@ -110,7 +120,7 @@ fn idle_cluster_sends_few_messages() {
 /// §4.3: a stable checkpoint discards the entries that it covers, in memory and on disk.
 #[test]
 fn checkpoints_bound_log_and_store() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     for number in 1..=60 {
         cluster.submit_one(1, &[number]);
         cluster.run(8);
@@ -129,7 +139,7 @@ fn checkpoints_bound_log_and_store() {
 /// A replica fetches a certified snapshot in chunks if its peers have discarded the entries that it needs.
 #[test]
 fn lagging_replica_fetches_stable_checkpoint() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     cluster.crash(4);
     for number in 1..=60 {
         cluster.submit_one(1, &[number]);
@@ -146,23 +156,24 @@ fn lagging_replica_fetches_stable_checkpoint() {
 /// A single replica is its own quorum.
 #[test]
 fn single_replica_checkpoints_and_restarts() {
-    let cluster = Cluster::new(1, 1);
+    let cluster = Cluster::new(1, SEED);
     let (disk, now) = (cluster.node(1).disk().clone(), cluster.clock(0));
-    let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, n(1), disk, RecordingMachine::default(), 0, now);
+    let mut node =
+        Executor::<Pbft<_>, _>::recover(&cluster.config, NodeId(1), disk, RecordingMachine::default(), 0, now);
     for number in 1..=9 {
         let mut outputs = Vec::new();
         node.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), |output| outputs.push(output)).unwrap();
         assert!(matches!(&outputs[..], [Output::Response(.., Outcome::Replied(reply))] if reply.index.0 == number));
         assert_eq!(node.protocol().log().base().index, LogIndex(number / 4 * 4), "a snapshot after four batches");
     }
-    let again = Pbft::recover(&cluster.config, n(1), &node.image(), 0, now);
-    assert_eq!((again.executed(), again.log()), (node.protocol().executed(), node.protocol().log()));
+    let restarted = Pbft::recover(&cluster.config, NodeId(1), &node.image(), 0, now);
+    assert_eq!((restarted.executed(), restarted.log()), (node.protocol().executed(), node.protocol().log()));
 }
 
 /// The summary is the status without the table of slots.
 #[test]
 fn status_summary_omits_only_slots() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     cluster.submit_one(1, &[1]);
     cluster.run(20);
     let mut status = cluster.replica(2).status();

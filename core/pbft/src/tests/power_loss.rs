@@ -2,18 +2,18 @@
 
 use quorumscope_base::protocol::Input;
 use quorumscope_base::rules::Rule;
-use quorumscope_base::types::LogIndex;
+use quorumscope_base::types::{LogIndex, NodeId};
 use quorumscope_testing::sweep;
 
-use super::cluster::{Cluster, ClusterExt as _, n, switched};
+use super::cluster::{Cluster, ClusterExt as _, SEED, switched};
 use crate::{Message, Stable};
 
-/// A sync outlasts all three phases on the network, in microseconds.
-const SYNC: (u64, u64) = (20_000, 20_000);
+/// The range of a sync's duration. A sync outlasts all three phases on the network.
+const SYNC_LATENCY_US: (u64, u64) = (20_000, 20_000);
 
 /// Completes one request, and then crashes all replicas. Their logs must be empty.
 fn lose_power_after_reply(cluster: &mut Cluster) {
-    cluster.network.sync = SYNC;
+    cluster.network.sync = SYNC_LATENCY_US;
     cluster.submit_one(1, &[1]);
     while !cluster.all_done() {
         assert!(cluster.now < 2_000_000, "the request completes");
@@ -35,7 +35,7 @@ fn restart_all(cluster: &mut Cluster) {
 #[test]
 fn idle_cluster_commits_again_in_the_same_view() {
     for nodes in [1, 2, 4, 7] {
-        let mut cluster = Cluster::new(nodes, 1);
+        let mut cluster = Cluster::new(nodes, SEED);
         lose_power_after_reply(&mut cluster);
         restart_all(&mut cluster);
         cluster.settle(2_000);
@@ -50,9 +50,9 @@ fn idle_cluster_commits_again_in_the_same_view() {
 fn idle_cluster_commits_again_without_byzantine_votes() {
     for (nodes, absent, byzantine) in [(4, &[4][..], &[1][..]), (4, &[2], &[3]), (7, &[3, 7], &[1, 2])] {
         for complain_on_timeout in [false, true] {
-            let mut cluster = Cluster::new(nodes, 1);
+            let mut cluster = Cluster::new(nodes, SEED);
             cluster.config.settings.complain_on_timeout = complain_on_timeout;
-            cluster.byzantine.extend(byzantine.iter().copied().map(n));
+            cluster.byzantine.extend(byzantine.iter().copied().map(NodeId));
             cluster.cut_off(absent);
             lose_power_after_reply(&mut cluster);
             cluster.run(3_600_000);
@@ -69,8 +69,8 @@ fn idle_cluster_commits_again_without_byzantine_votes() {
 #[test]
 fn reply_survives_only_with_the_sync_before_commit() {
     for seed in sweep::seeds(0..10) {
-        for is_on in [true, false] {
-            let mut cluster = Cluster::with(4, seed, switched(Rule::PbftPersistBeforeCommit, is_on));
+        for rule_on in [true, false] {
+            let mut cluster = Cluster::with(4, seed, switched(Rule::PbftPersistBeforeCommit, rule_on));
             lose_power_after_reply(&mut cluster);
             cluster.lose(|_, _, message| {
                 matches!(message, Message::Prepare(vote) | Message::Commit(vote) if vote.subject.view.0 == 0)
@@ -78,20 +78,21 @@ fn reply_survives_only_with_the_sync_before_commit() {
             restart_all(&mut cluster);
             cluster.submit_to_all(2, 1);
             assert!(cluster.run_until(20_000, Cluster::all_done));
-            assert_eq!(cluster.agrees(), is_on, "seed {seed}");
+            assert_eq!(cluster.agrees(), rule_on, "seed {seed}");
         }
     }
 }
 
 #[test]
 fn checkpoint_waits_for_the_disk() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     let interval = u64::from(cluster.config.settings.checkpoint_interval);
-    cluster.slow.insert(n(4));
+    cluster.slow.insert(NodeId(4));
     for number in 1..=interval {
         cluster.submit_one(1, &[number]);
         cluster.complete_all();
     }
+
     cluster.run(1_000);
     assert_eq!(cluster.node(4).applied(), LogIndex(interval));
     assert!(cluster.replica(4).snapshots.get(cluster.replica(4).executed()).is_none());
@@ -103,44 +104,49 @@ fn checkpoint_waits_for_the_disk() {
 /// Byzantine replica can make all others adopt a stable checkpoint that they cannot reach.
 #[test]
 fn checkpoint_at_null_request_survives() {
-    let mut cluster = Cluster::new(4, 1);
+    let mut cluster = Cluster::new(4, SEED);
     // As on a native node, a restart replays the log across an earlier checkpoint.
     cluster.config.settings.snapshot_log_bytes = 1 << 20;
     restart_all(&mut cluster);
-    let gap = 2 * u64::from(cluster.config.settings.checkpoint_interval);
-    cluster.network.sync = SYNC;
-    for number in 1..gap {
+    let gap_sequence = 2 * u64::from(cluster.config.settings.checkpoint_interval);
+    cluster.network.sync = SYNC_LATENCY_US;
+    for number in 1..gap_sequence {
         cluster.submit_one(1, &[number]);
         cluster.complete_all();
     }
 
     // The checkpoint's batch is never prepared, but the next one is. View 1 fills the gap.
     cluster.lose(move |_, _, message| {
-        matches!(message, Message::Prepare(vote) if vote.subject.view.0 == 0 && vote.subject.sequence.0 == gap)
+        matches!(message, Message::Prepare(vote) if vote.subject.view.0 == 0 && vote.subject.sequence.0 == gap_sequence)
     });
     cluster.run(100);
-    cluster.act(n(1), |primary, now, out| primary.send_pre_prepare(now, Vec::new(), out));
-    cluster.step(n(1), Input::ExpiryAt(None));
-    cluster.submit_to_all(1, gap);
-    while cluster.replica(1).low_watermark().0 < gap {
+    cluster.act(NodeId(1), |primary, now, out| primary.send_pre_prepare(now, Vec::new(), out));
+    cluster.step(NodeId(1), Input::ExpiryAt(None));
+    cluster.submit_to_all(1, gap_sequence);
+    while cluster.replica(1).low_watermark().0 < gap_sequence {
         assert!(cluster.now < 10_000_000, "the checkpoint becomes stable");
         cluster.run(1);
     }
     let proof = cluster.replica(1).stable_checkpoint().unwrap().clone();
-    assert_eq!(proof.checkpoint.index, LogIndex(gap - 1));
+    assert_eq!(proof.checkpoint.index, LogIndex(gap_sequence - 1));
 
+    // After a power loss, n1 is Byzantine and sends the stable checkpoint to the others.
     for node in cluster.voters() {
         cluster.crash_and_lose(node.0);
     }
     cluster.run(100);
-    cluster.byzantine.insert(n(1));
+    cluster.byzantine.insert(NodeId(1));
     for node in 2..=4 {
         // The proof arrives during the earlier checkpoint, whose state the transfer then starts from.
-        cluster.machines.entry(n(node)).or_default().checkpoint_ms = 50;
+        cluster.machines.entry(NodeId(node)).or_default().checkpoint_ms = 50;
         cluster.restart(node);
-        cluster.step(n(node), Input::DeadlineReached);
+        cluster.step(NodeId(node), Input::DeadlineReached);
         cluster.run(5);
-        cluster.deliver(n(1), n(node), Message::Stable(Box::new(Stable { proof: proof.clone(), gone: true })));
+        cluster.deliver(
+            NodeId(1),
+            NodeId(node),
+            Message::Stable(Box::new(Stable { proof: proof.clone(), gone: true })),
+        );
     }
     cluster.submit_to_all(2, 1);
     cluster.wait_for(20_000, Cluster::all_done);

@@ -29,7 +29,9 @@ fn cluster_recovers_from_power_loss() {
             cluster.submit_one(1, &[number]);
             cluster.pause(30);
             if number % 3 == 0 {
-                (1..=4).for_each(|node| cluster.restart(node));
+                for node in 1..=4 {
+                    cluster.restart(node);
+                }
             }
         }
         cluster.wait_for(20_000, Cluster::all_done);
@@ -38,7 +40,7 @@ fn cluster_recovers_from_power_loss() {
 }
 
 #[test]
-fn a_replica_without_its_store_is_silent() {
+fn replica_without_store_is_silent() {
     properties::a_replica_without_its_store_is_silent::<Pbft<_>>();
 }
 

@@ -12,7 +12,7 @@ use crate::testing::pbft_settings;
 /// The runs must also cover the listed events, none of which requires a Byzantine node.
 #[test]
 fn four_replicas_are_safe_and_live_under_faults() {
-    let kinds = [
+    let required_events = [
         "Recovered",
         "RequestsRelayed",
         "CaughtUp",
@@ -24,7 +24,7 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "Transferred",
         "MissingRequested",
     ];
-    properties::survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &kinds);
+    properties::survives_random_faults(300, 30, |seed| Cluster::new(4, seed), &required_events);
 }
 
 #[test]

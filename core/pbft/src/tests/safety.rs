@@ -9,38 +9,42 @@ use quorumscope_base::types::{NodeId, Sequence, Term, TimeDelta, WallTime};
 use quorumscope_bft::{Batch, KernelEvent};
 use quorumscope_testing::{properties, sign};
 
-use super::cluster::{Cluster, ClusterExt as _, Tamper, n, settings, switched};
+use super::cluster::{Cluster, ClusterExt as _, SEED, Tamper, settings, switched};
 use crate::testing::pbft_settings;
 use crate::{Event, Message, NewView, PrePrepare, Value, Vote, VoteTarget};
 
-pub(super) fn domain() -> Domain {
+pub(super) fn signing_domain() -> Domain {
     pbft_settings(settings(4)).domain()
 }
 
 /// Builds a conflicting pre-prepare for the same sequence number: the same requests with a different log time.
-pub(super) fn other(of: &PrePrepare, primary: NodeId) -> PrePrepare {
-    let time = of.value.batch().log_time().map(|time| WallTime(time.0 + 1));
-    let value = Value::new(of.value.origin(), Batch::new(time, of.value.batch().bundles().to_vec()));
-    let subject = VoteTarget { hash: value.hash(), ..of.target() };
-    PrePrepare { value: Arc::new(value), signature: sign(primary, &subject.pre_prepare(&domain())), ..of.clone() }
+pub(super) fn conflicting_pre_prepare(original: &PrePrepare, primary: NodeId) -> PrePrepare {
+    let time = original.value.batch().log_time().map(|time| WallTime(time.0 + 1));
+    let value = Value::new(original.value.origin(), Batch::new(time, original.value.batch().bundles().to_vec()));
+    let subject = VoteTarget { hash: value.hash(), ..original.target() };
+    PrePrepare {
+        value: Arc::new(value),
+        signature: sign(primary, &subject.pre_prepare(&signing_domain())),
+        ..original.clone()
+    }
 }
 
-/// Makes primary 1 equivocate: the replicas in `second` get a different batch at the same sequence number, with
+/// Makes primary 1 equivocate: `deceived_nodes` get a different batch at the same sequence number, with
 /// matching commits.
-fn equivocates(second: &'static [u32]) -> Tamper {
-    let mut others: BTreeMap<Hash256, Hash256> = BTreeMap::new();
+fn equivocating_primary(deceived_nodes: &'static [u32]) -> Tamper {
+    let mut conflicting_hashes: BTreeMap<Hash256, Hash256> = BTreeMap::new();
     Box::new(move |from, to, message| {
-        if from != n(1) || !second.contains(&to.0) {
+        if from != NodeId(1) || !deceived_nodes.contains(&to.0) {
             return vec![message];
         }
         match message {
-            Message::PrePrepare(signed) => {
-                let changed = other(&signed, n(1));
-                others.insert(signed.value.hash(), changed.value.hash());
-                vec![Message::PrePrepare(changed)]
+            Message::PrePrepare(pre_prepare) => {
+                let conflicting = conflicting_pre_prepare(&pre_prepare, NodeId(1));
+                conflicting_hashes.insert(pre_prepare.value.hash(), conflicting.value.hash());
+                vec![Message::PrePrepare(conflicting)]
             }
-            Message::Commit(vote) => match others.get(&vote.subject.hash) {
-                Some(hash) => vec![commit(n(1), VoteTarget { hash: *hash, ..vote.subject })],
+            Message::Commit(vote) => match conflicting_hashes.get(&vote.subject.hash) {
+                Some(hash) => vec![signed_commit(NodeId(1), VoteTarget { hash: *hash, ..vote.subject })],
                 None => vec![],
             },
             message => vec![message],
@@ -48,66 +52,69 @@ fn equivocates(second: &'static [u32]) -> Tamper {
     })
 }
 
-fn commit(by: NodeId, subject: VoteTarget) -> Message {
-    Message::Commit(Vote { subject, signature: sign(by, &subject.commit(&domain())) })
+fn signed_commit(sender: NodeId, subject: VoteTarget) -> Message {
+    Message::Commit(Vote { subject, signature: sign(sender, &subject.commit(&signing_domain())) })
 }
 
 /// Checks that safety depends on `rule` when a client sends one request and `tamper` alters the messages. The safety
 /// checks exclude `byzantine`.
-fn breaks_without(rule: Rule, byzantine: Option<u32>, millis: u64, tamper: impl Fn() -> Tamper) {
+fn assert_safety_needs(rule: Rule, byzantine: Option<u32>, duration_ms: u64, tamper: impl Fn() -> Tamper) {
     properties::breaks_without(rule, |cluster: &mut Cluster| {
-        cluster.byzantine.extend(byzantine.map(n));
+        cluster.byzantine.extend(byzantine.map(NodeId));
         cluster.tamper = Some(tamper());
         cluster.submit_one(1, &[1]);
-        cluster.run(millis);
+        cluster.run(duration_ms);
     });
 }
 
 /// §4.2: any two quorums share an honest replica.
 #[test]
 fn undersized_quorum_lets_equivocating_primary_split_replicas() {
-    breaks_without(Rule::PbftQuorum, Some(1), 1_000, || equivocates(&[3, 4]));
+    assert_safety_needs(Rule::PbftQuorum, Some(1), 1_000, || equivocating_primary(&[3, 4]));
 }
 
 /// Trap 29. §4.2: prepares and commits "match the pre-prepare": same view, number and digest.
 #[test]
 fn votes_for_other_digest_are_not_counted() {
-    breaks_without(Rule::PbftVotesMatchDigest, Some(1), 1_000, || equivocates(&[3, 4]));
+    assert_safety_needs(Rule::PbftVotesMatchDigest, Some(1), 1_000, || equivocating_primary(&[3, 4]));
 }
 
 /// §4.2: "it has not accepted a pre-prepare message for view v and sequence number n containing a different digest".
 #[test]
 fn backup_accepts_one_digest_per_sequence_number() {
-    breaks_without(Rule::PbftOneDigestPerSlot, Some(1), 1_000, || {
+    assert_safety_needs(Rule::PbftOneDigestPerSlot, Some(1), 1_000, || {
         // Replica 2 gets the first batch, replica 4 the second, and replica 3 both in turn.
         let mut first: Option<PrePrepare> = None;
         let mut second: Option<PrePrepare> = None;
         Box::new(move |from, to, message| {
-            let is_first = |hash: Hash256| first.as_ref().is_some_and(|signed| signed.value.hash() == hash);
-            let passes = |hash: Hash256, to: NodeId| match to.0 {
+            let is_first = |hash: Hash256| first.as_ref().is_some_and(|pre_prepare| pre_prepare.value.hash() == hash);
+            let is_delivered = |hash: Hash256, to: NodeId| match to.0 {
                 1 => true,
                 2 => is_first(hash),
                 4 => !is_first(hash),
                 _ => true,
             };
             match message {
-                Message::PrePrepare(signed) if from == n(1) => {
-                    let known = first.get_or_insert_with(|| signed.clone()).clone();
-                    let changed = second.get_or_insert_with(|| other(&known, n(1))).clone();
-                    if signed.value.hash() != known.value.hash() && to != n(4) {
+                Message::PrePrepare(pre_prepare) if from == NodeId(1) => {
+                    let original = first.get_or_insert_with(|| pre_prepare.clone()).clone();
+                    let conflicting =
+                        second.get_or_insert_with(|| conflicting_pre_prepare(&original, NodeId(1))).clone();
+                    if pre_prepare.value.hash() != original.value.hash() && to != NodeId(4) {
                         return vec![];
                     }
                     match to.0 {
-                        2 => vec![Message::PrePrepare(known)],
-                        3 => vec![Message::PrePrepare(known), Message::PrePrepare(changed)],
-                        _ => vec![Message::PrePrepare(changed)],
+                        2 => vec![Message::PrePrepare(original)],
+                        3 => vec![Message::PrePrepare(original), Message::PrePrepare(conflicting)],
+                        _ => vec![Message::PrePrepare(conflicting)],
                     }
                 }
-                Message::Commit(vote) if from == n(1) && to != n(2) => match &second {
-                    Some(second) => vec![commit(n(1), VoteTarget { hash: second.value.hash(), ..vote.subject })],
+                Message::Commit(vote) if from == NodeId(1) && to != NodeId(2) => match &second {
+                    Some(second) => {
+                        vec![signed_commit(NodeId(1), VoteTarget { hash: second.value.hash(), ..vote.subject })]
+                    }
                     None => vec![],
                 },
-                Message::Prepare(vote) | Message::Commit(vote) if !passes(vote.subject.hash, to) => vec![],
+                Message::Prepare(vote) | Message::Commit(vote) if !is_delivered(vote.subject.hash, to) => vec![],
                 Message::StatusReport(_) | Message::Committed(_) => vec![],
                 message => vec![message],
             }
@@ -116,107 +123,112 @@ fn backup_accepts_one_digest_per_sequence_number() {
 }
 
 /// Delivers commits only to replica 1, then partitions it. The batch that it committed must survive the view change.
-fn commits_reach_one_alone(also_lost: impl Fn(&Message) -> bool + 'static) -> Tamper {
+fn commit_only_at_n1(also_lost: impl Fn(&Message) -> bool + 'static) -> Tamper {
     let mut commits = 0;
     Box::new(move |from, to, message| {
         let is_commit = matches!(message, Message::Commit(_));
-        commits += u32::from(is_commit && to == n(1));
-        let isolated = commits >= 3 && (from == n(1) || (to == n(1) && !is_commit));
-        let lost = isolated || (is_commit && to != n(1) && commits < 4) || also_lost(&message);
-        if lost { vec![] } else { vec![message] }
+        commits += u32::from(is_commit && to == NodeId(1));
+        let is_isolated = commits >= 3 && (from == NodeId(1) || (to == NodeId(1) && !is_commit));
+        let is_lost = is_isolated || (is_commit && to != NodeId(1) && commits < 4) || also_lost(&message);
+        if is_lost { vec![] } else { vec![message] }
     })
 }
 
 /// A batch that is committed without a prepare certificate is not carried over to the next view.
 #[test]
 fn commit_requires_prepared_certificate() {
-    breaks_without(Rule::PbftCommitAfterPrepared, None, 3_000, || {
-        let lost = |message: &Message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0));
-        commits_reach_one_alone(lost)
+    assert_safety_needs(Rule::PbftCommitAfterPrepared, None, 3_000, || {
+        let is_lost = |message: &Message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0));
+        commit_only_at_n1(is_lost)
     });
 }
 
 /// §4.4: 𝒫 contains a certificate for each prepared request.
 #[test]
 fn view_change_must_carry_prepared_certificates() {
-    breaks_without(Rule::PbftViewChangeKeepsPrepared, None, 3_000, || commits_reach_one_alone(|_| false));
+    assert_safety_needs(Rule::PbftViewChangeKeepsPrepared, None, 3_000, || commit_only_at_n1(|_| false));
 }
 
 /// Trap 28. §4.4: backups verify 𝒪 "by performing a computation similar to the one used by the primary".
 #[test]
 fn new_view_omitting_prepared_batch_is_rejected() {
-    breaks_without(Rule::PbftNewViewFollows, Some(2), 4_000, || {
-        let mut isolates = commits_reach_one_alone(|_| false);
+    assert_safety_needs(Rule::PbftNewViewFollows, Some(2), 4_000, || {
+        let mut isolate_n1 = commit_only_at_n1(|_| false);
         let mut first: Option<PrePrepare> = None;
         Box::new(move |from, to, message| {
             if let Message::PrePrepare(signed) = &message {
                 first.get_or_insert_with(|| signed.clone());
             }
             match message {
-                Message::NewView(signed) if from == n(2) && signed.view == Term(1) => {
+                Message::NewView(signed) if from == NodeId(2) && signed.view == Term(1) => {
                     let signed = NewView { pre_prepares: Vec::new(), ..(*signed).clone() };
-                    let signature = sign(n(2), &signed.statement(&domain()));
+                    let signature = sign(NodeId(2), &signed.statement(&signing_domain()));
                     let forged = Message::NewView(Arc::new(NewView { signature, ..signed }));
+
+                    // The new primary proposes another batch at the sequence number that it has omitted.
                     let Some(first) = &first else { return vec![forged] };
                     let batch = Batch::new(Some(WallTime(2_000_000)), first.value.batch().bundles().to_vec());
                     let value = Arc::new(Value::new(Term(1), batch));
                     let subject = VoteTarget { view: Term(1), sequence: Sequence(1), hash: value.hash() };
-                    let signature = sign(n(2), &subject.pre_prepare(&domain()));
-                    let again = PrePrepare { view: Term(1), sequence: Sequence(1), value, signature };
-                    if to == n(1) {
+                    let signature = sign(NodeId(2), &subject.pre_prepare(&signing_domain()));
+                    let replacement = PrePrepare { view: Term(1), sequence: Sequence(1), value, signature };
+                    if to == NodeId(1) {
                         return vec![];
                     }
-                    vec![forged, Message::PrePrepare(again), commit(n(2), subject)]
+                    vec![forged, Message::PrePrepare(replacement), signed_commit(NodeId(2), subject)]
                 }
-                Message::PrePrepare(signed) if from == n(2) && signed.view == Term(1) => vec![],
-                message => isolates(from, to, message),
+                Message::PrePrepare(signed) if from == NodeId(2) && signed.view == Term(1) => vec![],
+                message => isolate_n1(from, to, message),
             }
         })
     });
 }
 
-/// From now on every write takes ten seconds.
-fn slow_disks(cluster: &mut Cluster) {
+/// Makes every later write take at least ten seconds.
+fn slow_down_disks(cluster: &mut Cluster) {
     cluster.network.sync = (10_000_000, 11_000_000);
 }
 
 /// A pre-prepare is persisted before it is sent.
 #[test]
 fn restarted_primary_never_reuses_sequence_number() {
-    for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforePrepare, on));
-        slow_disks(&mut cluster);
+    for rule_on in [true, false] {
+        let mut cluster = Cluster::with(4, SEED, switched(Rule::PbftPersistBeforePrepare, rule_on));
+        slow_down_disks(&mut cluster);
         cluster.submit_one(1, &[1]);
         cluster.run(50);
         cluster.crash_and_lose(1);
         cluster.restart(1);
         cluster.submit_one(2, &[2]);
         cluster.run(50);
-        assert_eq!(cluster.contradictions.is_empty(), on, "{:?}", cluster.contradictions);
+        assert_eq!(cluster.contradictions.is_empty(), rule_on, "{:?}", cluster.contradictions);
     }
 }
 
 /// The prepare certificate is persisted before the commit is sent.
 #[test]
 fn prepared_certificate_survives_restart_after_commit() {
-    for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
-        cluster.tamper = Some(commits_reach_one_alone(|_| false));
+    for rule_on in [true, false] {
+        let mut cluster = Cluster::with(4, SEED, switched(Rule::PbftPersistBeforeCommit, rule_on));
+        cluster.tamper = Some(commit_only_at_n1(|_| false));
         cluster.submit_one(1, &[1]);
+
         // All replicas store the pre-prepare. Only replica 1 stores anything after it.
-        let accepted = |cluster: &Cluster, node: u32| {
+        let has_prepared = |cluster: &Cluster, node: u32| {
             cluster.has_event(node, |event| matches!(event, Event::Prepared { .. }))
                 && cluster.node(1).last_pending_write().is_none()
         };
-        cluster.slow = [2, 3, 4].map(n).into();
+        cluster.slow = [2, 3, 4].map(NodeId).into();
         cluster.slow_after_first_write = true;
-        cluster.run_until(40, |cluster| (1..=4).all(|node| accepted(cluster, node)));
+        cluster.run_until(40, |cluster| (1..=4).all(|node| has_prepared(cluster, node)));
         cluster.run(20);
-        assert_eq!(cluster.executed(1) > 0, !on, "with the rule, no commit message is sent yet");
+        assert_eq!(cluster.executed(1) > 0, !rule_on, "with the rule, no commit message is sent yet");
+
         for node in [2, 3, 4] {
             cluster.crash_and_lose(node);
         }
         cluster.slow.clear();
+
         // Replica 1 is cut off, and the others cannot prepare in that view again.
         cluster.cut_off(&[1]);
         cluster.lose(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
@@ -224,22 +236,23 @@ fn prepared_certificate_survives_restart_after_commit() {
             cluster.restart(node);
         }
         cluster.run(3_000);
-        assert_eq!(cluster.contradictions.is_empty(), on, "{:?}", cluster.contradictions);
+        assert_eq!(cluster.contradictions.is_empty(), rule_on, "{:?}", cluster.contradictions);
     }
 }
 
 /// A replica's own commit counts towards the quorum only when a crash can no longer undo it.
 #[test]
 fn own_commit_counts_only_when_durable() {
-    for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
-        cluster.slow = [n(2)].into();
+    for rule_on in [true, false] {
+        let mut cluster = Cluster::with(4, SEED, switched(Rule::PbftPersistBeforeCommit, rule_on));
+        cluster.slow = [NodeId(2)].into();
         // Replica 2 receives commits from only two other replicas.
-        cluster.lose(|from, to, message| (from, to) == (n(4), n(2)) && matches!(message, Message::Commit(_)));
+        cluster.lose(|from, to, message| (from, to) == (NodeId(4), NodeId(2)) && matches!(message, Message::Commit(_)));
         cluster.submit_one(1, &[1]);
         cluster.run(50);
         assert!(cluster.executed(1) > 0, "a quorum has committed");
-        assert_eq!(cluster.executed(2) > 0, !on);
+        assert_eq!(cluster.executed(2) > 0, !rule_on);
+
         cluster.slow.clear();
         cluster.run(20_000);
         assert!(cluster.executed(2) > 0, "a durable vote counts");
@@ -250,15 +263,16 @@ fn own_commit_counts_only_when_durable() {
 /// that the new view does not know about.
 #[test]
 fn view_change_is_sent_after_it_is_durable() {
-    for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeViewChange, on));
+    for rule_on in [true, false] {
+        let mut cluster = Cluster::with(4, SEED, switched(Rule::PbftPersistBeforeViewChange, rule_on));
         cluster.crash(1);
-        cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
-        slow_disks(&mut cluster);
-        let left = |cluster: &Cluster| {
+        cluster.submit_at(&[2, 3, 4].map(NodeId), 1, &[1]);
+        slow_down_disks(&mut cluster);
+        let has_received_view_change = |cluster: &Cluster| {
             cluster.has_event(2, |event| matches!(event, Event::ViewChangeCounted { from, .. } if from.0 > 2))
         };
-        assert_eq!(cluster.run_until(2_000, left), !on);
+        assert_eq!(cluster.run_until(2_000, has_received_view_change), !rule_on);
+
         cluster.crash_and_lose(3);
         cluster.restart(3);
         assert_eq!(cluster.view(3), 0, "the replica has forgotten its view change");
@@ -268,18 +282,19 @@ fn view_change_is_sent_after_it_is_durable() {
 /// A fetched snapshot must match the checkpoint that a quorum has signed.
 #[test]
 fn forged_snapshot_is_discarded() {
-    for on in [true, false] {
-        let mut cluster = Cluster::with(4, 1, switched(Rule::PbftSnapshotMatchesProof, on));
-        cluster.byzantine.insert(n(1));
+    for rule_on in [true, false] {
+        let mut cluster = Cluster::with(4, SEED, switched(Rule::PbftSnapshotMatchesProof, rule_on));
+        cluster.byzantine.insert(NodeId(1));
         cluster.crash(4);
         for number in 1..=30 {
             cluster.submit_one(1, &[number]);
             cluster.run(10);
         }
+
         cluster.wait_for(1_000, Cluster::all_done);
         cluster.tamper = Some(Box::new(|from, _, message| match message {
-            Message::Stable(_) if from != n(1) => vec![],
-            Message::Chunk(mut chunk) if from == n(1) => {
+            Message::Stable(_) if from != NodeId(1) => vec![],
+            Message::Chunk(mut chunk) if from == NodeId(1) => {
                 let mut flipped = chunk.data.to_vec();
                 if let Some(last) = flipped.last_mut() {
                     *last ^= 1;
@@ -291,23 +306,29 @@ fn forged_snapshot_is_discarded() {
         }));
         cluster.restart(4);
         cluster.run(3_000);
-        assert_eq!(cluster.has_event(4, |event| matches!(event, Event::Kernel(KernelEvent::InvalidChunk { .. }))), on);
-        assert_eq!((cluster.has_one_state(), cluster.agrees()), (on, on));
+        assert_eq!(
+            cluster.has_event(4, |event| matches!(event, Event::Kernel(KernelEvent::InvalidChunk { .. }))),
+            rule_on
+        );
+        assert_eq!((cluster.has_one_state(), cluster.agrees()), (rule_on, rule_on));
     }
 }
 
 /// The primary's timestamps are 30 seconds ahead. The configured tolerance is far above the test's normal clock skew.
 #[test]
 fn primary_with_future_timestamps_is_replaced() {
-    let mut cluster = Cluster::new(4, 1);
-    cluster.byzantine.insert(n(1));
+    let mut cluster = Cluster::new(4, SEED);
+    cluster.byzantine.insert(NodeId(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {
-        Message::PrePrepare(signed) if from == n(1) => {
-            let late = signed.value.batch().log_time().map(|time| time + TimeDelta::from_secs(30));
-            let value = Arc::new(Value::new(signed.view, Batch::new(late, signed.value.batch().bundles().to_vec())));
-            let subject = VoteTarget { hash: value.hash(), ..signed.target() };
-            let signature = sign(n(1), &subject.pre_prepare(&domain()));
-            vec![Message::PrePrepare(PrePrepare { value, signature, ..signed })]
+        Message::PrePrepare(pre_prepare) if from == NodeId(1) => {
+            let future_time = pre_prepare.value.batch().log_time().map(|time| time + TimeDelta::from_secs(30));
+            let value = Arc::new(Value::new(
+                pre_prepare.view,
+                Batch::new(future_time, pre_prepare.value.batch().bundles().to_vec()),
+            ));
+            let subject = VoteTarget { hash: value.hash(), ..pre_prepare.target() };
+            let signature = sign(NodeId(1), &subject.pre_prepare(&signing_domain()));
+            vec![Message::PrePrepare(PrePrepare { value, signature, ..pre_prepare })]
         }
         message => vec![message],
     }));
@@ -321,5 +342,5 @@ fn primary_with_future_timestamps_is_replaced() {
 #[test]
 #[should_panic(expected = "begins with a NEW-VIEW")]
 fn cluster_checks_invariants() {
-    Cluster::new(4, 1).act(n(1), |replica, _, _| replica.view.0 += 1);
+    Cluster::new(4, SEED).act(NodeId(1), |replica, _, _| replica.view.0 += 1);
 }

@@ -1,25 +1,25 @@
 //! Tests for nodes with a stalled disk.
 
 use quorumscope_base::protocol::Role;
-use quorumscope_base::types::TimeDelta;
+use quorumscope_base::types::NodeId;
 
-use super::cluster::{Cluster, n};
+use super::cluster::Cluster;
 use crate::{Event, FollowerReason, Message, Rule, VoteRejection};
 
 /// Elects n1, stalls its disk and proposes a command.
-fn hung(mut cluster: Cluster) -> Cluster {
+fn with_stalled_leader(mut cluster: Cluster) -> Cluster {
     cluster.elect(1);
-    cluster.slow_disks.push(n(1));
+    cluster.slow_disks.push(NodeId(1));
     cluster.propose(1);
-    cluster.deliver();
+    cluster.deliver_all();
     cluster
 }
 
 /// Runs n1's heartbeats for up to one second, or until it steps down.
-fn beat(cluster: &mut Cluster, wanted: impl Fn(&Message) -> bool) {
+fn run_heartbeats(cluster: &mut Cluster, wanted: impl Fn(&Message) -> bool) {
     for _ in 0..20 {
         if cluster.role(1) == Role::Leader {
-            cluster.time_out(1);
+            cluster.fire_timer(1);
             cluster.deliver_where(|envelope| wanted(&envelope.message));
         }
     }
@@ -28,14 +28,14 @@ fn beat(cluster: &mut Cluster, wanted: impl Fn(&Message) -> bool) {
 #[test]
 fn leader_with_stalled_disk_transfers_leadership() {
     for rule_on in [true, false] {
-        let rules = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LeaderDiskWorks) };
-        let mut cluster = hung(rules);
+        let cluster = if rule_on { Cluster::new(3) } else { Cluster::without_rule(3, Rule::LeaderDiskWorks) };
+        let mut cluster = with_stalled_leader(cluster);
         assert_eq!(
-            (cluster.commit(1), cluster.node(1).machine().applied.len()),
+            (cluster.commit_index(1), cluster.node(1).machine().applied.len()),
             (2, 1),
             "committed, but not applied on this node"
         );
-        beat(&mut cluster, |_| true);
+        run_heartbeats(&mut cluster, |_| true);
         assert_eq!(cluster.role(1) == Role::Leader, !rule_on, "only the rule ends it");
         assert_eq!(cluster.role(2) == Role::Leader, rule_on);
         assert_eq!(cluster.node(1).outbox.operator, [], "the operator made no request");
@@ -45,38 +45,39 @@ fn leader_with_stalled_disk_transfers_leadership() {
 /// A user may fire a timer manually while a write is in flight.
 #[test]
 fn clock_jump_does_not_count_as_disk_stall() {
-    for by_hand in [true, false] {
-        let time_out = if by_hand { Cluster::fire } else { Cluster::time_out };
+    for is_fired_early in [true, false] {
+        let fire_timer = if is_fired_early { Cluster::fire_timer_early } else { Cluster::fire_timer };
         let mut cluster = Cluster::new(3);
         cluster.elect(1);
-        cluster.slow_disks.push(n(2));
+        cluster.slow_disks.push(NodeId(2));
         cluster.propose(1);
-        cluster.deliver();
+        cluster.deliver_all();
         for _ in 0..2 {
-            time_out(&mut cluster, 2);
-            assert_eq!(cluster.role(2) == Role::PreCandidate, by_hand);
+            fire_timer(&mut cluster, 2);
+            assert_eq!(cluster.role(2) == Role::PreCandidate, is_fired_early);
         }
-        let mut cluster = hung(Cluster::new(3));
+
+        let mut cluster = with_stalled_leader(Cluster::new(3));
         for _ in 0..20 {
-            time_out(&mut cluster, 1);
-            cluster.deliver();
+            fire_timer(&mut cluster, 1);
+            cluster.deliver_all();
             if cluster.role(1) != Role::Leader {
                 break;
             }
         }
-        assert_eq!(cluster.role(1) == Role::Leader, by_hand);
+        assert_eq!(cluster.role(1) == Role::Leader, is_fired_early);
     }
 }
 
 #[test]
 fn stalled_leader_stays_if_needed_for_quorum() {
     for nodes in [1, 2] {
-        let mut cluster = hung(Cluster::new(nodes));
-        beat(&mut cluster, |_| true);
+        let mut cluster = with_stalled_leader(Cluster::new(nodes));
+        run_heartbeats(&mut cluster, |_| true);
         assert_eq!(cluster.role(1), Role::Leader, "{nodes} voters");
-        cluster.sync(n(1));
-        cluster.deliver();
-        assert_eq!(cluster.commit(1), 2);
+        cluster.sync_all_writes(NodeId(1));
+        cluster.deliver_all();
+        assert_eq!(cluster.commit_index(1), 2);
     }
 }
 
@@ -84,42 +85,44 @@ fn stalled_leader_stays_if_needed_for_quorum() {
 fn idle_disk_does_not_count_as_stalled() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
-    cluster.slow_disks.push(n(1));
-    beat(&mut cluster, |_| true);
+    cluster.slow_disks.push(NodeId(1));
+    run_heartbeats(&mut cluster, |_| true);
     assert_eq!(cluster.role(1), Role::Leader);
 }
 
 /// Each write takes almost an election timeout, and another write is always pending.
 #[test]
 fn leader_with_slow_disk_stays_leader() {
-    let mut cluster = hung(Cluster::new(3));
+    let mut cluster = with_stalled_leader(Cluster::new(3));
     for _ in 0..20 {
         for _ in 0..5 {
             cluster.propose(1);
-            cluster.time_out(1);
-            cluster.deliver();
+            cluster.fire_timer(1);
+            cluster.deliver_all();
         }
-        assert!(cluster.sync_one(n(1)));
+        assert!(cluster.sync_next_write(NodeId(1)));
     }
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
 }
 
 #[test]
 fn stalled_leader_steps_down_if_transfer_fails() {
-    let mut cluster = hung(Cluster::new(3));
-    beat(&mut cluster, |message| !matches!(message, Message::TimeoutNow(_)));
-    let left = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::DiskHangs, .. });
-    assert!(cluster.has_event(1, left));
+    let mut cluster = with_stalled_leader(Cluster::new(3));
+    run_heartbeats(&mut cluster, |message| !matches!(message, Message::TimeoutNow(_)));
+    let is_step_down = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::DiskHangs, .. });
+    assert!(cluster.has_event(1, is_step_down));
     assert!(!cluster.responses(1).is_empty(), "its clients are redirected");
+
     for _ in 0..5 {
-        cluster.time_out(1);
-        cluster.deliver();
+        cluster.fire_timer(1);
+        cluster.deliver_all();
     }
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Follower, 1), "the node does not campaign");
+
     cluster.slow_disks.clear();
-    cluster.sync(n(1));
-    cluster.time_out(1);
-    cluster.deliver();
+    cluster.sync_all_writes(NodeId(1));
+    cluster.fire_timer(1);
+    cluster.deliver_all();
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 2), "the disk has recovered");
 }
 
@@ -127,11 +130,11 @@ fn stalled_leader_steps_down_if_transfer_fails() {
 fn follower_with_stalled_disk_rejects_pre_vote() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
-    cluster.slow_disks.push(n(3));
+    cluster.slow_disks.push(NodeId(3));
     cluster.propose(1);
-    cluster.deliver();
-    cluster.advance(TimeDelta::from_millis(400));
-    cluster.time_out(2);
+    cluster.deliver_all();
+    cluster.expire_vote_leases();
+    cluster.fire_timer(2);
     cluster.deliver_among(&[2, 3]);
     let rejected =
         |event: &Event| matches!(event, Event::VoteDecided { rejection: Some(VoteRejection::DiskHangs), .. });
@@ -142,10 +145,10 @@ fn follower_with_stalled_disk_rejects_pre_vote() {
 /// n2's log is as long as n3's, and ties go to the lower ID.
 #[test]
 fn stalled_leader_does_not_transfer_to_silent_voter() {
-    let mut cluster = hung(Cluster::new(5));
+    let mut cluster = with_stalled_leader(Cluster::new(5));
     for _ in 0..20 {
         if cluster.role(1) == Role::Leader {
-            cluster.time_out(1);
+            cluster.fire_timer(1);
             cluster.deliver_among(&[1, 3, 4, 5]);
         }
     }

@@ -13,9 +13,10 @@ use crate::{
     RequestVoteReply,
 };
 
-fn append(term: u64, prev: (u64, u64), entries: &[(u64, u64)]) -> Message {
+/// `prev` and each of `entries` is an index with its term.
+fn append_entries(term: Term, prev: (u64, u64), entries: &[(u64, u64)]) -> Message {
     Message::AppendEntries(AppendEntries {
-        term: Term(term),
+        term,
         prev_log_index: LogIndex(prev.0),
         prev_log_term: Term(prev.1),
         entries: entries.iter().map(|(index, term)| Arc::new(entry(*index, *term))).collect(),
@@ -24,13 +25,12 @@ fn append(term: u64, prev: (u64, u64), entries: &[(u64, u64)]) -> Message {
     })
 }
 
-fn request(term: u64, last: (u64, u64)) -> Message {
-    let (last_log_index, last_log_term) = (LogIndex(last.0), Term(last.1));
-    Message::RequestVote(RequestVote { term: Term(term), last_log_index, last_log_term, transfer: false })
+fn request_vote(term: Term, last_log_index: LogIndex, last_log_term: Term) -> Message {
+    Message::RequestVote(RequestVote { term, last_log_index, last_log_term, transfer: false })
 }
 
 /// Takes the reply from the network and asserts that no other message is in flight.
-fn answer(cluster: &mut Cluster) -> Message {
+fn take_only_reply(cluster: &mut Cluster) -> Message {
     let response = cluster.network.pop_back().expect("an answer").message;
     assert!(cluster.network.is_empty(), "one answer");
     response
@@ -41,11 +41,15 @@ fn answer(cluster: &mut Cluster) -> Message {
 fn append_rejects_stale_term() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[1]], |_| {});
     let before = cluster.node(2).protocol().status();
-    cluster.hand(1, 2, append(4, (0, 0), &[(1, 4)]));
+    cluster.inject_message(1, 2, append_entries(Term(4), (0, 0), &[(1, 4)]));
     let outcome = AppendOutcome::StaleTerm;
     let rejected = AppendEntriesReply { term: Term(5), outcome, round: 0, promise: PROMISE };
-    assert_eq!(answer(&mut cluster), Message::AppendEntriesReply(rejected));
-    assert_eq!((cluster.terms(2), cluster.node(2).protocol().status()), (vec![1], before), "the timer is not reset");
+    assert_eq!(take_only_reply(&mut cluster), Message::AppendEntriesReply(rejected));
+    assert_eq!(
+        (cluster.log_terms(2), cluster.node(2).protocol().status()),
+        (vec![1], before),
+        "the timer is not reset"
+    );
 }
 
 /// Figure 13, step 1: "Reply immediately if term < currentTerm".
@@ -53,29 +57,33 @@ fn append_rejects_stale_term() {
 fn install_snapshot_rejects_stale_term() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[1]], |_| {});
     let before = cluster.node(2).protocol().status();
-    cluster.hand(1, 2, super::snapshot::install(4, (3, 4), b"state"));
+    cluster.inject_message(1, 2, super::snapshot::install_snapshot(Term(4), (3, 4), b"state"));
     let (index, outcome) = (LogIndex(3), InstallOutcome::StaleTerm);
     let rejected = InstallSnapshotReply { term: Term(5), index, outcome, round: 0, promise: PROMISE };
-    assert_eq!(answer(&mut cluster), Message::InstallSnapshotReply(rejected));
-    assert_eq!((cluster.extent(2), cluster.node(2).protocol().status()), ((0, 1), before), "the timer is not reset");
+    assert_eq!(take_only_reply(&mut cluster), Message::InstallSnapshotReply(rejected));
+    assert_eq!(
+        (cluster.log_bounds(2), cluster.node(2).protocol().status()),
+        ((0, 1), before),
+        "the timer is not reset"
+    );
 }
 
 /// §5.2: "a server remains in follower state as long as it receives valid RPCs from a leader or candidate"; Figure 2,
 /// "Followers": a timeout comes "without receiving AppendEntries RPC from current leader or granting vote".
 #[test]
 fn election_timer_resets_on_leader_or_granted_vote() {
-    let late = |message: Message| {
+    let resets_timer = |message: Message| {
         let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.check_quorum = false);
         let before = cluster.node(2).protocol().next_deadline().expect("a timer runs");
         // Advance by more than the width of the timeout range, so that any reset moves the deadline later.
         cluster.advance(TimeDelta::from_millis(151));
-        cluster.hand(1, 2, message);
+        cluster.inject_message(1, 2, message);
         cluster.node(2).protocol().next_deadline().expect("a timer runs") > before
     };
-    assert!(late(append(1, (1, 1), &[])), "a heartbeat");
-    assert!(late(super::snapshot::install(1, (3, 1), b"state")), "a snapshot");
-    assert!(late(request(2, (1, 1))), "a granted vote");
-    assert!(!late(request(2, (0, 0))), "a rejected vote");
+    assert!(resets_timer(append_entries(Term(1), (1, 1), &[])), "a heartbeat");
+    assert!(resets_timer(super::snapshot::install_snapshot(Term(1), (3, 1), b"state")), "a snapshot");
+    assert!(resets_timer(request_vote(Term(2), LogIndex(1), Term(1))), "a granted vote");
+    assert!(!resets_timer(request_vote(Term(2), LogIndex(0), Term(0))), "a rejected vote");
 }
 
 /// §5.1: "if a candidate or leader discovers that its term is out of date, it immediately reverts to follower state".
@@ -83,15 +91,21 @@ fn election_timer_resets_on_leader_or_granted_vote() {
 fn candidate_steps_down_on_higher_term() {
     let vote = Message::RequestVoteReply(RequestVoteReply { term: Term(9), vote_granted: false });
     let rejection = AppendEntriesReply { term: Term(9), outcome: AppendOutcome::StaleTerm, round: 0, promise: PROMISE };
-    for message in [vote, Message::AppendEntriesReply(rejection), request(9, (0, 0)), append(9, (0, 0), &[])] {
+    for message in [
+        vote,
+        Message::AppendEntriesReply(rejection),
+        request_vote(Term(9), LogIndex(0), Term(0)),
+        append_entries(Term(9), (0, 0), &[]),
+    ] {
         let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.pre_vote = false);
-        cluster.time_out(1);
+        cluster.fire_timer(1);
         assert_eq!((cluster.role(1), cluster.term(1)), (Role::Candidate, 2));
-        cluster.hand(3, 1, message);
+
+        cluster.inject_message(3, 1, message);
         assert_eq!((cluster.role(1), cluster.term(1)), (Role::Follower, 9));
         assert_eq!(cluster.node(1).protocol().status().voted_for, None);
         // Late votes from the previous term must not make it leader.
-        cluster.hand(2, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(2), vote_granted: true }));
+        cluster.inject_message(2, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(2), vote_granted: true }));
         assert_eq!(cluster.role(1), Role::Follower);
     }
 }
@@ -101,11 +115,11 @@ fn candidate_steps_down_on_higher_term() {
 #[test]
 fn candidate_rejects_stale_leader() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.pre_vote = false);
-    cluster.time_out(1);
+    cluster.fire_timer(1);
     cluster.network.clear();
-    cluster.hand(3, 1, append(1, (1, 1), &[]));
-    assert_eq!(answer(&mut cluster).term(), Term(2));
-    cluster.hand(2, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(2), vote_granted: true }));
+    cluster.inject_message(3, 1, append_entries(Term(1), (1, 1), &[]));
+    assert_eq!(take_only_reply(&mut cluster).term(), Term(2));
+    cluster.inject_message(2, 1, Message::RequestVoteReply(RequestVoteReply { term: Term(2), vote_granted: true }));
     assert_eq!(cluster.role(1), Role::Leader);
 }
 
@@ -113,23 +127,24 @@ fn candidate_rejects_stale_leader() {
 #[test]
 fn append_entries_is_idempotent() {
     let mut cluster = Cluster::with_logs(1, &[&[], &[1]], |_| {});
-    let twice = append(1, (1, 1), &[(2, 1), (3, 1)]);
-    cluster.hand(1, 2, twice.clone());
-    let (first, image) = (answer(&mut cluster), cluster.node(2).disk().clone());
-    cluster.hand(1, 2, twice);
-    assert_eq!((answer(&mut cluster), cluster.node(2).disk()), (first, &image));
-    assert_eq!(cluster.terms(2), [1, 1, 1]);
+    let request = append_entries(Term(1), (1, 1), &[(2, 1), (3, 1)]);
+    cluster.inject_message(1, 2, request.clone());
+    let (first_reply, image) = (take_only_reply(&mut cluster), cluster.node(2).disk().clone());
+    cluster.inject_message(1, 2, request);
+    assert_eq!((take_only_reply(&mut cluster), cluster.node(2).disk()), (first_reply, &image));
+    assert_eq!(cluster.log_terms(2), [1, 1, 1]);
 }
 
 /// §5.5, for votes: a repeated RequestVote is granted again without changing the stored state.
 #[test]
 fn request_vote_is_idempotent() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |_| {});
-    cluster.hand(1, 2, request(2, (1, 1)));
-    let (first, image) = (answer(&mut cluster), cluster.node(2).disk().clone());
-    assert!(matches!(&first, Message::RequestVoteReply(reply) if reply.vote_granted));
-    cluster.hand(1, 2, request(2, (1, 1)));
-    assert_eq!((answer(&mut cluster), cluster.node(2).disk()), (first.clone(), &image));
-    cluster.hand(3, 2, request(2, (1, 1)));
-    assert!(matches!(answer(&mut cluster), Message::RequestVoteReply(reply) if !reply.vote_granted));
+    cluster.inject_message(1, 2, request_vote(Term(2), LogIndex(1), Term(1)));
+    let (first_reply, image) = (take_only_reply(&mut cluster), cluster.node(2).disk().clone());
+    assert!(matches!(&first_reply, Message::RequestVoteReply(reply) if reply.vote_granted));
+
+    cluster.inject_message(1, 2, request_vote(Term(2), LogIndex(1), Term(1)));
+    assert_eq!((take_only_reply(&mut cluster), cluster.node(2).disk()), (first_reply.clone(), &image));
+    cluster.inject_message(3, 2, request_vote(Term(2), LogIndex(1), Term(1)));
+    assert!(matches!(take_only_reply(&mut cluster), Message::RequestVoteReply(reply) if !reply.vote_granted));
 }

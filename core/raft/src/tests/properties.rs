@@ -27,7 +27,7 @@ enum LogOp {
     Compact(u64, u64),
 }
 
-fn change() -> impl Strategy<Value = LogOp> {
+fn log_op() -> impl Strategy<Value = LogOp> {
     prop_oneof![
         3 => (0..3_u64, prop::collection::vec(0..9_usize, 1..5)).prop_map(|(term, bytes)| LogOp::Append(term, bytes)),
         1 => (0..12_u64).prop_map(LogOp::Truncate),
@@ -37,101 +37,112 @@ fn change() -> impl Strategy<Value = LogOp> {
 
 /// A reference log: a plain list with no index arithmetic.
 #[derive(Debug, Default)]
-struct PlainLog {
+struct ReferenceLog {
     base: LogBase,
     entries: Vec<Arc<Entry>>,
 }
 
-impl PlainLog {
+impl ReferenceLog {
     fn last(&self) -> LogBase {
-        let of = |entry: &Arc<Entry>| LogBase { index: entry.index, term: entry.term };
-        self.entries.last().map_or(self.base, of)
+        let position_of = |entry: &Arc<Entry>| LogBase { index: entry.index, term: entry.term };
+        self.entries.last().map_or(self.base, position_of)
     }
 
     /// Returns the index and term of the base and of every entry.
-    fn indexes(&self) -> Vec<LogBase> {
-        let of = |entry: &Arc<Entry>| LogBase { index: entry.index, term: entry.term };
-        core::iter::once(self.base).chain(self.entries.iter().map(of)).collect()
+    fn positions(&self) -> Vec<LogBase> {
+        let position_of = |entry: &Arc<Entry>| LogBase { index: entry.index, term: entry.term };
+        core::iter::once(self.base).chain(self.entries.iter().map(position_of)).collect()
     }
 
     fn slice(&self, from: LogIndex, limit: u32, first_bytes: u64, bytes: u64) -> (Entries, u64) {
-        let (mut entries, mut sum) = (Entries::new(), 0);
+        let (mut entries, mut total_bytes) = (Entries::new(), 0);
         for entry in self.entries.iter().skip_while(|entry| entry.index != from).take(limit as usize) {
-            let with = sum + entry.payload.len() as u64;
-            if with > if entries.is_empty() { first_bytes } else { bytes } {
+            let new_total = total_bytes + entry.payload.len() as u64;
+            let byte_limit = if entries.is_empty() { first_bytes } else { bytes };
+            if new_total > byte_limit {
                 break;
             }
             entries.push(Arc::clone(entry));
-            sum = with;
+            total_bytes = new_total;
         }
-        (entries, sum)
+        (entries, total_bytes)
     }
 
     fn term_at(&self, index: LogIndex) -> Option<Term> {
-        self.indexes().into_iter().find(|place| place.index == index).map(|place| place.term)
+        self.positions().into_iter().find(|position| position.index == index).map(|position| position.term)
     }
 }
 
-fn apply(log: &mut Log, plain: &mut PlainLog, change: &LogOp) {
-    let last = plain.last();
+fn apply_to_both(log: &mut Log, reference: &mut ReferenceLog, change: &LogOp) {
+    let last = reference.last();
     match change {
-        LogOp::Append(higher, bytes) => {
-            let term = last.term.0 + higher;
+        LogOp::Append(term_increase, bytes) => {
+            let term = last.term.0 + term_increase;
             let command = |(bytes, index): (&usize, u64)| {
                 let payload = vec![index.to_le_bytes()[0]; *bytes].into();
                 Entry { kind: EntryKind::Command, payload, ..entry(index, term) }
             };
             let batch = bytes.iter().zip(last.index.0 + 1..).map(command);
             assert!(log.extend(&batch.clone().collect()));
-            plain.entries.extend(batch.map(Arc::new));
+            reference.entries.extend(batch.map(Arc::new));
         }
-        LogOp::Truncate(behind) => {
-            let from = LogIndex(plain.base.index.0 + behind);
+
+        LogOp::Truncate(offset) => {
+            let from = LogIndex(reference.base.index.0 + offset);
             log.truncate(from);
-            plain.entries.retain(|entry| entry.index < from);
+            reference.entries.retain(|entry| entry.index < from);
         }
-        LogOp::Compact(behind, higher) => {
-            let index = LogIndex(plain.base.index.0 + behind);
-            let term = Term(plain.term_at(index).unwrap_or(last.term).0 + higher);
+        LogOp::Compact(offset, term_increase) => {
+            let index = LogIndex(reference.base.index.0 + offset);
+            let term = Term(reference.term_at(index).unwrap_or(last.term).0 + term_increase);
             let through = LogBase { index, term };
-            let before = plain.entries.len();
-            if plain.term_at(index) == Some(term) {
-                plain.entries.retain(|entry| entry.index > index);
+            let before = reference.entries.len();
+            if reference.term_at(index) == Some(term) {
+                reference.entries.retain(|entry| entry.index > index);
             } else {
-                plain.entries.clear();
+                reference.entries.clear();
             }
-            plain.base = through;
-            assert_eq!(log.compact(through), (before - plain.entries.len()) as u64);
+            reference.base = through;
+            assert_eq!(log.compact(through), (before - reference.entries.len()) as u64);
         }
     }
 }
 
-fn same(log: &Log, plain: &PlainLog) -> Result<(), TestCaseError> {
-    prop_assert_eq!(log.base(), plain.base);
-    prop_assert_eq!((log.last_index(), log.last_term()), (plain.last().index, plain.last().term));
-    prop_assert_eq!(log.bytes(), plain.entries.iter().map(|entry| entry.payload.len() as u64).sum::<u64>());
-    prop_assert!(log.shared() == plain.entries);
-    for index in (0..plain.last().index.0 + 3).map(LogIndex) {
-        prop_assert_eq!(log.term_at(index), plain.term_at(index), "index {}", index);
+fn assert_same_log(log: &Log, reference: &ReferenceLog) -> Result<(), TestCaseError> {
+    prop_assert_eq!(log.base(), reference.base);
+    prop_assert_eq!((log.last_index(), log.last_term()), (reference.last().index, reference.last().term));
+    prop_assert_eq!(log.bytes(), reference.entries.iter().map(|entry| entry.payload.len() as u64).sum::<u64>());
+    prop_assert!(log.shared() == reference.entries);
+
+    for index in (0..reference.last().index.0 + 3).map(LogIndex) {
+        prop_assert_eq!(log.term_at(index), reference.term_at(index), "index {}", index);
         prop_assert_eq!(
             log.get(index),
-            plain.entries.iter().find(|entry| entry.index == index).map(|entry| entry.borrowed())
+            reference.entries.iter().find(|entry| entry.index == index).map(|entry| entry.borrowed())
         );
-        let after = plain.entries.iter().filter(|entry| entry.index > index);
-        prop_assert_eq!(log.bytes_after(index), after.map(|entry| entry.payload.len() as u64).sum::<u64>());
+        let later_entries = reference.entries.iter().filter(|entry| entry.index > index);
+        prop_assert_eq!(log.bytes_after(index), later_entries.map(|entry| entry.payload.len() as u64).sum::<u64>());
+
         for (limit, first_bytes, bytes) in
             [(0, 9, 999), (1, 9, 999), (3, 9, 999), (100, 9, 999), (100, 6, 3), (100, 4, 14)]
         {
-            prop_assert_eq!(log.slice(index, limit, first_bytes, bytes), plain.slice(index, limit, first_bytes, bytes));
+            prop_assert_eq!(
+                log.slice(index, limit, first_bytes, bytes),
+                reference.slice(index, limit, first_bytes, bytes)
+            );
         }
-        if let Some(held) = log.get(index) {
-            let first = plain.entries.iter().find(|entry| entry.term == held.term).map(|entry| entry.index);
+
+        if let Some(stored_entry) = log.get(index) {
+            let first = reference.entries.iter().find(|entry| entry.term == stored_entry.term).map(|entry| entry.index);
             prop_assert_eq!(Some(log.first_of_term_at(index)), first);
         }
-        for term in (0..plain.last().term.0 + 2).map(Term) {
-            let places = plain.indexes();
-            let wanted = |place: &&LogBase| place.term == term && place.index <= index && place.index > LogIndex::ZERO;
-            let last = places.iter().rev().find(wanted).map(|place| place.index);
+
+        for term in (0..reference.last().term.0 + 2).map(Term) {
+            let positions = reference.positions();
+            let is_candidate = |position: &&LogBase| {
+                position.term == term && position.index <= index && position.index > LogIndex::ZERO
+            };
+            let last = positions.iter().rev().find(is_candidate).map(|position| position.index);
             prop_assert_eq!(log.last_of_term(term, index), last, "{} up to {}", term, index);
         }
     }
@@ -146,7 +157,7 @@ enum ProgressUpdate {
     Rejected(u64, u64),
 }
 
-fn news() -> impl Strategy<Value = ProgressUpdate> {
+fn progress_update() -> impl Strategy<Value = ProgressUpdate> {
     prop_oneof![
         (0..5_u64).prop_map(ProgressUpdate::Sent),
         (0..30_u64).prop_map(ProgressUpdate::Matched),
@@ -154,7 +165,7 @@ fn news() -> impl Strategy<Value = ProgressUpdate> {
     ]
 }
 
-fn nodes() -> impl Strategy<Value = Vec<NodeId>> {
+fn node_set() -> impl Strategy<Value = Vec<NodeId>> {
     prop::collection::btree_set(1..10_u32, 0..8).prop_map(|nodes| nodes.into_iter().map(NodeId).collect())
 }
 
@@ -214,34 +225,36 @@ fn change_of(transitions: &[(MemberRole, MemberRole)]) -> MembershipChange {
     change
 }
 
-fn more_than_half(of: &[NodeId], has: impl Fn(NodeId) -> bool) -> bool {
-    of.iter().filter(|node| has(**node)).count() * 2 > of.len()
+fn is_majority(voters: &[NodeId], agrees: impl Fn(NodeId) -> bool) -> bool {
+    voters.iter().filter(|node| agrees(**node)).count() * 2 > voters.len()
 }
 
 proptest! {
     #![proptest_config(quorumscope_testing::property_config!(sweep::cases(400)))]
 
     #[test]
-    fn log_matches_reference_model(changes in prop::collection::vec(change(), 0..40)) {
-        let (mut log, mut plain) = (Log::default(), PlainLog::default());
+    fn log_matches_reference_model(changes in prop::collection::vec(log_op(), 0..40)) {
+        let (mut log, mut reference) = (Log::default(), ReferenceLog::default());
         for change in &changes {
-            apply(&mut log, &mut plain, change);
-            same(&log, &plain)?;
+            apply_to_both(&mut log, &mut reference, change);
+            assert_same_log(&log, &reference)?;
         }
-        prop_assert_eq!(Log::after(plain.base, &plain.entries), log);
+        prop_assert_eq!(Log::after(reference.base, &reference.entries), log);
     }
 
     /// For any sequence of replies, `matched` never decreases, `next` stays above it, and the window is respected.
     #[test]
-    fn progress_never_regresses_below_match_index(list in prop::collection::vec(news(), 0..60), window in 1..20_u32) {
-        const EACH: u64 = 7;
+    fn progress_never_regresses_below_match_index(
+        updates in prop::collection::vec(progress_update(), 0..60), window in 1..20_u32,
+    ) {
+        const BYTES_PER_ENTRY: u64 = 7;
         let mut progress = Progress::new(NodeId(2), LogIndex(9));
-        for news in list {
+        for update in updates {
             let matched = progress.match_index;
-            match news {
+            match update {
                 ProgressUpdate::Sent(entries) => {
                     let entries = entries.min(u64::from(progress.available_window(window)));
-                    progress.sent(entries, entries * EACH);
+                    progress.sent(entries, entries * BYTES_PER_ENTRY);
                 }
                 ProgressUpdate::Matched(index) => {
                     prop_assert_eq!(progress.match_to(LogIndex(index), LogIndex::ZERO), LogIndex(index) > matched);
@@ -256,33 +269,35 @@ proptest! {
                 }
             }
             prop_assert!(progress.match_index >= matched && progress.next_index > progress.match_index);
-            let on_the_way = progress.next_index.0 - progress.match_index.0 - 1;
-            let sends = progress.flow.mode == Mode::Replicate;
-            prop_assert!(!sends || u64::from(progress.available_window(window)) == u64::from(window).saturating_sub(on_the_way));
+            let in_flight = progress.next_index.0 - progress.match_index.0 - 1;
+            let is_replicating = progress.flow.mode == Mode::Replicate;
+            let expected_window = u64::from(window).saturating_sub(in_flight);
+            prop_assert!(!is_replicating || u64::from(progress.available_window(window)) == expected_window);
             // Bytes are released per request, so the count may overestimate the bytes in flight but never
             // underestimates them.
             let (first, _) = progress.available_bytes(u32::MAX, u32::MAX);
-            let most = u64::from(u32::MAX).saturating_sub(on_the_way * EACH);
-            let careful = if on_the_way == 0 { first == u64::MAX } else { first <= most };
-            prop_assert!(!sends || careful);
+            let max_available = u64::from(u32::MAX).saturating_sub(in_flight * BYTES_PER_ENTRY);
+            let is_conservative = if in_flight == 0 { first == u64::MAX } else { first <= max_available };
+            prop_assert!(!is_replicating || is_conservative);
         }
     }
 
     /// Compares the quorum rules of Raft paper §5.2 and §6 with a naive count.
     #[test]
     fn quorum_is_majority_of_each_config(
-        voters in nodes(), outgoing in nodes(), holds in prop::collection::vec(0..6_u64, 10), least in 0..7_u64,
+        voters in node_set(), outgoing in node_set(),
+        match_indexes in prop::collection::vec(0..6_u64, 10), min_index in 0..7_u64,
     ) {
         prop_assume!(!voters.is_empty());
         let members = Membership { voters: voters.clone(), outgoing: outgoing.clone(), ..Membership::default() };
         let system = Majority::of(&members, false);
-        let enough = |least: u64| {
-            let has = |node: NodeId| holds[node.0 as usize] >= least;
-            more_than_half(&voters, has) && (outgoing.is_empty() || more_than_half(&outgoing, has))
+        let has_quorum = |min_index: u64| {
+            let has_index = |node: NodeId| match_indexes[node.0 as usize] >= min_index;
+            is_majority(&voters, has_index) && (outgoing.is_empty() || is_majority(&outgoing, has_index))
         };
-        prop_assert_eq!(system.is_quorum(|node| holds[node.0 as usize] >= least), enough(least));
-        let held = (0..6).rev().find(|index| enough(*index)).expect("every node has index 0");
-        prop_assert_eq!(system.quorum_index(|node| LogIndex(holds[node.0 as usize])), LogIndex(held));
+        prop_assert_eq!(system.is_quorum(|node| match_indexes[node.0 as usize] >= min_index), has_quorum(min_index));
+        let quorum_index = (0..6).rev().find(|index| has_quorum(*index)).expect("every node has index 0");
+        prop_assert_eq!(system.quorum_index(|node| LogIndex(match_indexes[node.0 as usize])), LogIndex(quorum_index));
     }
 
     /// A valid change produces the requested membership, and every joint quorum intersects every old, joint and new
@@ -293,16 +308,22 @@ proptest! {
         let after = membership_of(transitions.iter().map(|(_, after)| *after));
         prop_assume!(!before.voters.is_empty() && !after.voters.is_empty() && before != after);
         prop_assert_eq!(before.after(&change_of(&transitions)), Ok(after.clone()));
+
         let joint = Membership { outgoing: before.voters.clone(), ..after.clone() };
         prop_assert_eq!(joint.leave_joint(), after.clone());
         for members in [&before, &after, &joint] {
             prop_assert_eq!(Membership::decode(&members.encode()), Some(members.clone()));
         }
+
         let systems = [&before, &joint, &after].map(|members| Majority::of(members, false));
+        let joint_system = &systems[1];
+        // Each bit of `set` selects one of the nine nodes.
         for set in 0..1_u32 << 9 {
-            let (has, lacks) = (|node: NodeId| set >> (node.0 - 1) & 1 != 0, |node: NodeId| set >> (node.0 - 1) & 1 == 0);
-            for other in [&systems[0], &systems[1], &systems[2]] {
-                prop_assert!(!(systems[1].is_quorum(has) && other.is_quorum(lacks)), "two quorums are disjoint");
+            let is_in_set = |node: NodeId| set >> (node.0 - 1) & 1 != 0;
+            let is_outside_set = |node: NodeId| !is_in_set(node);
+            for system in &systems {
+                let are_disjoint = joint_system.is_quorum(is_in_set) && system.is_quorum(is_outside_set);
+                prop_assert!(!are_disjoint, "two quorums are disjoint");
             }
         }
     }
@@ -321,6 +342,7 @@ proptest! {
         ] {
             prop_assert_eq!(Membership::decode(&malformed.encode()), None);
         }
+
         let bytes = valid.encode();
         prop_assert_eq!(Membership::decode(&bytes[..position.index(bytes.len())]), None);
         prop_assert_eq!(Membership::decode(&[&bytes[..], &[0]].concat()), None);

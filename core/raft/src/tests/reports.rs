@@ -8,31 +8,32 @@ use bytes::Bytes;
 use quorumscope_base::membership::{Membership, MembershipChange};
 use quorumscope_base::protocol::{Effect, Effects, Input, Protocol as _};
 use quorumscope_base::storage::DiskImage;
-use quorumscope_base::types::{Digest, LogIndex, Now};
+use quorumscope_base::types::{Digest, LogIndex, NodeId, Now};
 
 use super::super::{AllOn, Config, HardState, Raft};
-use super::cluster::n;
 
 /// The point at which the snapshot is requested, relative to applying the entry that adds the learner.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum RequestPoint {
     /// After the executor has reported the entry as applied.
-    Afterwards,
+    AfterReport,
     /// After the executor has applied the entry, but before it reports that.
-    Between,
-    /// Like `Between`, but the snapshot is reported before the applied entry.
+    BeforeReport,
+    /// Like `BeforeReport`, but the snapshot is reported before the applied entry.
     SnapshotFirst,
 }
 
 /// Runs a single voter that adds a learner at index 2 and takes a snapshot. Returns its disk image.
-fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
-    let mut config = Config::new(vec![n(1)], AllOn);
+fn run_until_snapshot(request_point: RequestPoint) -> DiskImage<HardState> {
+    let mut config = Config::new(vec![NodeId(1)], AllOn);
     config.snapshots.retained_entries = 0;
-    let mut image = DiskImage::formatted(1, n(1), Membership::of(vec![n(1)]));
+    let mut image = DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)]));
     image.incarnation.0 = 1;
     let mut now = Now::default();
-    let mut raft = Raft::recover(&config, n(1), &image, 7, now).expect("valid settings");
+    let mut raft = Raft::recover(&config, NodeId(1), &image, 7, now).expect("valid settings");
     now.mono = raft.next_deadline().expect("a voter has a timer");
+
+    // Act as the executor until the node is idle.
     let mut inputs = VecDeque::from([Input::DeadlineReached]);
     let (mut applied, mut reconfigured) = (LogIndex::ZERO, false);
     let mut out = Effects::new();
@@ -47,10 +48,10 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
                 Effect::Apply { through, .. } => {
                     applied = through;
                     let report = Input::Applied { through, results: Vec::new() };
-                    match asked {
+                    match request_point {
                         _ if through < LogIndex(2) => inputs.push_back(report),
-                        RequestPoint::Afterwards => inputs.extend([report, Input::TakeSnapshot]),
-                        RequestPoint::Between => inputs.extend([Input::TakeSnapshot, report]),
+                        RequestPoint::AfterReport => inputs.extend([report, Input::TakeSnapshot]),
+                        RequestPoint::BeforeReport => inputs.extend([Input::TakeSnapshot, report]),
                         // The `Applied` report is delivered after all other inputs.
                         RequestPoint::SnapshotFirst => inputs.push_back(Input::TakeSnapshot),
                     }
@@ -59,7 +60,7 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
                     let (digest, data) = (Digest(0), Bytes::new());
                     inputs.push_back(Input::snapshot_taken(applied, digest, data));
                 }
-                Effect::Fatal(fact) => panic!("{asked:?}: {fact}"),
+                Effect::Fatal(invariant) => panic!("{request_point:?}: {invariant}"),
                 Effect::Send { .. }
                 | Effect::Restore { .. }
                 | Effect::Project { .. }
@@ -73,10 +74,12 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
                 | Effect::Read { .. } => {}
             }
         }
+
+        // Add the learner once the node is the leader. Later, deliver any report that was held back.
         if inputs.is_empty() && !reconfigured {
             reconfigured = true;
             inputs.push_back(Input::Reconfigure(Box::new(MembershipChange {
-                add: vec![n(2)],
+                add: vec![NodeId(2)],
                 ..MembershipChange::default()
             })));
         } else if inputs.is_empty() && raft.status().applied < applied {
@@ -90,12 +93,12 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
 /// Raft paper §7: a snapshot "also includes" the newest configuration up to its last entry.
 #[test]
 fn snapshot_membership_is_independent_of_report_order() {
-    for asked in [RequestPoint::Afterwards, RequestPoint::Between, RequestPoint::SnapshotFirst] {
-        let image = snapshot_of_the_learner(asked);
+    for request_point in [RequestPoint::AfterReport, RequestPoint::BeforeReport, RequestPoint::SnapshotFirst] {
+        let image = run_until_snapshot(request_point);
         let meta = &image.snapshot.as_ref().expect("a snapshot was requested").meta;
-        assert_eq!((meta.index, &meta.membership.learners), (LogIndex(2), &vec![n(2)]), "{asked:?}");
-        let config = Config::new(vec![n(1)], AllOn);
-        let again = Raft::recover(&config, n(1), &image, 8, Now::default()).expect("valid settings");
-        assert_eq!(again.membership().learners, [n(2)], "{asked:?}: after a restart");
+        assert_eq!((meta.index, &meta.membership.learners), (LogIndex(2), &vec![NodeId(2)]), "{request_point:?}");
+        let config = Config::new(vec![NodeId(1)], AllOn);
+        let restarted = Raft::recover(&config, NodeId(1), &image, 8, Now::default()).expect("valid settings");
+        assert_eq!(restarted.membership().learners, [NodeId(2)], "{request_point:?}: after a restart");
     }
 }

@@ -4,20 +4,15 @@ use std::sync::Arc;
 
 use quorumscope_base::protocol::{Protocol as _, Role};
 use quorumscope_base::rng::Rng;
-use quorumscope_base::types::{LogIndex, Term};
+use quorumscope_base::types::{LogIndex, NodeId, Term, TimeDelta};
 use quorumscope_machine::executor::StopReason;
 use quorumscope_testing::entries::entry;
 
-use super::cluster::{Cluster, n};
+use super::cluster::Cluster;
 use crate::{AppendEntries, Event, Message, RequestVote, Rule, VoteRejection};
 
-fn pre_vote(term: u64, index: u64, last_term: u64) -> Message {
-    Message::PreVote(RequestVote {
-        term: Term(term),
-        last_log_index: LogIndex(index),
-        last_log_term: Term(last_term),
-        transfer: false,
-    })
+fn pre_vote(term: Term, last_log_index: LogIndex, last_log_term: Term) -> Message {
+    Message::PreVote(RequestVote { term, last_log_index, last_log_term, transfer: false })
 }
 
 /// A pre-vote with a stale term is rejected with the current term, not dropped. Otherwise a lagging node would never
@@ -25,7 +20,7 @@ fn pre_vote(term: u64, index: u64, last_term: u64) -> Message {
 #[test]
 fn stale_pre_vote_gets_current_term() {
     let mut cluster = Cluster::with_logs(5, &[&[], &[]], |_| {});
-    cluster.hand(1, 2, pre_vote(3, 0, 0));
+    cluster.inject_message(1, 2, pre_vote(Term(3), LogIndex(0), Term(0)));
     let reply = cluster.network.pop_back().expect("an answer").message;
     assert_eq!(reply.term(), Term(5));
 }
@@ -35,11 +30,12 @@ fn stale_pre_vote_gets_current_term() {
 fn node_with_longest_log_wins_despite_lower_term() {
     let mut cluster = Cluster::with_logs(1, &[&[1, 1, 1], &[1], &[]], |_| {});
     // n2 has seen term 7 while n1 was away.
-    let stray = RequestVote { term: Term(7), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
-    cluster.hand(3, 2, Message::RequestVote(stray));
+    let stale_candidate =
+        RequestVote { term: Term(7), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
+    cluster.inject_message(3, 2, Message::RequestVote(stale_candidate));
     cluster.network.clear();
     for _ in 0..2 {
-        cluster.time_out(1);
+        cluster.fire_timer(1);
         cluster.deliver_among(&[1, 2]);
     }
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 8));
@@ -50,8 +46,8 @@ fn node_with_longest_log_wins_despite_lower_term() {
 fn granting_pre_vote_keeps_election_timer() {
     let mut cluster = Cluster::new(3);
     let before = cluster.node(2).protocol().next_deadline();
-    cluster.hand(1, 2, pre_vote(1, 0, 0));
-    assert!(cluster.has_event(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, rejection: None, .. })));
+    cluster.inject_message(1, 2, pre_vote(Term(1), LogIndex(0), Term(0)));
+    assert!(cluster.has_event(2, |event| matches!(event, Event::VoteDecided { pre_vote: true, rejection: None, .. })));
     assert_eq!(cluster.node(2).protocol().next_deadline(), before);
 }
 
@@ -59,9 +55,9 @@ fn granting_pre_vote_keeps_election_timer() {
 #[test]
 fn vote_is_kept_when_following_same_term_leader() {
     for rule_on in [true, false] {
-        let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::VoteKeptWithinTerm) };
+        let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without_rule(3, Rule::VoteKeptWithinTerm) };
         cluster.elect(1);
-        assert_eq!(cluster.node(2).protocol().status().voted_for == Some(n(1)), rule_on, "only the rule keeps it");
+        assert_eq!(cluster.node(2).protocol().status().voted_for == Some(NodeId(1)), rule_on, "only the rule keeps it");
     }
 }
 
@@ -75,13 +71,14 @@ fn heartbeat_commits_only_verified_prefix() {
                 config.rules = config.rules.without(Rule::CommitVerifiedPrefix);
             }
         });
-        cluster.time_out(1);
+        cluster.fire_timer(1);
         cluster.deliver_among(&[1, 2]);
-        assert_eq!((cluster.terms(1), cluster.commit(1)), (vec![2], 1));
-        cluster.time_out(1);
-        cluster.deliver_where(|envelope| envelope.to == n(3));
-        assert_eq!(cluster.terms(3), [1], "a heartbeat carries no entry that would replace this one");
-        assert_eq!(cluster.commit(3) == 0, rule_on, "only the rule delays the commit");
+        assert_eq!((cluster.log_terms(1), cluster.commit_index(1)), (vec![2], 1));
+
+        cluster.fire_timer(1);
+        cluster.deliver_where(|envelope| envelope.to == NodeId(3));
+        assert_eq!(cluster.log_terms(3), [1], "a heartbeat carries no entry that would replace this one");
+        assert_eq!(cluster.commit_index(3) == 0, rule_on, "only the rule delays the commit");
     }
 }
 
@@ -90,21 +87,23 @@ fn heartbeat_commits_only_verified_prefix() {
 #[test]
 fn in_flight_entries_become_durable_with_new_term_write() {
     for rule_on in [true, false] {
-        let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::WrittenNamesEntry) };
+        let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without_rule(3, Rule::WrittenNamesEntry) };
         cluster.elect(1);
-        cluster.slow_disks = vec![n(2)];
+        cluster.slow_disks = vec![NodeId(2)];
         cluster.propose(1);
-        cluster.deliver();
-        cluster.advance(quorumscope_base::types::TimeDelta::from_millis(400));
+        cluster.deliver_all();
+        cluster.expire_vote_leases();
+
         // A term 2 candidate with an outdated log makes n2 persist the new term without changing its log.
-        let stray = RequestVote { term: Term(2), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
-        cluster.hand(3, 2, Message::RequestVote(stray));
-        let durable = |cluster: &Cluster| cluster.node(2).protocol().status().durable.0;
-        assert_eq!((cluster.terms(2), cluster.term(2), durable(&cluster)), (vec![1, 1], 2, 1));
-        assert!(cluster.sync_one(n(2)), "the entry");
-        assert_eq!(durable(&cluster) == 1, rule_on, "only the rule waits for the term's write");
-        assert!(cluster.sync_one(n(2)), "the term");
-        assert_eq!((durable(&cluster), cluster.sync_one(n(2))), (2, false));
+        let stale_candidate =
+            RequestVote { term: Term(2), last_log_index: LogIndex(0), last_log_term: Term(0), transfer: false };
+        cluster.inject_message(3, 2, Message::RequestVote(stale_candidate));
+        let durable_index = |cluster: &Cluster| cluster.node(2).protocol().status().durable.0;
+        assert_eq!((cluster.log_terms(2), cluster.term(2), durable_index(&cluster)), (vec![1, 1], 2, 1));
+        assert!(cluster.sync_next_write(NodeId(2)), "the entry");
+        assert_eq!(durable_index(&cluster) == 1, rule_on, "only the rule waits for the term's write");
+        assert!(cluster.sync_next_write(NodeId(2)), "the term");
+        assert_eq!((durable_index(&cluster), cluster.sync_next_write(NodeId(2))), (2, false));
     }
 }
 
@@ -113,10 +112,10 @@ fn in_flight_entries_become_durable_with_new_term_write() {
 #[test]
 fn node_with_lost_store_stays_silent() {
     for rule_on in [true, false] {
-        let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::LostStoreDoesNotVote) };
+        let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without_rule(3, Rule::LostStoreDoesNotVote) };
         cluster.elect(1);
-        cluster.restart_without_store(n(2));
-        cluster.hand(
+        cluster.restart_without_store(NodeId(2));
+        cluster.inject_message(
             3,
             2,
             Message::RequestVote(RequestVote {
@@ -136,9 +135,9 @@ fn node_halts_instead_of_replacing_committed_entry() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.propose(1);
-    cluster.deliver();
-    cluster.time_out(1);
-    cluster.deliver();
+    cluster.deliver_all();
+    cluster.fire_timer(1);
+    cluster.deliver_all();
     let forged = AppendEntries {
         term: Term(9),
         prev_log_index: LogIndex(1),
@@ -147,7 +146,7 @@ fn node_halts_instead_of_replacing_committed_entry() {
         leader_commit: LogIndex(0),
         round: 0,
     };
-    cluster.hand(3, 2, Message::AppendEntries(forged));
+    cluster.inject_message(3, 2, Message::AppendEntries(forged));
     assert_eq!(cluster.node(2).stop_reason(), Some(&StopReason::Invariant("a committed entry is never replaced")));
 }
 
@@ -159,11 +158,12 @@ fn follower_catches_up_after_losing_window() {
     for _ in 0..10 {
         cluster.propose(1);
     }
-    cluster.deliver_where(|envelope| envelope.to != n(3) && envelope.from != n(3));
-    assert_eq!(cluster.commit(1), 11);
-    cluster.time_out(1);
-    cluster.deliver();
-    assert_eq!(cluster.terms(3).len(), 11);
+    cluster.deliver_where(|envelope| envelope.to != NodeId(3) && envelope.from != NodeId(3));
+    assert_eq!(cluster.commit_index(1), 11);
+
+    cluster.fire_timer(1);
+    cluster.deliver_all();
+    assert_eq!(cluster.log_terms(3).len(), 11);
 }
 
 /// The reply to the next empty heartbeat recovers from a lost probe. After a match the leader sends the entries
@@ -172,15 +172,15 @@ fn follower_catches_up_after_losing_window() {
 fn follower_catches_up_after_losing_first_append() {
     for log in [&[1, 1][..], &[1], &[], &[1, 2, 2], &[2]] {
         let mut cluster = Cluster::with_logs(3, &[&[1, 1], &[1, 1], log], |_| {});
-        cluster.time_out(1);
+        cluster.fire_timer(1);
         cluster.deliver_among(&[1, 2]);
-        cluster.time_out(1);
-        let to_third = cluster.network.iter().filter(|envelope| envelope.to == n(3));
-        assert!(
-            to_third.clone().count() == 1 && to_third.clone().all(|envelope| carries_no_entries(&envelope.message))
-        );
-        cluster.deliver();
-        assert_eq!(cluster.terms(3), [1, 1, 4], "{log:?}");
+        cluster.fire_timer(1);
+        let to_n3 = cluster.network.iter().filter(|envelope| envelope.to == NodeId(3));
+        assert_eq!(to_n3.clone().count(), 1);
+        assert!(to_n3.clone().all(|envelope| carries_no_entries(&envelope.message)));
+
+        cluster.deliver_all();
+        assert_eq!(cluster.log_terms(3), [1, 1, 4], "{log:?}");
     }
 }
 
@@ -192,18 +192,18 @@ fn carries_no_entries(message: &Message) -> bool {
 #[test]
 fn follower_catches_up_under_random_message_loss() {
     for seed in quorumscope_testing::sweep::seeds(0..100) {
-        let chance = std::cell::RefCell::new(Rng::new(seed, 0));
+        let rng = std::cell::RefCell::new(Rng::new(seed, 0));
         let mut cluster = Cluster::with_logs(3, &[&[1, 1, 1], &[1, 1, 1], &[1, 2, 2, 2]], |_| {});
-        cluster.time_out(1);
+        cluster.fire_timer(1);
         cluster.deliver_among(&[1, 2]);
         for _ in 0..50 {
-            cluster.time_out(1);
+            cluster.fire_timer(1);
             cluster.deliver_where(|envelope| {
-                let inside = envelope.to != n(3) && envelope.from != n(3);
-                inside || chance.borrow_mut().below(3) > 0
+                let bypasses_n3 = envelope.to != NodeId(3) && envelope.from != NodeId(3);
+                bypasses_n3 || rng.borrow_mut().below(3) > 0
             });
         }
-        assert_eq!((cluster.terms(3), cluster.commit(3)), (vec![1, 1, 1, 4], 4), "seed {seed}");
+        assert_eq!((cluster.log_terms(3), cluster.commit_index(3)), (vec![1, 1, 1, 4], 4), "seed {seed}");
     }
 }
 
@@ -212,13 +212,13 @@ fn follower_catches_up_under_random_message_loss() {
 fn pre_vote_is_granted_once_leader_is_silent() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
-    cluster.hand(3, 2, pre_vote(2, 1, 1));
-    assert!(
-        cluster
-            .has_event(2, |e| matches!(e, Event::VoteDecided { rejection: Some(VoteRejection::LeaderAlive(_)), .. }))
-    );
+    cluster.inject_message(3, 2, pre_vote(Term(2), LogIndex(1), Term(1)));
+    assert!(cluster.has_event(2, |event| matches!(
+        event,
+        Event::VoteDecided { rejection: Some(VoteRejection::LeaderAlive(_)), .. }
+    )));
     cluster.network.clear();
-    cluster.advance(quorumscope_base::types::TimeDelta::from_millis(150));
-    cluster.hand(3, 2, pre_vote(2, 1, 1));
-    assert!(cluster.has_event(2, |e| matches!(e, Event::VoteDecided { pre_vote: true, rejection: None, .. })));
+    cluster.advance(TimeDelta::from_millis(150));
+    cluster.inject_message(3, 2, pre_vote(Term(2), LogIndex(1), Term(1)));
+    assert!(cluster.has_event(2, |event| matches!(event, Event::VoteDecided { pre_vote: true, rejection: None, .. })));
 }

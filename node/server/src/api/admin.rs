@@ -123,8 +123,8 @@ impl<'de> Deserialize<'de> for NodeName {
     }
 }
 
-fn ids(named: &[NodeName]) -> Vec<NodeId> {
-    named.iter().map(|named| named.0).collect()
+fn node_ids(names: &[NodeName]) -> Vec<NodeId> {
+    names.iter().map(|name| name.0).collect()
 }
 
 pub(super) async fn change_members(
@@ -133,7 +133,7 @@ pub(super) async fn change_members(
     body: LimitedBody,
 ) -> Result<Response, Problem> {
     let request = body.json(r#"{"add":["n4"],"remove":["n1"]}"#).await?;
-    admin.audit("Members", api.change(request).await)
+    admin.audit("Members", api.change_members(request).await)
 }
 
 pub(super) async fn transfer(
@@ -146,7 +146,7 @@ pub(super) async fn transfer(
 }
 
 pub(super) async fn snapshot(State(api): State<Arc<KvService>>, admin: Admin) -> Result<Response, Problem> {
-    admin.audit("Snapshot", api.snapshot().await)
+    admin.audit("Snapshot", api.take_snapshot().await)
 }
 
 pub(super) async fn backup(State(api): State<Arc<KvService>>, admin: Admin) -> Result<Response, Problem> {
@@ -159,7 +159,7 @@ pub(super) async fn raise_format(
     body: LimitedBody,
 ) -> Result<Response, Problem> {
     let request = body.json(r#"{"level":17}"#).await?;
-    admin.audit("Format", api.format(request).await)
+    admin.audit("Format", api.raise_format(request).await)
 }
 
 pub(super) async fn set_faults<S: Service>(
@@ -169,17 +169,17 @@ pub(super) async fn set_faults<S: Service>(
 ) -> Result<Response, Problem> {
     let request = body.json(r#"{"cut":["n2"],"disk_delay_ms":0}"#).await?;
     let disks = api.disks().await?;
-    admin.audit("Faults", inject(&api.config, &api.peers, &disks, &request))
+    admin.audit("Faults", inject_faults(&api.config, &api.peers, &disks, &request))
 }
 
 impl KvService {
-    async fn change(&self, request: MembersRequest) -> Result<Response, Problem> {
+    async fn change_members(&self, request: MembersRequest) -> Result<Response, Problem> {
         let change = MembershipChange {
-            add: ids(&request.add),
-            promote: ids(&request.promote),
-            remove: ids(&request.remove),
-            observe: ids(&request.observe),
-            demote: ids(&request.demote),
+            add: node_ids(&request.add),
+            promote: node_ids(&request.promote),
+            remove: node_ids(&request.remove),
+            observe: node_ids(&request.observe),
+            demote: node_ids(&request.demote),
             edge: Vec::new(),
         };
         if self.context.config.cluster.protocol.is_byzantine() {
@@ -189,23 +189,25 @@ impl KvService {
             let feature = "signed membership changes; omit `operator`";
             return Err(AdminError::Unsupported(self.context.config.cluster.protocol, feature).into());
         }
+
         let administrator = self.administrator();
         let index = self.with_timeout(administrator.begin_change(&change)).await??;
         let (index, members) = self.with_timeout(administrator.complete_change(&change, index)).await??;
-        let members = MemberLists::of(&members);
+        let members = MemberLists::from_membership(&members);
         Ok(body::json(&MembersResponse { members, index: Some(index.0), epoch: None, pending: None }))
     }
 
     async fn transfer(&self, TransferRequest { to: NodeName(to) }: TransferRequest) -> Result<Response, Problem> {
-        let now = self.with_timeout(self.administrator().transfer(to)).await??;
-        Ok(body::json(&TransferResponse { leader: NodeName(to), term: now.status.term.0 }))
+        let observation = self.with_timeout(self.administrator().transfer(to)).await??;
+        Ok(body::json(&TransferResponse { leader: NodeName(to), term: observation.status.term.0 }))
     }
 
-    async fn snapshot(&self) -> Result<Response, Problem> {
+    async fn take_snapshot(&self) -> Result<Response, Problem> {
         // An older snapshot may have to complete first.
-        let now = tokio::time::timeout(self.timeout().saturating_mul(2), self.administrator().snapshot()).await;
-        let now = now.map_err(|_| ProposeError::TimedOut)??;
-        Ok(body::json(&SnapshotResponse { index: now.snapshot_index.0, bytes: now.snapshot_bytes }))
+        let snapshot_timeout = self.timeout().saturating_mul(2);
+        let result = tokio::time::timeout(snapshot_timeout, self.administrator().snapshot()).await;
+        let observation = result.map_err(|_| ProposeError::TimedOut)??;
+        Ok(body::json(&SnapshotResponse { index: observation.snapshot_index.0, bytes: observation.snapshot_bytes }))
     }
 
     /// Only one backup runs at a time, because each keeps a copy of the state in memory until it is downloaded.
@@ -217,6 +219,7 @@ impl KvService {
             let file = file.map_err(|_| ProposeError::TimedOut)??;
             return Ok(body::full(body::BYTES, body::guarded(file, permit)));
         }
+
         let snapshot = tokio::time::timeout(BACKUP_TIMEOUT, self.context.node.backup());
         let snapshot = snapshot.await.map_err(|_| ProposeError::TimedOut)??;
         let protocol = self.context.config.cluster.protocol;
@@ -225,13 +228,13 @@ impl KvService {
         Ok(body::full(body::BYTES, bytes))
     }
 
-    async fn format(&self, FormatRequest { level }: FormatRequest) -> Result<Response, Problem> {
-        let now = self.observe().await?;
+    async fn raise_format(&self, FormatRequest { level }: FormatRequest) -> Result<Response, Problem> {
+        let observation = self.observe().await?;
         let config = &self.context.config;
-        if !config.cluster.protocol.is_byzantine() && now.status.role != Role::Leader {
-            return Err(Problem::not_leader(now.status.leader));
+        if !config.cluster.protocol.is_byzantine() && observation.status.role != Role::Leader {
+            return Err(Problem::not_leader(observation.status.leader));
         }
-        check_format(level, self.context.disk.usage().format, &now.members, config, &self.context.peers)?;
+        check_format(level, self.context.disk.usage().format, &observation.members, config, &self.context.peers)?;
         let executed = self.with_timeout(self.context.node.upgrade_format(level)).await??;
         Ok(body::json(&FormatResponse { index: executed.index.0, level }))
     }
@@ -256,7 +259,12 @@ impl From<AdminError> for Problem {
     }
 }
 
-fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], request: &FaultsRequest) -> Result<Response, Problem> {
+fn inject_faults(
+    config: &NodeConfig,
+    peers: &Peers,
+    disks: &[Disk],
+    request: &FaultsRequest,
+) -> Result<Response, Problem> {
     if !config.node.allow_faults {
         return Err(Problem::forbidden(
             "fault injection is disabled on this node; set node.allow_faults on a test cluster",
@@ -266,7 +274,8 @@ fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], request: &FaultsRe
     if disk_delay_ms > MAX_DISK_DELAY_MS {
         return Err(Problem::malformed(format!("disk_delay_ms must be at most {MAX_DISK_DELAY_MS}")));
     }
-    let cut = ids(&request.cut);
+
+    let cut = node_ids(&request.cut);
     let delay = Duration::from_millis(disk_delay_ms);
     peers.set_cut(&cut);
     for disk in disks {
@@ -278,24 +287,25 @@ fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], request: &FaultsRe
 /// Checks that the disk format can go from `current` to `level`: every member must be connected and support it.
 pub fn check_format(
     level: u8,
-    current: u8,
+    current_level: u8,
     members: &Membership,
     config: &NodeConfig,
     peers: &Peers,
 ) -> Result<(), Problem> {
     let reject = |detail: String| Err(Problem::conflict("refused", detail));
-    if level < current {
-        return reject(format!("the cluster uses format {current}, and the format cannot be downgraded"));
+    if level < current_level {
+        return reject(format!("the cluster uses format {current_level}, and the format cannot be downgraded"));
     }
+
     let peers = peers.list();
     for member in members.members() {
-        let offered = match peers.iter().find(|peer| peer.node == member && peer.connected) {
+        let max_format = match peers.iter().find(|peer| peer.node == member && peer.connected) {
             _ if member == config.node.id => config.offered_format(),
-            Some(peer) => peer.max_format.unwrap_or(current),
+            Some(peer) => peer.max_format.unwrap_or(current_level),
             None => return reject(format!("{member} is not connected; start it or remove it first")),
         };
-        if offered < level {
-            return reject(format!("{member} supports formats up to {offered}; upgrade it first"));
+        if max_format < level {
+            return reject(format!("{member} supports formats up to {max_format}; upgrade it first"));
         }
     }
     Ok(())

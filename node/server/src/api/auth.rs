@@ -44,7 +44,7 @@ impl ApiState {
     /// Verifies the request's bearer token, and marks its connection as authenticated.
     pub fn authenticate(&self, head: &Parts) -> Result<Arc<Capability>, Problem> {
         let capability = self.tokens.authenticate(&self.config, &self.peers, &head.headers)?;
-        connections::trust(head);
+        connections::mark_authenticated(head);
         Ok(capability)
     }
 }
@@ -56,15 +56,16 @@ impl TokenCache {
         peers: &Peers,
         headers: &HeaderMap,
     ) -> Result<Arc<Capability>, Problem> {
-        let value = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().split_at_checked("Bearer ".len()));
-        let Some((_, token)) = value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"Bearer ")) else {
+        let Some(token) = bearer_token(headers) else {
             return Err(Problem::unauthorized("send a token in the header `Authorization: Bearer TOKEN`"));
         };
+
         let mut tokens = lock(&self.0);
         if let Some(capability) = tokens.get(token) {
             check_expiry(capability, peers)?;
             return Ok(capability.clone());
         }
+
         let text = str::from_utf8(token).map_err(|_| TokenError::Malformed)?;
         let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s(peers));
         let capability = Arc::new(verified?);
@@ -74,6 +75,13 @@ impl TokenCache {
         tokens.insert(token.into(), capability.clone());
         Ok(capability)
     }
+}
+
+/// Returns the token in the `Authorization` header. The name of the scheme is case-insensitive.
+fn bearer_token(headers: &HeaderMap) -> Option<&[u8]> {
+    const SCHEME: &[u8] = b"Bearer ";
+    let (scheme, token) = headers.get(AUTHORIZATION)?.as_bytes().split_at_checked(SCHEME.len())?;
+    if scheme.eq_ignore_ascii_case(SCHEME) { Some(token) } else { None }
 }
 
 impl From<TokenError> for Problem {
@@ -86,7 +94,8 @@ pub(super) fn check_expiry(capability: &Capability, peers: &Peers) -> Result<(),
     if now_s(peers) < capability.expires_s { Ok(()) } else { Err(TokenError::Expired.into()) }
 }
 
-pub fn permit(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
+/// Fails with 403 unless `capability` allows `operation` on `key`.
+pub fn check_permission(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
     if capability.allows(operation, key) {
         return Ok(());
     }
@@ -96,10 +105,10 @@ pub fn permit(capability: &Capability, operation: Operation, key: &str) -> Resul
 
 /// Returns the message that a client must sign for `POST /raft/propose`.
 #[must_use]
-pub fn proposal_message(cluster: u64, in_session: SessionRequest, body: &[u8]) -> Vec<u8> {
-    let session = kv::session_name(in_session.session);
-    let number = in_session.number.0;
-    let acknowledged = in_session.acknowledged.0;
+pub fn proposal_message(cluster: u64, session_request: SessionRequest, body: &[u8]) -> Vec<u8> {
+    let session = kv::session_name(session_request.session);
+    let number = session_request.number.0;
+    let acknowledged = session_request.acknowledged.0;
     let head = format!("quorumscope proposal 1\n{cluster:016x}\n{session}\n{number}\n{acknowledged}\n");
     [head.as_bytes(), body].concat()
 }
@@ -113,38 +122,45 @@ pub fn session_message(cluster: u64, unix_s: u64) -> Vec<u8> {
 
 impl<'a> RequestSignature<'a> {
     /// Parses the `Signed-By: SUBJECT:SIGNATURE` header, if present.
-    pub(super) fn of(head: &Parts, config: &'a NodeConfig) -> Result<Option<Self>, Problem> {
+    pub(super) fn from_headers(head: &Parts, config: &'a NodeConfig) -> Result<Option<Self>, Problem> {
         let Some(value) = head.headers.get("signed-by") else {
-            let alone = || Problem::malformed("Signed-At needs Signed-By; send both, or a token alone");
-            return if head.headers.contains_key("signed-at") { Err(alone()) } else { Ok(None) };
+            if head.headers.contains_key("signed-at") {
+                return Err(Problem::malformed("Signed-At needs Signed-By; send both, or a token alone"));
+            }
+            return Ok(None);
         };
-        let read = || {
+        let parse_header = || {
             let (subject, signature) = str::from_utf8(value.as_bytes()).ok()?.rsplit_once(':')?;
             let signer = config.federation.security.signers.iter().find(|signer| signer.subject == subject)?;
             let signature = Signature(BASE64.decode(signature).ok()?.try_into().ok()?);
             Some(Self { cluster: config.cluster.id, signer, signature })
         };
-        read().map(Some).ok_or_else(bad_signature)
+        parse_header().map(Some).ok_or_else(bad_signature)
     }
 
     /// Verifies the signature of a proposal and returns the signer's permissions.
     pub(super) fn verify_proposal(
         &self,
-        in_session: Option<SessionRequest>,
+        session_request: Option<SessionRequest>,
         body: &[u8],
     ) -> Result<Capability, Problem> {
-        let in_session =
-            in_session.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
-        self.verify(&proposal_message(self.cluster, in_session, body))?;
+        let session_request =
+            session_request.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
+        self.verify(&proposal_message(self.cluster, session_request, body))?;
         let Signer { subject, allow: operations, prefixes, .. } = self.signer.clone();
         Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })
     }
 
     /// Verifies the signature of a request to open a session and returns the signer's subject.
     pub(super) fn verify_open_session(&self, signed_at: Option<u64>, peers: &Peers) -> Result<&'a str, Problem> {
-        let recent = signed_at.filter(|at| at.abs_diff(now_s(peers)) <= SIGNED_AT_TOLERANCE_S);
-        let stale = || Problem::unauthorized("Signed-At must be the current unix time in seconds; check the clock");
-        self.verify(&session_message(self.cluster, recent.ok_or_else(stale)?))?;
+        let signed_at_s = match signed_at {
+            Some(signed_at_s) if signed_at_s.abs_diff(now_s(peers)) <= SIGNED_AT_TOLERANCE_S => signed_at_s,
+            Some(_) | None => {
+                let detail = "Signed-At must be the current unix time in seconds; check the clock";
+                return Err(Problem::unauthorized(detail));
+            }
+        };
+        self.verify(&session_message(self.cluster, signed_at_s))?;
         Ok(&self.signer.subject)
     }
 

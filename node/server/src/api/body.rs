@@ -39,7 +39,11 @@ pub struct Budget {
 
 /// Bytes reserved from a `Budget`. They are released on drop.
 #[derive(Default)]
-pub struct Charge(Option<(Arc<AtomicUsize>, usize)>);
+pub struct Charge {
+    /// The budget's counter, or `None` for a small body.
+    used: Option<Arc<AtomicUsize>>,
+    bytes: usize,
+}
 
 /// Extracts a request body without reading it, so that a handler can authorize the request first.
 ///
@@ -75,14 +79,14 @@ impl Budget {
             return Charge::default();
         }
         self.used.fetch_add(bytes, Relaxed);
-        Charge(Some((self.used.clone(), bytes)))
+        Charge { used: Some(self.used.clone()), bytes }
     }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        if let Some((used, bytes)) = &self.0 {
-            used.fetch_sub(*bytes, Relaxed);
+        if let Some(used) = &self.used {
+            used.fetch_sub(self.bytes, Relaxed);
         }
     }
 }
@@ -100,13 +104,13 @@ pub fn guarded(bytes: impl AsRef<[u8]> + Send + 'static, guard: impl Send + 'sta
 
 impl ApiState {
     /// Limits the body of an authenticated request.
-    pub(super) fn limit(&self, body: Body) -> LimitedBody {
-        LimitedBody { body, budget: self.bodies.clone(), timeout: self.limits.stall }
+    pub(super) fn limit_body(&self, body: Body) -> LimitedBody {
+        LimitedBody { body, budget: self.bodies.clone(), timeout: self.limits.stall_timeout }
     }
 
     /// Limits a body that must be read before the client is authenticated.
     pub(super) fn limit_unverified(&self, body: Body) -> LimitedBody {
-        LimitedBody { body, budget: self.unverified.clone(), timeout: self.limits.stall }
+        LimitedBody { body, budget: self.unverified.clone(), timeout: self.limits.stall_timeout }
     }
 }
 
@@ -114,7 +118,7 @@ impl<S: Service> FromRequest<Arc<S>> for LimitedBody {
     type Rejection = Infallible;
 
     async fn from_request(request: Request, api: &Arc<S>) -> Result<Self, Infallible> {
-        Ok(api.limit(request.into_body()))
+        Ok(api.limit_body(request.into_body()))
     }
 }
 
@@ -130,10 +134,10 @@ impl LimitedBody {
         }
     }
 
-    /// Reads a small JSON body. `shape` is an example of a valid body, for error messages.
-    pub async fn json<T: DeserializeOwned>(self, shape: &str) -> Result<T, Problem> {
+    /// Reads a small JSON body. `example` is an example of a valid body, for error messages.
+    pub async fn json<T: DeserializeOwned>(self, example: &str) -> Result<T, Problem> {
         let (bytes, _charge) = self.read(SMALL_BYTES).await?;
-        parse(&bytes, shape)
+        parse(&bytes, example)
     }
 
     async fn read_frames(mut self, limit: usize) -> Result<(Vec<u8>, Charge), Problem> {
@@ -157,25 +161,28 @@ impl LimitedBody {
 
 /// Parses a JSON object. Serde's error message could echo a sensitive value, so the returned error contains only the
 /// position or the name of an unknown field.
-pub fn parse<T: DeserializeOwned>(bytes: &[u8], shape: &str) -> Result<T, Problem> {
+pub fn parse<T: DeserializeOwned>(bytes: &[u8], example: &str) -> Result<T, Problem> {
     // Serde would also deserialize a struct from a JSON array.
     if !bytes.trim_ascii_start().starts_with(b"{") {
-        return Err(Problem::malformed(format!("the body is not a JSON object; send {shape}")));
+        return Err(Problem::malformed(format!("the body is not a JSON object; send {example}")));
     }
     serde_json::from_slice(bytes).map_err(|error| {
-        let message = error.to_string();
-        let unknown = message.strip_prefix("unknown field `").or_else(|| message.strip_prefix("unknown variant `"));
-        if let Some(name) = unknown.and_then(|rest| quotable(rest.split('`').next()?)) {
-            return Problem::malformed(format!("the body has the unknown field {name}; send {shape}"));
+        if let Some(name) = unknown_field_name(&error.to_string()) {
+            return Problem::malformed(format!("the body has the unknown field {name}; send {example}"));
         }
-        Problem::malformed(format!(
-            "the body is invalid at line {}, column {}; send {shape}",
-            error.line(),
-            error.column()
-        ))
+        let line = error.line();
+        let column = error.column();
+        Problem::malformed(format!("the body is invalid at line {line}, column {column}; send {example}"))
     })
 }
 
+/// Returns the unknown field or variant that a serde error message names, if the name is safe to echo.
+fn unknown_field_name(message: &str) -> Option<&str> {
+    let name_onwards = message.strip_prefix("unknown field `").or_else(|| message.strip_prefix("unknown variant `"))?;
+    quotable(name_onwards.split('`').next()?)
+}
+
+/// Builds a 200 response whose body is already in memory.
 pub fn full(content_type: &'static str, bytes: Bytes) -> Response {
     let mut response = Response::new(Body::from(bytes));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));

@@ -156,12 +156,12 @@ impl Client {
     /// certificate cannot be read.
     pub fn new(config: &ClientConfig, timeout: Duration) -> Result<Self, ClientError> {
         let config_error = |problem: &dyn ToString| ClientError::Config(problem.to_string());
-        let endpoints = config
-            .endpoints
-            .iter()
-            .map(|url| quorumscope_node::setup::config::base_url(url).map_err(|error| config_error(&error)));
-        let endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
+        let mut endpoints = Vec::new();
+        for url in &config.endpoints {
+            endpoints.push(quorumscope_node::setup::config::base_url(url).map_err(|error| config_error(&error))?);
+        }
         let target = endpoints.first().ok_or_else(|| config_error(&"specify at least one endpoint"))?.clone();
+
         let tls = config.ca.as_deref().map(tls::connector).transpose().map_err(|error| config_error(&error))?;
         if tls.is_none() && endpoints.iter().any(|url| url.starts_with("https:")) {
             return Err(config_error(&"an https endpoint needs the cluster's ca.crt; set `ca` to its path"));
@@ -245,7 +245,7 @@ impl Client {
 
     /// The base URL that the next request tries first.
     pub(crate) fn target(&self) -> &str {
-        self.verifier.as_ref().map_or(&self.target, |verifier| verifier.preferred())
+        self.verifier.as_ref().map_or(&self.target, |verifier| verifier.preferred_url())
     }
 
     /// Makes the next request try `endpoint` first.
@@ -268,7 +268,7 @@ impl Client {
     /// Same as [`Self::set`]. A request with an unknown outcome is not retried.
     pub async fn post(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
         let call = Call { body: body.to_string().into(), ..Call::new(CallKind::Once, Method::POST, path) };
-        parse(&self.call(&call).await?)
+        parse(&self.fetch_body(&call).await?)
     }
 
     /// Sends a `POST` whose `body` names a session or only reads, and returns the JSON response. Copies may reach
@@ -278,7 +278,7 @@ impl Client {
     /// Same as [`Self::set`].
     pub async fn post_in_session(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
         let call = Call { body: body.to_string().into(), ..Call::new(CallKind::Write, Method::POST, path) };
-        parse(&self.call(&call).await?)
+        parse(&self.fetch_body(&call).await?)
     }
 
     /// Sends an idempotent request and returns the JSON response. Only a `GET` may reach several nodes at once.
@@ -288,7 +288,7 @@ impl Client {
     pub async fn request(&mut self, method: Method, path: &str, body: impl Into<Bytes>) -> Result<Value, ClientError> {
         let kind = if method == Method::GET { CallKind::Read } else { CallKind::Idempotent };
         let call = Call { body: body.into(), ..Call::new(kind, method, path) };
-        parse(&self.call(&call).await?)
+        parse(&self.fetch_body(&call).await?)
     }
 
     /// Downloads a backup. Use [`quorumscope_node::setup::backup::decode`] to verify and decode it.
@@ -296,7 +296,7 @@ impl Client {
     /// # Errors
     /// Same as [`Self::get`].
     pub async fn backup(&mut self) -> Result<Bytes, ClientError> {
-        self.call(&Call::new(CallKind::Backup, Method::GET, "/raft/backup")).await
+        self.fetch_body(&Call::new(CallKind::Backup, Method::GET, "/raft/backup")).await
     }
 
     /// Fetches `/raft/status` from the node at the base URL `endpoint`, without retrying.
@@ -360,51 +360,55 @@ impl Client {
         let Some(lifetime_ms) = one_off::lifetime_ms(self.timeout) else { return Ok(None) };
         let target = format!("/sessions?one_off_ms={lifetime_ms}");
         let SessionBody { session, time_ms } = self.request_session(&target).await?;
-        let clocks_agree = time_ms.is_none_or(one_off::is_current);
+        let clocks_agree = time_ms.is_none_or(one_off::agrees_with_local_clock);
         Ok(if clocks_agree { Some(session) } else { None })
     }
 
     async fn request_session(&mut self, target: &str) -> Result<SessionBody, ClientError> {
         let call = Call::new(CallKind::Read, Method::POST, target);
-        parse(&self.call(&call).await?)
+        parse(&self.fetch_body(&call).await?)
     }
 
     async fn write(&mut self, mut call: Call<'_>) -> Result<Response<Bytes>, ClientError> {
         if let Some(session) = self.one_off_session().await? {
-            call.session = Some(SessionRequest { session, number: super::one_off::NUMBER.0 });
+            call.session = Some(SessionRequest { session, number: super::one_off::REQUEST_NUMBER.0 });
             match self.exchange(&call, self.timeout).await {
                 // No attempt was applied or ever will be, so continue in an ordinary session.
                 Err(ClientError::Rejected { code, .. }) if code == "declined" || code == "no-session" => {}
                 response => return response,
             }
         }
+
         loop {
-            let is_new = self.session.is_none();
-            let last = match self.session.take() {
-                Some(last) => last,
+            let is_new_session = self.session.is_none();
+            let last_request = match self.session.take() {
+                Some(last_request) => last_request,
                 None => {
                     let SessionBody { session, .. } = self.request_session("/sessions").await?;
+                    // Opening the session was request 1.
                     SessionRequest { session, number: 1 }
                 }
             };
-            self.session = Some(SessionRequest { session: last.session, number: last.number + 1 });
+            self.session = Some(SessionRequest { session: last_request.session, number: last_request.number + 1 });
             call.session = self.session.clone();
             match self.exchange(&call, self.timeout).await {
                 // The session has expired and no attempt was applied, so retry in a new session.
-                Err(ClientError::Rejected { code, .. }) if code == "no-session" && !is_new => self.session = None,
+                Err(ClientError::Rejected { code, .. }) if code == "no-session" && !is_new_session => {
+                    self.session = None
+                }
                 response => return response,
             }
         }
     }
 
-    async fn call(&mut self, call: &Call<'_>) -> Result<Bytes, ClientError> {
+    async fn fetch_body(&mut self, call: &Call<'_>) -> Result<Bytes, ClientError> {
         self.exchange(call, self.timeout).await.map(Response::into_body)
     }
 }
 
 impl Problem {
     /// Parses an error response from `url`, which need not be a node.
-    fn of(url: &str, status: StatusCode, body: &[u8]) -> Self {
+    fn from_response(url: &str, status: StatusCode, body: &[u8]) -> Self {
         let mut problem: Self = parse(body).unwrap_or_default();
         if problem.detail.is_empty() {
             problem.detail = format!("{url} returned {status}");
@@ -414,7 +418,11 @@ impl Problem {
 
     /// Whether a retry, or another node, may succeed after this status.
     fn is_transient(status: StatusCode) -> bool {
-        matches!(status.as_u16(), 307 | 408 | 429 | 500..)
+        let is_retryable = matches!(
+            status,
+            StatusCode::TEMPORARY_REDIRECT | StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
+        );
+        is_retryable || status.as_u16() >= 500
     }
 }
 

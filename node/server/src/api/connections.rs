@@ -44,15 +44,18 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(20);
 
 const MAX_CONNECTIONS: usize = 4_096;
 
+/// One eviction closes at most the number of connections divided by this.
+const EVICTION_DIVISOR: usize = 16;
+
 /// The file descriptors reserved for the log and for peer connections.
 const RESERVED_FILES: u64 = 256;
 
 /// Phase: the connection is new, or part of a request head has arrived.
-const HEAD: u8 = 0;
+const PHASE_READING_HEAD: u8 = 0;
 /// Phase: a handler is running and enforces its own timeouts.
-const WORKING: u8 = 1;
+const PHASE_HANDLING: u8 = 1;
 /// Phase: the last request has been handled.
-const IDLE: u8 = 2;
+const PHASE_IDLE: u8 = 2;
 
 /// Per-connection state shared with the timeout sweep.
 #[derive(Debug, Default)]
@@ -61,8 +64,8 @@ struct Activity {
     /// Sweeps since the phase began.
     age: AtomicU32,
     /// 0 if no write is blocked; otherwise 1 plus the number of sweeps since the write blocked.
-    blocked: AtomicU32,
-    trusted: AtomicBool,
+    blocked_sweeps: AtomicU32,
+    is_authenticated: AtomicBool,
 }
 
 impl Activity {
@@ -74,16 +77,22 @@ impl Activity {
     /// Ages the connection by one sweep. Returns whether it has timed out.
     fn tick(&self, idle_sweeps: u32) -> bool {
         let age = self.age.fetch_add(1, Relaxed);
-        let stalled = self.blocked.load(Relaxed) > 0 && self.blocked.fetch_add(1, Relaxed) > STALL_SWEEPS;
-        let phase = self.phase.load(Relaxed);
-        stalled || (phase == HEAD && age >= STALL_SWEEPS) || (phase == IDLE && age >= idle_sweeps)
+        let is_write_blocked = self.blocked_sweeps.load(Relaxed) > 0;
+        if is_write_blocked && self.blocked_sweeps.fetch_add(1, Relaxed) > STALL_SWEEPS {
+            return true;
+        }
+        match self.phase.load(Relaxed) {
+            PHASE_READING_HEAD => age >= STALL_SWEEPS,
+            PHASE_IDLE => age >= idle_sweeps,
+            _ => false,
+        }
     }
 }
 
 /// Marks the request's connection as authenticated by a valid token or signature.
-pub(super) fn trust(head: &Parts) {
+pub(super) fn mark_authenticated(head: &Parts) {
     if let Some(activity) = head.extensions.get::<Arc<Activity>>() {
-        activity.trusted.store(true, Relaxed);
+        activity.is_authenticated.store(true, Relaxed);
     }
 }
 
@@ -91,12 +100,12 @@ pub(super) fn trust(head: &Parts) {
 pub(super) fn connection_limit(store_files: u64) -> usize {
     #[cfg(unix)]
     if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        return limit_for(files, store_files);
+        return limit_for_open_files(files, store_files);
     }
-    limit_for(u64::MAX, store_files)
+    limit_for_open_files(u64::MAX, store_files)
 }
 
-fn limit_for(files: u64, store_files: u64) -> usize {
+fn limit_for_open_files(files: u64, store_files: u64) -> usize {
     let files = files.saturating_sub(store_files);
     let available = files.saturating_sub(RESERVED_FILES).max(files / 2);
     usize::try_from(available).unwrap_or(usize::MAX).min(MAX_CONNECTIONS)
@@ -113,32 +122,42 @@ struct ConnectionTable(HashMap<task::Id, OpenConnection>);
 
 impl ConnectionTable {
     fn sweep(&mut self, limits: &Limits) {
-        let idle_sweeps = (limits.idle.div_duration_f32(limits.stall) * STALL_SWEEPS as f32) as u32;
-        for (_, open) in self.0.extract_if(|_, open| open.activity.tick(idle_sweeps)) {
-            open.task.abort();
+        let idle_sweeps = (limits.idle_timeout.div_duration_f32(limits.stall_timeout) * STALL_SWEEPS as f32) as u32;
+        for (_, connection) in self.0.extract_if(|_, connection| connection.activity.tick(idle_sweeps)) {
+            connection.task.abort();
         }
     }
 
     /// Evicts up to 1/16 of the connections, which amortizes the scan over many accepts during a flood. Authenticated
     /// connections are evicted only if no others remain, and never while a handler is running.
     fn evict(&mut self) {
-        let choose = |trusted: bool| -> Vec<_> {
-            let is_evictable = |activity: &Activity| {
-                activity.trusted.load(Relaxed) == trusted && !(trusted && activity.phase.load(Relaxed) == WORKING)
-            };
-            let chosen = self.0.iter().filter(|(_, open)| is_evictable(&open.activity));
-            chosen.map(|(id, open)| (Reverse(open.activity.age.load(Relaxed)), open.serial, *id)).collect()
-        };
-        let mut chosen = choose(false);
-        if chosen.is_empty() {
-            chosen = choose(true);
+        let mut candidates = self.eviction_candidates(|activity| !activity.is_authenticated.load(Relaxed));
+        if candidates.is_empty() {
+            candidates = self.eviction_candidates(|activity| {
+                activity.is_authenticated.load(Relaxed) && activity.phase.load(Relaxed) != PHASE_HANDLING
+            });
         }
-        chosen.sort_unstable_by_key(|&(age, serial, _)| (age, serial));
+
         // Keep the newer half: their first request may still be in flight.
-        chosen.truncate(self.0.len().div_ceil(16).min(chosen.len().div_ceil(2)));
-        for open in chosen.iter().filter_map(|(_, _, id)| self.0.remove(id)) {
-            open.task.abort();
+        let older_half = candidates.len().div_ceil(2);
+        candidates.truncate(self.0.len().div_ceil(EVICTION_DIVISOR).min(older_half));
+        for id in candidates {
+            if let Some(connection) = self.0.remove(&id) {
+                connection.task.abort();
+            }
         }
+    }
+
+    /// Returns the tasks of the connections that satisfy `is_evictable`, oldest first.
+    fn eviction_candidates(&self, is_evictable: impl Fn(&Activity) -> bool) -> Vec<task::Id> {
+        let mut candidates = Vec::new();
+        for (id, connection) in &self.0 {
+            if is_evictable(&connection.activity) {
+                candidates.push((connection.activity.age.load(Relaxed), connection.serial, *id));
+            }
+        }
+        candidates.sort_unstable_by_key(|&(age, serial, _)| (Reverse(age), serial));
+        candidates.into_iter().map(|(_, _, id)| id).collect()
     }
 }
 
@@ -151,38 +170,42 @@ pub(super) async fn accept(
     let mut tasks = JoinSet::new();
     let mut table = ConnectionTable::default();
     let mut serial = 0;
-    let mut sweeps = tokio::time::interval(limits.stall / STALL_SWEEPS);
+    let mut sweeps = tokio::time::interval(limits.stall_timeout / STALL_SWEEPS);
     sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut failure = None;
+    let mut accept_error = None;
     loop {
         tokio::select! {
             biased;
             Some(ended) = tasks.join_next_with_id() => {
-                table.0.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
+                let id = match ended {
+                    Ok((id, ())) => id,
+                    Err(error) => error.id(),
+                };
+                table.0.remove(&id);
             }
             _ = sweeps.tick() => {
                 table.sweep(&limits);
-                if let Some(error) = failure.take() {
+                if let Some(error) = accept_error.take() {
                     tracing::warn!(%error, "the API cannot accept a connection; check the limit on open files");
                 }
             }
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
-                    if table.0.len() >= limits.connections {
+                    if table.0.len() >= limits.max_connections {
                         table.evict();
                         // Yield so that the aborted tasks release their file descriptors.
                         task::yield_now().await;
                     }
-                    if table.0.len() < limits.connections {
+                    if table.0.len() < limits.max_connections {
                         let activity = Arc::new(Activity::default());
-                        let task = tasks.spawn(connect(stream, tls.clone(), router.clone(), activity.clone()));
+                        let task = tasks.spawn(serve_connection(stream, tls.clone(), router.clone(), activity.clone()));
                         serial += 1;
                         table.0.insert(task.id(), OpenConnection { serial, activity, task });
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
-                    failure = Some(error);
+                    accept_error = Some(error);
                     table.evict();
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
@@ -191,7 +214,12 @@ pub(super) async fn accept(
     }
 }
 
-async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, router: Arc<ApiRouter>, activity: Arc<Activity>) {
+async fn serve_connection(
+    stream: TcpStream,
+    tls: Option<TlsAcceptor>,
+    router: Arc<ApiRouter>,
+    activity: Arc<Activity>,
+) {
     // Wait for the first byte before allocating the boxed futures below, so silent connections use no buffers.
     if stream.set_nodelay(true).is_err() || !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return;
@@ -205,17 +233,19 @@ async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, router: Arc<ApiRou
 async fn serve_http(mut stream: impl AsyncRead + AsyncWrite + Unpin, router: &ApiRouter, activity: &Arc<Activity>) {
     let service = service_fn(|mut request: Request<Incoming>| async move {
         request.extensions_mut().insert(activity.clone());
-        activity.enter(WORKING);
+        activity.enter(PHASE_HANDLING);
         let response = router.handle(request).await;
-        activity.enter(IDLE);
+        activity.enter(PHASE_IDLE);
         Ok::<_, Infallible>(response)
     });
-    let watched = TokioIo::new(TrackedStream { stream: &mut stream, activity });
+
+    let tracked_stream = TokioIo::new(TrackedStream { stream: &mut stream, activity });
     let mut http = http1::Builder::new();
     // One `writev` sends head and body, and hyper keeps no copy of a large body.
     http.writev(true).max_buf_size(BUFFER_BYTES).header_read_timeout(None);
     // Errors here are caused by the client: a connection reset, or a request head that hyper has already rejected.
-    drop(http.serve_connection(watched, service).await);
+    drop(http.serve_connection(tracked_stream, service).await);
+
     let mut unread = vec![0; 4 << 10];
     let drain = async { while matches!(stream.read(&mut unread).await, Ok(1..)) {} };
     drop(tokio::time::timeout(LINGER, drain).await);
@@ -230,16 +260,16 @@ struct TrackedStream<'a, S> {
 impl<S> TrackedStream<'_, S> {
     fn record_blocked<T>(&self, poll: Poll<T>) -> Poll<T> {
         if poll.is_pending() {
-            self.activity.blocked.fetch_max(1, Relaxed);
+            self.activity.blocked_sweeps.fetch_max(1, Relaxed);
         }
         poll
     }
 
     fn record_write<T>(&self, poll: Poll<T>) -> Poll<T> {
         if poll.is_ready() {
-            self.activity.blocked.store(0, Relaxed);
-            if self.activity.phase.load(Relaxed) == IDLE {
-                self.activity.enter(IDLE);
+            self.activity.blocked_sweeps.store(0, Relaxed);
+            if self.activity.phase.load(Relaxed) == PHASE_IDLE {
+                self.activity.enter(PHASE_IDLE);
             }
         }
         self.record_blocked(poll)
@@ -249,8 +279,8 @@ impl<S> TrackedStream<'_, S> {
 impl<S: AsyncRead + Unpin> AsyncRead for TrackedStream<'_, S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let poll = Pin::new(&mut self.stream).poll_read(cx, buffer);
-        if poll.is_ready() && self.activity.phase.load(Relaxed) == IDLE {
-            self.activity.enter(HEAD);
+        if poll.is_ready() && self.activity.phase.load(Relaxed) == PHASE_IDLE {
+            self.activity.enter(PHASE_READING_HEAD);
         }
         poll
     }
@@ -279,7 +309,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<'_, S> {
         // Hyper flushes only after it has written everything, so a finished flush ends the wait.
         let poll = Pin::new(&mut self.stream).poll_flush(cx);
         if poll.is_ready() {
-            self.activity.blocked.store(0, Relaxed);
+            self.activity.blocked_sweeps.store(0, Relaxed);
         }
         self.record_blocked(poll)
     }
@@ -292,12 +322,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<'_, S> {
 
 #[cfg(test)]
 mod tests {
-    use super::{MAX_CONNECTIONS, limit_for};
+    use super::{MAX_CONNECTIONS, limit_for_open_files};
 
     #[test]
     fn connection_limit_leaves_files_for_stores() {
-        assert_eq!(limit_for(1_024, 0), 768);
-        assert_eq!(limit_for(1_024, 320), 448);
-        assert_eq!(limit_for(65_536, 320), MAX_CONNECTIONS);
+        assert_eq!(limit_for_open_files(1_024, 0), 768);
+        assert_eq!(limit_for_open_files(1_024, 320), 448);
+        assert_eq!(limit_for_open_files(65_536, 320), MAX_CONNECTIONS);
     }
 }

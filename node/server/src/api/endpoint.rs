@@ -133,7 +133,7 @@ impl<S: Service> Endpoint<S> {
     fn validate_query(&self, head: &Parts) -> Result<(), Problem> {
         for (index, name) in parameter_names(head).enumerate() {
             if !self.query.contains(&name) {
-                return Err(self.unsupported("query parameter", name, self.query));
+                return Err(self.unsupported_input("query parameter", name, self.query));
             }
             if parameter_names(head).take(index).any(|earlier| earlier == name) {
                 return Err(Problem::malformed(format!("the query parameter {name} is repeated; send it once")));
@@ -149,7 +149,7 @@ impl<S: Service> Endpoint<S> {
             let name = header.as_str();
             let changes_meaning = is_semantic(name) && !(name == "content-encoding" && value == "identity");
             if changes_meaning && !self.headers.contains(&name) {
-                return Err(self.unsupported("header", name, self.headers));
+                return Err(self.unsupported_input("header", name, self.headers));
             }
             // Repeated lines of a list-valued header form a single list (RFC 9110 §5.3).
             let is_list = matches!(name, "if-match" | "if-none-match");
@@ -161,10 +161,13 @@ impl<S: Service> Endpoint<S> {
         Ok(())
     }
 
-    fn unsupported(&self, kind: &str, name: &str, accepted: &[&str]) -> Problem {
-        let found = quotable(name).map_or(format!("this {kind}"), |name| format!("the {kind} {name}"));
+    fn unsupported_input(&self, kind: &str, name: &str, accepted: &[&str]) -> Problem {
+        let subject = match quotable(name) {
+            Some(name) => format!("the {kind} {name}"),
+            None => format!("this {kind}"),
+        };
         let advice = if accepted.is_empty() { "omit it".into() } else { format!("it accepts {}", accepted.join(", ")) };
-        Problem::malformed(format!("{} {} does not accept {found}; {advice}", self.method, self.path))
+        Problem::malformed(format!("{} {} does not accept {subject}; {advice}", self.method, self.path))
     }
 }
 
@@ -193,8 +196,8 @@ pub fn parameter<'a>(head: &'a Parts, name: &str) -> Result<Option<&'a str>, Pro
         if pair == name {
             return Err(Problem::malformed(format!("the query parameter {name} has no value; use {name}=VALUE")));
         }
-        if let Some((found, value)) = pair.split_once('=')
-            && found == name
+        if let Some((pair_name, value)) = pair.split_once('=')
+            && pair_name == name
         {
             return Ok(Some(value));
         }
@@ -218,7 +221,7 @@ mod tests {
     #[test]
     fn query_parameter_requires_exact_name() {
         let head = hyper::Request::get("/?afterwards=1&after=a=b&&prefix=&limit").body(()).unwrap().into_parts().0;
-        let found = ["after", "prefix", "pre", "limit"].map(|name| parameter(&head, name).ok());
-        assert_eq!(found, [Some(Some("a=b")), Some(Some("")), Some(None), None]);
+        let values = ["after", "prefix", "pre", "limit"].map(|name| parameter(&head, name).ok());
+        assert_eq!(values, [Some(Some("a=b")), Some(Some("")), Some(None), None]);
     }
 }

@@ -39,7 +39,7 @@ impl<S: Service> FromRequestParts<Arc<S>> for Admin {
 
     async fn from_request_parts(head: &mut Parts, api: &Arc<S>) -> Result<Self, Problem> {
         let capability = api.authenticate(head)?;
-        auth::permit(&capability, Operation::Admin, "")?;
+        auth::check_permission(&capability, Operation::Admin, "")?;
         Ok(Self(capability))
     }
 }

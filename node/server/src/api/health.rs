@@ -68,16 +68,18 @@ pub(super) async fn health<S: Service>(State(api): State<Arc<S>>) -> Response {
         Some(_) => (Health::Healthy, "the node has no replica"),
         None => (Health::Critical, "the node is not responding"),
     };
-    let mut named = BTreeMap::new();
+
+    let mut checks_by_name = BTreeMap::new();
     for name in Checks::names() {
-        named.insert(name, Check { status, detail: detail.into() });
+        checks_by_name.insert(name, Check { status, detail: detail.into() });
     }
     for (name, check) in checks.unwrap_or_default().named {
-        named.insert(name, check.into());
+        checks_by_name.insert(name, check.into());
     }
-    let worst = named.values().map(|check| check.status).max().unwrap_or(status);
-    let mut response = body::json(&HealthReport { status: worst, checks: named });
-    if worst == Health::Critical {
+
+    let worst_status = checks_by_name.values().map(|check| check.status).max().unwrap_or(status);
+    let mut response = body::json(&HealthReport { status: worst_status, checks: checks_by_name });
+    if worst_status == Health::Critical {
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     }
     response

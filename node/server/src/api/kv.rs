@@ -21,7 +21,7 @@ use super::body::{self, Response};
 use super::endpoint::header;
 use super::extract::{Segment, Token};
 use super::keys::{
-    self, Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, permitted, spec, ttl_of,
+    self, Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, spec, validate_key, validate_ttl,
 };
 use super::one_off::{self, TimeResponse};
 use super::openapi::pattern;
@@ -41,18 +41,18 @@ pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 pub(super) enum Command {
     Set {
-        #[schema(schema_with = spec::key)]
+        #[schema(schema_with = spec::key_schema)]
         key: String,
         value: String,
         #[schema(minimum = 1, maximum = 315_360_000_000_u64)]
         ttl_ms: Option<u64>,
     },
     Delete {
-        #[schema(schema_with = spec::key)]
+        #[schema(schema_with = spec::key_schema)]
         key: String,
     },
     Get {
-        #[schema(schema_with = spec::key)]
+        #[schema(schema_with = spec::key_schema)]
         key: String,
     },
 }
@@ -80,23 +80,25 @@ impl Backend for KvService {
         if self.config.cluster.signed_writes_only {
             return Err(Problem::forbidden("this cluster accepts only signed writes; use a client with a credential"));
         }
+
         let node = &self.context.node;
-        let request = request_of(head)?;
-        let done =
-            match request.and_then(|request| one_off::resolve(self.config.cluster.id, &capability.subject, request)) {
-                Some(write) => self.with_timeout(node.update_one_off(update, write)).await??,
-                None => self.with_timeout(node.update(update, scope_to_owner(capability, request)?)).await??,
-            };
+        let request = parse_session_headers(head)?;
+        let one_off_write =
+            request.and_then(|request| one_off::resolve(self.config.cluster.id, &capability.subject, request));
+        let response = match one_off_write {
+            Some(write) => self.with_timeout(node.update_one_off(update, write)).await??,
+            None => self.with_timeout(node.update(update, scope_to_owner(capability, request)?)).await??,
+        };
         Ok(UpdateOutcome {
-            served_at: ServedAt::Log(done.index, done.term),
-            written: done.written,
-            previous: done.previous,
+            served_at: ServedAt::Log(response.index, response.term),
+            written: response.written,
+            previous: response.previous,
         })
     }
 
     async fn get(&self, (): (), key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
-        let found = self.with_timeout(self.context.node.get(key, consistency)).await??;
-        Ok(GetOutcome { served_at: ServedAt::Log(found.index, found.term), item: found.item })
+        let get_response = self.with_timeout(self.context.node.get(key, consistency)).await??;
+        Ok(GetOutcome { served_at: ServedAt::Log(get_response.index, get_response.term), item: get_response.item })
     }
 
     async fn list(
@@ -106,11 +108,11 @@ impl Backend for KvService {
         consistency: Option<ReadConsistency>,
     ) -> Result<(Page, Cursor), Problem> {
         let consistency = consistency.unwrap_or(ReadConsistency::Stale);
-        let listed = self.with_timeout(self.context.node.list(list, consistency)).await??;
-        Ok((listed.page, listed.cursor))
+        let list_response = self.with_timeout(self.context.node.list(list, consistency)).await??;
+        Ok((list_response.page, list_response.cursor))
     }
 
-    async fn begin(&self, (): (), after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
+    async fn begin_watch(&self, (): (), after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
         if self.is_non_voter(&self.observe().await?) {
             return Err(ProposeError::NoVote.into());
         }
@@ -124,21 +126,21 @@ impl Backend for KvService {
     }
 
     async fn is_following(&self, (): ()) -> bool {
-        let follows = |now: Observation| now.stall.is_none() && now.fatal.is_none() && !self.is_non_voter(&now);
-        self.context.node.observe().await.is_some_and(follows)
+        let Some(observation) = self.context.node.observe().await else { return false };
+        observation.stall.is_none() && observation.fatal.is_none() && !self.is_non_voter(&observation)
     }
 }
 
 impl KvService {
     /// Returns whether this node is a non-voter under a Byzantine protocol. Such a node receives no changes.
-    fn is_non_voter(&self, now: &Observation) -> bool {
-        self.config.cluster.protocol.is_byzantine() && !now.members.is_voter(self.config.node.id)
+    fn is_non_voter(&self, observation: &Observation) -> bool {
+        self.config.cluster.protocol.is_byzantine() && !observation.members.is_voter(self.config.node.id)
     }
 
-    async fn order_get(&self, key: String, session: Option<SessionRequest>) -> Result<Response, Problem> {
-        let found = self.with_timeout(self.context.node.get_in_log(key, session)).await??;
-        let response = ServedAt::Log(found.index, found.term).fields();
-        let value = found.item.map(|item| item.value);
+    async fn get_through_log(&self, key: String, session: Option<SessionRequest>) -> Result<Response, Problem> {
+        let get_response = self.with_timeout(self.context.node.get_in_log(key, session)).await??;
+        let response = ServedAt::Log(get_response.index, get_response.term).fields();
+        let value = get_response.item.map(|item| item.value);
         let response = match &value {
             Some(value) => response.with_value(value, None),
             None => response.without_value(),
@@ -155,19 +157,21 @@ pub(super) async fn time(State(api): State<Arc<KvService>>) -> Response {
 
 pub(super) async fn open_session(State(api): State<Arc<KvService>>, head: Parts) -> Result<Response, Problem> {
     let signed_at = header(&head, "signed-at")?;
-    let owner = match RequestSignature::of(&head, &api.context.config)? {
-        Some(signed) => Owner::named(signed.verify_open_session(signed_at, &api.peers)?),
+    let owner = match RequestSignature::from_headers(&head, &api.context.config)? {
+        Some(signature) => Owner::named(signature.verify_open_session(signed_at, &api.peers)?),
         None => Owner::named(&api.authenticate(&head)?.subject),
     };
-    connections::trust(&head);
+    connections::mark_authenticated(&head);
+
     // Without a majority's clocks, log time may be far behind this node's estimate, and no deadline would be valid.
-    if let Some(lifetime) = one_off::lifetime_of(&head)?
+    if let Some(lifetime) = one_off::lifetime_parameter(&head)?
         && api.peers.clock_report().survey.is_some()
     {
         let now = api.peers.log_time();
         let session = session_name(one_off::issue(api.config.cluster.id, owner, now + lifetime)?);
         return Ok(body::json(&SessionResponse { session, time_ms: Some(now.0 / 1_000) }));
     }
+
     let session = api.with_timeout(api.context.node.open_session_for(owner)).await??;
     Ok(body::json(&SessionResponse { session: session_name(session), time_ms: None }))
 }
@@ -191,35 +195,37 @@ pub(super) async fn propose(State(api): State<Arc<KvService>>, request: Request)
     let session;
     let bytes;
     let _charge;
-    if let Some(signed) = RequestSignature::of(&head, &api.config)? {
-        session = request_of(&head)?;
+    if let Some(signature) = RequestSignature::from_headers(&head, &api.config)? {
+        session = parse_session_headers(&head)?;
         (bytes, _charge) = api.limit_unverified(body).read(MAX_PROPOSAL_BYTES).await?;
-        capability = Arc::new(signed.verify_proposal(session, &bytes)?);
-        connections::trust(&head);
+        capability = Arc::new(signature.verify_proposal(session, &bytes)?);
+        connections::mark_authenticated(&head);
     } else {
         capability = api.authenticate(&head)?;
-        session = request_of(&head)?;
-        (bytes, _charge) = api.limit(body).read(MAX_PROPOSAL_BYTES).await?;
+        session = parse_session_headers(&head)?;
+        (bytes, _charge) = api.limit_body(body).read(MAX_PROPOSAL_BYTES).await?;
     }
-    let shape = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
-    let command = body::parse(&bytes, shape)?;
+
+    let example = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
+    let command = body::parse(&bytes, example)?;
     drop(bytes);
+
     let (operation, key, action) = match command {
         Command::Set { value, .. } if value.len() > MAX_VALUE_BYTES => {
             return Err(Problem::too_large("a value", MAX_VALUE_BYTES));
         }
         Command::Set { key, value, ttl_ms } => {
-            (Operation::Set, key, Action::Set { value: value.into(), ttl: ttl_ms.map(ttl_of).transpose()? })
+            (Operation::Set, key, Action::Set { value: value.into(), ttl: ttl_ms.map(validate_ttl).transpose()? })
         }
         Command::Delete { key } => (Operation::Delete, key, Action::Delete),
         Command::Get { key } => {
             // A session would cache the value on every node. Only signed gets need that, as replay protection.
             let session = scope_to_owner(&capability, session)?;
             let session = if head.headers.contains_key("signed-by") { session } else { None };
-            return api.order_get(permitted(&capability, Operation::Get, key)?, session).await;
+            return api.get_through_log(validate_key(&capability, Operation::Get, key)?, session).await;
         }
     };
-    let update = Update { key: permitted(&capability, operation, key)?, action, condition: Condition::default() };
+    let update = Update { key: validate_key(&capability, operation, key)?, action, condition: Condition::default() };
     keys::update(&*api, (), &capability, &head, update).await
 }
 
@@ -262,8 +268,11 @@ fn scope_to_owner(capability: &Capability, request: Option<SessionRequest>) -> R
 }
 
 /// Parses the `Session`, `Request-Number` and `Acknowledged` headers.
-pub fn request_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
-    match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
+pub fn parse_session_headers(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
+    let session = header::<SessionName>(head, "session")?;
+    let number = header::<u64>(head, "request-number")?;
+    let acknowledged = header::<u64>(head, "acknowledged")?;
+    match (session, number, acknowledged) {
         (None, None, None) => Ok(None),
         (Some(SessionName(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {
             let number = RequestNumber(number);

@@ -14,11 +14,11 @@ use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::metrics::{self, Meter, Metric, Value};
 
 /// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
-const STATUSES: [u16; 14] = [400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 422, 429, 503, 504];
+const COUNTED_STATUSES: [u16; 14] = [400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 422, 429, 503, 504];
 
 pub struct Metrics {
     pub meter: Meter,
-    errors: [AtomicU64; STATUSES.len()],
+    errors: [AtomicU64; COUNTED_STATUSES.len()],
 }
 
 impl Metrics {
@@ -27,27 +27,30 @@ impl Metrics {
     }
 
     /// Converts a `Problem` to a response and counts the error. Redirects and failed `/ready` probes are not counted.
-    pub(super) fn reject(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
+    pub(super) fn count_and_render(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
         let response = problem.render(peers, target);
         if target.path() != "/ready"
-            && let Some(index) = STATUSES.iter().position(|status| response.status() == *status)
+            && let Some(index) = COUNTED_STATUSES.iter().position(|status| response.status() == *status)
         {
             self.errors[index].fetch_add(1, Relaxed);
         }
         response
     }
 
-    /// Builds the response to `GET /metrics` from `all` plus the error counters.
-    fn to_response(&self, mut all: Vec<Metric>) -> Response {
-        let counts =
-            STATUSES.iter().zip(&self.errors).map(|(status, count)| (status.to_string(), count.load(Relaxed) as f64));
-        let errors = Value::Counters("status", counts.collect());
-        all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
-        body::full(CONTENT_TYPE, metrics::prometheus(all).into())
+    /// Builds the response to `GET /metrics` from `node_metrics` plus the error counters.
+    fn to_response(&self, mut node_metrics: Vec<Metric>) -> Response {
+        let mut counts = Vec::new();
+        for (status, count) in COUNTED_STATUSES.iter().zip(&self.errors) {
+            counts.push((status.to_string(), count.load(Relaxed) as f64));
+        }
+        let errors = Value::Counters("status", counts);
+        node_metrics
+            .extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
+        body::full(CONTENT_TYPE, metrics::prometheus(node_metrics).into())
     }
 }
 
 pub(super) async fn metrics<S: Service>(State(api): State<Arc<S>>) -> Result<Response, Problem> {
-    let measured = api.measure().await?;
-    Ok(api.metrics.to_response(measured))
+    let node_metrics = api.collect_metrics().await?;
+    Ok(api.metrics.to_response(node_metrics))
 }

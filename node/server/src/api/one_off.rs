@@ -19,13 +19,13 @@ use super::problem::Problem;
 pub(super) const MAX_LIFETIME_MS: u64 = SESSION_IDLE_LIMIT.0 / 1_000 - 60_000;
 
 /// The only request number of a one-off session.
-pub(super) const NUMBER: RequestNumber = RequestNumber(2);
+pub(super) const REQUEST_NUMBER: RequestNumber = RequestNumber(2);
 
 /// The bit of a nonce that no gateway's client ID has.
-const MARK: u64 = 1 << 63;
+const ONE_OFF_BIT: u64 = 1 << 63;
 
 /// The bits of a nonce that hold the checksum.
-const CHECKSUM: u64 = 0xffff_ffff;
+const CHECKSUM_MASK: u64 = 0xffff_ffff;
 
 #[derive(Serialize, Deserialize, ToSchema)]
 pub(super) struct TimeResponse {
@@ -34,7 +34,7 @@ pub(super) struct TimeResponse {
 }
 
 /// Parses the query parameter `one_off_ms`.
-pub fn lifetime_of(head: &Parts) -> Result<Option<TimeDelta>, Problem> {
+pub fn lifetime_parameter(head: &Parts) -> Result<Option<TimeDelta>, Problem> {
     match parameter(head, "one_off_ms")?.map(str::parse) {
         None => Ok(None),
         Some(Ok(lifetime_ms @ 1..=MAX_LIFETIME_MS)) => Ok(Some(TimeDelta::from_millis(lifetime_ms))),
@@ -45,20 +45,23 @@ pub fn lifetime_of(head: &Parts) -> Result<Option<TimeDelta>, Problem> {
 /// Creates the ID of a one-off session.
 pub(super) fn issue(cluster: u64, owner: Owner, deadline: WallTime) -> Result<Session, Problem> {
     let random = random_seed().map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
-    let nonce = MARK | (random & !CHECKSUM) | checksum(cluster, owner, deadline);
+    let nonce = ONE_OFF_BIT | (random & !CHECKSUM_MASK) | checksum(cluster, owner, deadline);
     Ok(Session { client: ClientId(nonce), opened: LogIndex(deadline.0) })
 }
 
-/// The write that `request` denotes, if it has a one-off session of this cluster and subject.
+/// Returns the one-off write that `request` identifies, if it has a one-off session of this cluster and subject.
 pub(super) fn resolve(cluster: u64, subject: &str, request: SessionRequest) -> Option<OneOff> {
     let nonce = request.session.client.0;
-    if nonce & MARK == 0 || request.number != NUMBER {
+    if nonce & ONE_OFF_BIT == 0 || request.number != REQUEST_NUMBER {
         return None;
     }
     let deadline = WallTime(request.session.opened.0);
-    (nonce & CHECKSUM == checksum(cluster, Owner::named(subject), deadline)).then_some(OneOff { nonce, deadline })
+    if nonce & CHECKSUM_MASK != checksum(cluster, Owner::named(subject), deadline) {
+        return None;
+    }
+    Some(OneOff { nonce, deadline })
 }
 
 fn checksum(cluster: u64, owner: Owner, deadline: WallTime) -> u64 {
-    owner.bind(cluster ^ deadline.0) & CHECKSUM
+    owner.bind(cluster ^ deadline.0) & CHECKSUM_MASK
 }

@@ -50,10 +50,11 @@ impl Spec {
 
     /// Marks an operation that accepts a signature instead of a token.
     pub fn signable(self) -> Self {
-        let about = "The signer's subject, a colon, and its Ed25519 signature in base64. docs/reference/rest.md defines the \
+        let description = "The signer's subject, a colon, and its Ed25519 signature in base64. docs/reference/rest.md defines the \
             signed bytes.";
-        let scheme = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("Signed-By", about)));
-        let operation = self.operation.security(requirement("token")).security(requirement("signature"));
+        let scheme = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("Signed-By", description)));
+        let operation =
+            self.operation.security(security_requirement("token")).security(security_requirement("signature"));
         Self { operation, components: self.components.security_scheme("signature", scheme), ..self }
     }
 
@@ -66,7 +67,7 @@ impl Spec {
         let body = RequestBodyBuilder::new().required(Some(Required::True)).content(JSON, content(reference::<T>()));
         let mut schema = T::schema();
         deny_unknown_fields(&mut schema);
-        let spec = self.component::<T>().raw_request(body);
+        let spec = self.with_component::<T>().raw_request(body);
         Self { components: spec.components.schema(T::name(), schema), ..spec }
     }
 
@@ -77,7 +78,7 @@ impl Spec {
 
     /// Declares the JSON body of the 200 response.
     pub fn returns<T: ToSchema>(self, description: &str) -> Self {
-        self.component::<T>().response(200, response(description, JSON, reference::<T>()))
+        self.with_component::<T>().response(200, response(description, JSON, reference::<T>()))
     }
 
     /// Declares a 200 response that consists of raw bytes.
@@ -91,31 +92,34 @@ impl Spec {
 
     /// Declares error responses by status.
     pub fn errors(self, statuses: &[u16]) -> Self {
-        statuses.iter().fold(self, |spec, status| {
-            let (name, response) = error(*status);
-            spec.shared_error(&status.to_string(), name, response)
-        })
+        let mut spec = self;
+        for status in statuses {
+            let (name, response) = error_response(*status);
+            spec = spec.shared_error(&status.to_string(), name, response);
+        }
+        spec
     }
 
     /// Declares a problem response for every status that the operation does not list.
     pub fn default_error(self, description: &str) -> Self {
-        self.shared_error("default", "Problem", problem(description))
+        self.shared_error("default", "Problem", problem_response(description))
     }
 
     fn shared_error(self, status: &str, name: &str, response: ResponseBuilder) -> Self {
         let operation = self.operation.response(status, Ref::from_response_name(name));
-        Self { operation, components: self.components.response(name, response), ..self }.component::<ProblemDetails>()
+        Self { operation, components: self.components.response(name, response), ..self }
+            .with_component::<ProblemDetails>()
     }
 
     /// Registers the schema of `T` and the schemas that it refers to. Type names must be unique within a service.
-    fn component<T: ToSchema>(self) -> Self {
+    fn with_component<T: ToSchema>(self) -> Self {
         let mut schemas = vec![(T::name().into_owned(), T::schema())];
         T::schemas(&mut schemas);
         Self { components: self.components.schemas_from_iter(schemas), ..self }
     }
 
     /// Returns a document that contains only this operation.
-    fn at(self, method: &str, path: &str) -> OpenApi {
+    fn into_document(self, method: &str, path: &str) -> OpenApi {
         let spec = if self.is_public { self } else { self.errors(&[401]) };
         let method = match method {
             "GET" => HttpMethod::Get,
@@ -123,7 +127,7 @@ impl Spec {
             "POST" => HttpMethod::Post,
             "PATCH" => HttpMethod::Patch,
             "DELETE" => HttpMethod::Delete,
-            other => unreachable!("no route table uses the method {other}"),
+            unknown => unreachable!("no route table uses the method {unknown}"),
         };
         let paths = PathsBuilder::new().path(path, PathItem::new(method, spec.operation));
         OpenApiBuilder::new().paths(paths).components(Some(spec.components.build())).build()
@@ -136,24 +140,29 @@ pub fn document<S: Service>(title: &str, description: &str, adjust: fn(&str, Spe
     let licence = env!("CARGO_PKG_LICENSE");
     let licence = LicenseBuilder::new().name(licence).identifier(Some(licence)).build();
     let info = InfoBuilder::new().title(title).version("1").description(Some(description)).license(Some(licence));
+
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).bearer_format("JWT");
     let token = token.description(Some("A token from `quorumscope config token`.")).build();
     let components = ComponentsBuilder::new().security_scheme("token", SecurityScheme::Http(token)).build();
-    let mut document =
-        OpenApiBuilder::new().info(info).components(Some(components)).security(Some([requirement("token")])).build();
+
+    let mut document = OpenApiBuilder::new()
+        .info(info)
+        .components(Some(components))
+        .security(Some([security_requirement("token")]))
+        .build();
     for endpoint in all_endpoints::<S>() {
         let spec = adjust(endpoint.path, (endpoint.spec)());
-        document.merge(spec.at(endpoint.method.as_str(), endpoint.path));
+        document.merge(spec.into_document(endpoint.method.as_str(), endpoint.path));
     }
     document.to_json().expect("all map keys are strings")
 }
 
-fn requirement(scheme: &str) -> SecurityRequirement {
+fn security_requirement(scheme: &str) -> SecurityRequirement {
     SecurityRequirement::new(scheme, Vec::<String>::new())
 }
 
 /// Returns the component name and the response for an error status.
-fn error(status: u16) -> (&'static str, ResponseBuilder) {
+fn error_response(status: u16) -> (&'static str, ResponseBuilder) {
     let (name, description) = match status {
         307 => ("NotLeader", "This node is not the leader. Repeat the request at `Location`."),
         400 => ("Malformed", "The request is malformed."),
@@ -168,9 +177,9 @@ fn error(status: u16) -> (&'static str, ResponseBuilder) {
         429 => ("Overloaded", "The node is overloaded. The request had no effect."),
         503 => ("Unavailable", "The node cannot serve the request now. The request had no effect."),
         504 => ("UnknownOutcome", "The outcome is unknown: the request may have taken effect, or may do so later."),
-        other => unreachable!("no operation declares the status {other}"),
+        unknown => unreachable!("no operation declares the status {unknown}"),
     };
-    let response = problem(description);
+    let response = problem_response(description);
     let response = match status {
         307 => response.header("Location", required_header()),
         401 => response.header("WWW-Authenticate", required_header()),
@@ -181,7 +190,7 @@ fn error(status: u16) -> (&'static str, ResponseBuilder) {
     (name, response)
 }
 
-fn problem(description: &str) -> ResponseBuilder {
+fn problem_response(description: &str) -> ResponseBuilder {
     response(description, PROBLEM_JSON, reference::<ProblemDetails>())
 }
 
@@ -211,8 +220,8 @@ fn deny_unknown_fields(schema: &mut RefOr<Schema>) {
 }
 
 pub fn etag() -> Header {
-    let about = "The key's revision in quotes. Absent after a delete.";
-    HeaderBuilder::new().schema(Some(pattern(r#"^"[1-9][0-9]*"$"#))).description(Some(about)).build()
+    let description = "The key's revision in quotes. Absent after a delete.";
+    HeaderBuilder::new().schema(Some(pattern(r#"^"[1-9][0-9]*"$"#))).description(Some(description)).build()
 }
 
 pub fn response(description: &str, media_type: &str, schema: impl Into<RefOr<Schema>>) -> ResponseBuilder {

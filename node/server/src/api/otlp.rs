@@ -38,6 +38,12 @@ const INTERNAL: u8 = 1;
 const STATUS_OK: u8 = 1;
 const STATUS_ERROR: u8 = 2;
 
+/// Hash inputs that make the IDs of one trace differ from each other.
+const ROOT_SPAN_ID: u8 = 0;
+const CHILD_SPAN_ID: u8 = 1;
+const TRACE_ID_HIGH: u8 = 2;
+const TRACE_ID_LOW: u8 = 3;
+
 /// Maximum size of a collector's response.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
@@ -70,9 +76,12 @@ pub(super) async fn export<S: Service>(api: &S, mut spans: Option<mpsc::Receiver
         tokio::time::sleep(if is_failing { EXPORT_TIMEOUT } else { SPAN_INTERVAL }).await;
         let batch = spans.as_mut().map(take_batch).unwrap_or_default();
         let are_metrics_due = is_failing || round % BATCHES_PER_METRICS == 0;
-        let metrics = if are_metrics_due { S::measure(api).await.ok() } else { None };
-        let request = tokio::time::timeout(EXPORT_TIMEOUT, exporter.send(&batch, metrics));
-        let error = request.await.unwrap_or_else(|_| Err("the request timed out".into())).err();
+        let metrics = if are_metrics_due { S::collect_metrics(api).await.ok() } else { None };
+
+        let error = match tokio::time::timeout(EXPORT_TIMEOUT, exporter.send(&batch, metrics)).await {
+            Ok(result) => result.err(),
+            Err(_) => Some("the request timed out".to_owned()),
+        };
         match &error {
             Some(error) if !is_failing => tracing::warn!(error, "OTLP export failed; dropping telemetry"),
             None if is_failing => tracing::info!("OTLP export recovered"),
@@ -99,7 +108,7 @@ impl Exporter<'_> {
         let resource = self.resource();
         let scope = json!({ "name": "quorumscope", "version": env!("CARGO_PKG_VERSION") });
         if !spans.is_empty() {
-            let spans: Vec<_> = spans.iter().map(|span| self.span(span)).collect();
+            let spans: Vec<_> = spans.iter().map(|span| self.encode_span(span)).collect();
             let scopes = json!([{ "scope": scope, "spans": spans }]);
             let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": scopes }] });
             self.post("/v1/traces", &body).await?;
@@ -108,7 +117,7 @@ impl Exporter<'_> {
             let interval = Interval { start_us: self.started_us, end_us: unix_now_us() };
             metrics.sort_by_key(|row| (row.name, row.unit));
             let series = metrics.chunk_by(|left, right| (left.name, left.unit) == (right.name, right.unit));
-            let metrics: Vec<_> = series.filter_map(|groups| metric(groups, interval)).collect();
+            let metrics: Vec<_> = series.filter_map(|groups| encode_metric(groups, interval)).collect();
             let scopes = json!([{ "scope": scope, "metrics": metrics }]);
             let body = json!({ "resourceMetrics": [{ "resource": resource, "scopeMetrics": scopes }] });
             self.post("/v1/metrics", &body).await?;
@@ -132,23 +141,25 @@ impl Exporter<'_> {
         ] })
     }
 
-    fn span(&mut self, span: &TraceSpan) -> Json {
+    fn encode_span(&mut self, span: &TraceSpan) -> Json {
         self.spans_sent += 1;
         // OTLP forbids all-zero IDs.
-        let id = |kind: u8, number: u64| format!("{:016x}", self.id_hasher.hash_one((kind, number)).max(1));
-        let root = id(0, span.trace);
+        let hashed_id = |kind: u8, number: u64| format!("{:016x}", self.id_hasher.hash_one((kind, number)).max(1));
+        let root_id = hashed_id(ROOT_SPAN_ID, span.trace);
         let (span_id, parent_span_id) =
-            if span.is_root { (root, String::new()) } else { (id(1, self.spans_sent), root) };
+            if span.is_root { (root_id, String::new()) } else { (hashed_id(CHILD_SPAN_ID, self.spans_sent), root_id) };
+        let trace_id = hashed_id(TRACE_ID_HIGH, span.trace) + &hashed_id(TRACE_ID_LOW, span.trace);
+
         let (start_us, end_us) = span.unix_us;
         let attributes: Vec<_> = span.attributes.iter().map(|(key, value)| integer_attribute(key, *value)).collect();
         json!({
-            "traceId": id(2, span.trace) + &id(3, span.trace),
+            "traceId": trace_id,
             "spanId": span_id,
             "parentSpanId": parent_span_id,
             "name": span.name,
             "kind": INTERNAL,
-            "startTimeUnixNano": nanos(start_us),
-            "endTimeUnixNano": nanos(end_us),
+            "startTimeUnixNano": micros_to_nanos(start_us),
+            "endTimeUnixNano": micros_to_nanos(end_us),
             "attributes": attributes,
             "status": { "code": if span.ok { STATUS_OK } else { STATUS_ERROR } },
         })
@@ -165,9 +176,9 @@ async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<()
 }
 
 /// Encodes one metric with the data points of all groups that report it.
-fn metric(groups: &[Metric], interval: Interval) -> Option<Json> {
+fn encode_metric(groups: &[Metric], interval: Interval) -> Option<Json> {
     let first = groups.first()?;
-    let points: Vec<_> = groups.iter().flat_map(|group| points(group, interval)).collect();
+    let points: Vec<_> = groups.iter().flat_map(|group| encode_points(group, interval)).collect();
     let (kind, data) = match first.value {
         Value::Counter(_) | Value::Counters(..) => {
             ("sum", json!({ "aggregationTemporality": CUMULATIVE, "isMonotonic": true, "dataPoints": points }))
@@ -178,18 +189,18 @@ fn metric(groups: &[Metric], interval: Interval) -> Option<Json> {
     Some(json!({ "name": first.name, "description": first.help, "unit": first.unit, kind: data }))
 }
 
-fn points(metric: &Metric, interval: Interval) -> Vec<Json> {
-    let point = |label: Option<Json>, mut point: Json| {
+fn encode_points(metric: &Metric, interval: Interval) -> Vec<Json> {
+    let data_point = |label: Option<Json>, mut point: Json| {
         point["attributes"] = metric.group.iter().map(|group| string_attribute("group", group)).chain(label).collect();
-        point["startTimeUnixNano"] = nanos(interval.start_us).into();
-        point["timeUnixNano"] = nanos(interval.end_us).into();
+        point["startTimeUnixNano"] = micros_to_nanos(interval.start_us).into();
+        point["timeUnixNano"] = micros_to_nanos(interval.end_us).into();
         point
     };
     match &metric.value {
-        Value::Counter(value) | Value::Gauge(value) => vec![point(None, json!({ "asDouble": value }))],
+        Value::Counter(value) | Value::Gauge(value) => vec![data_point(None, json!({ "asDouble": value }))],
         Value::Counters(label, values) | Value::Gauges(label, values) => values
             .iter()
-            .map(|(key, value)| point(Some(string_attribute(label, key)), json!({ "asDouble": value })))
+            .map(|(key, value)| data_point(Some(string_attribute(label, key)), json!({ "asDouble": value })))
             .collect(),
         Value::Latency(counts, sum) => {
             let histogram = json!({
@@ -198,7 +209,7 @@ fn points(metric: &Metric, interval: Interval) -> Vec<Json> {
                 "bucketCounts": counts.map(|count| count.to_string()),
                 "explicitBounds": LATENCY_BOUNDS_US.map(seconds),
             });
-            vec![point(None, histogram)]
+            vec![data_point(None, histogram)]
         }
     }
 }
@@ -213,6 +224,6 @@ fn integer_attribute(key: &str, value: u64) -> Json {
 }
 
 /// Converts microseconds to nanoseconds, as a string because OTLP/JSON encodes 64-bit integers that way.
-fn nanos(micros: u64) -> String {
+fn micros_to_nanos(micros: u64) -> String {
     micros.saturating_mul(1_000).to_string()
 }

@@ -90,8 +90,8 @@ impl Problem {
         Self::new(StatusCode::CONFLICT, code, detail)
     }
 
-    pub fn too_large(what: &str, limit: usize) -> Self {
-        Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", format!("{what} may have at most {limit} bytes"))
+    pub fn too_large(subject: &str, limit: usize) -> Self {
+        Self::new(StatusCode::PAYLOAD_TOO_LARGE, "too-large", format!("{subject} may have at most {limit} bytes"))
     }
 
     pub fn busy(detail: impl Into<Cow<'static, str>>) -> Self {
@@ -117,25 +117,28 @@ impl Problem {
 
     /// Builds the HTTP response. If the leader's address is known, the response redirects to `target` on the leader.
     pub(super) fn render(mut self, peers: &Peers, target: &hyper::Uri) -> Response {
-        let api = self.leader.and_then(|leader| peers.api_of(leader));
+        let leader_api = self.leader.and_then(|leader| peers.api_of(leader));
         let path = target.path_and_query().map_or("/", |path| path.as_str());
-        let location = api.as_ref().and_then(|api| HeaderValue::try_from(format!("{api}{path}")).ok());
+        let location =
+            leader_api.as_ref().and_then(|leader_api| HeaderValue::try_from(format!("{leader_api}{path}")).ok());
         if location.is_some() {
             self.status = StatusCode::TEMPORARY_REDIRECT;
             self.code = "not-leader";
             self.detail = "this node is not the leader; send the request to the leader".into();
         }
+
         let details = ProblemDetails {
             title: self.status.canonical_reason().unwrap_or_default(),
             status: self.status.as_u16(),
             code: self.code,
             detail: self.detail.into_owned(),
-            leader: if api.is_some() { self.leader.map(NodeName) } else { None },
-            leader_api: api,
+            leader: if leader_api.is_some() { self.leader.map(NodeName) } else { None },
+            leader_api,
         };
         let mut response = body::full(PROBLEM_JSON, body::sorted_json(&details).into());
         *response.status_mut() = self.status;
-        let extra = match self.status {
+
+        let extra_header = match self.status {
             StatusCode::UNAUTHORIZED => Some((header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
             StatusCode::METHOD_NOT_ALLOWED => self.hint.map(|methods| (header::ALLOW, methods)),
             StatusCode::PRECONDITION_FAILED => self.hint.map(|tag| (header::ETAG, tag)),
@@ -144,7 +147,7 @@ impl Problem {
             }
             _ => location.map(|location| (header::LOCATION, location)),
         };
-        response.headers_mut().extend(extra);
+        response.headers_mut().extend(extra_header);
         response
     }
 }

@@ -1,6 +1,7 @@
 //! `POST /bft/requests`: commits a batch of signed requests and returns the results with their receipt.
 //!
-//! The checks here only keep junk out of the log. The checks that count run on every replica; see [`crate::signed`].
+//! The checks here only keep invalid requests out of the log. The authoritative checks run on every replica; see
+//! [`crate::signed`].
 
 use std::sync::Arc;
 
@@ -20,21 +21,24 @@ pub(super) async fn signed_requests(State(api): State<Arc<KvService>>, request: 
         let detail = "this cluster has no `client_authority`, so it accepts no signed requests; use a token";
         return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
     };
+
     let (head, body) = request.into_parts();
-    let (bytes, unverified) = api.limit_unverified(body).read(MAX_BATCH_BYTES).await?;
+    let (bytes, unverified_charge) = api.limit_unverified(body).read(MAX_BATCH_BYTES).await?;
     let batch = SignedBatch::decode(&bytes).ok_or_else(|| Problem::malformed(Rejection::Malformed.to_string()))?;
     let client = lock(authenticator).verify_batch(&batch).ok_or_else(|| {
         Problem::unauthorized("the certificate or the signature is invalid; use a credential of this cluster")
     })?;
+
     auth::check_expiry(&client.capability, &api.peers)
         .map_err(|_| Problem::unauthorized(Rejection::Expired.to_string()))?;
-    connections::trust(&head);
+    connections::mark_authenticated(&head);
     let _charge = api.bodies.reserve(bytes.len())?;
-    drop((bytes, unverified));
+    drop((bytes, unverified_charge));
 
     let response = api.with_timeout(api.commit_batch(&batch)).await??.encode();
     // The batch has taken effect, so the status must not promise otherwise. A retry returns the same results.
-    let charge = api.bodies.reserve(response.len()).map_err(|_| unknown("too many large responses are in flight"))?;
+    let charge =
+        api.bodies.reserve(response.len()).map_err(|_| unknown_outcome("too many large responses are in flight"))?;
     Ok(body::full(BYTES, body::guarded(response, charge)))
 }
 
@@ -45,10 +49,11 @@ impl KvService {
             let adds_data = request.operation().is_some_and(|operation| operation.adds_data());
             commands.push(Command { bytes, adds_data, timeout: self.timeout() });
         }
-        let executions = executions(self.context.node.submit_all(commands).await)?;
+        let executions = collect_executions(self.context.node.submit_all(commands).await)?;
+
         let indexes = executions.iter().map(|execution| execution.index).collect();
         let receipt = self.context.node.receipt(indexes).await;
-        let mut receipt = receipt.ok_or_else(|| unknown("this replica cannot collect a receipt"))?;
+        let mut receipt = receipt.ok_or_else(|| unknown_outcome("this replica cannot collect a receipt"))?;
         receipt.proofs.retain(|proof| Some(proof.epoch) > batch.known_epoch);
         if receipt.proofs.is_empty() {
             receipt.certificates.clear();
@@ -58,16 +63,16 @@ impl KvService {
 }
 
 /// Fails unless all requests were executed. The error is a rejection only if none of them can take effect.
-fn executions(outcomes: Vec<Result<ProposeResponse, ProposeError>>) -> Result<Vec<Execution>, Problem> {
+fn collect_executions(outcomes: Vec<Result<ProposeResponse, ProposeError>>) -> Result<Vec<Execution>, Problem> {
     let all_rejected = outcomes.iter().all(|outcome| outcome.as_ref().is_err_and(ProposeError::is_rejection));
-    let convert = |outcome: Result<ProposeResponse, ProposeError>| match outcome {
+    let to_execution = |outcome: Result<ProposeResponse, ProposeError>| match outcome {
         Ok(ProposeResponse { index, result, .. }) => Ok(Execution { index, result: result.unwrap_or_default() }),
-        Err(error) if error.is_rejection() && !all_rejected => Err(unknown(&error.to_string())),
+        Err(error) if error.is_rejection() && !all_rejected => Err(unknown_outcome(&error.to_string())),
         Err(error) => Err(error.into()),
     };
-    outcomes.into_iter().map(convert).collect()
+    outcomes.into_iter().map(to_execution).collect()
 }
 
-fn unknown(reason: &str) -> Problem {
+fn unknown_outcome(reason: &str) -> Problem {
     Problem::new(StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", format!("{reason}; send the same batch again"))
 }

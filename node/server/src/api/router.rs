@@ -50,7 +50,7 @@ impl ApiRouter {
         let target = request.uri().clone();
         let Ok(mut response) = self.router.call(request).await;
         if let Some(problem) = response.extensions_mut().remove::<Problem>() {
-            return self.state.metrics.reject(problem, &self.state.peers, &target);
+            return self.state.metrics.count_and_render(problem, &self.state.peers, &target);
         }
         // axum declares the length of the empty body, but a 304 may only declare that of the value (RFC 9110 §8.6).
         if response.status() == StatusCode::NOT_MODIFIED {

@@ -45,7 +45,7 @@ impl Service for KvService {
         Ok(vec![self.context.reading(self.observe().await?)])
     }
 
-    async fn measure(&self) -> Result<Vec<Metric>, Problem> {
+    async fn collect_metrics(&self) -> Result<Vec<Metric>, Problem> {
         let reading = self.context.reading(self.observe().await?);
         Ok(self.metrics.meter.read(&self.peers, reading))
     }

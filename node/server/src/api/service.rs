@@ -52,7 +52,7 @@ pub trait Service: Deref<Target = ApiState> + Sized + Send + Sync + 'static {
         async { Ok(Checks::of(&self.config.replica(), &self.peers, &self.readings().await?)) }
     }
 
-    fn measure(&self) -> impl Future<Output = Result<Vec<Metric>, Problem>> + Send;
+    fn collect_metrics(&self) -> impl Future<Output = Result<Vec<Metric>, Problem>> + Send;
 
     /// Returns the disks that injected faults apply to.
     fn disks(&self) -> impl Future<Output = Result<Vec<Disk>, Problem>> + Send {
@@ -82,7 +82,7 @@ impl ApiState {
             tokens: auth::TokenCache::default(),
             bodies: Budget::new(limits.body_bytes),
             unverified: Budget::new(limits.unverified_bytes),
-            streams: Streams::new(limits.streams, limits.subject_streams),
+            streams: Streams::new(limits.max_streams, limits.max_streams_per_subject),
             backups: Arc::new(Semaphore::new(1)),
             metrics: Metrics::new(),
         }

@@ -24,7 +24,9 @@ pub(super) fn key_operation(operation: KeyOperation) -> Spec {
 }
 
 pub(super) fn propose() -> Spec {
-    let results = AnyOfBuilder::new().item(keys::written(keys::Layout::SingleLog)).item(keys::ordered_read());
+    let results = AnyOfBuilder::new()
+        .item(keys::write_response_schema(keys::Layout::SingleLog))
+        .item(keys::ordered_read_schema());
     Spec::new("propose", "Commit a command through the log")
         .description("A signed proposal requires a session.")
         .signable()

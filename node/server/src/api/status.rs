@@ -42,7 +42,7 @@ pub enum Status {
 struct NodeInfo {
     node: NodeName,
     cluster: String,
-    #[schema(schema_with = protocols)]
+    #[schema(schema_with = protocol_schema)]
     protocol: &'static str,
     max_format: u8,
     /// The members that have lost log entries they had acknowledged.
@@ -70,7 +70,7 @@ pub struct ReplicaStatus {
     node: NodeInfo,
     #[serde(flatten)]
     members: MemberLists,
-    #[schema(schema_with = roles)]
+    #[schema(schema_with = role_schema)]
     role: &'static str,
     term: u64,
     #[schema(required)]
@@ -111,15 +111,15 @@ struct PeerStatus {
 #[derive(Serialize, ToSchema)]
 pub(super) struct BftStatus {
     node: NodeName,
-    #[schema(schema_with = byzantine_protocols)]
+    #[schema(schema_with = byzantine_protocol_schema)]
     protocol: &'static str,
     view: u64,
     instance: u64,
     #[schema(required)]
     primary: Option<NodeName>,
-    #[schema(required, schema_with = phases)]
+    #[schema(required, schema_with = phase_schema)]
     phase: Option<Phase>,
-    #[schema(schema_with = threat_levels)]
+    #[schema(schema_with = threat_level_schema)]
     threat_level: Level,
     replicas: u32,
     tolerates: u32,
@@ -136,9 +136,9 @@ struct ConvictionInfo {
 }
 
 impl MemberLists {
-    pub fn of(Membership { voters, learners, observers, .. }: &Membership) -> Self {
-        let named = |nodes: &[NodeId]| nodes.iter().copied().map(NodeName).collect();
-        Self { voters: named(voters), learners: named(learners), observers: named(observers) }
+    pub fn from_membership(Membership { voters, learners, observers, .. }: &Membership) -> Self {
+        let to_names = |nodes: &[NodeId]| nodes.iter().copied().map(NodeName).collect();
+        Self { voters: to_names(voters), learners: to_names(learners), observers: to_names(observers) }
     }
 }
 
@@ -148,9 +148,9 @@ pub(super) async fn raft_status<S: Service>(State(api): State<Arc<S>>) -> Result
 }
 
 /// `readings` is empty on a non-voting federation node.
-fn status_response(config: &NodeConfig, links: &Peers, readings: &[ReplicaReading]) -> Response {
+fn status_response(config: &NodeConfig, peers: &Peers, readings: &[ReplicaReading]) -> Response {
     let mut lost = BTreeMap::new();
-    let context = CheckContext { config: &config.replica(), peers: links };
+    let context = CheckContext { config: &config.replica(), peers };
     for reading in readings {
         for finding in losses::findings(&context, reading) {
             let group = reading.group.as_ref().map(|group| format!("{group}: ")).unwrap_or_default();
@@ -158,6 +158,7 @@ fn status_response(config: &NodeConfig, links: &Peers, readings: &[ReplicaReadin
             lost.entry(finding.node).or_insert(entry);
         }
     }
+
     let node = NodeInfo {
         node: NodeName(config.node.id),
         cluster: format!("{:016x}", config.cluster.id),
@@ -166,36 +167,40 @@ fn status_response(config: &NodeConfig, links: &Peers, readings: &[ReplicaReadin
         lost: lost.into_values().collect(),
     };
     body::json(&match readings.first() {
-        Some(reading) => Status::Replica(Box::new(replica(node, links, reading))),
+        Some(reading) => Status::Replica(Box::new(replica_status(node, peers, reading))),
         None => Status::Host(HostStatus { node, role: "host" }),
     })
 }
 
-fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &ReplicaReading) -> ReplicaStatus {
-    let status = &now.status;
-    let peers = links.list().into_iter().map(|peer| PeerStatus {
+fn replica_status(
+    node: NodeInfo,
+    peers: &Peers,
+    ReplicaReading { now: observation, disk, .. }: &ReplicaReading,
+) -> ReplicaStatus {
+    let status = &observation.status;
+    let peer_statuses = peers.list().into_iter().map(|peer| PeerStatus {
         node: NodeName(peer.node),
         api: peer.api,
         connected: peer.connected,
         max_format: peer.max_format,
-        matched: now.matched_by(peer.node).map(|index| index.0),
-        acknowledged: now.acknowledged_by(peer.node).map(|index| index.0),
+        matched: observation.matched_by(peer.node).map(|index| index.0),
+        acknowledged: observation.acknowledged_by(peer.node).map(|index| index.0),
     });
     ReplicaStatus {
         node,
-        members: MemberLists::of(&now.members),
+        members: MemberLists::from_membership(&observation.members),
         role: status.role.name(),
         term: status.term.0,
         leader: status.leader.map(NodeName),
-        leader_api: status.leader.and_then(|leader| links.api_of(leader)),
+        leader_api: status.leader.and_then(|leader| peers.api_of(leader)),
         commit: status.commit.0,
         applied: status.applied.0,
         durable: status.durable.0,
-        caught_up: now.catching_up_to.is_none(),
-        snapshot_index: now.snapshot_index.0,
+        caught_up: observation.catching_up_to.is_none(),
+        snapshot_index: observation.snapshot_index.0,
         format: disk.usage().format,
-        epoch: now.epoch,
-        peers: peers.collect(),
+        epoch: observation.epoch,
+        peers: peer_statuses.collect(),
     }
 }
 
@@ -205,46 +210,47 @@ pub(super) async fn bft_status(State(api): State<Arc<KvService>>) -> Result<Resp
         let detail = format!("a {} node has no Byzantine status; use /raft/status", config.cluster.protocol);
         return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
     }
-    let now = api.observe().await?;
-    let detail = now.status.detail.as_deref();
+
+    let observation = api.observe().await?;
+    let detail = observation.status.detail.as_deref();
     let convictions = detail.map_or(&[][..], Detail::convictions).iter().map(|conviction| ConvictionInfo {
         node: NodeName(conviction.culprit),
         offence: conviction.offence,
         evidence: conviction.name(),
     });
-    let voters = now.members.voters.len() as u32;
+    let voter_count = observation.members.voters.len() as u32;
     Ok(body::json(&BftStatus {
         node: NodeName(config.node.id),
         protocol: config.cluster.protocol.name(),
-        view: now.status.term.within_instance().0,
-        instance: now.status.term.instance(),
-        primary: now.status.leader.map(NodeName),
+        view: observation.status.term.within_instance().0,
+        instance: observation.status.term.instance(),
+        primary: observation.status.leader.map(NodeName),
         phase: if let Some(Detail::Hybrid(replica)) = detail { Some(replica.phase) } else { None },
-        threat_level: now.threat(),
-        replicas: voters,
-        tolerates: quorum::max_faulty(voters),
-        forged_messages: now.counters.forged,
+        threat_level: observation.threat(),
+        replicas: voter_count,
+        tolerates: quorum::max_faulty(voter_count),
+        forged_messages: observation.counters.forged,
         convictions: convictions.collect(),
     }))
 }
 
-fn protocols() -> ObjectBuilder {
+fn protocol_schema() -> ObjectBuilder {
     one_of(&["raft", "paxos", "pbft", "hotstuff", "hybrid"])
 }
 
-fn byzantine_protocols() -> ObjectBuilder {
+fn byzantine_protocol_schema() -> ObjectBuilder {
     one_of(&["pbft", "hotstuff", "hybrid"])
 }
 
-fn roles() -> ObjectBuilder {
+fn role_schema() -> ObjectBuilder {
     one_of(&["follower", "pre-candidate", "candidate", "leader", "learner", "observer", "edge"])
 }
 
-fn phases() -> ObjectBuilder {
+fn phase_schema() -> ObjectBuilder {
     let phases = [Some("rounds"), Some("stopped"), Some("opened"), Some("bft"), None];
     ObjectBuilder::new().schema_type(SchemaType::from_iter([Type::String, Type::Null])).enum_values(Some(phases))
 }
 
-fn threat_levels() -> ObjectBuilder {
+fn threat_level_schema() -> ObjectBuilder {
     one_of(&["none", "low", "medium", "high", "critical"])
 }

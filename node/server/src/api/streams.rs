@@ -27,37 +27,40 @@ use quorumscope_node::setup::token::Capability;
 /// detect a dead node.
 pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(5);
 
-type Counts = Arc<Mutex<HashMap<String, usize>>>;
+/// An empty comment, which clients ignore.
+const KEEP_ALIVE_COMMENT: &[u8] = b":\n\n";
+
+type CountsBySubject = Arc<Mutex<HashMap<String, usize>>>;
 
 /// Counts open streams per token subject and enforces the limits.
 pub(super) struct Streams {
-    open: Counts,
+    open: CountsBySubject,
     max_total: usize,
     max_per_subject: usize,
 }
 
 /// Permit for one open stream. It is released on drop.
 pub(super) struct StreamPermit {
-    open: Counts,
-    holder: Arc<Capability>,
+    open: CountsBySubject,
+    capability: Arc<Capability>,
 }
 
 impl Streams {
     pub(super) fn new(max_total: usize, max_per_subject: usize) -> Self {
-        Self { open: Counts::default(), max_total, max_per_subject }
+        Self { open: CountsBySubject::default(), max_total, max_per_subject }
     }
 
-    pub(super) fn acquire(&self, holder: &Arc<Capability>) -> Result<StreamPermit, Problem> {
+    pub(super) fn acquire(&self, capability: &Arc<Capability>) -> Result<StreamPermit, Problem> {
         let mut open = lock(&self.open);
         let limit = self.max_per_subject;
-        if open.get(&holder.subject).is_some_and(|count| *count >= limit) {
+        if open.get(&capability.subject).is_some_and(|count| *count >= limit) {
             return Err(Problem::busy(format!("this subject has {limit} event streams at this node; close one")));
         }
         if open.values().sum::<usize>() >= self.max_total {
             return Err(Problem::busy("too many event streams are open; try another node"));
         }
-        *open.entry(holder.subject.clone()).or_default() += 1;
-        Ok(StreamPermit { open: self.open.clone(), holder: holder.clone() })
+        *open.entry(capability.subject.clone()).or_default() += 1;
+        Ok(StreamPermit { open: self.open.clone(), capability: capability.clone() })
     }
 }
 
@@ -69,12 +72,16 @@ impl StreamPermit {
         start: impl Display,
         events: impl Stream<Item = Bytes> + Send + 'static,
     ) -> Response {
-        let events = Box::pin(stream::iter([position(start)]).chain(events));
+        let events = Box::pin(stream::iter([encode_position(start)]).chain(events));
         let frames = stream::unfold((self, peers, events), |(permit, peers, mut events)| async {
-            let bytes = tokio::time::timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(":\n\n".into()))?;
-            auth::check_expiry(&permit.holder, &peers).ok()?;
+            let bytes = match tokio::time::timeout(KEEP_ALIVE, events.next()).await {
+                Ok(event) => event?,
+                Err(_) => Bytes::from_static(KEEP_ALIVE_COMMENT),
+            };
+            auth::check_expiry(&permit.capability, &peers).ok()?;
             Some((Ok::<_, Infallible>(bytes), (permit, peers, events)))
         });
+
         let mut response = Response::new(Body::from_stream(frames));
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
         response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -85,14 +92,14 @@ impl StreamPermit {
 impl Drop for StreamPermit {
     fn drop(&mut self) {
         let mut open = lock(&self.open);
-        if let Some((subject, count @ 2..)) = open.remove_entry(&self.holder.subject) {
+        if let Some((subject, count @ 2..)) = open.remove_entry(&self.capability.subject) {
             open.insert(subject, count - 1);
         }
     }
 }
 
 /// Encodes a server-sent event. JSON escapes newlines, so the data fits on a single `data:` line.
-pub(super) fn event(id: impl Display, data: &impl Serialize) -> Bytes {
+pub(super) fn encode_event(id: impl Display, data: &impl Serialize) -> Bytes {
     let mut bytes = format!("id: {id}\ndata: ").into_bytes();
     serde_json::to_writer(&mut bytes, data).expect("serializing numbers and strings into a Vec cannot fail");
     bytes.extend_from_slice(b"\n\n");
@@ -100,6 +107,6 @@ pub(super) fn event(id: impl Display, data: &impl Serialize) -> Bytes {
 }
 
 /// Encodes an ID without data. This advances the client's last event ID without dispatching an event.
-pub(super) fn position(id: impl Display) -> Bytes {
+pub(super) fn encode_position(id: impl Display) -> Bytes {
     format!("id: {id}\n\n").into()
 }

@@ -46,21 +46,22 @@ impl KvService {
                 format!("{kind} needs the operator's signature; use `admin add` or `admin remove` with ca.key");
             return Err(Problem::forbidden(detail));
         };
+
         let change = VoterChange { add, remove, epoch, number };
-        let next =
+        let new_members =
             self.with_timeout(node.change_voters(&change, signature, &config.replica(), &self.context.peers)).await??;
-        let members = MemberLists::of(&next);
+        let members = MemberLists::from_membership(&new_members);
         Ok(body::json(&MembersResponse { members, index: None, epoch: Some(epoch + 1), pending: None }))
     }
 
     pub(super) async fn signed_backup(&self) -> Result<Bytes, Problem> {
-        self.as_voter().await?;
-        let unsigned = || Problem::unavailable("not-yet", "no quorum of the voters signed the state; try again");
-        self.context.node.signed_backup().await?.ok_or_else(unsigned)
+        self.require_voter().await?;
+        let no_quorum_error = || Problem::unavailable("not-yet", "no quorum of the voters signed the state; try again");
+        self.context.node.signed_backup().await?.ok_or_else(no_quorum_error)
     }
 
-    async fn as_voter(&self) -> Result<Epoch, Problem> {
-        let now = self.context.node.epoch().await.ok_or_else(Problem::stopped)?;
-        if now.members.is_voter(self.context.config.node.id) { Ok(now) } else { Err(ProposeError::NoVote.into()) }
+    async fn require_voter(&self) -> Result<Epoch, Problem> {
+        let epoch = self.context.node.epoch().await.ok_or_else(Problem::stopped)?;
+        if epoch.members.is_voter(self.context.config.node.id) { Ok(epoch) } else { Err(ProposeError::NoVote.into()) }
     }
 }

@@ -45,12 +45,13 @@ impl Daemon {
     pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), NodeError> {
         check_kind(config)?;
         check_backup(config, backup)?;
-        let (_, saved) = backup::decode(backup).map_err(NodeError::input)?;
-        let meta = offline::restored_meta(&config.replica(), &saved.meta);
-        let rewind = config.cluster.library().restore_rewind(saved.meta.log_time);
-        let (digest, data) =
-            kv::restored(&saved, meta.index, config.cluster.revision_floor(), rewind).map_err(NodeError::input)?;
-        let log_time = WallTime(saved.meta.log_time.0 - rewind.0);
+        let (_, saved_snapshot) = backup::decode(backup).map_err(NodeError::input)?;
+
+        let meta = offline::restored_meta(&config.replica(), &saved_snapshot.meta);
+        let rewind = config.cluster.library().restore_rewind(saved_snapshot.meta.log_time);
+        let (digest, data) = kv::restored(&saved_snapshot, meta.index, config.cluster.revision_floor(), rewind)
+            .map_err(NodeError::input)?;
+        let log_time = WallTime(saved_snapshot.meta.log_time.0 - rewind.0);
         let snapshot = Snapshot { meta: SnapshotMeta { log_time, digest, ..meta }, data: data.into() };
         offline::format(&config.replica(), Some(snapshot))
     }
@@ -69,6 +70,7 @@ impl Daemon {
             let kind = config.cluster.kind();
             return Err(NodeError::Input(format!("a node of {kind} cannot be retired; restore a backup instead")));
         }
+
         let protocol = config.cluster.protocol;
         let hint = "If the node runs your own state machine, call `Node::retire` in that application";
         if protocol.is_byzantine() {
@@ -76,10 +78,12 @@ impl Daemon {
                 format!("a {protocol} server restores only backups that a quorum has signed; use the last one");
             return Err(NodeError::Input(format!("{reason}. {hint}")));
         }
+
         let retired = offline::retire(&config.replica(), lost, votes).map_err(|error| match error {
             NodeError::Store(StoreError::Foreign(_)) => NodeError::Input(format!("{error}. {hint}")),
             error => error,
         })?;
+
         let mut machine = Sessions::<KeyValue>::default();
         let meta = offline::replay(&mut machine, &retired.salvage)?;
         let meta = SnapshotMeta { digest: machine.snapshot_digest(), ..meta };

@@ -155,7 +155,7 @@ impl HostLoop {
     }
 
     fn send_unsigned(&mut self, to: NodeId, id: RecordId, request: RequestKind) -> bool {
-        match (self.host_of(to), request) {
+        match (self.tab_host_for(to), request) {
             (Some(host), request) => host.send_request(to, id, request),
             (None, RequestKind::Propose(proposal)) => self.link.send(&Frame::Request(Request { to, id, proposal })),
             (None, RequestKind::Read(request)) => self.link.send(&Frame::Read(ClientRead { to, id, request })),
@@ -163,7 +163,7 @@ impl HostLoop {
     }
 
     fn send_signed(&mut self, to: NodeId, id: RecordId, bundle: Arc<Bundle>) -> bool {
-        match self.host_of(to) {
+        match self.tab_host_for(to) {
             Some(host) => host.send_signed(to, id, bundle),
             None => self.link.send(&Frame::Signed(SignedRequest { to, id, bundle })),
         }

@@ -40,13 +40,13 @@ impl HostLoop {
             Command::Resume(node) => self.set_paused(node, false).await?,
             Command::Timeout(node) => self.fire_timer(node).await?,
             Command::Snapshot(node) => self.take_snapshot(node).await?,
-            Command::Disk { node, latency: (_, max_latency) } => self.slow_disk(node, max_latency)?,
+            Command::Disk { node, latency: (_, max_latency) } => self.set_disk_delay(node, max_latency)?,
             Command::Transfer { from, to } => self.transfer(from, to).await?,
             Command::Reconfigure { node, change } => self.change_members(node, change).await?,
             Command::Read { to, consistency, query } => self.read(to, consistency, &query)?,
             Command::Cut(Direction { from, to }) => {
-                self.check_known(from)?;
-                self.check_known(to)?;
+                self.check_endpoint_exists(from)?;
+                self.check_endpoint_exists(to)?;
                 self.cut.insert((from, to));
                 self.record_cuts();
             }
@@ -89,7 +89,7 @@ impl HostLoop {
     async fn change_members(&mut self, id: NodeId, change: MembershipChange) -> Result<(), Problem> {
         let MembershipChange { add, promote, remove, observe, demote, edge: _ } = &change;
         for node in [add, promote, remove, observe, demote].into_iter().flatten() {
-            self.check_known(Endpoint::Node(*node))?;
+            self.check_endpoint_exists(Endpoint::Node(*node))?;
         }
         let response = match &hosted_node(&mut self.nodes, id)?.state {
             Lifecycle::Running { node, paused: false } => node.change_members(change).await,
@@ -117,7 +117,7 @@ impl HostLoop {
 
     fn restart(&mut self, node: NodeId) -> Result<(), Problem> {
         match hosted_node(&mut self.nodes, node)?.state {
-            Lifecycle::Down => self.start(node).map_err(|error| ErrorCode::WrongState.with(error.to_string())),
+            Lifecycle::Down => self.start_node(node).map_err(|error| ErrorCode::WrongState.with(error.to_string())),
             Lifecycle::Stopping { .. } => Err(ErrorCode::WrongState.with(format!("{node} is still shutting down"))),
             Lifecycle::Running { .. } => Err(ErrorCode::WrongState.with(format!("{node} is already running"))),
         }
@@ -155,7 +155,7 @@ impl HostLoop {
         }
     }
 
-    fn slow_disk(&mut self, node: NodeId, delay: TimeDelta) -> Result<(), Problem> {
+    fn set_disk_delay(&mut self, node: NodeId, delay: TimeDelta) -> Result<(), Problem> {
         hosted_node(&mut self.nodes, node)?.store.set_delay(Duration::from_micros(delay.0));
         let text = match delay.0 / 1_000 {
             0..=FULL_SPEED_DELAY_MS => format!("the disk of {node} runs at full speed"),
@@ -167,7 +167,7 @@ impl HostLoop {
     }
 
     async fn transfer(&mut self, from: NodeId, to: NodeId) -> Result<(), Problem> {
-        self.check_known(Endpoint::Node(to))?;
+        self.check_endpoint_exists(Endpoint::Node(to))?;
         let response = match &hosted_node(&mut self.nodes, from)?.state {
             Lifecycle::Running { node, paused: false } => node.transfer(to).await,
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => None,
@@ -178,7 +178,7 @@ impl HostLoop {
     /// Checks that the node `to` exists and that the client has capacity for another request.
     fn check_request(&self, to: Option<NodeId>) -> Result<(), Problem> {
         if let Some(node) = to {
-            self.check_known(Endpoint::Node(node))?;
+            self.check_endpoint_exists(Endpoint::Node(node))?;
         }
         if !self.client.has_capacity() {
             return Err(ErrorCode::Busy.with("too many operations are pending; wait for one to complete"));
@@ -186,7 +186,7 @@ impl HostLoop {
         Ok(())
     }
 
-    fn check_known(&self, endpoint: Endpoint) -> Result<(), Problem> {
+    fn check_endpoint_exists(&self, endpoint: Endpoint) -> Result<(), Problem> {
         let is_known = match endpoint {
             Endpoint::Node(node) => self.cluster.nodes.contains(&node),
             Endpoint::Client(client) => client == CLIENT,
@@ -201,13 +201,13 @@ impl HostLoop {
     /// Partitions the network so that nodes can reach only their own group. Unlisted nodes form one additional group.
     fn partition(&mut self, groups: &[Vec<NodeId>]) -> Result<(), Problem> {
         for node in groups.iter().flatten() {
-            self.check_known(Endpoint::Node(*node))?;
+            self.check_endpoint_exists(Endpoint::Node(*node))?;
         }
-        self.cut_into(groups, &self.cluster.nodes.clone());
+        self.partition_nodes(groups, &self.cluster.nodes.clone());
         Ok(())
     }
 
-    pub(super) fn cut_into(&mut self, groups: &[Vec<NodeId>], nodes: &[NodeId]) {
+    pub(super) fn partition_nodes(&mut self, groups: &[Vec<NodeId>], nodes: &[NodeId]) {
         self.cut = links_between(groups, nodes);
         self.record_cuts();
     }
@@ -237,10 +237,10 @@ pub(super) enum CommandProgress {
 fn to_result(node: NodeId, action: &str, response: Option<OperatorResponse>) -> Result<(), Problem> {
     let rejection = match response {
         Some(OperatorResponse::ChangeRejected(reason)) => {
-            format!("{node} rejected the membership change: {}", change_error(reason))
+            format!("{node} rejected the membership change: {}", describe_change_rejection(reason))
         }
         Some(OperatorResponse::TransferRejected(reason)) => {
-            format!("{node} rejected the leadership transfer: {}", transfer_error(reason))
+            format!("{node} rejected the leadership transfer: {}", describe_transfer_rejection(reason))
         }
         Some(
             OperatorResponse::ChangeAccepted { .. }
@@ -254,7 +254,7 @@ fn to_result(node: NodeId, action: &str, response: Option<OperatorResponse>) -> 
 }
 
 /// Describes why a leadership transfer was rejected.
-fn transfer_error(rejection: TransferRejection) -> String {
+fn describe_transfer_rejection(rejection: TransferRejection) -> String {
     match rejection {
         TransferRejection::NotLeader => "it is not the leader; send the request to the leader".into(),
         TransferRejection::LeadsAlready => "it is already the leader".into(),
@@ -266,7 +266,7 @@ fn transfer_error(rejection: TransferRejection) -> String {
 }
 
 /// Describes why a membership change was rejected.
-fn change_error(rejection: ChangeRejection) -> String {
+fn describe_change_rejection(rejection: ChangeRejection) -> String {
     match rejection {
         ChangeRejection::NotLeader { leader: Some(leader) } => {
             format!("it is not the leader; send the request to {leader}")

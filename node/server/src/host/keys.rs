@@ -11,26 +11,26 @@ use quorumscope_node::runtime::signatures::{Keys, MemberKeys};
 use super::CLIENT;
 
 pub(super) struct ClusterKeys {
-    root: [u8; 32],
+    root_secret: [u8; 32],
     /// The public keys, shared by all nodes of this process and by the host's client.
     pub(super) members: Arc<MemberKeys>,
 }
 
 impl ClusterKeys {
-    pub(super) fn new(root: [u8; 32], nodes: &[NodeId]) -> Self {
-        let keys = Self { root, members: Arc::default() };
+    pub(super) fn new(root_secret: [u8; 32], nodes: &[NodeId]) -> Self {
+        let keys = Self { root_secret, members: Arc::default() };
         let clients = [CLIENT, ClientId::OPERATOR].map(Identity::Client);
         for identity in nodes.iter().copied().map(Identity::Node).chain(clients) {
-            keys.members.register(identity, keys.public(identity)).expect("derived keys are valid and distinct");
+            keys.members.register(identity, keys.public_key(identity)).expect("derived keys are valid and distinct");
         }
         keys
     }
 
     pub(super) fn secret(&self, identity: Identity) -> [u8; 32] {
-        Hasher256::new().update(&self.root).update(&identity.bytes()).finish().0
+        Hasher256::new().update(&self.root_secret).update(&identity.bytes()).finish().0
     }
 
-    pub(super) fn public(&self, identity: Identity) -> PublicKey {
+    pub(super) fn public_key(&self, identity: Identity) -> PublicKey {
         Ed25519Signer::new(identity, self.secret(identity)).public_key()
     }
 
@@ -38,7 +38,7 @@ impl ClusterKeys {
         Arc::new(Ed25519Signer::new(identity, self.secret(identity)))
     }
 
-    pub(super) fn of_node(&self, node: NodeId) -> Keys {
+    pub(super) fn keys_for_node(&self, node: NodeId) -> Keys {
         Keys { own: self.signer(Identity::Node(node)), members: Arc::clone(&self.members) }
     }
 }

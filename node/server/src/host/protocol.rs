@@ -11,7 +11,7 @@ use quorumscope_node::setup::config::ProtocolKind;
 
 use super::HostLoop;
 
-/// Batches between checkpoints: few enough to reach one by hand.
+/// The number of batches between checkpoints. It is low, so that a person can reach a checkpoint with manual writes.
 const CHECKPOINT_INTERVAL: u32 = 16;
 
 impl HostLoop {
@@ -71,9 +71,9 @@ fn pbft_settings(cluster: u64, raft: &raft::Config) -> pbft::Settings {
     pbft::Settings {
         checkpoint_interval: CHECKPOINT_INTERVAL,
         window: 4 * CHECKPOINT_INTERVAL,
-        request_timeout: (times(2, max_timeout), times(16, max_timeout)),
+        request_timeout: (scaled(2, max_timeout), scaled(16, max_timeout)),
         complain_on_timeout: true,
-        retransmit: times(2, raft.heartbeat),
+        retransmit: scaled(2, raft.heartbeat),
         ..pbft::Settings::new(cluster, raft.voters.clone())
     }
 }
@@ -82,13 +82,13 @@ fn hotstuff_settings(raft: &raft::Config) -> hotstuff::Settings {
     let (min_timeout, max_timeout) = raft.election_timeout;
     hotstuff::Settings {
         view_timeout: max_timeout,
-        max_view_timeout: times(16, max_timeout),
+        max_view_timeout: scaled(16, max_timeout),
         fetch_retry: min_timeout,
         checkpoint_interval: CHECKPOINT_INTERVAL,
         ..hotstuff::Settings::default()
     }
 }
 
-fn times(factor: u64, duration: TimeDelta) -> TimeDelta {
+fn scaled(factor: u64, duration: TimeDelta) -> TimeDelta {
     TimeDelta(duration.0.saturating_mul(factor))
 }

@@ -11,9 +11,9 @@ use super::{HostLoop, Lifecycle};
 
 impl HostLoop {
     pub(super) fn record_cuts(&mut self) {
-        self.cut_tabs();
+        self.send_cuts_to_tabs();
         let cut = self.shown_cuts();
-        self.last_cut = Some(self.record(None, None, Body::LinksCut { cut: cut.clone() }));
+        self.last_cut_record = Some(self.record(None, None, Body::LinksCut { cut: cut.clone() }));
         self.publish();
         self.link.send(&Frame::Links { cut });
     }
@@ -30,8 +30,8 @@ impl HostLoop {
     /// Records the state that running nodes cannot report: cut links and crashed nodes. Also resynchronizes the tabs.
     pub(super) fn record_state(&mut self) {
         // Setting a cause tells readers that this repeats an earlier change rather than being a new one.
-        if self.last_cut.is_some() {
-            self.record(None, self.last_cut, Body::LinksCut { cut: self.shown_cuts() });
+        if self.last_cut_record.is_some() {
+            self.record(None, self.last_cut_record, Body::LinksCut { cut: self.shown_cuts() });
         }
         self.resync_tabs();
         for node in self.cluster.nodes.clone() {

@@ -31,18 +31,19 @@ pub(super) struct StoredCluster {
 
 /// Loads the cluster in the data directory, or creates a new one.
 pub(super) fn prepare(settings: &HostSettings, nodes: &[NodeId]) -> Result<StoredCluster, HostError> {
-    let cluster = |id, secret| {
-        let stores = nodes.iter().map(|node| store(settings, id, *node)).collect();
+    let stored_cluster = |id, secret| {
+        let stores = nodes.iter().map(|node| node_store(settings, id, *node)).collect();
         StoredCluster { id, secret, stores }
     };
-    let new_cluster = cluster(random_seed()?, random_secret()?);
+    let new_cluster = stored_cluster(random_seed()?, random_secret()?);
     let Some(data) = &settings.data else { return Ok(new_cluster) };
+
     let unusable = |problem: String| HostError::Data(data.clone(), problem);
     match find_cluster_id(data, settings).map_err(unusable)? {
-        Some(id) if settings.protocol.is_byzantine() => Ok(cluster(id, read_secret(data).map_err(unusable)?)),
-        Some(id) => Ok(cluster(id, new_cluster.secret)),
+        Some(id) if settings.protocol.is_byzantine() => Ok(stored_cluster(id, read_secret(data).map_err(unusable)?)),
+        Some(id) => Ok(stored_cluster(id, new_cluster.secret)),
         None => {
-            format(data, settings, &new_cluster).map_err(|error| unusable(error.to_string()))?;
+            format_stores(data, settings, &new_cluster).map_err(|error| unusable(error.to_string()))?;
             Ok(new_cluster)
         }
     }
@@ -59,11 +60,11 @@ pub(super) fn add_remedy(error: NodeError) -> NodeError {
     }
 }
 
-fn store(settings: &HostSettings, cluster: u64, node: NodeId) -> HostedStore {
+fn node_store(settings: &HostSettings, cluster: u64, node: NodeId) -> HostedStore {
     let identity = Identity { cluster, node, key: [0; 32], protocol: settings.protocol.to_string() };
-    let dir = settings.data.as_ref().map(|data| DiskSettings::new(data.join(node.to_string()), identity));
-    let dir = dir.map(|defaults| DiskSettings { segment_bytes: SEGMENT_BYTES, ..defaults });
-    HostedStore::new(settings.protocol, cluster, node, &settings.config.voters, dir)
+    let disk_settings = settings.data.as_ref().map(|data| DiskSettings::new(data.join(node.to_string()), identity));
+    let disk_settings = disk_settings.map(|defaults| DiskSettings { segment_bytes: SEGMENT_BYTES, ..defaults });
+    HostedStore::new(settings.protocol, cluster, node, &settings.config.voters, disk_settings)
 }
 
 /// The options of `serve` that must not change during a cluster's life.
@@ -94,7 +95,7 @@ fn read_secret(data: &Path) -> Result<[u8; 32], String> {
     })
 }
 
-fn format(data: &Path, settings: &HostSettings, cluster: &StoredCluster) -> io::Result<()> {
+fn format_stores(data: &Path, settings: &HostSettings, cluster: &StoredCluster) -> io::Result<()> {
     for store in &cluster.stores {
         store.format().map_err(io::Error::other)?;
     }

@@ -35,7 +35,7 @@ use quorumscope_node::runtime::tabs::TabRoom;
 use quorumscope_node::setup::config::ProtocolKind;
 
 /// Interval between periodic updates of the tab host.
-const TICK: Duration = Duration::from_millis(100);
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// First node ID for tabs in a cluster of daemons. Lower IDs are left for daemons added later.
 const FIRST_TAB_OF_DAEMONS: NodeId = NodeId(101);
@@ -100,9 +100,9 @@ pub(super) struct TabHost {
     settings: TabSettings,
     socket: Socket<Option<Bytes>>,
     /// How many of the room's keys the nodes in this process have.
-    shared_keys: usize,
+    shared_key_count: usize,
     /// The native nodes shown in the live view.
-    natives: Vec<NodeId>,
+    native_nodes: Vec<NodeId>,
     /// State not yet written to the state file. No frames are sent until it has been written.
     unsaved_state: Option<HostState>,
     /// The error that currently prevents tabs from joining, if any.
@@ -118,7 +118,7 @@ pub(super) enum Event {
 }
 
 /// Waits for the next tab event. Never completes if `tab_host` is `None`.
-pub(super) async fn next(tab_host: Option<&mut TabHost>) -> Event {
+pub(super) async fn next_event(tab_host: Option<&mut TabHost>) -> Event {
     let Some(tab_host) = tab_host else { return std::future::pending().await };
     tokio::select! {
         Some(frame) = tab_host.socket.events.recv() => Event::Frame(frame),
@@ -145,12 +145,12 @@ impl TabHost {
 
     /// Gives the keys of new PBFT tabs to the nodes and the client in this process.
     fn share_keys(&mut self, keys: &ClusterKeys) {
-        for (identity, key) in self.host.keys().iter().skip(self.shared_keys) {
+        for (identity, key) in self.host.keys().iter().skip(self.shared_key_count) {
             if let Err(error) = keys.members.register(*identity, *key) {
                 self.error = Some(error.to_string());
             }
         }
-        self.shared_keys = self.host.keys().len();
+        self.shared_key_count = self.host.keys().len();
     }
 
     fn save_pending_state(&mut self) -> Result<(), HostError> {
@@ -173,13 +173,13 @@ impl HostLoop {
         let config = &self.settings.config;
         // Tabs join daemons only under Raft, so no attack can reach a daemon.
         let client_keys = if daemons.is_none() { self.client_keys() } else { None };
-        let after_natives = NodeId(self.cluster.nodes.last().map_or(1, |last| last.0.saturating_add(1)));
+        let first_unused_id = NodeId(self.cluster.nodes.last().map_or(1, |last| last.0.saturating_add(1)));
         let settings = Settings {
             terms: ClusterParams {
                 protocol: if client_keys.is_some() { RoomProtocol::Pbft } else { RoomProtocol::Raft },
                 cluster: self.cluster.id,
                 first_voters: self.cluster.voters.clone(),
-                first_tab: if daemons.is_some() { after_natives.max(FIRST_TAB_OF_DAEMONS) } else { after_natives },
+                first_tab: if daemons.is_some() { first_unused_id.max(FIRST_TAB_OF_DAEMONS) } else { first_unused_id },
                 election_timeout: config.election_timeout.0,
                 heartbeat: config.heartbeat,
                 is_class: tabs.settings.mode != Mode::Natives,
@@ -191,18 +191,19 @@ impl HostLoop {
             natives: daemons.unwrap_or_else(|| self.native_keys()),
             client_keys,
         };
+
         let host = Host::new(settings, &tabs.state, &token, Entropy::new(random_secret()?), self.clock.now());
         let (channels, presenter) = presenter::open(host.link(&tabs.settings.public_relay));
-        let mut ticks = tokio::time::interval(TICK);
+        let mut ticks = tokio::time::interval(TICK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let tab_host = self.tabs.insert(TabHost {
             socket: crate::tabs::connect_to_switch(&tabs.settings.relay, random_seed()?),
-            natives: self.cluster.nodes.clone(),
+            native_nodes: self.cluster.nodes.clone(),
             unsaved_state: Some(host.persistent_state()),
             error: None,
             settings: tabs.settings,
             host,
-            shared_keys: 0,
+            shared_key_count: 0,
             ticks,
             presenter: channels,
         });
@@ -211,7 +212,7 @@ impl HostLoop {
         Ok(presenter)
     }
 
-    pub(super) async fn on_tabs(&mut self, event: Event) {
+    pub(super) async fn on_tab_event(&mut self, event: Event) {
         self.set_tab_time();
         let Some(tab_host) = &mut self.tabs else { return };
         match event {
@@ -252,7 +253,7 @@ impl HostLoop {
             tab_host.error = Some(rejection.to_string());
         }
 
-        let nodes = [&tab_host.natives, tab_host.host.shown()].concat();
+        let nodes = [&tab_host.native_nodes, tab_host.host.shown()].concat();
         match (tab_host.params().protocol, tab_host.host.members()) {
             (RoomProtocol::Raft, _) => self.client.set_nodes(nodes.clone()),
             (RoomProtocol::Pbft, Some(members)) => self.client.set_nodes(members.voters.clone()),
@@ -279,13 +280,13 @@ impl HostLoop {
     }
 
     /// Returns the tab host if `node` is a tab.
-    pub(super) fn host_of(&mut self, node: NodeId) -> Option<&mut Host> {
+    pub(super) fn tab_host_for(&mut self, node: NodeId) -> Option<&mut Host> {
         self.tabs.as_mut().map(|tab_host| &mut tab_host.host).filter(|host| host.has_tab(node))
     }
 
     /// Passes the cut links to the tab host. Tab channels are end-to-end encrypted, so their endpoints enforce cuts
     /// instead of the relay.
-    pub(super) fn cut_tabs(&mut self) {
+    pub(super) fn send_cuts_to_tabs(&mut self) {
         let between_nodes = |link: &(Endpoint, Endpoint)| match *link {
             (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
             (Endpoint::Client(_), _) | (_, Endpoint::Client(_)) => None,
@@ -312,7 +313,7 @@ impl HostLoop {
     /// tabs may still need its log.
     async fn stop_bootstrap_node(&mut self) {
         let Some(tab_host) = &mut self.tabs else { return };
-        if !tab_host.is_class() || tab_host.natives.is_empty() {
+        if !tab_host.is_class() || tab_host.native_nodes.is_empty() {
             return;
         }
 
@@ -320,7 +321,7 @@ impl HostLoop {
         let is_settled = tab_host.host.is_settled();
         let tab_leads = overview.leader.is_some_and(|leader| tab_host.host.has_tab(leader));
         if is_settled && !overview.is_founding && tab_leads {
-            tab_host.natives.clear();
+            tab_host.native_nodes.clear();
             self.kill_all().await;
         }
     }
@@ -333,17 +334,17 @@ impl HostLoop {
         let client_keys = self.client_keys();
         if let Some(tab_host) = &mut self.tabs {
             tab_host.host.begin_round(self.cluster.id, native_keys, client_keys);
-            tab_host.natives.clone_from(&voters);
-            tab_host.shared_keys = 0;
+            tab_host.native_nodes.clone_from(&voters);
+            tab_host.shared_key_count = 0;
         }
         for node in voters {
-            self.start(node)?;
+            self.start_node(node)?;
         }
         Ok(())
     }
 
     fn native_keys(&self) -> Vec<(NodeId, PublicKey)> {
-        self.nodes.keys().map(|node| (*node, self.keys.public(Identity::Node(*node)))).collect()
+        self.nodes.keys().map(|node| (*node, self.keys.public_key(Identity::Node(*node)))).collect()
     }
 
     fn client_keys(&self) -> Option<ClientKeys> {
@@ -352,7 +353,7 @@ impl HostLoop {
         }
         Some(ClientKeys {
             operator: Key::new(self.keys.secret(Identity::Client(ClientId::OPERATOR))),
-            client: (super::CLIENT, self.keys.public(Identity::Client(super::CLIENT))),
+            client: (super::CLIENT, self.keys.public_key(Identity::Client(super::CLIENT))),
         })
     }
 }

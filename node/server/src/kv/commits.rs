@@ -1,7 +1,7 @@
 //! Lists the effects of applied log entries.
 //!
-//! The log holds the requests and the key-value store's history holds their effects. `commits` joins the two into a
-//! batch that always ends on an entry boundary.
+//! The log holds the requests and the key-value store's history holds their effects. `collect_commits` joins the two
+//! into a batch that always ends on an entry boundary.
 
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::log::Log;
@@ -45,7 +45,7 @@ impl Handle {
         self.applied.clone().wait_for(|applied| *applied > index).await.ok()?;
         let read = self.read_replica(move |view, values| {
             let store = values.machine();
-            commits(view.log, store, view.applied, index).map(|batch| {
+            collect_commits(view.log, store, view.applied, index).map(|batch| {
                 let cursor = Cursor::after(store.revision_at(batch.through));
                 (store.hold(&cursor), batch)
             })
@@ -60,13 +60,13 @@ impl Handle {
     }
 }
 
-fn commits(log: &Log, store: &KeyValue, applied: LogIndex, after: LogIndex) -> Result<Commits, Compacted> {
+fn collect_commits(log: &Log, store: &KeyValue, applied: LogIndex, after: LogIndex) -> Result<Commits, Compacted> {
     if after < log.base().index {
         return Err(Compacted);
     }
 
-    // The first index from `start` on whose revision is at least `revision`, but at most `applied`.
-    let index_of = |revision, start: LogIndex| {
+    // Searches from `start` for an index whose revision is at least `revision`. The search stops at `applied`.
+    let first_index_with_revision = |revision, start: LogIndex| {
         let mut index = start;
         while store.revision_at(index) < revision && index < applied {
             index = index.next();
@@ -80,14 +80,14 @@ fn commits(log: &Log, store: &KeyValue, applied: LogIndex, after: LogIndex) -> R
     loop {
         let changes = store.changes("", &cursor, store.revision_at(applied)).map_err(|_| Compacted)?;
         for (change, _) in changes.changes {
-            through = index_of(change.revision, through);
+            through = first_index_with_revision(change.revision, through);
             let entry = log.get(through).ok_or(Compacted)?;
-            let ttl = if matches!(change.kind, ChangeKind::Set(_)) { ttl_of(entry) } else { None };
+            let ttl = if matches!(change.kind, ChangeKind::Set(_)) { requested_ttl(entry) } else { None };
             effects.push(Commit { index: entry.index, term: entry.term, change, ttl });
         }
 
         let next_revision = changes.next.0.first().copied().unwrap_or_default();
-        through = index_of(next_revision, through);
+        through = first_index_with_revision(next_revision, through);
         let is_at_entry_boundary = changes.next == Cursor::after(store.revision_at(through));
         if is_at_entry_boundary || changes.next == cursor {
             return Ok(Commits { effects, through });
@@ -96,7 +96,7 @@ fn commits(log: &Log, store: &KeyValue, applied: LogIndex, after: LogIndex) -> R
     }
 }
 
-fn ttl_of(entry: EntryRef<'_>) -> Option<TimeDelta> {
+fn requested_ttl(entry: EntryRef<'_>) -> Option<TimeDelta> {
     let Payload::Command { command, .. } = Payload::decode(entry.payload)? else { return None };
     match Operation::decode(&command)? {
         Operation::SetFor { ttl, .. } => Some(ttl),

@@ -14,7 +14,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term};
 use quorumscope_node::runtime::handle::{Command, SessionRequest};
 
-use super::{ExecuteResponse, Handle, command_of, decode};
+use super::{ExecuteResponse, Handle, decode_response, into_command};
 
 /// The result of an update.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,8 +75,8 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn update_one_off(&self, update: Update, write: OneOff) -> Result<UpdateResponse, ProposeError> {
-        let response = self.0.execute_one_off(command_of(update.into()), write).await?;
-        update_response(decode(response)?)
+        let response = self.0.execute_one_off(into_command(update.into()), write).await?;
+        update_response(decode_response(response)?)
     }
 
     /// Reads a key and its revision. Byzantine protocols send all reads through the log, except stale reads.
@@ -86,7 +86,7 @@ impl Handle {
     pub async fn get(&self, key: String, consistency: ReadConsistency) -> Result<GetResponse, ProposeError> {
         let command = Command::new(Operation::Read { key }.encode());
         let response = self.0.read(command, consistency).await?;
-        get_response(decode(response)?)
+        get_response(decode_response(response)?)
     }
 
     /// Reads a key through the log.

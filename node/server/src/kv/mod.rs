@@ -27,20 +27,20 @@ pub use commits::{Commit, Commits, Compacted};
 pub use keys::{GetResponse, ListResponse, UpdateResponse};
 
 /// The replicated state.
-type Values = Sessions<KeyValue>;
+type ReplicatedState = Sessions<KeyValue>;
 
 /// The options of a key-value replica. A follower rejects commands, so that the API redirects its client.
 pub(crate) fn options() -> Options {
-    Options::new(Machine::cloning(Values::default()))
+    Options::new(Machine::cloning(ReplicatedState::default()))
 }
 
 /// Like [`options`], with a store that executes signed requests if the cluster accepts them.
 pub(crate) fn options_for(node: NodeId, cluster: &Cluster) -> Options {
-    let Some(authenticator) = Authenticator::of(cluster) else { return options() };
+    let Some(authenticator) = Authenticator::for_cluster(cluster) else { return options() };
     Options::new(Machine::cloning(AuthenticatedStore::new(node, authenticator, cluster.signed_writes_only)))
 }
 
-fn values_of(machine: &Machine) -> Option<&Values> {
+fn replicated_state(machine: &Machine) -> Option<&ReplicatedState> {
     machine.get().or_else(|| Some(&machine.get::<AuthenticatedStore>()?.values))
 }
 
@@ -57,7 +57,7 @@ impl Node {
     /// # Errors
     /// Fails if the settings are invalid, or if the store is unreadable or belongs to another node.
     pub fn start(settings: NodeSettings, store: impl Store<HardState>) -> Result<Self, StartError> {
-        runtime::start_relayed(settings, Box::new(store), options()).map(Self::of)
+        runtime::start_relayed(settings, Box::new(store), options()).map(Self::from_running)
     }
 
     /// Starts a Raft node with hooks.
@@ -69,10 +69,11 @@ impl Node {
         store: impl Store<HardState>,
         hooks: impl Hooks,
     ) -> Result<Self, StartError> {
-        runtime::start_relayed(settings, Box::new(store), Options { hooks: Box::new(hooks), ..options() }).map(Self::of)
+        runtime::start_relayed(settings, Box::new(store), Options { hooks: Box::new(hooks), ..options() })
+            .map(Self::from_running)
     }
 
-    pub(crate) fn of(running: RunningNode) -> Self {
+    pub(crate) fn from_running(running: RunningNode) -> Self {
         Self { handle: Handle(running.clone()), running }
     }
 
@@ -133,7 +134,7 @@ impl Handle {
         operation: Operation,
         session: Option<SessionRequest>,
     ) -> Result<ExecuteResponse, ProposeError> {
-        self.0.execute(command_of(operation), session).await.and_then(decode)
+        self.0.execute(into_command(operation), session).await.and_then(decode_response)
     }
 
     /// Reads a key as lossy UTF-8. Use [`Self::get`] for the raw bytes and the revision.
@@ -161,18 +162,18 @@ impl Handle {
     /// Reads the local replica on the event loop. Returns `None` if the node has stopped.
     async fn read_replica<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&ReplicaView<'_>, &Values) -> T + Send + 'static,
+        read: impl FnOnce(&ReplicaView<'_>, &ReplicatedState) -> T + Send + 'static,
     ) -> Option<T> {
-        self.0.local_read(|view| Some(read(view, values_of(view.machine)?))).await?
+        self.0.local_read(|view| Some(read(view, replicated_state(view.machine)?))).await?
     }
 }
 
 /// Consumes the operation, so that a pending request holds its value only once.
-fn command_of(operation: Operation) -> Command {
+fn into_command(operation: Operation) -> Command {
     Command { adds_data: operation.adds_data(), ..Command::new(operation.encode()) }
 }
 
-fn decode(CommandResponse { index, term, result }: CommandResponse) -> Result<ExecuteResponse, ProposeError> {
+fn decode_response(CommandResponse { index, term, result }: CommandResponse) -> Result<ExecuteResponse, ProposeError> {
     match CommandResult::decode_shared(&result) {
         Some(CommandResult::Value(value)) => Ok(ExecuteResponse { index, term, value, result: None }),
         result @ Some(CommandResult::Written { .. } | CommandResult::Item(_)) => {

@@ -23,6 +23,7 @@ use super::*;
 use quorumscope_node::storage::disk::{Disk, DiskFaults};
 use quorumscope_node::storage::store::MemoryStore;
 
+const CLUSTER_ID: u64 = 9;
 const N1: NodeId = NodeId(1);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -34,7 +35,7 @@ impl HookLog {
         self.0.lock().unwrap().push(message);
     }
 
-    fn all(&self) -> Vec<String> {
+    fn messages(&self) -> Vec<String> {
         self.0.lock().unwrap().clone()
     }
 }
@@ -61,16 +62,16 @@ impl Hooks for HookLog {
     }
 }
 
-/// Starts n1 of a cluster with `voters` voters, without a relay.
-fn start(voters: u32, store: &MemoryStore<HardState>, hook_log: &HookLog) -> Node {
-    Node::start_with(settings(voters), store.clone(), hook_log.clone()).expect("a formatted store")
+/// Starts n1 of a cluster with `voter_count` voters, without a relay.
+fn start_node(voter_count: u32, store: &MemoryStore<HardState>, hook_log: &HookLog) -> Node {
+    Node::start_with(node_settings(voter_count), store.clone(), hook_log.clone()).expect("a formatted store")
 }
 
-fn settings(voters: u32) -> NodeSettings {
+fn node_settings(voter_count: u32) -> NodeSettings {
     NodeSettings {
         node: N1,
-        cluster: 9,
-        config: Config::new((1..=voters).map(NodeId).collect(), AllOn),
+        cluster: CLUSTER_ID,
+        config: Config::new((1..=voter_count).map(NodeId).collect(), AllOn),
         relay: None,
         seed: 1,
         clock: Clock::since_epoch(0),
@@ -87,7 +88,7 @@ fn proposal(number: u64, payload: Payload) -> Proposal {
     }
 }
 
-fn set(number: u64, value: &str) -> Proposal {
+fn set_proposal(number: u64, value: &str) -> Proposal {
     let command = Operation::Set { key: "x".into(), value: value.into() }.encode();
     proposal(number, Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(0), command })
 }
@@ -105,16 +106,18 @@ async fn open_session(node: &Node) -> ProposeResponse {
 
 #[tokio::test]
 async fn proposal_returns_position_and_calls_hooks() {
-    let store = MemoryStore::formatted(9, N1, &[N1]);
+    let store = MemoryStore::formatted(CLUSTER_ID, N1, &[N1]);
     let hook_log = HookLog::default();
-    let node = start(1, &store, &hook_log);
+    let node = start_node(1, &store, &hook_log);
     let response = open_session(&node).await;
     assert_eq!((response.index, response.term), (LogIndex(2), Term(1)));
-    let response = node.propose(set(2, "1"), TIMEOUT).await.expect("the node is the leader");
+
+    let response = node.propose(set_proposal(2, "1"), TIMEOUT).await.expect("the node is the leader");
     assert_eq!((response.index, response.term), (LogIndex(3), Term(1)));
     let session_response = response.result.as_deref().and_then(SessionResponse::decode);
     assert!(matches!(session_response, Some(SessionResponse::Result(_))), "{session_response:?}");
-    let messages = hook_log.all();
+
+    let messages = hook_log.messages();
     for message in ["Leader in t1", "led by Some(NodeId(1))", "committed 2 to 3", "applied 2 to 3"] {
         assert_eq!(messages.iter().filter(|logged| *logged == message).count(), 1, "{message}: {messages:?}");
     }
@@ -122,30 +125,32 @@ async fn proposal_returns_position_and_calls_hooks() {
 
 #[tokio::test]
 async fn leaderless_node_rejects_and_paused_node_times_out() {
-    let store = MemoryStore::formatted(9, N1, &[N1, NodeId(2)]);
+    let store = MemoryStore::formatted(CLUSTER_ID, N1, &[N1, NodeId(2)]);
     let hook_log = HookLog::default();
-    let node = start(2, &store, &hook_log);
-    let rejection = node.propose(set(1, "1"), TIMEOUT).await.expect_err("there is no leader");
+    let node = start_node(2, &store, &hook_log);
+    let rejection = node.propose(set_proposal(1, "1"), TIMEOUT).await.expect_err("there is no leader");
     assert_eq!(rejection, ProposeError::NotLeader { leader: None });
     assert!(rejection.is_rejection());
     assert!(node.set_paused(true).await);
-    let error = node.propose(set(2, "1"), Duration::from_millis(20)).await.expect_err("the node is paused");
+
+    let error = node.propose(set_proposal(2, "1"), Duration::from_millis(20)).await.expect_err("the node is paused");
     assert_eq!(error, ProposeError::TimedOut);
     assert!(!error.is_rejection(), "the command may still commit");
 }
 
 #[tokio::test]
 async fn graceful_stop_persists_all_writes() {
-    let store = MemoryStore::formatted(9, N1, &[N1]);
+    let store = MemoryStore::formatted(CLUSTER_ID, N1, &[N1]);
     let hook_log = HookLog::default();
-    let node = start(1, &store, &hook_log);
+    let node = start_node(1, &store, &hook_log);
     open_session(&node).await;
-    node.propose(set(2, "1"), TIMEOUT).await.expect("the node is the leader");
+    node.propose(set_proposal(2, "1"), TIMEOUT).await.expect("the node is the leader");
     tokio::time::timeout(TIMEOUT, node.stop()).await.expect("a lone leader stops at once");
     assert_eq!(store.image().last_index(), LogIndex(3));
-    let restarted_node = start(1, &store, &HookLog::default());
+
+    let restarted_node = start_node(1, &store, &HookLog::default());
     let response = loop {
-        match restarted_node.propose(set(2, "1"), TIMEOUT).await {
+        match restarted_node.propose(set_proposal(2, "1"), TIMEOUT).await {
             Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(10)).await,
             response => break response.expect("the node is the leader"),
         }
@@ -157,12 +162,13 @@ async fn graceful_stop_persists_all_writes() {
 /// A full disk also triggers a snapshot, to compact the log.
 #[tokio::test]
 async fn full_disk_rejects_sets_but_accepts_deletes() {
-    let store = MemoryStore::formatted(9, N1, &[N1]);
-    let node = start(1, &store, &HookLog::default());
+    let store = MemoryStore::formatted(CLUSTER_ID, N1, &[N1]);
+    let node = start_node(1, &store, &HookLog::default());
     open_session(&node).await;
     store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
     let set = Operation::Set { key: "x".into(), value: "1".into() };
     assert_eq!(node.execute(set, None).await, Err(ProposeError::DiskFull));
+
     node.execute(Operation::Delete { key: "x".into() }, None).await.expect("a delete frees space");
     let compacted = async {
         while store.image().snapshot.is_none() {
@@ -192,7 +198,7 @@ impl Store<HardState> for FailingStore {
         for write in batch {
             if self.writes_left == 0 {
                 let _ = self.resume.recv();
-                return Err(FULL.into());
+                return Err(WRITE_ERROR.into());
             }
             self.writes_left -= 1;
             self.image.apply(write)?;
@@ -201,28 +207,29 @@ impl Store<HardState> for FailingStore {
     }
 }
 
-const FULL: LogGap = LogGap { expected: LogIndex(3), found: LogIndex(9) };
+/// The error that `FailingStore` returns.
+const WRITE_ERROR: LogGap = LogGap { expected: LogIndex(3), found: LogIndex(9) };
 
 /// A full disk or a failed fsync must not be mistaken for success. Pending requests fail without a timeout.
 #[tokio::test]
 async fn store_failure_fails_pending_requests_immediately() {
     let (resume_sender, resume_receiver) = std::sync::mpsc::channel();
-    let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
+    let image = DiskImage::formatted(CLUSTER_ID, N1, Membership::of(vec![N1]));
     // Three writes succeed: the term and vote, the leader's first entry, and the session.
     let store = FailingStore { image, writes_left: 3, resume: resume_receiver };
-    let node = Node::start(settings(1), store).expect("a formatted store");
+    let node = Node::start(node_settings(1), store).expect("a formatted store");
     open_session(&node).await;
     let (first, second, ()) =
-        tokio::join!(node.propose(set(2, "1"), TIMEOUT), node.propose(set(3, "2"), TIMEOUT), async {
+        tokio::join!(node.propose(set_proposal(2, "1"), TIMEOUT), node.propose(set_proposal(3, "2"), TIMEOUT), async {
             // Wait until both proposals are in flight to the store.
             while node.report().await.is_none_or(|report| report.log.len() < 4) {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
             resume_sender.send(()).unwrap();
         });
-    let failure = ProposeError::Storage(StoreError::from(FULL).to_string());
+    let failure = ProposeError::Storage(StoreError::from(WRITE_ERROR).to_string());
     assert_eq!((first, second), (Err(failure.clone()), Err(failure.clone())));
-    assert_eq!(node.propose(set(4, "3"), TIMEOUT).await, Err(failure.clone()), "later requests fail too");
+    assert_eq!(node.propose(set_proposal(4, "3"), TIMEOUT).await, Err(failure.clone()), "later requests fail too");
     assert!(!failure.is_rejection());
     assert!(node.failure().await.starts_with("the store failed"));
     assert!(failure.to_string().contains("(the write starts at index 9"), "{failure}");
@@ -230,25 +237,26 @@ async fn store_failure_fails_pending_requests_immediately() {
 
 #[tokio::test]
 async fn start_rejects_invalid_settings() {
-    let mut settings = settings(1);
+    let mut settings = node_settings(1);
     settings.config.heartbeat = settings.config.election_timeout.0;
     let rejection =
-        Node::start(settings, MemoryStore::formatted(9, N1, &[N1])).expect_err("a heartbeat that is too long");
+        Node::start(settings, MemoryStore::formatted(CLUSTER_ID, N1, &[N1])).expect_err("a heartbeat that is too long");
     assert!(matches!(rejection, StartError::Config(ConfigError::Heartbeat { .. })), "{rejection}");
 }
 
 /// The store's membership takes precedence, and the hooks report that the settings differ.
 #[tokio::test]
 async fn stored_voters_override_settings_with_warning() {
-    let store = MemoryStore::formatted(9, N1, &[N1]);
+    let store = MemoryStore::formatted(CLUSTER_ID, N1, &[N1]);
     let hook_log = HookLog::default();
-    let node = start(3, &store, &hook_log);
+    let node = start_node(3, &store, &hook_log);
     open_session(&node).await; // Succeeds because the store lists n1 as the only voter.
     let message = "the settings list the voters n1, n2, n3, but the store was created with n1: using the stored voters; \
                 to change the membership, send a request to the leader";
-    assert_eq!(hook_log.all().first().map(String::as_str), Some(message));
+    assert_eq!(hook_log.messages().first().map(String::as_str), Some(message));
+
     node.kill().await;
     let hook_log = HookLog::default();
-    start(1, &store, &hook_log).kill().await;
-    assert!(hook_log.all().iter().all(|message| !message.contains("settings")));
+    start_node(1, &store, &hook_log).kill().await;
+    assert!(hook_log.messages().iter().all(|message| !message.contains("settings")));
 }

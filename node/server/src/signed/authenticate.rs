@@ -11,7 +11,7 @@ use quorumscope_node::setup::config::Cluster;
 use quorumscope_node::setup::credential::ClientCertificate;
 use quorumscope_node::setup::secret;
 
-use super::request::{RequestProof, message};
+use super::request::{RequestProof, signed_bytes};
 use super::{Request, SignedBatch, merkle};
 
 /// The capacity of each cache. A full cache is cleared.
@@ -30,23 +30,23 @@ pub(crate) struct Authenticator {
     cluster: u64,
     authority: PublicKey,
     /// Valid certificates, by hash.
-    certificates: HashMap<Hash256, Arc<ClientCertificate>>,
+    valid_certificates: HashMap<Hash256, Arc<ClientCertificate>>,
     /// The key, root and signature of valid batches.
-    batches: HashSet<(PublicKey, Hash256, Signature)>,
+    valid_batches: HashSet<(PublicKey, Hash256, Signature)>,
 }
 
 impl Authenticator {
     pub(super) fn new(cluster: u64, authority: PublicKey) -> Self {
-        Self { cluster, authority, certificates: HashMap::new(), batches: HashSet::new() }
+        Self { cluster, authority, valid_certificates: HashMap::new(), valid_batches: HashSet::new() }
     }
 
     /// Returns `None` if the cluster accepts no signed requests.
-    pub(crate) fn of(cluster: &Cluster) -> Option<Self> {
+    pub(crate) fn for_cluster(cluster: &Cluster) -> Option<Self> {
         Some(Self::new(cluster.id, cluster.client_authority?))
     }
 
     /// A copy with empty caches.
-    pub(super) fn uncached(&self) -> Self {
+    pub(super) fn with_empty_caches(&self) -> Self {
         Self::new(self.cluster, self.authority)
     }
 
@@ -59,12 +59,12 @@ impl Authenticator {
 
     /// Returns the request in a log entry's payload, if its client has signed it.
     pub(super) fn verify_entry(&mut self, payload: &[u8]) -> Option<AuthenticRequest> {
-        let (request, rest) = postcard::take_from_bytes(payload).ok()?;
-        let proof: RequestProof<'_> = postcard::from_bytes(rest).ok()?;
-        let certificate = Hash256::of(proof.certificate);
-        let client = self.verify_certificate(certificate, proof.certificate)?;
-        let hash = merkle::leaf(&certificate, payload.strip_suffix(rest)?);
-        let root = merkle::root_of(hash, &proof.path);
+        let (request, encoded_proof) = postcard::take_from_bytes(payload).ok()?;
+        let proof: RequestProof<'_> = postcard::from_bytes(encoded_proof).ok()?;
+        let certificate_hash = Hash256::of(proof.certificate);
+        let client = self.verify_certificate(certificate_hash, proof.certificate)?;
+        let hash = merkle::leaf_hash(&certificate_hash, payload.strip_suffix(encoded_proof)?);
+        let root = merkle::root_from_path(hash, &proof.path);
         if !self.verify_signature(client.key, root, proof.signature) {
             return None;
         }
@@ -72,7 +72,7 @@ impl Authenticator {
     }
 
     fn verify_certificate(&mut self, hash: Hash256, encoded: &[u8]) -> Option<Arc<ClientCertificate>> {
-        if let Some(client) = self.certificates.get(&hash) {
+        if let Some(client) = self.valid_certificates.get(&hash) {
             return Some(Arc::clone(client));
         }
         let client = ClientCertificate::verify(encoded, &self.authority)?;
@@ -81,24 +81,24 @@ impl Authenticator {
         }
 
         let client = Arc::new(client);
-        if self.certificates.len() == CACHE_CAPACITY {
-            self.certificates.clear();
+        if self.valid_certificates.len() == CACHE_CAPACITY {
+            self.valid_certificates.clear();
         }
-        self.certificates.insert(hash, Arc::clone(&client));
+        self.valid_certificates.insert(hash, Arc::clone(&client));
         Some(client)
     }
 
     fn verify_signature(&mut self, key: PublicKey, root: Hash256, signature: Signature) -> bool {
-        if self.batches.contains(&(key, root, signature)) {
+        if self.valid_batches.contains(&(key, root, signature)) {
             return true;
         }
-        if !secret::verify(&key, &message(&root), &signature) {
+        if !secret::verify(&key, &signed_bytes(&root), &signature) {
             return false;
         }
-        if self.batches.len() == CACHE_CAPACITY {
-            self.batches.clear();
+        if self.valid_batches.len() == CACHE_CAPACITY {
+            self.valid_batches.clear();
         }
-        self.batches.insert((key, root, signature));
+        self.valid_batches.insert((key, root, signature));
         true
     }
 }

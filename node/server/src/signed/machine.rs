@@ -29,7 +29,7 @@ use super::authenticate::AuthenticRequest;
 use super::{Authenticator, Rejection, Request, RequestResult};
 
 /// The number of recent executions for which a replica can sign a receipt. They take 2.5 MiB.
-const REMEMBERED_EXECUTIONS: usize = 1 << 16;
+const MAX_RECENT_EXECUTIONS: usize = 1 << 16;
 
 /// A key-value store that checks the signature and the permissions of each signed entry.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ impl AuthenticatedStore {
     fn apply_signed(&mut self, entry: EntryRef<'_>) -> Option<Bytes> {
         let signed = self.authenticator.verify_entry(entry.payload)?;
         let result = self.execute(&signed, entry).unwrap_or_else(RequestResult::Rejected).encode();
-        if self.executions.len() == REMEMBERED_EXECUTIONS {
+        if self.executions.len() == MAX_RECENT_EXECUTIONS {
             self.executions.pop_front();
         }
         self.executions.push_back((entry.index, receipt::execution_hash(&signed.hash, entry.index, &result)));
@@ -82,6 +82,7 @@ impl AuthenticatedStore {
         if signed.request.client != Request::client_of(&signed.client.key, signed.request.nonce) {
             return Err(Rejection::Malformed);
         }
+
         match (&signed.request.payload, &signed.request.list) {
             (Payload::OpenFor { owner }, None) if *owner == Owner::named(&capability.subject) => {
                 let SessionResponse::Opened(id) = self.apply_in_session(signed, entry) else {
@@ -118,6 +119,7 @@ impl AuthenticatedStore {
         if let Operation::Read { key } = &operation {
             return Ok(RequestResult::Item { item: self.values.machine().item(key), now: entry.log_time });
         }
+
         let is_one_off =
             matches!(signed.request.payload, Payload::Command { session, .. } if OneOff::is_marked(session));
         let result = match self.apply_in_session(signed, entry) {
@@ -135,7 +137,7 @@ impl AuthenticatedStore {
             | SessionResponse::NotHere
             | SessionResponse::Malformed => return Err(Rejection::NoSession),
         };
-        write_result(&result, entry.term, capability.allows(Permission::Get, operation.key()))
+        to_request_result(&result, entry.term, capability.allows(Permission::Get, operation.key()))
     }
 
     fn apply_in_session(&mut self, signed: &AuthenticRequest, entry: EntryRef<'_>) -> SessionResponse {
@@ -144,7 +146,7 @@ impl AuthenticatedStore {
 }
 
 /// Converts the store's result. A client that may not read the key learns only whether the key existed.
-fn write_result(result: &[u8], term: Term, may_get: bool) -> Result<RequestResult, Rejection> {
+fn to_request_result(result: &[u8], term: Term, may_get: bool) -> Result<RequestResult, Rejection> {
     let Some(CommandResult::Written { mut written, previous }) = CommandResult::decode(result) else {
         return Err(Rejection::Malformed);
     };
@@ -189,8 +191,8 @@ impl LogApplier for AuthenticatedStore {
     }
 
     fn freeze(&self) -> Option<Self> {
-        let blank = Self::new(self.node, self.authenticator.uncached(), self.signed_writes_only);
-        Some(Self { values: self.values.freeze()?, ..blank })
+        let empty_store = Self::new(self.node, self.authenticator.with_empty_caches(), self.signed_writes_only);
+        Some(Self { values: self.values.freeze()?, ..empty_store })
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {

@@ -9,17 +9,17 @@ const LEAF_TAG: u8 = 0;
 const INNER_TAG: u8 = 1;
 
 /// The hash that identifies an encoded request. It covers the certificate, on which the result depends.
-pub(super) fn leaf(certificate: &Hash256, request: &[u8]) -> Hash256 {
+pub(super) fn leaf_hash(certificate: &Hash256, request: &[u8]) -> Hash256 {
     Hasher256::new().update(&[LEAF_TAG]).update(&certificate.0).update(request).finish()
 }
 
-fn parent(left: Hash256, right: Hash256) -> Hash256 {
+fn parent_hash(left: Hash256, right: Hash256) -> Hash256 {
     Hasher256::new().update(&[INNER_TAG]).update(&left.min(right).0).update(&left.max(right).0).finish()
 }
 
 /// The root that `path` leads to from `leaf`.
-pub(super) fn root_of(leaf: Hash256, path: &[Hash256]) -> Hash256 {
-    path.iter().copied().fold(leaf, parent)
+pub(super) fn root_from_path(leaf: Hash256, path: &[Hash256]) -> Hash256 {
+    path.iter().copied().fold(leaf, parent_hash)
 }
 
 /// The levels of a tree, from the leaves to the root. A node without a sibling moves up unchanged.
@@ -32,7 +32,7 @@ impl MerkleTree {
         let mut levels = Vec::new();
         let mut level = leaves;
         while level.len() > 1 {
-            let parents = level.chunks(2).filter_map(|pair| pair.iter().copied().reduce(parent)).collect();
+            let parents = level.chunks(2).filter_map(|pair| pair.iter().copied().reduce(parent_hash)).collect();
             levels.push(level);
             level = parents;
         }

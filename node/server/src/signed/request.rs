@@ -58,7 +58,7 @@ pub(super) struct RequestProof<'a> {
 }
 
 /// The bytes that a client signs. The cluster is named in the certificate, which `root` covers.
-pub(super) fn message(root: &Hash256) -> Vec<u8> {
+pub(super) fn signed_bytes(root: &Hash256) -> Vec<u8> {
     [&b"quorumscope requests 1\n"[..], &root.0].concat()
 }
 
@@ -68,7 +68,7 @@ impl SignedBatch {
     pub fn new(credential: &Credential, requests: Vec<Request>, known_epoch: Option<u64>) -> Self {
         let certificate = credential.certificate.clone();
         let unsigned = Self { certificate, requests, signature: Signature([0; 64]), known_epoch };
-        Self { signature: credential.key.sign(&message(&unsigned.root())), ..unsigned }
+        Self { signature: credential.key.sign(&signed_bytes(&unsigned.root())), ..unsigned }
     }
 
     /// Encodes the batch with postcard.
@@ -80,10 +80,10 @@ impl SignedBatch {
     /// Decodes a batch without verifying it. Returns `None` if it is malformed or has an invalid number of requests.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        let (batch, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
+        let (batch, trailing_bytes) = postcard::take_from_bytes::<Self>(bytes).ok()?;
         let has_list = batch.requests.iter().any(|request| request.list.is_some());
         let limit = if has_list { 1 } else { MAX_RECEIPT_REQUESTS };
-        let is_valid = rest.is_empty() && (1..=limit).contains(&batch.requests.len());
+        let is_valid = trailing_bytes.is_empty() && (1..=limit).contains(&batch.requests.len());
         if is_valid { Some(batch) } else { None }
     }
 
@@ -91,7 +91,7 @@ impl SignedBatch {
     #[must_use]
     pub fn hashes(&self) -> Vec<Hash256> {
         let certificate = Hash256::of(&self.certificate);
-        self.requests.iter().map(|request| merkle::leaf(&certificate, &encode(request))).collect()
+        self.requests.iter().map(|request| merkle::leaf_hash(&certificate, &encode(request))).collect()
     }
 
     pub(super) fn root(&self) -> Hash256 {
@@ -155,9 +155,11 @@ impl Rejection {
 /// Returns the permission that a valid update needs.
 fn check_update(Update { action, condition, .. }: &Update) -> Result<Permission, Rejection> {
     for revisions in [&condition.one_of, &condition.none_of] {
-        let is_long = matches!(revisions, Some(Revisions::These(listed)) if listed.len() > MAX_REVISIONS);
-        require(!is_long, Rejection::Malformed)?;
+        let has_too_many_revisions =
+            matches!(revisions, Some(Revisions::These(listed)) if listed.len() > MAX_REVISIONS);
+        require(!has_too_many_revisions, Rejection::Malformed)?;
     }
+
     let ttl = match action {
         Action::Delete => return Ok(Permission::Delete),
         Action::Set { value, .. } if value.len() > MAX_VALUE_BYTES => return Err(Rejection::ValueTooLarge),

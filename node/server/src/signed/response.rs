@@ -128,32 +128,32 @@ impl BatchResponse {
         encode(self).into()
     }
 
-    /// Decodes the response to a batch with this many `requests`. Returns `None` if it is malformed. Lengths are
+    /// Decodes the response to a batch with `request_count` requests. Returns `None` if it is malformed. Lengths are
     /// checked before anything is allocated for them, because the sender is not trusted.
     #[must_use]
-    pub fn decode(bytes: &[u8], requests: usize) -> Option<Self> {
-        if postcard::from_bytes(bytes) != Ok(requests as u64) {
+    pub fn decode(bytes: &[u8], request_count: usize) -> Option<Self> {
+        if postcard::from_bytes(bytes) != Ok(request_count as u64) {
             return None;
         }
-        let (executions, rest) = postcard::take_from_bytes(bytes).ok()?;
-        if rest.len() > MAX_RECEIPT_BYTES {
+        let (executions, encoded_receipt) = postcard::take_from_bytes(bytes).ok()?;
+        if encoded_receipt.len() > MAX_RECEIPT_BYTES {
             return None;
         }
-        Some(Self { executions, receipt: postcard::from_bytes(rest).ok()? })
+        Some(Self { executions, receipt: postcard::from_bytes(encoded_receipt).ok()? })
     }
 
-    /// The digest that the receipt must be for. `requests` are the [hashes](super::SignedBatch::hashes) of the batch.
+    /// The digest that the receipt must be for. `request_hashes` are the batch's [hashes](super::SignedBatch::hashes).
     #[must_use]
-    pub fn digest(&self, requests: &[Hash256]) -> Hash256 {
+    pub fn digest(&self, request_hashes: &[Hash256]) -> Hash256 {
         let mut hashes = Vec::new();
-        for (request, execution) in requests.iter().zip(&self.executions) {
+        for (request, execution) in request_hashes.iter().zip(&self.executions) {
             hashes.push(receipt::execution_hash(request, execution.index, &execution.result));
         }
         receipt::digest(&hashes)
     }
 
-    /// An upper bound on the size of an honest response to this many `requests`.
-    pub(crate) fn max_bytes(requests: usize) -> usize {
-        requests * MAX_VALUE_BYTES + 2 * PAGE_BYTES + MAX_RECEIPT_BYTES
+    /// An upper bound on the size of an honest response to `request_count` requests.
+    pub(crate) fn max_bytes(request_count: usize) -> usize {
+        request_count * MAX_VALUE_BYTES + 2 * PAGE_BYTES + MAX_RECEIPT_BYTES
     }
 }

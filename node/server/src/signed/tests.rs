@@ -16,15 +16,22 @@ use super::*;
 const CLUSTER: u64 = 9;
 const EXPIRES_S: u64 = 100;
 
+const NONCE: u128 = 7;
+
+/// The bytes from which `test_key` derives the keys.
+const AUTHORITY_KEY: u8 = 1;
+const CLIENT_KEY: u8 = 2;
+const UNCERTIFIED_KEY: u8 = 3;
+
 /// The client ID of the proposing node.
 const PROPOSER: ClientId = ClientId(1 << 61);
 
-fn key(byte: u8) -> SecretKey {
+fn test_key(byte: u8) -> SecretKey {
     SecretKey::from_bytes([byte; 32])
 }
 
 fn authenticator() -> Authenticator {
-    Authenticator::new(CLUSTER, key(1).public())
+    Authenticator::new(CLUSTER, test_key(AUTHORITY_KEY).public())
 }
 
 fn credential(operations: &[Permission], prefixes: &[&str]) -> Credential {
@@ -32,42 +39,42 @@ fn credential(operations: &[Permission], prefixes: &[&str]) -> Credential {
     let operations = operations.into();
     let capability =
         Capability { subject: "alice".into(), operations, prefixes, expires_s: EXPIRES_S, cluster: CLUSTER };
-    Credential::issue(key(2), capability, &key(1))
+    Credential::issue(test_key(CLIENT_KEY), capability, &test_key(AUTHORITY_KEY))
 }
 
-fn unrestricted() -> Credential {
+fn unrestricted_credential() -> Credential {
     credential(&Permission::ALL, &[""])
 }
 
 fn request(number: u64, payload: Payload) -> Request {
     Request {
         payload,
-        client: Request::client_of(&key(2).public(), 7),
+        client: Request::client_of(&test_key(CLIENT_KEY).public(), NONCE),
         list: None,
-        nonce: 7,
+        nonce: NONCE,
         number: RequestNumber(number),
     }
 }
 
 /// A command in the session that [`TestReplica::new`] opens.
-fn command(command: Bytes) -> Payload {
+fn session_command(command: Bytes) -> Payload {
     Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(1), command }
 }
 
-fn update(number: u64, update: Update) -> Request {
-    request(number, command(Operation::from(update).encode()))
+fn update_request(number: u64, update: Update) -> Request {
+    request(number, session_command(Operation::from(update).encode()))
 }
 
-fn entry(signer: &Credential, request: Request) -> Bytes {
+fn signed_entry(signer: &Credential, request: Request) -> Bytes {
     SignedBatch::new(signer, vec![request], None).entries().remove(0)
 }
 
-fn set(number: u64, value: &'static str) -> Bytes {
-    entry(&unrestricted(), update(number, Update::set("x", value)))
+fn set_entry(number: u64, value: &'static str) -> Bytes {
+    signed_entry(&unrestricted_credential(), update_request(number, Update::set("x", value)))
 }
 
-fn open() -> Bytes {
-    entry(&unrestricted(), request(1, Payload::OpenFor { owner: Owner::named("alice") }))
+fn open_session_entry() -> Bytes {
+    signed_entry(&unrestricted_credential(), request(1, Payload::OpenFor { owner: Owner::named("alice") }))
 }
 
 struct TestReplica {
@@ -80,7 +87,7 @@ impl TestReplica {
     fn new(signed_writes_only: bool) -> Self {
         let store = AuthenticatedStore::new(NodeId(1), authenticator(), signed_writes_only);
         let mut replica = Self { store, index: LogIndex::ZERO, time: WallTime(0) };
-        assert_eq!(replica.apply(&open()), Some(RequestResult::Opened(LogIndex(1))));
+        assert_eq!(replica.apply(&open_session_entry()), Some(RequestResult::Opened(LogIndex(1))));
         replica
     }
 
@@ -114,14 +121,14 @@ impl TestReplica {
 /// n1 writes and reads in a session, and repeats some request numbers. The states must not depend on who reads.
 #[test]
 fn only_the_gateway_copies_a_value_for_its_internal_session() {
-    let shared = client_of(NodeId(1), 7);
-    let internal = ClientId(shared.0 | 1 << 60);
+    let shared_client = client_of(NodeId(1), 7);
+    let internal_client = ClientId(shared_client.0 | 1 << 60);
     let open_for_owner = Payload::OpenFor { owner: Owner::named("alice") };
-    let write = command(Operation::from(Update::set("x", vec![7; 1_000])).encode());
-    let read = command(Operation::Read { key: "x".into() }.encode());
+    let write = session_command(Operation::from(Update::set("x", vec![7; 1_000])).encode());
+    let read = session_command(Operation::Read { key: "x".into() }.encode());
     let one_off = OneOff { nonce: 5, deadline: WallTime(1_000) }.payload(Operation::Read { key: "y".into() }.encode());
-    for (client, open, copies) in
-        [(internal, Payload::Open, 1), (internal, open_for_owner, 2), (shared, Payload::Open, 2)]
+    for (client, open, expected_copies) in
+        [(internal_client, Payload::Open, 1), (internal_client, open_for_owner, 2), (shared_client, Payload::Open, 2)]
     {
         let mut stores = [1, 2].map(|node| AuthenticatedStore::new(NodeId(node), authenticator(), false));
         let mut results = Vec::new();
@@ -142,7 +149,7 @@ fn only_the_gateway_copies_a_value_for_its_internal_session() {
             results = stores.iter_mut().map(|store| store.apply(entry).unwrap().result).collect();
             assert_eq!(stores[0].values.snapshot(), stores[1].values.snapshot());
         }
-        assert_eq!(results.iter().take_while(|result| result.len() > 1_000).count(), copies);
+        assert_eq!(results.iter().take_while(|result| result.len() > 1_000).count(), expected_copies);
     }
 }
 
@@ -159,8 +166,8 @@ fn decoded_read_shares_the_response_buffer() {
 #[test]
 fn each_entry_of_a_batch_verifies_alone() {
     for size in [1, 2, 3, 5, 6, MAX_RECEIPT_REQUESTS as u64] {
-        let requests = (0..size).map(|number| update(number, Update::delete("x"))).collect();
-        let batch = SignedBatch::new(&unrestricted(), requests, None);
+        let requests = (0..size).map(|number| update_request(number, Update::delete("x"))).collect();
+        let batch = SignedBatch::new(&unrestricted_credential(), requests, None);
         let hash = |entry: &Bytes| authenticator().verify_entry(entry).unwrap().hash;
         assert_eq!(Vec::from_iter(batch.entries().iter().map(hash)), batch.hashes());
     }
@@ -171,8 +178,8 @@ fn each_entry_of_a_batch_verifies_alone() {
 #[test]
 fn altered_entry_changes_no_key_and_gets_no_receipt() {
     let mut replica = TestReplica::new(false);
-    let requests = vec![update(2, Update::set("x", "1")), update(3, Update::set("x", "2"))];
-    let entries = SignedBatch::new(&unrestricted(), requests, None).entries();
+    let requests = vec![update_request(2, Update::set("x", "1")), update_request(3, Update::set("x", "2"))];
+    let entries = SignedBatch::new(&unrestricted_credential(), requests, None).entries();
     replica.apply(&entries[0]);
     let initial_store = replica.store.values.machine().clone();
     for position in 0..entries[1].len() {
@@ -192,13 +199,13 @@ fn altered_entry_changes_no_key_and_gets_no_receipt() {
 #[test]
 fn uncertified_keys_cannot_write() {
     let mut replica = TestReplica::new(false);
-    let capability = unrestricted().capability;
+    let capability = unrestricted_credential().capability;
     for forged in [
-        Credential { key: key(3), ..unrestricted() },
-        Credential::issue(key(2), capability.clone(), &key(3)),
-        Credential::issue(key(2), Capability { cluster: 8, ..capability }, &key(1)),
+        Credential { key: test_key(UNCERTIFIED_KEY), ..unrestricted_credential() },
+        Credential::issue(test_key(CLIENT_KEY), capability.clone(), &test_key(UNCERTIFIED_KEY)),
+        Credential::issue(test_key(CLIENT_KEY), Capability { cluster: 8, ..capability }, &test_key(AUTHORITY_KEY)),
     ] {
-        assert_eq!(replica.apply(&entry(&forged, update(2, Update::set("x", "1")))), None);
+        assert_eq!(replica.apply(&signed_entry(&forged, update_request(2, Update::set("x", "1")))), None);
     }
     assert_eq!(replica.value_of_x(), None);
 }
@@ -206,12 +213,13 @@ fn uncertified_keys_cannot_write() {
 #[test]
 fn replayed_write_takes_effect_once() {
     let mut replica = TestReplica::new(false);
-    let first = replica.apply(&set(2, "old"));
-    replica.apply(&set(3, "new"));
-    assert_eq!(replica.apply(&set(2, "old")), first);
-    replica.apply(&entry(&unrestricted(), request(4, Payload::Close)));
-    replica.apply(&open());
-    assert_eq!(replica.apply(&set(2, "old")), Some(RequestResult::Rejected(Rejection::NoSession)));
+    let first = replica.apply(&set_entry(2, "old"));
+    replica.apply(&set_entry(3, "new"));
+    assert_eq!(replica.apply(&set_entry(2, "old")), first);
+
+    replica.apply(&signed_entry(&unrestricted_credential(), request(4, Payload::Close)));
+    replica.apply(&open_session_entry());
+    assert_eq!(replica.apply(&set_entry(2, "old")), Some(RequestResult::Rejected(Rejection::NoSession)));
     assert_eq!(replica.value_of_x(), Some("new"));
 }
 
@@ -219,9 +227,9 @@ fn replayed_write_takes_effect_once() {
 fn unsigned_entry_cannot_use_signed_session() {
     let mut replica = TestReplica::new(false);
     let victim = request(1, Payload::Close).client;
-    replica.apply_as(victim, &update(2, Update::set("x", "forged")).payload.encode());
+    replica.apply_as(victim, &update_request(2, Update::set("x", "forged")).payload.encode());
     replica.apply_as(victim, &Payload::Close.encode());
-    replica.apply(&set(2, "1"));
+    replica.apply(&set_entry(2, "1"));
     assert_eq!(replica.value_of_x(), Some("1"));
 }
 
@@ -241,22 +249,28 @@ fn replicas_enforce_permissions_limits_and_expiry() {
     let mut replica = TestReplica::new(false);
     let writer = credential(&[Permission::Set], &["x", "\0"]);
     for (request, rejection) in [
-        (update(2, Update::set("y", "1")), Rejection::Forbidden(Permission::Set)),
-        (update(2, Update::delete("x")), Rejection::Forbidden(Permission::Delete)),
-        (request(2, command(Operation::Read { key: "x".into() }.encode())), Rejection::Forbidden(Permission::Get)),
-        (update(2, Update::set("\0x", "1")), Rejection::InvalidKey),
-        (update(2, Update::set("x", vec![0; crate::api::MAX_VALUE_BYTES + 1])), Rejection::ValueTooLarge),
+        (update_request(2, Update::set("y", "1")), Rejection::Forbidden(Permission::Set)),
+        (update_request(2, Update::delete("x")), Rejection::Forbidden(Permission::Delete)),
+        (
+            request(2, session_command(Operation::Read { key: "x".into() }.encode())),
+            Rejection::Forbidden(Permission::Get),
+        ),
+        (update_request(2, Update::set("\0x", "1")), Rejection::InvalidKey),
+        (update_request(2, Update::set("x", vec![0; crate::api::MAX_VALUE_BYTES + 1])), Rejection::ValueTooLarge),
         (request(2, Payload::OpenFor { owner: Owner::named("bob") }), Rejection::Malformed),
         (
-            Request { client: Request::client_of(&key(3).public(), 7), ..request(2, Payload::Close) },
+            Request {
+                client: Request::client_of(&test_key(UNCERTIFIED_KEY).public(), NONCE),
+                ..request(2, Payload::Close)
+            },
             Rejection::Malformed,
         ),
         (request(2, Payload::RaiseFormat { level: 9 }), Rejection::Malformed),
     ] {
-        assert_eq!(replica.apply(&entry(&writer, request)), Some(RequestResult::Rejected(rejection)));
+        assert_eq!(replica.apply(&signed_entry(&writer, request)), Some(RequestResult::Rejected(rejection)));
     }
     replica.time = WallTime(EXPIRES_S * 1_000_000);
-    assert_eq!(replica.apply(&set(2, "1")), Some(RequestResult::Rejected(Rejection::Expired)));
+    assert_eq!(replica.apply(&set_entry(2, "1")), Some(RequestResult::Rejected(Rejection::Expired)));
     assert_eq!(replica.value_of_x(), None);
 }
 
@@ -264,18 +278,20 @@ fn replicas_enforce_permissions_limits_and_expiry() {
 fn results_hide_what_client_may_not_read() {
     let mut replica = TestReplica::new(false);
     for (number, key) in (2..).zip(["a", "b", "x"]) {
-        replica.apply(&entry(&unrestricted(), update(number, Update::set(key, "secret"))));
+        replica.apply(&signed_entry(&unrestricted_credential(), update_request(number, Update::set(key, "secret"))));
     }
     let writer = credential(&[Permission::Set], &[""]);
-    let replaced = replica.apply(&entry(&writer, update(5, Update::set("x", "1"))));
+    let replaced = replica.apply(&signed_entry(&writer, update_request(5, Update::set("x", "1"))));
     assert!(matches!(replaced, Some(RequestResult::Written { previous: None, .. })));
-    let unmet = replica.apply(&entry(&writer, update(6, Update::set("x", "1").when(Condition::absent()))));
+    let unmet =
+        replica.apply(&signed_entry(&writer, update_request(6, Update::set("x", "1").when(Condition::absent()))));
     assert!(matches!(unmet, Some(RequestResult::Written { written: WriteResult::Unmet { current: Some(0) }, .. })));
 
     let reader = credential(&[Permission::Get], &["x", "a"]);
     for (after, key, more) in [(None, "a", true), (Some("a".into()), "x", false)] {
         let list = Some(ListRequest { prefix: String::new(), after, limit: 10 });
-        let result = replica.apply(&entry(&reader, Request { list, ..request(7, command(Bytes::new())) }));
+        let result =
+            replica.apply(&signed_entry(&reader, Request { list, ..request(7, session_command(Bytes::new())) }));
         let Some(RequestResult::Page { page, .. }) = result else { panic!("{result:?}") };
         assert_eq!((page.items.len(), &*page.items[0].0, page.more), (1, key, more));
     }
@@ -285,17 +301,18 @@ fn results_hide_what_client_may_not_read() {
 fn replica_cannot_replay_or_forge_one_off_write() {
     let deadline = WallTime(9);
     let payload = |nonce| OneOff { nonce, deadline }.payload(Operation::from(Update::set("x", "old")).encode());
-    let write = |nonce| entry(&unrestricted(), request(5, payload(nonce)));
+    let write = |nonce| signed_entry(&unrestricted_credential(), request(5, payload(nonce)));
     let mut replica = TestReplica::new(true);
     assert_eq!(replica.apply(&payload(1).encode()), None);
     assert_eq!(replica.value_of_x(), None);
 
     let first = replica.apply(&write(1));
     assert_eq!(replica.value_of_x(), Some("old"));
-    replica.apply(&set(2, "new"));
-    replica.apply(&entry(&unrestricted(), request(3, Payload::Close)));
+    replica.apply(&set_entry(2, "new"));
+    replica.apply(&signed_entry(&unrestricted_credential(), request(3, Payload::Close)));
     assert_eq!(replica.apply(&write(1)), first);
     assert_eq!(replica.apply(&write(2)), Some(RequestResult::Rejected(Rejection::Declined)));
+
     replica.time = deadline;
     assert_eq!(replica.apply(&write(1)), Some(RequestResult::Rejected(Rejection::OneOffExpired)));
     assert_eq!(replica.value_of_x(), Some("new"));

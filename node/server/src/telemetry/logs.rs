@@ -17,17 +17,22 @@ const LEVEL_VARIABLE: &str = "QUORUMSCOPE_LOG";
 /// Initializes logging to standard error. `QUORUMSCOPE_LOG` sets the log level: `off`, `error`, `warn`, `info` (the
 /// default), `debug` or `trace`. Subsequent calls have no effect.
 pub fn init_logs() {
-    let requested = std::env::var(LEVEL_VARIABLE).ok().filter(|level| !level.is_empty()).map(|level| level.parse());
-    let level = if let Some(Ok(level)) = requested { level } else { LevelFilter::INFO };
-    let is_first = tracing::subscriber::set_global_default(json_lines(level, std::io::stderr)).is_ok();
-    if is_first && matches!(requested, Some(Err(_))) {
+    let level_name = std::env::var(LEVEL_VARIABLE).unwrap_or_default();
+    let parsed_level = if level_name.is_empty() { Some(LevelFilter::INFO) } else { level_name.parse().ok() };
+    let level = parsed_level.unwrap_or(LevelFilter::INFO);
+
+    let is_first_call = tracing::subscriber::set_global_default(json_lines_subscriber(level, std::io::stderr)).is_ok();
+    if is_first_call && parsed_level.is_none() {
         tracing::warn!("{LEVEL_VARIABLE} must be off, error, warn, info, debug or trace; using info");
     }
 }
 
 /// Returns a subscriber that writes events up to `level` as JSON lines. Write errors are ignored, so a closed standard
 /// error does not stop the node.
-fn json_lines(level: LevelFilter, writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static) -> impl Subscriber {
+fn json_lines_subscriber(
+    level: LevelFilter,
+    writer: impl for<'a> MakeWriter<'a> + Send + Sync + 'static,
+) -> impl Subscriber {
     let builder = tracing_subscriber::fmt().log_internal_errors(false);
     builder.with_max_level(level).with_writer(writer).event_format(JsonLine).finish()
 }
@@ -49,8 +54,8 @@ impl FormatEvent<Registry, DefaultFields> for JsonLine {
 
 /// Returns a subscriber that writes to `file`.
 #[cfg(test)]
-pub(crate) fn to_file(level: LevelFilter, file: &tempfile::NamedTempFile) -> impl Subscriber + use<> {
-    json_lines(level, file.reopen().unwrap())
+pub(crate) fn file_subscriber(level: LevelFilter, file: &tempfile::NamedTempFile) -> impl Subscriber + use<> {
+    json_lines_subscriber(level, file.reopen().unwrap())
 }
 
 #[cfg(test)]
@@ -63,7 +68,7 @@ mod tests {
     #[test]
     fn event_is_logged_as_one_json_line() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        tracing::subscriber::with_default(to_file(LevelFilter::INFO, &file), || {
+        tracing::subscriber::with_default(file_subscriber(LevelFilter::INFO, &file), || {
             tracing::debug!("below the level");
             tracing::warn!(target: "here", term = 3, peer = %"n\"2", "two\nlines");
         });
@@ -71,7 +76,7 @@ mod tests {
         let line: Value = serde_json::from_str(&written).unwrap();
         let time = line["time"].as_str().unwrap();
         assert_eq!(time.replace(|c: char| c.is_ascii_digit(), "0"), "0000-00-00T00:00:00.000000Z");
-        let rest = r#""level":"warn","target":"here","message":"two\nlines","term":3,"peer":"n\"2""#;
-        assert_eq!(written, format!("{{\"time\":\"{time}\",{rest}}}\n"));
+        let fields_after_time = r#""level":"warn","target":"here","message":"two\nlines","term":3,"peer":"n\"2""#;
+        assert_eq!(written, format!("{{\"time\":\"{time}\",{fields_after_time}}}\n"));
     }
 }

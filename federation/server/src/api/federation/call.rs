@@ -120,7 +120,7 @@ impl FederationService {
             }
             found => found,
         }?;
-        auth::permit(capability, if read { Operation::Get } else { Operation::Set }, &name)?;
+        auth::check_permission(capability, if read { Operation::Get } else { Operation::Set }, &name)?;
 
         // Sessions are scoped to one subject and one agent, so a client cannot obtain another client's response.
         let (client, number, seen, borrowed) = match call.session {

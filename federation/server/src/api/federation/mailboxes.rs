@@ -138,7 +138,7 @@ impl FederationService {
 }
 
 fn permitted(capability: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
-    auth::permit(capability, operation, name)?;
+    auth::check_permission(capability, operation, name)?;
     let wrong = || Problem::malformed("a name must be 1 to 64 letters, digits, - or _");
     is_name(name).then(|| name.into()).ok_or_else(wrong)
 }

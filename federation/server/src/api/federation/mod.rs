@@ -109,7 +109,7 @@ impl Service for FederationService {
         self.health().await
     }
 
-    async fn measure(&self) -> Result<Vec<Metric>, Problem> {
+    async fn collect_metrics(&self) -> Result<Vec<Metric>, Problem> {
         self.metrics().await
     }
 

@@ -78,7 +78,7 @@ impl ShardService {
             match progress {
                 ChangeProgress::Committed { index, members, pending } if pending.is_empty() || is_late => {
                     return Ok(body::json(&MembersResponse {
-                        members: MemberLists::of(&members),
+                        members: MemberLists::from_membership(&members),
                         index: Some(index.0),
                         epoch: None,
                         pending: Some(pending.iter().map(GroupId::to_string).collect()),

@@ -63,7 +63,7 @@ impl Backend for ShardService {
         Ok(self.node.list(scope, list, deadline).await?)
     }
 
-    async fn begin(&self, scope: Scope, after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
+    async fn begin_watch(&self, scope: Scope, after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
         let Some(after) = after else { return Ok(self.node.cursor(scope, self.deadline()).await?) };
         let hold = self.node.check_cursor(scope, &after).await.ok_or_else(Problem::stopped)??;
         Ok((after, hold))
@@ -91,7 +91,7 @@ impl ShardService {
     pub(super) async fn open_session(&self, capability: &Capability, head: &Parts) -> Result<Response, Problem> {
         let random = quorumscope_node::os::entropy::random_seed()
             .map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
-        let opened = if one_off::lifetime_of(head)?.is_some() {
+        let opened = if one_off::lifetime_parameter(head)?.is_some() {
             self.open_without_waiting()
         } else if let ShardResponse::Opened(opened) = self.commit(Command::Open).await? {
             opened
@@ -129,7 +129,7 @@ impl ShardService {
         head: &Parts,
     ) -> Result<Option<(Session, RequestNumber)>, Problem> {
         // A group caches only the last response, so each request implicitly acknowledges all earlier ones.
-        let Some(request) = kv::request_of(head)? else { return Ok(None) };
+        let Some(request) = kv::parse_session_headers(head)? else { return Ok(None) };
         Ok(Some((self.session(capability, SessionName(request.session)).await?, request.number)))
     }
 

@@ -131,7 +131,7 @@ impl Service for ShardService {
         self.status().await
     }
 
-    async fn measure(&self) -> Result<Vec<Metric>, Problem> {
+    async fn collect_metrics(&self) -> Result<Vec<Metric>, Problem> {
         self.metrics().await
     }
 }

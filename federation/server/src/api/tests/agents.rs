@@ -7,8 +7,8 @@ use quorumscope_server::api::client::Client;
 use serde_json::json;
 
 use super::common::fixture::{Nodes, federated};
-use super::common::retries::{CLIENT_TIMEOUT, behind_hung_nodes};
-use super::common::until;
+use super::common::retries::{CLIENT_TIMEOUT, config_with_hung_nodes};
+use super::common::poll_until;
 
 /// Sends itself a message for each one that it receives.
 const PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))
@@ -20,7 +20,7 @@ const PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i
 async fn agent_messages_pause_while_disk_is_full() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     let insist = async |line, body: &str| {
-        until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
+        poll_until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
     };
     let program = insist("POST /federation/programs", PROGRAM).await.json["program"].clone();
     insist("POST /federation/agents", &json!({ "name": "echo", "program": program }).to_string()).await;
@@ -31,16 +31,16 @@ async fn agent_messages_pause_while_disk_is_full() {
         metrics.lines().find(is_of_data).unwrap().rsplit(' ').next().unwrap().parse::<u64>().unwrap()
     };
     let first = commit().await;
-    until(async || (commit().await > first + 20).then_some(())).await;
+    poll_until(async || (commit().await > first + 20).then_some(())).await;
     insist("PUT /faults", r#"{"disk_full":true}"#).await;
     let rests = async || {
         let before = commit().await;
         tokio::time::sleep(Duration::from_millis(700)).await;
         Some(commit().await).filter(|after| *after == before)
     };
-    let last = until(rests).await;
+    let last = poll_until(rests).await;
     insist("PUT /faults", "{}").await;
-    until(async || (commit().await > last + 20).then_some(())).await;
+    poll_until(async || (commit().await > last + 20).then_some(())).await;
 }
 
 /// Writing calls, program uploads and new agents are rejected; reading calls and agent deletion still work.
@@ -49,20 +49,20 @@ async fn full_federation_allows_only_reads_and_deletes() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     let spawn = "POST /federation/agents";
     let call = "POST /federation/agents/visits/call";
-    nodes.gets(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;
-    nodes.gets(call, r#"{"number":1}"#, (200, "")).await;
-    nodes.set_full(0, true).await;
-    nodes.gets(call, r#"{"number":1}"#, (503, "disk-full")).await;
-    nodes.gets(spawn, r#"{"name":"more","program":"counter"}"#, (503, "disk-full")).await;
-    nodes.gets("POST /federation/programs", PROGRAM, (503, "disk-full")).await;
-    nodes.gets(call, r#"{"read":true}"#, (200, "")).await;
-    nodes.gets("DELETE /federation/agents/visits", "", (200, "")).await;
+    nodes.retry_until_response(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;
+    nodes.retry_until_response(call, r#"{"number":1}"#, (200, "")).await;
+    nodes.set_disk_full(0, true).await;
+    nodes.retry_until_response(call, r#"{"number":1}"#, (503, "disk-full")).await;
+    nodes.retry_until_response(spawn, r#"{"name":"more","program":"counter"}"#, (503, "disk-full")).await;
+    nodes.retry_until_response("POST /federation/programs", PROGRAM, (503, "disk-full")).await;
+    nodes.retry_until_response(call, r#"{"read":true}"#, (200, "")).await;
+    nodes.retry_until_response("DELETE /federation/agents/visits", "", (200, "")).await;
 }
 
 #[tokio::test]
 async fn federation_requests_pass_hung_nodes() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
-    let client = Client::new(&behind_hung_nodes(&nodes).await, CLIENT_TIMEOUT).unwrap();
+    let client = Client::new(&config_with_hung_nodes(&nodes).await, CLIENT_TIMEOUT).unwrap();
     let spawn = r#"{"name":"visits","program":"counter"}"#;
     client.clone().request(Method::POST, "/federation/agents", spawn).await.unwrap();
     let agent = client.clone().request(Method::GET, "/federation/agents/visits", "").await.unwrap();

@@ -9,15 +9,15 @@ use quorumscope_node::setup::keys::ClusterPlan;
 use quorumscope_server::{NEWEST_FORMAT, OLDEST_FORMAT};
 use tokio::time::Instant;
 
-use super::common::{TIMEOUT, generate, init_as, until};
+use super::common::{TIMEOUT, generate_single_node, init_with_format, poll_until};
 use crate::GroupDaemon;
 use crate::shards::{self, Scope};
 
 /// A sharded node upgrades its format on request, and a watch sees a key expire after its range has moved.
 #[tokio::test]
 async fn upgraded_shard_reports_expiry_after_move() {
-    let (config, _dir) = generate(ClusterPlan { shards: Some(2), ..ClusterPlan::default() });
-    init_as(&config, OLDEST_FORMAT);
+    let (config, _dir) = generate_single_node(ClusterPlan { shards: Some(2), ..ClusterPlan::default() });
+    init_with_format(&config, OLDEST_FORMAT);
     let launched = shards::start(&config, 2, None).await.unwrap();
     let node = &launched.handle;
     let deadline = Instant::now() + TIMEOUT;
@@ -37,7 +37,7 @@ async fn upgraded_shard_reports_expiry_after_move() {
         .await
         .unwrap();
     let is_moved = |(group, _): &(GroupId, _)| *group == GroupId::Shard(1);
-    let (_, item) = until(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
+    let (_, item) = poll_until(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
     node.barrier(Scope::Sharded, deadline).await.unwrap();
     let (page, _) =
         node.list(Scope::Sharded, ListRequest { prefix: "a".into(), after: None, limit: 9 }, deadline).await.unwrap();
@@ -55,13 +55,13 @@ async fn upgraded_shard_reports_expiry_after_move() {
     let is_raised = |groups: &Vec<shards::GroupStatus>| {
         groups.iter().all(|group| group.reading.disk.usage().format == NEWEST_FORMAT)
     };
-    until(async || node.status().await.ok().filter(is_raised)).await;
+    poll_until(async || node.status().await.ok().filter(is_raised)).await;
 }
 
 /// The barrier is polled only once, so a group that it would query after another one never sees a read.
 #[tokio::test]
 async fn barrier_queries_all_shards_at_once() {
-    let (config, _dir) = generate(ClusterPlan { shards: Some(4), ..ClusterPlan::default() });
+    let (config, _dir) = generate_single_node(ClusterPlan { shards: Some(4), ..ClusterPlan::default() });
     GroupDaemon::init(&config).unwrap();
     let launched = shards::start(&config, 4, None).await.unwrap();
     let node = &launched.handle;
@@ -70,7 +70,7 @@ async fn barrier_queries_all_shards_at_once() {
     let mut barrier = std::pin::pin!(node.barrier(Scope::Sharded, deadline));
     assert!(futures_util::FutureExt::now_or_never(barrier.as_mut()).is_none());
     let has_read = |group: &&shards::GroupStatus| group.reading.now.counters.reads == 2;
-    until(async || (node.status().await.unwrap().iter().filter(has_read).count() == 4).then_some(())).await;
+    poll_until(async || (node.status().await.unwrap().iter().filter(has_read).count() == 4).then_some(())).await;
 
     let passed = Instant::now() - Duration::from_secs(1);
     assert_eq!(node.barrier(Scope::Sharded, passed).await, Err(shards::RequestError::ReadTimedOut));

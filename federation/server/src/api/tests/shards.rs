@@ -7,16 +7,16 @@ use quorumscope_server::api::MAX_VALUE_BYTES;
 use quorumscope_server::api::client::Condition;
 
 use super::common::fixture::{Nodes, sharded};
-use super::common::reader::Reader;
-use super::common::values::keys;
-use super::common::{bearer, send, until};
+use super::common::reader::EventStreamReader;
+use super::common::values::listed_keys;
+use super::common::{bearer, send, poll_until};
 
 /// The writes exceed the shard's history while the watcher is not reading, as they do within one turn of a busy node.
 #[tokio::test]
 async fn watcher_survives_burst_larger_than_history() {
     const WRITES: usize = HISTORY_BYTES / MAX_VALUE_BYTES;
     let nodes = Nodes::start(ClusterPlan { shards: Some(8), ..sharded(1) }, |_| {}).await;
-    let open = async |target| Reader::open(nodes.url(0), target, &nodes.admin, None).await.unwrap();
+    let open = async |target| EventStreamReader::open(nodes.url(0), target, &nodes.admin, None).await.unwrap();
     let mut quiet = open("/watch?prefix=quiet").await;
     let mut busy = open("/watch?prefix=busy").await;
     let value = "v".repeat(MAX_VALUE_BYTES);
@@ -24,9 +24,9 @@ async fn watcher_survives_burst_larger_than_history() {
     assert!(writes.iter().all(|response| response.status == 200));
     assert_eq!(nodes.request(0, "PUT /kv/quiet", "1").await.status, 200);
     for _ in 0..WRITES {
-        assert_eq!(busy.event().await.1["key"], "busy");
+        assert_eq!(busy.next_event().await.1["key"], "busy");
     }
-    assert_eq!(quiet.event().await.1["key"], "quiet");
+    assert_eq!(quiet.next_event().await.1["key"], "quiet");
 }
 
 #[tokio::test]
@@ -46,17 +46,17 @@ async fn shards_keep_old_format_until_upgraded() {
     let format = async |nodes: &Nodes| nodes.request(0, "GET /raft/status", "").await.json["format"].clone();
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
     (nodes.running[0], nodes.configs[0].node.max_format) = (None, None);
-    nodes.resume(0).await;
-    nodes.ready(0).await;
+    nodes.start_node(0).await;
+    nodes.wait_until_ready(0).await;
 
     let mut client = nodes.client();
     client.set("a", "1", None).await.unwrap();
     client.close().await;
-    assert_eq!(keys(&nodes.request(0, "GET /kv", "").await), ["a"]);
+    assert_eq!(listed_keys(&nodes.request(0, "GET /kv", "").await), ["a"]);
     assert_eq!(format(&nodes).await, 16);
 
     assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.status, 200);
-    until(async || (format(&nodes).await == 17).then_some(())).await;
+    poll_until(async || (format(&nodes).await == 17).then_some(())).await;
     let mut watch = client.watch("", None).await.unwrap();
     client.set_if("b", "2", None, Condition::Absent).await.unwrap();
     assert_eq!(watch.next().await.unwrap().key, "b");
@@ -65,6 +65,6 @@ async fn shards_keep_old_format_until_upgraded() {
 #[tokio::test]
 async fn full_sharded_node_rejects_range_move() {
     let nodes = Nodes::start(ClusterPlan { shards: Some(2), ..sharded(1) }, |_| {}).await;
-    nodes.set_full(0, true).await;
-    nodes.gets("POST /shards/move", r#"{"slot":0,"to":"g2"}"#, (503, "disk-full")).await;
+    nodes.set_disk_full(0, true).await;
+    nodes.retry_until_response("POST /shards/move", r#"{"slot":0,"to":"g2"}"#, (503, "disk-full")).await;
 }

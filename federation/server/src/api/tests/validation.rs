@@ -1,20 +1,20 @@
 //! Tests that sharded nodes and federation nodes reject undeclared input.
 
 use super::common::fixture::{Nodes, federated, sharded};
-use super::common::validation::{documents, lists_served_paths, rejects_unsupported_input};
+use super::common::validation::{assert_document_matches_routes, assert_served_paths_match_routes, rejects_unsupported_input};
 use crate::api::federation::FederationService;
 use crate::api::shards::ShardService;
 
 #[test]
 fn openapi_specs_match_route_tables() {
-    documents::<ShardService>();
-    documents::<FederationService>();
+    assert_document_matches_routes::<ShardService>();
+    assert_document_matches_routes::<FederationService>();
 }
 
 #[test]
 fn served_paths_match_route_tables() {
-    lists_served_paths::<ShardService>();
-    lists_served_paths::<FederationService>();
+    assert_served_paths_match_routes::<ShardService>();
+    assert_served_paths_match_routes::<FederationService>();
 }
 
 #[tokio::test]
@@ -40,7 +40,7 @@ async fn invalid_option_combinations_are_rejected() {
 #[tokio::test]
 async fn names_in_paths_are_literal() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
-    nodes.gets("POST /federation/agents", r#"{"name":"call","program":"counter"}"#, (200, "")).await;
+    nodes.retry_until_response("POST /federation/agents", r#"{"name":"call","program":"counter"}"#, (200, "")).await;
     let cases = [
         ("GET /federation/agents/call", (200, "")),
         ("POST /federation/agents/call", (405, "no-method")),

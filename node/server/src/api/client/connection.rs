@@ -26,9 +26,9 @@ pub struct Connection {
 
 impl Connection {
     /// Connects to the base URL `base`. An `https` URL requires `tls`. On error, no request has been sent.
-    pub async fn open(base: &str, tls: Option<&TlsConnector>) -> io::Result<Self> {
+    pub async fn open(base_url: &str, tls: Option<&TlsConnector>) -> io::Result<Self> {
         let invalid = |problem: &str| io::Error::new(io::ErrorKind::InvalidInput, problem);
-        let url: Uri = base.parse().map_err(|_| invalid("this is not a URL"))?;
+        let url: Uri = base_url.parse().map_err(|_| invalid("this is not a URL"))?;
         let (tls, default_port) = match url.scheme_str() {
             Some("http") => (None, 80),
             Some("https") => {
@@ -37,15 +37,17 @@ impl Connection {
             }
             _ => return Err(invalid("the URL must start with http:// or https://")),
         };
+
         let authority = url.authority().ok_or_else(|| invalid("this URL has no host"))?;
-        let name = authority.host().trim_matches(['[', ']']);
-        let stream = TcpStream::connect((name, authority.port_u16().unwrap_or(default_port))).await?;
+        let host_name = authority.host().trim_matches(['[', ']']);
+        let stream = TcpStream::connect((host_name, authority.port_u16().unwrap_or(default_port))).await?;
         stream.set_nodelay(true)?;
+
         let sender = match tls {
             None => handshake(stream).await?,
             Some(tls) => {
-                let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-                handshake(tls.connect(name, stream).await?).await?
+                let host_name = ServerName::try_from(host_name.to_owned()).map_err(io::Error::other)?;
+                handshake(tls.connect(host_name, stream).await?).await?
             }
         };
         Ok(Self { sender, host: authority.to_string(), prefix: url.path().trim_end_matches('/').to_owned() })
@@ -59,13 +61,13 @@ impl Connection {
     /// Sends a request and reads a response body of at most `limit` bytes. On error, the server may still have
     /// processed the request.
     pub async fn send(&mut self, request: Builder, body: Bytes, limit: usize) -> io::Result<Response<Bytes>> {
-        let (head, body) = self.begin(request, body).await?.into_parts();
+        let (head, body) = self.send_streaming(request, body).await?.into_parts();
         let body = Limited::new(body, limit).collect().await.map_err(io::Error::other)?;
         Ok(Response::from_parts(head, body.to_bytes()))
     }
 
     /// Sends a request and returns once the response headers have arrived.
-    pub(super) async fn begin(&mut self, request: Builder, body: Bytes) -> io::Result<Response<Incoming>> {
+    pub(super) async fn send_streaming(&mut self, request: Builder, body: Bytes) -> io::Result<Response<Incoming>> {
         let target = format!("{}{}", self.prefix, request.uri_ref().map(Uri::to_string).unwrap_or_default());
         let request = request.uri(target).header(HOST, &self.host).body(Full::new(body)).map_err(io::Error::other)?;
         self.sender.ready().await.map_err(io::Error::other)?;

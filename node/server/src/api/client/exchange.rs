@@ -55,7 +55,7 @@ struct Exchange<'a> {
     /// The number of copies that were sent and not rejected.
     unresolved_copies: AtomicUsize,
     /// Held while a request that is not hedged is at a node.
-    turn: Mutex<()>,
+    send_lock: Mutex<()>,
 }
 
 enum AttemptOutcome {
@@ -95,7 +95,7 @@ impl Client {
             timeout,
             deadline,
             unresolved_copies: AtomicUsize::new(0),
-            turn: Mutex::new(()),
+            send_lock: Mutex::new(()),
         };
         let (url, result) = exchange.run().await?;
         self.target = url;
@@ -115,7 +115,7 @@ impl Exchange<'_> {
             let finished_attempt = tokio::select! {
                 biased;
                 finished_attempt = attempts.next() => finished_attempt,
-                () = self.timed_out() => None,
+                () = self.wait_for_timeout() => None,
             };
             let Some((url, outcome)) = finished_attempt else { break };
             match outcome {
@@ -135,16 +135,16 @@ impl Exchange<'_> {
         // An error response from a live node says more than a connection error from a dead one.
         let reason = node_error.or(transport_error).or(redirect);
         let reason = reason.unwrap_or_else(|| format!("{}: timed out", self.client.target));
-        Err(if self.is_in_doubt() { ClientError::Unknown(reason) } else { ClientError::Unavailable(reason) })
+        Err(if self.is_outcome_unknown() { ClientError::Unknown(reason) } else { ClientError::Unavailable(reason) })
     }
 
     /// Completes after the deadline, but lets the only copy of a request that is not hedged finish.
-    async fn timed_out(&self) {
+    async fn wait_for_timeout(&self) {
         sleep_until(self.deadline + GRACE_PERIOD).await;
-        drop(self.turn.lock().await);
+        drop(self.send_lock.lock().await);
     }
 
-    fn is_in_doubt(&self) -> bool {
+    fn is_outcome_unknown(&self) -> bool {
         !self.call.is_read() && self.unresolved_copies.load(Relaxed) > 0
     }
 
@@ -164,14 +164,14 @@ impl Exchange<'_> {
         }
 
         // After a final outcome, `run` returns without polling the attempts that wait here.
-        let _turn = self.turn.lock().await;
+        let _send_guard = self.send_lock.lock().await;
         if Instant::now() >= self.deadline {
             return AttemptOutcome::NoResponse("timed out".into());
         }
         let response = if self.call.kind == CallKind::Backup {
             tokio::select! {
                 response = with_timeout(BACKUP_TIMEOUT, self.send(&url, MAX_BACKUP_BYTES)) => response,
-                error = self.client.pool.until_hung(&url, ATTEMPT_TIMEOUT) => Err(error),
+                error = self.client.pool.wait_until_hung(&url, ATTEMPT_TIMEOUT) => Err(error),
             }
         } else {
             // This outlasts the deadline, so no second copy is sent while a hung node holds the first.
@@ -179,7 +179,7 @@ impl Exchange<'_> {
         };
         match self.classify(&url, response) {
             AttemptOutcome::Retry(Problem { detail, .. }) | AttemptOutcome::NoResponse(detail)
-                if self.call.kind == CallKind::Once && self.is_in_doubt() =>
+                if self.call.kind == CallKind::Once && self.is_outcome_unknown() =>
             {
                 AttemptOutcome::Final(Err(ClientError::Unknown(detail)))
             }
@@ -218,9 +218,9 @@ impl Exchange<'_> {
             Ok(response) => response,
             Err(error) => return AttemptOutcome::NoResponse(format!("{url}: {error}")),
         };
-        let problem = Problem::of(url, response.status(), response.body());
+        let problem = Problem::from_response(url, response.status(), response.body());
         // A session gives these results to all copies of a request.
-        let is_shared = matches!(problem.code.as_str(), "no-key" | "declined" | "fault");
+        let applies_to_all_copies = matches!(problem.code.as_str(), "no-key" | "declined" | "fault");
         let error = match response.status() {
             // The server's error message refers to a command, which would be misleading for a read.
             StatusCode::GATEWAY_TIMEOUT if self.call.is_read() => {
@@ -230,7 +230,7 @@ impl Exchange<'_> {
             StatusCode::GATEWAY_TIMEOUT if problem.code == "expired" => ClientError::Unknown(problem.detail),
             _ if Problem::is_transient(response.status()) => return AttemptOutcome::Retry(problem),
             StatusCode::PRECONDITION_FAILED => ClientError::ConditionFailed(problem.detail),
-            _ if self.is_in_doubt() && !is_shared => ClientError::Unknown(problem.detail),
+            _ if self.is_outcome_unknown() && !applies_to_all_copies => ClientError::Unknown(problem.detail),
             status => ClientError::Rejected { status: status.as_u16(), code: problem.code, detail: problem.detail },
         };
         AttemptOutcome::Final(Err(error))

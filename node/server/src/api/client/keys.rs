@@ -103,7 +103,7 @@ impl Client {
         ttl: Option<Duration>,
         condition: Condition,
     ) -> Result<WriteResponse, ClientError> {
-        self.change(key, Action::Set { value: value.into(), ttl: ttl.map(time_delta) }, condition).await
+        self.send_update(key, Action::Set { value: value.into(), ttl: ttl.map(to_time_delta) }, condition).await
     }
 
     /// Removes a key.
@@ -119,7 +119,7 @@ impl Client {
     /// # Errors
     /// Same as [`Self::set_if`].
     pub async fn delete_if(&mut self, key: &str, condition: Condition) -> Result<WriteResponse, ClientError> {
-        self.change(key, Action::Delete, condition).await
+        self.send_update(key, Action::Delete, condition).await
     }
 
     /// Resets the key's time to live to `ttl` without changing its value or revision. Returns `None` if the key does
@@ -133,7 +133,7 @@ impl Client {
         ttl: Duration,
         condition: Condition,
     ) -> Result<Option<WriteResponse>, ClientError> {
-        none_if_absent(self.change(key, Action::Renew { ttl: time_delta(ttl) }, condition).await)
+        none_if_absent(self.send_update(key, Action::Renew { ttl: to_time_delta(ttl) }, condition).await)
     }
 
     /// Returns the key's value as a string, or `None` if the key does not exist.
@@ -158,9 +158,10 @@ impl Client {
         {
             return verifier.entry(key).await;
         }
-        let target = format!("/kv/{}?consistency={}", encode(key)?, consistency_name(consistency));
+
+        let target = format!("/kv/{}?consistency={}", encode_key(key)?, consistency_name(consistency));
         let call = Call::new(CallKind::Read, Method::GET, &target);
-        let Some(body) = none_if_absent(self.call(&call).await)? else { return Ok(None) };
+        let Some(body) = none_if_absent(self.fetch_body(&call).await)? else { return Ok(None) };
         let item = Item { key: key.into(), ..parse(&body)? };
         item.into_entry().map(Some)
     }
@@ -188,18 +189,24 @@ impl Client {
         {
             return verifier.list(ListRequest { prefix: prefix.into(), after: after.map(str::to_owned), limit }).await;
         }
+
         let mut target =
-            format!("/kv?prefix={}&limit={limit}&consistency={}", encode(prefix)?, consistency_name(consistency));
+            format!("/kv?prefix={}&limit={limit}&consistency={}", encode_key(prefix)?, consistency_name(consistency));
         if let Some(after) = after {
-            target = format!("{target}&after={}", encode(after)?);
+            target = format!("{target}&after={}", encode_key(after)?);
         }
         let call = Call::new(CallKind::Read, Method::GET, &target);
-        let ListBody { items, more, cursor } = parse(&self.call(&call).await?)?;
+        let ListBody { items, more, cursor } = parse(&self.fetch_body(&call).await?)?;
         let entries = items.into_iter().map(Item::into_entry).collect::<Result<_, _>>()?;
         Ok(Page { entries, more, cursor })
     }
 
-    async fn change(&mut self, key: &str, action: Action, condition: Condition) -> Result<WriteResponse, ClientError> {
+    async fn send_update(
+        &mut self,
+        key: &str,
+        action: Action,
+        condition: Condition,
+    ) -> Result<WriteResponse, ClientError> {
         #[derive(Deserialize)]
         struct WriteBody {
             #[serde(alias = "revision")]
@@ -212,17 +219,18 @@ impl Client {
             previous_omitted: bool,
         }
         if let Some(verifier) = &self.verifier {
-            let update = Update { key: key.into(), action, condition: condition.for_store() };
+            let update = Update { key: key.into(), action, condition: condition.to_store_condition() };
             return verifier.update(update, self.prefers_one_off).await;
         }
+
         let (method, body, ttl) = match action {
             Action::Set { value, ttl } => (Method::PUT, value, ttl),
             Action::Delete => (Method::DELETE, Bytes::new(), None),
             Action::Renew { ttl } => (Method::PATCH, Bytes::new(), Some(ttl)),
         };
         let query = ttl.map(|ttl| format!("?ttl_ms={}", ttl.0 / 1_000)).unwrap_or_default();
-        let target = format!("/kv/{}{query}", encode(key)?);
-        let call = Call { body, condition: condition.header(), ..Call::new(CallKind::Write, method, &target) };
+        let target = format!("/kv/{}{query}", encode_key(key)?);
+        let call = Call { body, condition: condition.to_header(), ..Call::new(CallKind::Write, method, &target) };
         let response = self.write(call).await?;
 
         let revision = response.headers().get(ETAG).and_then(parse_revision);
@@ -232,7 +240,7 @@ impl Client {
 }
 
 impl Condition {
-    fn for_store(self) -> kv::Condition {
+    fn to_store_condition(self) -> kv::Condition {
         match self {
             Self::Always => kv::Condition::default(),
             Self::Absent => kv::Condition::absent(),
@@ -241,7 +249,7 @@ impl Condition {
         }
     }
 
-    fn header(self) -> Option<(HeaderName, String)> {
+    fn to_header(self) -> Option<(HeaderName, String)> {
         match self {
             Self::Always => None,
             Self::Absent => Some((IF_NONE_MATCH, "*".into())),
@@ -264,7 +272,7 @@ fn parse_revision(etag: &HeaderValue) -> Option<u64> {
     etag.to_str().ok()?.trim_matches('"').parse().ok()
 }
 
-fn time_delta(ttl: Duration) -> TimeDelta {
+fn to_time_delta(ttl: Duration) -> TimeDelta {
     TimeDelta(ttl.as_micros().try_into().unwrap_or(u64::MAX))
 }
 
@@ -291,7 +299,7 @@ fn consistency_name(consistency: ReadConsistency) -> &'static str {
 }
 
 /// Percent-encodes a key. Oversized keys are rejected on the client, because the URL might be too long to send.
-pub(super) fn encode(key: &str) -> Result<String, ClientError> {
+pub(super) fn encode_key(key: &str) -> Result<String, ClientError> {
     if key.len() > MAX_KEY_BYTES {
         let detail = format!("a key may have at most {MAX_KEY_BYTES} bytes");
         return Err(ClientError::Rejected { status: 413, code: "too-large".into(), detail });

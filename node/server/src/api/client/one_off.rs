@@ -16,15 +16,15 @@ const MAX_SKEW_MS: u64 = 30_000;
 /// The lifetime of a write that is retried for `timeout`, or `None` if the cluster allows no such lifetime.
 pub(super) fn lifetime_ms(timeout: Duration) -> Option<u64> {
     let lifetime_ms = u64::try_from(timeout.as_millis()).ok()?.saturating_add(MAX_SKEW_MS);
-    (lifetime_ms <= MAX_LIFETIME_MS).then_some(lifetime_ms)
+    if lifetime_ms <= MAX_LIFETIME_MS { Some(lifetime_ms) } else { None }
 }
 
 /// Whether a node's time agrees with the local clock.
-pub(super) fn is_current(time_ms: u64) -> bool {
+pub(super) fn agrees_with_local_clock(time_ms: u64) -> bool {
     time_ms.abs_diff(unix_now_us() / 1_000) <= MAX_SKEW_MS
 }
 
-/// A deadline by the local clock.
-pub(super) fn deadline(lifetime_ms: u64) -> WallTime {
+/// Returns the time that is `lifetime_ms` from now on the local clock.
+pub(super) fn deadline_after(lifetime_ms: u64) -> WallTime {
     WallTime(unix_now_us()) + TimeDelta::from_millis(lifetime_ms)
 }

@@ -57,24 +57,24 @@ impl ConnectionPool {
         Ok(response)
     }
 
-    /// Succeeds if the node sends any response within `limit`. The request passes through the node's event loop.
-    pub(super) async fn probe(&self, url: &str, limit: Duration) -> io::Result<()> {
-        with_timeout(limit, self.get(url, "/raft/status", MAX_RESPONSE_BYTES)).await.map(drop)
+    /// Succeeds if the node sends any response within `time_limit`. The request passes through the node's event loop.
+    pub(super) async fn probe(&self, url: &str, time_limit: Duration) -> io::Result<()> {
+        with_timeout(time_limit, self.get(url, "/raft/status", MAX_RESPONSE_BYTES)).await.map(drop)
     }
 
-    /// Whether the node reports that it is not ready, or fails to respond within `limit`.
-    pub(super) async fn is_unready(&self, url: &str, limit: Duration) -> bool {
-        match with_timeout(limit, self.get(url, "/ready", MAX_RESPONSE_BYTES)).await {
+    /// Whether the node reports that it is not ready, or fails to respond within `time_limit`.
+    pub(super) async fn is_unready(&self, url: &str, time_limit: Duration) -> bool {
+        match with_timeout(time_limit, self.get(url, "/ready", MAX_RESPONSE_BYTES)).await {
             Ok(response) => response.status() == StatusCode::SERVICE_UNAVAILABLE,
             Err(_) => true,
         }
     }
 
-    /// Probes the node periodically, until a probe takes longer than `limit`.
-    pub(super) async fn until_hung(&self, url: &str, limit: Duration) -> io::Error {
+    /// Probes the node periodically, until a probe takes longer than `time_limit`.
+    pub(super) async fn wait_until_hung(&self, url: &str, time_limit: Duration) -> io::Error {
         loop {
             sleep(LATE_AFTER).await;
-            if let Err(error) = self.probe(url, limit).await
+            if let Err(error) = self.probe(url, time_limit).await
                 && error.kind() == io::ErrorKind::TimedOut
             {
                 return error;
@@ -90,7 +90,10 @@ impl ConnectionPool {
     }
 }
 
-/// Fails with [`io::ErrorKind::TimedOut`] if `operation` takes longer than `limit`.
-pub(super) async fn with_timeout<T>(limit: Duration, operation: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    timeout(limit, operation).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+/// Fails with [`io::ErrorKind::TimedOut`] if `operation` takes longer than `time_limit`.
+pub(super) async fn with_timeout<T>(
+    time_limit: Duration,
+    operation: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    timeout(time_limit, operation).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }

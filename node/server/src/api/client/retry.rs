@@ -36,7 +36,7 @@ const MAX_ENDPOINTS: usize = 256;
 pub(super) struct Attempts<S, F: Future> {
     pub(super) schedule: Schedule,
     started_at: Instant,
-    start: S,
+    start_attempt: S,
     in_flight: FuturesUnordered<Join<Ready<String>, F>>,
 }
 
@@ -63,9 +63,9 @@ pub(super) fn late_after(timeout: Duration) -> Duration {
 }
 
 impl<S: FnMut(String) -> F, F: Future> Attempts<S, F> {
-    /// `start` makes one attempt at a base URL. Each attempt needs its own timeout.
-    pub(super) fn new(schedule: Schedule, start: S) -> Self {
-        Self { schedule, started_at: Instant::now(), start, in_flight: FuturesUnordered::new() }
+    /// `start_attempt` makes one attempt at a base URL. Each attempt needs its own timeout.
+    pub(super) fn new(schedule: Schedule, start_attempt: S) -> Self {
+        Self { schedule, started_at: Instant::now(), start_attempt, in_flight: FuturesUnordered::new() }
     }
 
     /// Returns the endpoint and the output of the next attempt that ends. Calling it again treats that attempt as
@@ -73,14 +73,14 @@ impl<S: FnMut(String) -> F, F: Future> Attempts<S, F> {
     pub(super) async fn next(&mut self) -> Option<(String, F::Output)> {
         loop {
             let now = self.started_at.elapsed();
-            while let Some(url) = self.schedule.start(now) {
-                self.in_flight.push(join(ready(url.clone()), (self.start)(url)));
+            while let Some(url) = self.schedule.start_due_attempt(now) {
+                self.in_flight.push(join(ready(url.clone()), (self.start_attempt)(url)));
             }
             let due_at = self.schedule.next_attempt(now).map(|(_, due_at)| due_at);
             tokio::select! {
                 biased;
                 Some((url, output)) = self.in_flight.next() => {
-                    self.schedule.on_ended(self.started_at.elapsed(), &url);
+                    self.schedule.on_attempt_ended(self.started_at.elapsed(), &url);
                     return Some((url, output));
                 }
                 () = sleep_until(self.started_at + due_at.unwrap_or_default()), if due_at.is_some() => {}
@@ -96,7 +96,7 @@ impl Schedule {
         let mut schedule = Self { endpoints: Vec::new(), timeout };
         schedule.redirect(first);
         for url in urls {
-            match schedule.find(url) {
+            match schedule.endpoint_mut(url) {
                 Some(endpoint) => endpoint.is_in_rotation = true,
                 None => schedule.endpoints.push(EndpointState { is_in_rotation: true, ..EndpointState::new(url) }),
             }
@@ -106,7 +106,7 @@ impl Schedule {
 
     /// Tries `url` next, unless an attempt there is in flight.
     pub(super) fn redirect(&mut self, url: &str) {
-        if let Some(endpoint) = self.find(url) {
+        if let Some(endpoint) = self.endpoint_mut(url) {
             endpoint.is_preferred = endpoint.in_flight_since.is_none();
         } else if self.endpoints.len() < MAX_ENDPOINTS {
             self.endpoints.push(EndpointState { is_preferred: true, ..EndpointState::new(url) });
@@ -115,7 +115,7 @@ impl Schedule {
 
     /// Stops retrying at `url`.
     pub(super) fn exclude(&mut self, url: &str) {
-        if let Some(endpoint) = self.find(url) {
+        if let Some(endpoint) = self.endpoint_mut(url) {
             endpoint.is_in_rotation = false;
         }
     }
@@ -128,7 +128,7 @@ impl Schedule {
     }
 
     /// Returns an endpoint to try at `now`, and marks it as in flight.
-    fn start(&mut self, now: Duration) -> Option<String> {
+    fn start_due_attempt(&mut self, now: Duration) -> Option<String> {
         let (position, due_at) = self.next_attempt(now)?;
         if due_at > now {
             return None;
@@ -141,28 +141,30 @@ impl Schedule {
 
     /// The position of the next endpoint and the time at which to try it, unless an attempt ends before then.
     fn next_attempt(&self, now: Duration) -> Option<(usize, Duration)> {
-        let is_waiting = self.endpoints.iter().any(|endpoint| endpoint.in_flight_since.is_some());
-        let earliest = if is_waiting { now.max(late_after(self.timeout)) } else { now };
+        let has_attempt_in_flight = self.endpoints.iter().any(|endpoint| endpoint.in_flight_since.is_some());
+        let earliest_start = if has_attempt_in_flight { now.max(late_after(self.timeout)) } else { now };
+
         let candidates = self.endpoints.iter().enumerate().filter(|(_, endpoint)| endpoint.is_candidate());
         // The earliest endpoint wins, then a preferred one, then the one that has been ready for longest.
-        let (position, endpoint) = candidates
-            .min_by_key(|(_, endpoint)| (endpoint.ready_at.max(earliest), !endpoint.is_preferred, endpoint.ready_at))?;
-        let due_at = endpoint.ready_at.max(earliest);
+        let (position, endpoint) = candidates.min_by_key(|(_, endpoint)| {
+            (endpoint.ready_at.max(earliest_start), !endpoint.is_preferred, endpoint.ready_at)
+        })?;
+        let due_at = endpoint.ready_at.max(earliest_start);
         if due_at > self.timeout {
             return None;
         }
         Some((position, due_at))
     }
 
-    fn on_ended(&mut self, now: Duration, url: &str) {
-        if let Some(endpoint) = self.find(url) {
+    fn on_attempt_ended(&mut self, now: Duration, url: &str) {
+        if let Some(endpoint) = self.endpoint_mut(url) {
             endpoint.in_flight_since = None;
             endpoint.ready_at = now + endpoint.backoff;
             endpoint.backoff = MAX_BACKOFF.min(endpoint.backoff * 2);
         }
     }
 
-    fn find(&mut self, url: &str) -> Option<&mut EndpointState> {
+    fn endpoint_mut(&mut self, url: &str) -> Option<&mut EndpointState> {
         self.endpoints.iter_mut().find(|endpoint| endpoint.url == url)
     }
 }
@@ -190,17 +192,17 @@ mod tests {
 
     /// Lists the attempts at the endpoints a to d, with their times in milliseconds. The endpoints in `failing` fail at
     /// once and redirect to `leader`. The others hang.
-    fn attempts(first: &str, failing: &str, leader: Option<&str>, timeout_ms: u64) -> String {
+    fn attempt_timeline(first: &str, failing: &str, leader: Option<&str>, timeout_ms: u64) -> String {
         let urls = ["a", "b", "c", "d"].map(String::from);
         let mut schedule = Schedule::new(&urls, first, Duration::from_millis(timeout_ms));
         let mut started = Vec::new();
         let mut now = Duration::ZERO;
         while let Some((_, due_at)) = schedule.next_attempt(now) {
             now = due_at;
-            let url = schedule.start(now).unwrap();
+            let url = schedule.start_due_attempt(now).unwrap();
             started.push(format!("{url}{}", now.as_millis()));
             if failing.contains(&url) {
-                schedule.on_ended(now, &url);
+                schedule.on_attempt_ended(now, &url);
                 if let Some(leader) = leader {
                     schedule.redirect(leader);
                 }
@@ -211,28 +213,28 @@ mod tests {
 
     #[test]
     fn hung_endpoints_delay_request_once() {
-        assert_eq!(attempts("b", "", None, 10_000), "b0 a1000 c1000 d1000");
-        assert_eq!(attempts("b", "", None, 400), "b0 a100 c100 d100");
+        assert_eq!(attempt_timeline("b", "", None, 10_000), "b0 a1000 c1000 d1000");
+        assert_eq!(attempt_timeline("b", "", None, 400), "b0 a100 c100 d100");
     }
 
     #[test]
     fn failing_endpoint_backs_off_until_timeout() {
-        assert_eq!(attempts("a", "a", None, 800), "a0 b0 c200 d200 a200 a300 a500 a700");
+        assert_eq!(attempt_timeline("a", "a", None, 800), "a0 b0 c200 d200 a200 a300 a500 a700");
     }
 
     #[test]
     fn hung_leader_gets_one_attempt() {
-        assert_eq!(attempts("a", "a", Some("d"), 400), "a0 d0 b100 c100 a100 a200 a400");
+        assert_eq!(attempt_timeline("a", "a", Some("d"), 400), "a0 d0 b100 c100 a100 a200 a400");
     }
 
     #[test]
     fn unlisted_endpoint_is_tried_only_after_redirect() {
-        assert_eq!(attempts("x", "x", None, 10_000), "x0 a0 b1000 c1000 d1000");
-        assert_eq!(attempts("a", "a", Some("x"), 100), "a0 x0 b25 c25 d25 a50");
+        assert_eq!(attempt_timeline("x", "x", None, 10_000), "x0 a0 b1000 c1000 d1000");
+        assert_eq!(attempt_timeline("a", "a", Some("x"), 100), "a0 x0 b25 c25 d25 a50");
     }
 
     #[test]
     fn redirect_loop_starves_no_endpoint() {
-        assert_eq!(attempts("a", "abcd", Some("a"), 100), "a0 b0 c0 d0 a50 b50 c50 d50");
+        assert_eq!(attempt_timeline("a", "abcd", Some("a"), 100), "a0 b0 c0 d0 a50 b50 c50 d50");
     }
 }

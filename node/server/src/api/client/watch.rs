@@ -15,7 +15,7 @@ use hyper::{Request, StatusCode};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::keys::{Entry, Item, encode};
+use super::keys::{Entry, Item, encode_key};
 use super::pool::with_timeout;
 use super::retry::{ATTEMPT_TIMEOUT, Attempts, LATE_AFTER, MIN_BACKOFF, Schedule};
 use super::{Client, ClientError, Connection, Problem, parse, unexpected_response};
@@ -91,7 +91,7 @@ impl Client {
     /// Same as [`Watch::next`].
     pub async fn watch(&self, prefix: &str, after: Option<&str>) -> Result<Watch, ClientError> {
         let client = self.clone();
-        let target = format!("/watch?prefix={}", encode(prefix)?);
+        let target = format!("/watch?prefix={}", encode_key(prefix)?);
         let cursor = after.map(str::to_owned);
         let mut watch = Watch { client, target, cursor, stream: None, parser: EventParser::default() };
         watch.connect().await?;
@@ -124,7 +124,7 @@ impl Watch {
             let is_alive = tokio::select! {
                 biased;
                 read = self.parser.read(body, IDLE_TIMEOUT) => read.is_some(),
-                _ = self.client.pool.until_hung(&self.client.target, LATE_AFTER) => false,
+                _ = self.client.pool.wait_until_hung(&self.client.target, LATE_AFTER) => false,
             };
             if !is_alive {
                 self.fail_over();
@@ -143,20 +143,26 @@ impl Watch {
     fn fail_over(&mut self) {
         self.stream = None;
         let Client { endpoints, target, .. } = &mut self.client;
-        let next = endpoints.iter().rposition(|url| url == target).map_or(0, |position| position + 1);
-        target.clone_from(&endpoints[next % endpoints.len()]);
+        let next_position = match endpoints.iter().rposition(|url| url == target) {
+            Some(position) => (position + 1) % endpoints.len(),
+            None => 0,
+        };
+        target.clone_from(&endpoints[next_position]);
     }
 
     /// Opens the stream at any endpoint. Nodes retain different amounts of history, so a 410 from one node is not final.
     async fn connect(&mut self) -> Result<(), ClientError> {
         let client = &self.client;
-        let after = self.cursor.as_deref().map(|cursor| format!("&after={}", encode_cursor(cursor)));
-        let target = format!("{}{}", self.target, after.unwrap_or_default());
+        let after_parameter = self.cursor.as_deref().map(|cursor| format!("&after={}", encode_cursor(cursor)));
+        let target = format!("{}{}", self.target, after_parameter.unwrap_or_default());
+
         let started_at = Instant::now();
         let mut deadline = started_at + client.timeout;
         let schedule = Schedule::new(&client.endpoints, &client.target, client.timeout);
-        let mut attempts = Attempts::new(schedule, |url| with_timeout(ATTEMPT_TIMEOUT, open(client, url, &target)));
-        let mut compacted = None;
+        let mut attempts =
+            Attempts::new(schedule, |url| with_timeout(ATTEMPT_TIMEOUT, open_stream(client, url, &target)));
+
+        let mut compacted_error = None;
         let mut node_error = None;
         let mut transport_error = format!("{}: timed out", client.target);
         while let Ok(Some((url, response))) = timeout_at(deadline, attempts.next()).await {
@@ -174,7 +180,7 @@ impl Watch {
                     // The other nodes may be down, so they get only a short time to offer a longer history.
                     let all_tried_at = Instant::now().max(started_at + LATE_AFTER);
                     deadline = deadline.min(all_tried_at + LATE_AFTER);
-                    compacted = Some(ClientError::Compacted(problem.detail));
+                    compacted_error = Some(ClientError::Compacted(problem.detail));
                 }
                 Ok(OpenResponse::Error(status, Problem { code, detail, .. })) => {
                     if !Problem::is_transient(status) {
@@ -185,7 +191,7 @@ impl Watch {
                 Err(error) => transport_error = format!("{url}: {error}"),
             }
         }
-        if let Some(error) = compacted {
+        if let Some(error) = compacted_error {
             return Err(error);
         }
         Err(ClientError::Unavailable(node_error.unwrap_or(transport_error)))
@@ -193,17 +199,18 @@ impl Watch {
 }
 
 /// Opens a stream and reads the first event, which carries the start position.
-async fn open(client: &Client, url: String, target: &str) -> io::Result<OpenResponse> {
+async fn open_stream(client: &Client, url: String, target: &str) -> io::Result<OpenResponse> {
     let mut connection = client.pool.take(&url).await?;
     let mut request = Request::get(target);
     if let Some(authorization) = &client.authorization {
         request = request.header(AUTHORIZATION, authorization);
     }
-    let (head, mut body) = connection.begin(request, Bytes::new()).await?.into_parts();
+    let (head, mut body) = connection.send_streaming(request, Bytes::new()).await?.into_parts();
     if !head.status.is_success() {
         let body = Limited::new(body, MAX_EVENT_BYTES).collect().await.map_err(io::Error::other)?;
-        return Ok(OpenResponse::Error(head.status, Problem::of(&url, head.status, &body.to_bytes())));
+        return Ok(OpenResponse::Error(head.status, Problem::from_response(&url, head.status, &body.to_bytes())));
     }
+
     let no_stream = || io::Error::other("no event stream");
     let mut parser = EventParser::default();
     loop {
@@ -223,16 +230,17 @@ impl EventParser {
     async fn read(&mut self, body: &mut Incoming, limit: Duration) -> Option<()> {
         let frame = timeout(limit, body.frame()).await.ok()??.ok()?;
         self.bytes.extend_from_slice(frame.data_ref()?);
-        (self.searched_len <= MAX_EVENT_BYTES).then_some(())
+        if self.searched_len <= MAX_EVENT_BYTES { Some(()) } else { None }
     }
 
     fn next(&mut self) -> Option<Event> {
-        let from = self.searched_len.saturating_sub(1);
-        let Some(end) = self.bytes[from..].windows(2).position(|pair| pair == b"\n\n") else {
+        let search_start = self.searched_len.saturating_sub(1);
+        let Some(end) = self.bytes[search_start..].windows(2).position(|pair| pair == b"\n\n") else {
             self.searched_len = self.bytes.len();
             return None;
         };
-        let text = self.bytes.split_to(from + end).freeze();
+
+        let text = self.bytes.split_to(search_start + end).freeze();
         let mut event = Event::default();
         self.bytes.advance(2);
         self.searched_len = 0;
@@ -279,11 +287,11 @@ fn event_parser_handles_any_chunk_size() {
     let stream = b"id: 1\n\n:\n\nid: 2\ndata: {}\n\nid: 3\ndata: {}\n";
     let event = |id: &str, data: Option<&'static str>| Event { id: Some(id.into()), data: data.map(Bytes::from) };
     for size in 1..=stream.len() {
-        let mut events = EventParser::default();
+        let mut parser = EventParser::default();
         let mut parsed_events = Vec::new();
         for part in stream.chunks(size) {
-            events.bytes.extend_from_slice(part);
-            parsed_events.extend(std::iter::from_fn(|| events.next()));
+            parser.bytes.extend_from_slice(part);
+            parsed_events.extend(std::iter::from_fn(|| parser.next()));
         }
         assert_eq!(
             parsed_events,

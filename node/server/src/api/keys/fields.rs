@@ -9,6 +9,9 @@ use utoipa::ToSchema;
 use super::spec;
 use crate::api::body::{self, Charge, Response};
 
+/// An estimate of a response's size without its values.
+const METADATA_BYTES: usize = 112;
+
 /// All JSON fields that can describe a key. Each kind of response sets a subset. In a nested `Option`, the
 /// inner `None` is JSON's null.
 #[derive(Default, Serialize, ToSchema)]
@@ -16,7 +19,7 @@ pub(in crate::api) struct Fields<'a> {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub(super) kind: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(schema_with = spec::key)]
+    #[schema(schema_with = spec::key_schema)]
     pub(super) key: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -58,7 +61,7 @@ pub(in crate::api) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    pub(in crate::api) fn of(key: &'a str) -> Self {
+    pub(in crate::api) fn for_key(key: &'a str) -> Self {
         Self { key: Some(key), ..Self::default() }
     }
 
@@ -84,14 +87,16 @@ impl<'a> Fields<'a> {
         }
         match previous.map(str::from_utf8).transpose() {
             Ok(text) => Self { previous: Some(text), ..self },
-            Err(_) => Self { previous: Some(Some("")), previous_base64: previous.map(|it| BASE64.encode(it)), ..self },
+            Err(_) => {
+                Self { previous: Some(Some("")), previous_base64: previous.map(|bytes| BASE64.encode(bytes)), ..self }
+            }
         }
     }
 }
 
 /// Serializes a response. `value_bytes` is the total size of its values, used to preallocate the buffer.
 pub(in crate::api) fn encode(response: &impl Serialize, value_bytes: usize) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(value_bytes + 112);
+    let mut bytes = Vec::with_capacity(value_bytes + METADATA_BYTES);
     serde_json::to_writer(&mut bytes, response).expect("serializing numbers and strings into a Vec cannot fail");
     bytes
 }

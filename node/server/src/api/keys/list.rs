@@ -13,7 +13,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::fields::{self, Fields};
-use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, is_reserved, not_utf8, spec};
+use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency_parameter, is_reserved, not_utf8, spec};
 use crate::api::body::Response;
 use crate::api::endpoint::parameter;
 use crate::api::extract::Token;
@@ -21,14 +21,17 @@ use crate::api::problem::Problem;
 use crate::api::service::ApiState;
 use quorumscope_node::setup::token::Capability;
 
+/// An estimate of a listed item's size in JSON, without its key and value.
+const ITEM_METADATA_BYTES: usize = 64;
+
 #[derive(Serialize, ToSchema)]
 #[schema(as = Page)]
 pub(super) struct ListBody<'a> {
-    #[schema(schema_with = spec::items)]
+    #[schema(schema_with = spec::items_schema)]
     items: Vec<Fields<'a>>,
     /// If true, request the next page with the last key as `after`.
     more: bool,
-    #[schema(schema_with = spec::cursor)]
+    #[schema(schema_with = spec::cursor_schema)]
     cursor: String,
 }
 
@@ -42,13 +45,13 @@ pub(super) async fn list<S: Backend>(
     let prefix = key_parameter(&head, "prefix")?.unwrap_or_default();
     let after = key_parameter(&head, "after")?;
     let limit = limit_parameter(&head)?;
-    let read_consistency = consistency(&head)?;
-    let mut prefixes = visible(&capability, &prefix)?.into_iter().peekable();
+    let read_consistency = consistency_parameter(&head)?;
+    let mut prefixes = visible_prefixes(&capability, &prefix)?.into_iter().peekable();
 
     let mut first_cursor = None;
-    let mut found = Vec::new();
+    let mut page_items = Vec::new();
     let mut more = false;
-    while found.is_empty()
+    while page_items.is_empty()
         && let Some(prefix) = prefixes.next()
     {
         // Skip this prefix: `after` is at or past the next prefix, and therefore past all keys under this one.
@@ -60,13 +63,13 @@ pub(super) async fn list<S: Backend>(
         let consistency = if first_cursor.is_none() { Some(read_consistency) } else { None };
         let (page, cursor) = api.list(scope, request, consistency).await?;
         first_cursor.get_or_insert(cursor);
-        found = page.items;
+        page_items = page.items;
         more = page.more || prefixes.peek().is_some();
     }
 
-    let items = found.iter().map(|(key, item)| describe(&api, key, item)).collect();
+    let items = page_items.iter().map(|(key, item)| item_fields(&api, key, item)).collect();
     let cursor = first_cursor.map(|cursor| cursor.to_string()).unwrap_or_default();
-    let estimated_bytes = found.iter().map(|(key, item)| key.len() + item.value.len() + 64).sum();
+    let estimated_bytes = page_items.iter().map(|(key, item)| key.len() + item.value.len() + ITEM_METADATA_BYTES).sum();
     let bytes = fields::encode(&ListBody { items, more, cursor }, estimated_bytes);
     let charge = api.bodies.reserve(bytes.capacity())?;
     Ok(fields::respond(bytes, charge))
@@ -80,8 +83,8 @@ fn limit_parameter(head: &Parts) -> Result<u32, Problem> {
     }
 }
 
-fn describe<'a>(api: &ApiState, key: &'a str, item: &'a Item) -> Fields<'a> {
-    let fields = Fields { revision: Some(item.revision), ..Fields::of(key) };
+fn item_fields<'a>(api: &ApiState, key: &'a str, item: &'a Item) -> Fields<'a> {
+    let fields = Fields { revision: Some(item.revision), ..Fields::for_key(key) };
     fields.with_value(&item.value, item.remaining(api.peers.log_time()))
 }
 
@@ -100,10 +103,10 @@ pub(super) fn key_parameter(head: &Parts, name: &str) -> Result<Option<String>, 
 }
 
 /// Narrows `prefix` to the prefixes that the token may read. The result is sorted, disjoint and non-empty.
-pub(super) fn visible<'a>(capability: &'a Capability, prefix: &'a str) -> Result<Vec<&'a str>, Problem> {
-    let parts = capability.readable_prefixes(prefix);
-    if parts.is_empty() {
+pub(super) fn visible_prefixes<'a>(capability: &'a Capability, prefix: &'a str) -> Result<Vec<&'a str>, Problem> {
+    let prefixes = capability.readable_prefixes(prefix);
+    if prefixes.is_empty() {
         return Err(Problem::forbidden("this client may not use get on any key with this prefix"));
     }
-    Ok(parts)
+    Ok(prefixes)
 }

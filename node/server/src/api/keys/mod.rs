@@ -27,7 +27,7 @@ use quorumscope_core::machine::kv::{
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term, TimeDelta};
 
-use super::auth::permit;
+use super::auth::check_permission;
 use super::body::{self, BYTES, Response};
 use super::endpoint::{Endpoint, parameter};
 use super::openapi::Spec;
@@ -36,7 +36,7 @@ use super::service::Service;
 use fields::Fields;
 use quorumscope_node::setup::token::{Capability, Operation};
 use spec::KeyOperation;
-pub(super) use watch::stalled;
+pub(super) use watch::wait_until_stalled;
 
 /// Maximum key length in bytes (UTF-8).
 pub const MAX_KEY_BYTES: usize = 1 << 10;
@@ -92,7 +92,7 @@ pub trait Backend: Service {
     ) -> impl Future<Output = Result<(Page, Cursor), Problem>> + Send;
 
     /// Validates, holds and returns the cursor at which a watch starts. `None` starts at the current position.
-    fn begin(
+    fn begin_watch(
         &self,
         scope: Self::Scope,
         after: Option<Cursor>,
@@ -154,8 +154,8 @@ impl<S: Service> FromRequest<Arc<S>> for KeyRequest<S> {
             Method::DELETE => Operation::Delete,
             _ => Operation::Set,
         };
-        let key = permitted(&capability, operation, key.to_owned())?;
-        let condition = conditions::of(&head.headers)?;
+        let key = validate_key(&capability, operation, key.to_owned())?;
+        let condition = conditions::from_headers(&head.headers)?;
         Ok(Self { api: api.clone(), capability, key, condition, head, body })
     }
 }
@@ -186,7 +186,7 @@ pub fn endpoints<S: Backend>(paths: KeyPaths, scope: S::Scope, describe: fn(KeyO
 async fn set<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
     let KeyRequest { api, capability, key, condition, head, body } = request;
     let ttl = ttl_parameter(&head)?;
-    let (value, _charge) = api.limit(body).read(MAX_VALUE_BYTES).await?;
+    let (value, _charge) = api.limit_body(body).read(MAX_VALUE_BYTES).await?;
     let action = Action::Set { value: value.into(), ttl };
     update(&*api, scope, &capability, &head, Update { key, action, condition }).await
 }
@@ -228,6 +228,7 @@ pub(super) async fn update<S: Backend>(
             return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
         }
     };
+
     let previous = if may_get { previous.as_deref() } else { None };
     let mut response_fields = served_at.fields();
     // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
@@ -237,39 +238,42 @@ pub(super) async fn update<S: Backend>(
     if !is_renewal {
         response_fields = response_fields.with_previous(existed, previous);
     }
+
     let bytes = fields::encode(&response_fields, previous.unwrap_or_default().len());
     let charge = api.bodies.force_reserve(bytes.capacity());
     let response = fields::respond(bytes, charge);
-    Ok(if is_delete { response } else { tagged(response, revision) })
+    Ok(if is_delete { response } else { with_etag(response, revision) })
 }
 
 /// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
 /// before `If-None-Match` (§13.2.2).
 async fn get<S: Backend>(scope: S::Scope, request: KeyRequest<S>) -> Result<Response, Problem> {
     let KeyRequest { api, key, condition, head, .. } = request;
-    let GetOutcome { served_at, item } = api.get(scope, key, consistency(&head)?).await?;
+    let GetOutcome { served_at, item } = api.get(scope, key, consistency_parameter(&head)?).await?;
     let item = item.ok_or_else(no_key)?;
-    let current = Some(item.revision);
+
+    let current_revision = Some(item.revision);
     let Condition { one_of, none_of } = condition;
-    if !(Condition { one_of, none_of: None }).holds(current) {
-        return Err(precondition_failed(current, true));
+    let if_match = Condition { one_of, none_of: None };
+    let if_none_match = Condition { one_of: None, none_of };
+    if !if_match.holds(current_revision) {
+        return Err(precondition_failed(current_revision, true));
     }
-    let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
+
+    let mut response = if !if_none_match.holds(current_revision) {
         StatusCode::NOT_MODIFIED.into_response()
-    } else if wants_bytes(&head) {
+    } else if prefers_raw_bytes(&head) {
         body::full(BYTES, body::guarded(item.value.clone(), api.bodies.reserve(item.value.len())?))
     } else {
-        let revision = if item.revision == 0 { None } else { current };
+        let revision = if item.revision == 0 { None } else { current_revision };
         let response_fields = Fields { term: None, revision, ..served_at.fields() };
-        let bytes = fields::encode(
-            &response_fields.with_value(&item.value, item.remaining(api.peers.log_time())),
-            item.value.len(),
-        );
+        let ttl = item.remaining(api.peers.log_time());
+        let bytes = fields::encode(&response_fields.with_value(&item.value, ttl), item.value.len());
         let charge = api.bodies.reserve(bytes.capacity())?;
         fields::respond(bytes, charge)
     };
     response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
-    Ok(tagged(response, item.revision))
+    Ok(with_etag(response, item.revision))
 }
 
 impl ServedAt {
@@ -281,8 +285,8 @@ impl ServedAt {
     }
 }
 
-fn tagged(mut response: Response, revision: u64) -> Response {
-    if let Some(tag) = conditions::tag(revision) {
+fn with_etag(mut response: Response, revision: u64) -> Response {
+    if let Some(tag) = conditions::entity_tag(revision) {
         response.headers_mut().insert(ETAG, tag);
     }
     response
@@ -304,16 +308,16 @@ pub(super) fn unmet_condition(current: Option<u64>, may_get: bool) -> String {
 fn precondition_failed(current: Option<u64>, may_get: bool) -> Problem {
     let detail = unmet_condition(current, may_get);
     let problem = Problem::new(StatusCode::PRECONDITION_FAILED, "condition-failed", detail);
-    if may_get { problem.with_tag(current.and_then(conditions::tag)) } else { problem }
+    if may_get { problem.with_tag(current.and_then(conditions::entity_tag)) } else { problem }
 }
 
 /// Returns whether the `Accept` header prefers raw bytes to JSON (RFC 9110 §12.5.1). Wildcards select JSON.
-fn wants_bytes(head: &Parts) -> bool {
-    quality(head, BYTES) > quality(head, body::JSON)
+fn prefers_raw_bytes(head: &Parts) -> bool {
+    accept_quality(head, BYTES) > accept_quality(head, body::JSON)
 }
 
 /// Returns the quality value of `media_type` in the `Accept` header, or 0 if the header does not name it.
-fn quality(head: &Parts, media_type: &str) -> f32 {
+fn accept_quality(head: &Parts, media_type: &str) -> f32 {
     for line in head.headers.get_all(ACCEPT) {
         let Ok(line) = line.to_str() else { continue };
         for media_range in line.split(',') {
@@ -326,7 +330,7 @@ fn quality(head: &Parts, media_type: &str) -> f32 {
     0.0
 }
 
-fn consistency(head: &Parts) -> Result<ReadConsistency, Problem> {
+fn consistency_parameter(head: &Parts) -> Result<ReadConsistency, Problem> {
     match parameter(head, "consistency")? {
         None | Some("linearizable") => Ok(ReadConsistency::Index),
         Some("lease") => Ok(ReadConsistency::Lease),
@@ -339,10 +343,10 @@ fn ttl_parameter(head: &Parts) -> Result<Option<TimeDelta>, Problem> {
     let Some(text) = parameter(head, "ttl_ms")? else { return Ok(None) };
     // Zero is out of range, so text that is not a number gets the same error.
     let ttl_ms = text.parse().unwrap_or(0);
-    Ok(Some(ttl_of(ttl_ms)?))
+    Ok(Some(validate_ttl(ttl_ms)?))
 }
 
-pub(super) fn ttl_of(ttl_ms: u64) -> Result<TimeDelta, Problem> {
+pub(super) fn validate_ttl(ttl_ms: u64) -> Result<TimeDelta, Problem> {
     match ttl_ms {
         1..=MAX_TTL_MS => Ok(TimeDelta::from_millis(ttl_ms)),
         _ => Err(Problem::malformed(format!("ttl_ms must be a whole number from 1 to {MAX_TTL_MS}"))),
@@ -354,14 +358,14 @@ fn not_utf8() -> Problem {
 }
 
 /// Returns the key if it is valid and the token allows the operation on it.
-pub(super) fn permitted(capability: &Capability, operation: Operation, key: String) -> Result<String, Problem> {
+pub(super) fn validate_key(capability: &Capability, operation: Operation, key: String) -> Result<String, Problem> {
     if key.len() > MAX_KEY_BYTES {
         return Err(Problem::too_large("a key", MAX_KEY_BYTES));
     }
     if key.is_empty() || is_reserved(&key) {
         return Err(Problem::malformed("a key must not be empty or start with NUL"));
     }
-    permit(capability, operation, &key)?;
+    check_permission(capability, operation, &key)?;
     Ok(key)
 }
 

@@ -17,7 +17,7 @@ use quorumscope_core::machine::kv::{ChangeBatch, ChangeKind, Cursor, HistoryHold
 use tokio::time::{sleep, timeout};
 
 use super::fields::Fields;
-use super::list::{key_parameter, visible};
+use super::list::{key_parameter, visible_prefixes};
 use super::{Backend, is_reserved};
 use crate::api::body::Response;
 use crate::api::endpoint::{header, parameter};
@@ -36,21 +36,24 @@ pub(super) async fn watch<S: Backend>(
     head: Parts,
 ) -> Result<Response, Problem> {
     let prefix = key_parameter(&head, "prefix")?.unwrap_or_default();
-    visible(&capability, &prefix)?;
-    let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
-    let requested = parameter(&head, "after")?.map(cursor).transpose()?;
+    visible_prefixes(&capability, &prefix)?;
+
+    let parse_cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
+    let requested_cursor = parameter(&head, "after")?.map(parse_cursor).transpose()?;
     // A reconnecting browser reuses the original URL and adds this header, so the header takes precedence.
-    let requested = header(&head, "last-event-id")?.or(requested);
+    let requested_cursor = header(&head, "last-event-id")?.or(requested_cursor);
+
     let permit = api.streams.acquire(&capability)?;
-    let (start, hold) = api.begin(scope, requested).await?;
-    let batches = batches(&api, scope, prefix, start.clone(), hold).take_until(stalled(api.clone(), scope));
-    let events = batches.flat_map(move |batch| stream::iter(events(batch, &capability)));
+    let (start, hold) = api.begin_watch(scope, requested_cursor).await?;
+    let batches =
+        change_batches(&api, scope, prefix, start.clone(), hold).take_until(wait_until_stalled(api.clone(), scope));
+    let events = batches.flat_map(move |batch| stream::iter(encode_batch(batch, &capability)));
     Ok(permit.respond(api.peers.clone(), start, events))
 }
 
 /// Completes once the node has stopped following the cluster. It checks busy streams too, because one shard can
 /// stall while the others continue.
-pub(in crate::api) async fn stalled<S: Backend>(api: Arc<S>, scope: S::Scope) {
+pub(in crate::api) async fn wait_until_stalled<S: Backend>(api: Arc<S>, scope: S::Scope) {
     loop {
         sleep(STALL_CHECK_INTERVAL).await;
         if timeout(KEEP_ALIVE, api.is_following(scope)).await != Ok(true) {
@@ -59,7 +62,7 @@ pub(in crate::api) async fn stalled<S: Backend>(api: Arc<S>, scope: S::Scope) {
     }
 }
 
-fn batches<S: Backend>(
+fn change_batches<S: Backend>(
     api: &Arc<S>,
     scope: S::Scope,
     prefix: String,
@@ -74,22 +77,22 @@ fn batches<S: Backend>(
 }
 
 /// Encodes the changes that the token may read. The last ID is always the end of the batch.
-fn events(batch: ChangeBatch, capability: &Capability) -> impl Iterator<Item = Bytes> + use<> {
+fn encode_batch(batch: ChangeBatch, capability: &Capability) -> impl Iterator<Item = Bytes> + use<> {
     let ChangeBatch { mut changes, next } = batch;
     changes.retain(|(change, _)| capability.allows(Operation::Get, &change.key) && !is_reserved(&change.key));
     let reaches_end = changes.last().is_some_and(|(_, cursor)| *cursor == next);
-    let end = if reaches_end { None } else { Some(streams::position(next)) };
-    changes.into_iter().map(|(change, cursor)| event(&change, &cursor)).chain(end)
+    let final_position = if reaches_end { None } else { Some(streams::encode_position(next)) };
+    changes.into_iter().map(|(change, cursor)| encode_change(&change, &cursor)).chain(final_position)
 }
 
-fn event(KeyChange { revision, key, kind }: &KeyChange, cursor: &Cursor) -> Bytes {
-    let fields = |name| Fields { kind: Some(name), revision: Some(*revision), ..Fields::of(key) };
+fn encode_change(KeyChange { revision, key, kind }: &KeyChange, cursor: &Cursor) -> Bytes {
+    let fields_of_kind = |name| Fields { kind: Some(name), revision: Some(*revision), ..Fields::for_key(key) };
     let fields = match kind {
-        ChangeKind::Set(value) => fields("set").with_value(value, None),
-        ChangeKind::Deleted => fields("delete"),
-        ChangeKind::Expired => fields("expire"),
+        ChangeKind::Set(value) => fields_of_kind("set").with_value(value, None),
+        ChangeKind::Deleted => fields_of_kind("delete"),
+        ChangeKind::Expired => fields_of_kind("expire"),
     };
-    streams::event(cursor, &fields)
+    streams::encode_event(cursor, &fields)
 }
 
 impl From<WatchError> for Problem {

@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use tracing::level_filters::LevelFilter;
 
-use super::{Cluster, TestResponse, bearer, send, until};
+use super::{Cluster, TestResponse, bearer, poll_until, send, wait_until};
 use crate::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use crate::telemetry::to_file;
+use crate::telemetry::file_subscriber;
 use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::setup::config::{ProtocolKind, Signer};
 use quorumscope_node::setup::keys::SecretKey;
@@ -15,31 +15,34 @@ use quorumscope_node::setup::token::{Capability, Operation};
 /// Invalid tokens and bad requests change no state and leave no secrets in the log output.
 #[tokio::test]
 async fn rejected_requests_commit_and_leak_nothing() {
-    let [log, unused] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let unused_log = tempfile::NamedTempFile::new().unwrap();
     // With a single subscriber, `tracing` lets whichever thread first reaches an event decide whether it is enabled.
-    let _second = tracing::Dispatch::new(to_file(LevelFilter::TRACE, &unused));
-    let _logging = tracing::subscriber::set_default(to_file(LevelFilter::TRACE, &log));
-    let cluster = Cluster::of(1).await;
+    let _second_subscriber = tracing::Dispatch::new(file_subscriber(LevelFilter::TRACE, &unused_log));
+    let _logging = tracing::subscriber::set_default(file_subscriber(LevelFilter::TRACE, &log));
+    let cluster = Cluster::start_raft(1).await;
     cluster.client().set("app/secret-key", "secret-value", None).await.unwrap();
-    let before = cluster.request(0, "GET /raft/status", "").await.json["commit"].clone();
+    let commit_before = cluster.request(0, "GET /raft/status", "").await.json["commit"].clone();
 
-    let tokens = rejects_tokens(&cluster).await;
-    rejects_requests(&cluster).await;
+    let tokens = assert_bad_tokens_rejected(&cluster).await;
+    assert_bad_requests_rejected(&cluster).await;
 
-    assert_eq!(cluster.request(0, "GET /raft/status", "").await.json["commit"], before);
+    assert_eq!(cluster.request(0, "GET /raft/status", "").await.json["commit"], commit_before);
     assert_eq!(cluster.request(0, "POST /raft/snapshot", "").await.status, 200);
     let log = std::fs::read_to_string(&log).unwrap();
     assert!(log.contains(r#""request":"Snapshot","outcome":"done""#), "{log}");
+
+    // The log contains no token, key or value.
     let key_file = std::fs::read_to_string(&cluster.configs[0].node.key_file).unwrap();
-    let parts = tokens.iter().chain([&cluster.admin]).flat_map(|token| token.split('.'));
-    for secret in parts.chain(["secret-key", "secret-value", key_file.lines().nth(1).unwrap()]) {
+    let token_parts = tokens.iter().chain([&cluster.admin]).flat_map(|token| token.split('.'));
+    for secret in token_parts.chain(["secret-key", "secret-value", key_file.lines().nth(1).unwrap()]) {
         assert!(!log.contains(secret), "{secret} is in {log}");
     }
 }
 
-async fn rejects_tokens(cluster: &Cluster) -> Vec<String> {
+async fn assert_bad_tokens_rejected(cluster: &Cluster) -> Vec<String> {
     let alice = cluster.capability(&[Operation::Get, Operation::Set], "app/");
-    let good = cluster.sign(&alice);
+    let valid = cluster.sign(&alice);
     let expired = cluster.sign(&Capability { expires_s: 1, ..alice.clone() });
     let foreign = cluster.sign(&Capability { cluster: !alice.cluster, ..alice.clone() });
     let forged = alice.sign(&SecretKey::from_bytes([1; 32]));
@@ -48,27 +51,27 @@ async fn rejects_tokens(cluster: &Cluster) -> Vec<String> {
         (&expired, "PUT /kv/app/x", "", 401, "expired"),
         (&forged, "PUT /kv/app/x", "", 401, "signature"),
         (&foreign, "PUT /kv/app/x", "", 401, "another cluster"),
-        (&good, "PUT /kv/web/x", "", 403, "on this key"),
-        (&good, "GET /kv/app", "", 403, "on this key"),
-        (&good, "POST /raft/propose", r#"{"get":{"key":"web/x"}}"#, 403, "on this key"),
-        (&good, "DELETE /kv/app/secret-key", "", 403, "delete"),
-        (&good, "POST /raft/propose", r#"{"delete":{"key":"app/secret-key"}}"#, 403, "delete"),
-        (&good, "GET /raft/backup", "", 403, "admin"),
+        (&valid, "PUT /kv/web/x", "", 403, "on this key"),
+        (&valid, "GET /kv/app", "", 403, "on this key"),
+        (&valid, "POST /raft/propose", r#"{"get":{"key":"web/x"}}"#, 403, "on this key"),
+        (&valid, "DELETE /kv/app/secret-key", "", 403, "delete"),
+        (&valid, "POST /raft/propose", r#"{"delete":{"key":"app/secret-key"}}"#, 403, "delete"),
+        (&valid, "GET /raft/backup", "", 403, "admin"),
         (&cluster.sign(&cluster.capability(&[Operation::Set], "")), "GET /raft/commits", "", 403, "get"),
     ];
-    for (token, line, body, status, word) in attempts {
+    for (token, line, body, status, expected_text) in attempts {
         let response = send(cluster.url(0), line, &[bearer(token)], body).await;
-        assert!(response.status == status && response.text.contains(word), "{line}: {response:?}");
+        assert!(response.status == status && response.text.contains(expected_text), "{line}: {response:?}");
         assert_eq!(response.headers["content-type"], "application/problem+json");
     }
     assert_eq!(
-        send(cluster.url(0), "GET /kv/app/secret-key", &[bearer(&good)], "").await.json["value"],
+        send(cluster.url(0), "GET /kv/app/secret-key", &[bearer(&valid)], "").await.json["value"],
         "secret-value"
     );
-    vec![good, expired, foreign, forged]
+    vec![valid, expired, foreign, forged]
 }
 
-async fn rejects_requests(cluster: &Cluster) {
+async fn assert_bad_requests_rejected(cluster: &Cluster) {
     let long_key = format!("PUT /kv/{}", "k".repeat(MAX_KEY_BYTES + 1));
     let long_value = "v".repeat(MAX_VALUE_BYTES + 1);
     let long_proposal = format!(r#"{{"set":{{"key":"k","value":"{long_value}"}}}}"#);
@@ -100,16 +103,16 @@ async fn rejects_requests(cluster: &Cluster) {
 
 #[tokio::test]
 async fn cached_token_still_expires() {
-    let cluster = Cluster::of(1).await;
-    let ask =
+    let cluster = Cluster::start_raft(1).await;
+    let read_status =
         async |token: &str| send(cluster.url(0), "GET /kv/x?consistency=stale", &[bearer(token)], "").await.status;
-    let token = until(async || {
+    let token = poll_until(async || {
         let expires_s = unix_now_us() / 1_000_000 + 1;
         let token = cluster.sign(&Capability { expires_s, ..cluster.capability(&[Operation::Get], "") });
-        (ask(&token).await == 404).then_some(token)
+        (read_status(&token).await == 404).then_some(token)
     });
     let token = token.await;
-    until(async || (ask(&token).await == 401).then_some(())).await;
+    wait_until(async || read_status(&token).await == 401).await;
 }
 
 /// A replayed signed proposal is applied once, and a modified one is rejected. The signed message is built from its
@@ -125,48 +128,58 @@ async fn signed_proposal_resists_replay_and_tampering() {
         config.federation.security.signers = vec![signer.clone()]
     };
     let cluster = Cluster::start(1, ProtocolKind::Raft, with_signer).await;
-    cluster.leader().await;
+    cluster.wait_for_leader().await;
+
+    // A signed request opens a session only if its timestamp is current.
     let url = cluster.url(0);
-    let id = cluster.configs[0].cluster.id;
-    let signed = |text: String| ("signed-by", format!("robot:{}", BASE64.encode(key.sign(text.as_bytes()).0)));
-    let open = async |at: u64| {
-        let headers = [signed(format!("quorumscope session 1\n{id:016x}\n{at}\n")), ("signed-at", at.to_string())];
+    let cluster_id = cluster.configs[0].cluster.id;
+    let signed_by_header =
+        |text: String| ("signed-by", format!("robot:{}", BASE64.encode(key.sign(text.as_bytes()).0)));
+    let open_session = async |signed_at_s: u64| {
+        let headers = [
+            signed_by_header(format!("quorumscope session 1\n{cluster_id:016x}\n{signed_at_s}\n")),
+            ("signed-at", signed_at_s.to_string()),
+        ];
         send(url, "POST /sessions", &headers, "").await
     };
-    assert_eq!(open(1).await.status, 401);
-    let name = |response: TestResponse| response.json["session"].as_str().unwrap().to_owned();
-    let session = name(open(unix_now_us() / 1_000_000).await);
-    let other = name(cluster.request(0, "POST /sessions", "").await);
-    let headers = |id: u64, body: &str| {
-        let signature = signed(format!("quorumscope proposal 1\n{id:016x}\n{session}\n2\n0\n{body}"));
+    assert_eq!(open_session(1).await.status, 401);
+
+    let session_id_in = |response: TestResponse| response.json["session"].as_str().unwrap().to_owned();
+    let session = session_id_in(open_session(unix_now_us() / 1_000_000).await);
+    let other_session = session_id_in(cluster.request(0, "POST /sessions", "").await);
+
+    let signed_headers = |cluster_id: u64, body: &str| {
+        let signature = signed_by_header(format!("quorumscope proposal 1\n{cluster_id:016x}\n{session}\n2\n0\n{body}"));
         vec![signature, ("session", session.clone()), ("request-number", "2".into()), ("acknowledged", "0".into())]
     };
     let propose =
         async |headers: &[(&str, String)], body: &'static str| send(url, "POST /raft/propose", headers, body).await;
     let body = r#"{"set":{"key":"app/x","value":"1"}}"#;
-    let outside = r#"{"set":{"key":"web/x","value":"1"}}"#;
+    let forbidden_body = r#"{"set":{"key":"web/x","value":"1"}}"#;
 
-    assert_eq!(propose(&headers(id, body), body).await.status, 200);
+    // A replay returns the first result, and does not overwrite the later write.
+    assert_eq!(propose(&signed_headers(cluster_id, body), body).await.status, 200);
     cluster.client().set("app/x", "2", None).await.unwrap();
-    let replayed = propose(&headers(id, body), body).await;
+    let replayed = propose(&signed_headers(cluster_id, body), body).await;
     assert!(replayed.status == 200 && replayed.json["previous"].is_null(), "{replayed:?}");
 
-    for (position, value) in [(0, "stranger:AAAA"), (1, other.as_str()), (2, "3"), (3, "1")] {
-        let mut changed = headers(id, body);
-        changed[position].1 = value.into();
-        assert_eq!(propose(&changed, body).await.status, 401, "{value}");
+    // The signature covers the session headers, the body and the cluster ID.
+    for (position, value) in [(0, "stranger:AAAA"), (1, other_session.as_str()), (2, "3"), (3, "1")] {
+        let mut tampered_headers = signed_headers(cluster_id, body);
+        tampered_headers[position].1 = value.into();
+        assert_eq!(propose(&tampered_headers, body).await.status, 401, "{value}");
     }
-    assert_eq!(propose(&headers(id, body), r#"{"set":{"key":"app/x","value":"3"}}"#).await.status, 401);
-    assert_eq!(propose(&headers(!id, body), body).await.status, 401);
-    assert_eq!(propose(&headers(id, body)[..1], body).await.status, 400);
-    assert_eq!(propose(&headers(id, outside), outside).await.status, 403);
+    assert_eq!(propose(&signed_headers(cluster_id, body), r#"{"set":{"key":"app/x","value":"3"}}"#).await.status, 401);
+    assert_eq!(propose(&signed_headers(!cluster_id, body), body).await.status, 401);
+    assert_eq!(propose(&signed_headers(cluster_id, body)[..1], body).await.status, 400);
+    assert_eq!(propose(&signed_headers(cluster_id, forbidden_body), forbidden_body).await.status, 403);
     assert_eq!(cluster.request(0, "GET /kv/app/x", "").await.json["value"], "2");
 }
 
 #[tokio::test]
 async fn write_hides_previous_value_without_get_permission() {
-    let cluster = Cluster::of(1).await;
-    cluster.leader().await;
+    let cluster = Cluster::start_raft(1).await;
+    cluster.wait_for_leader().await;
     let token = bearer(&cluster.sign(&cluster.capability(&[Operation::Set, Operation::Delete], "")));
     for line in ["PUT /kv/x", "DELETE /kv/x"] {
         cluster.request(0, "PUT /kv/x", "secret").await;

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use super::fixture::{Nodes, ordinary};
-use super::until;
+use super::{poll_until, wait_until};
 use quorumscope_node::setup::config::ProtocolKind;
 
 /// Each read is one batch, and 128 batches make a checkpoint.
-async fn pass_checkpoint(nodes: &Nodes) {
-    for _ in 0..130 {
+const READS_PER_CHECKPOINT: usize = 130;
+
+async fn read_past_checkpoint(nodes: &Nodes) {
+    for _ in 0..READS_PER_CHECKPOINT {
         nodes.request(0, "GET /kv/absent", "").await;
     }
 }
@@ -25,18 +27,19 @@ async fn reads_do_not_rewrite_state_and_restart_replays_them() {
     .await;
     let value = "v".repeat(300_000);
     for key in 0..8 {
-        until(async || (nodes.request(0, &format!("PUT /kv/k{key}"), &value).await.status == 200).then_some(())).await;
+        wait_until(async || nodes.request(0, &format!("PUT /kv/k{key}"), &value).await.status == 200).await;
     }
-    pass_checkpoint(&nodes).await;
-    let stored = until(async || Some(snapshot_index(&nodes).await).filter(|index| *index > 0)).await;
-    pass_checkpoint(&nodes).await;
-    pass_checkpoint(&nodes).await;
-    assert_eq!(snapshot_index(&nodes).await, stored);
+
+    read_past_checkpoint(&nodes).await;
+    let stored_index = poll_until(async || Some(snapshot_index(&nodes).await).filter(|index| *index > 0)).await;
+    read_past_checkpoint(&nodes).await;
+    read_past_checkpoint(&nodes).await;
+    assert_eq!(snapshot_index(&nodes).await, stored_index);
 
     // The replica would stop if the replayed state did not have the certified root.
     nodes.running[0] = None;
-    nodes.resume(0).await;
-    nodes.ready(0).await;
-    pass_checkpoint(&nodes).await;
+    nodes.start_node(0).await;
+    nodes.wait_until_ready(0).await;
+    read_past_checkpoint(&nodes).await;
     assert!(nodes.request(0, "GET /kv/k7", "").await.text.contains(&value));
 }

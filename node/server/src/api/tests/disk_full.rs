@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorumscope_node::setup::config::ProtocolKind;
 
 use super::fixture::{Nodes, ordinary};
-use super::until;
+use super::poll_until;
 
 #[tokio::test]
 async fn full_byzantine_replica_checkpoints_without_clients() {
@@ -13,16 +13,18 @@ async fn full_byzantine_replica_checkpoints_without_clients() {
         config.consensus.election_timeout = Some(Duration::from_secs(2))
     })
     .await;
+
     // A replica reclaims only a store of more than 2 MiB. The values alone must exceed that, because the store's overhead
     // depends on when it switches segments.
     for _ in 0..8 {
-        nodes.gets("PUT /kv/x", &"1".repeat(300_000), (200, "")).await;
+        nodes.retry_until_response("PUT /kv/x", &"1".repeat(300_000), (200, "")).await;
     }
-    nodes.shows(0, "GET /metrics", "consensus_snapshot_index 0\n").await;
-    nodes.set_full(0, true).await;
+    nodes.wait_for_text(0, "GET /metrics", "consensus_snapshot_index 0\n").await;
+    nodes.set_disk_full(0, true).await;
     assert_eq!(nodes.request(0, "PUT /kv/x", "2").await.problem(), (503, "disk-full"));
-    nodes.shows(0, "GET /metrics", "consensus_disk_full 1\n").await;
-    until(async || {
+
+    nodes.wait_for_text(0, "GET /metrics", "consensus_disk_full 1\n").await;
+    poll_until(async || {
         (!nodes.request(0, "GET /metrics", "").await.text.contains("consensus_snapshot_index 0\n")).then_some(())
     })
     .await;

@@ -4,17 +4,17 @@
 
 use std::fs;
 
-use super::common::formats::fixture;
-use super::common::generate;
-use super::{Cluster, ProtocolKind, until};
+use super::common::formats::fixture_path;
+use super::common::generate_single_node;
+use super::{Cluster, ProtocolKind, wait_until};
 use crate::{Daemon, NEWEST_FORMAT, OLDEST_FORMAT};
 use quorumscope_node::setup::backup::{self, BackupError};
 use quorumscope_node::setup::keys::ClusterPlan;
 
 #[test]
 fn older_backup_is_rejected_before_formatting() {
-    let (config, _dir) = generate(ClusterPlan::default());
-    let saved = fs::read(fixture("backup-1")).unwrap();
+    let (config, _dir) = generate_single_node(ClusterPlan::default());
+    let saved = fs::read(fixture_path("backup-1")).unwrap();
     assert_eq!(backup::name(&saved), Err(BackupError::Version(1)));
     let error = Daemon::restore(&config, &saved).unwrap_err().to_string();
     assert!(error.contains(&BackupError::Version(1).to_string()), "{error}");
@@ -25,12 +25,11 @@ fn older_backup_is_rejected_before_formatting() {
 #[tokio::test]
 async fn unsupported_upgrade_does_not_stop_byzantine_replicas() {
     for protocol in [ProtocolKind::Pbft, ProtocolKind::HotStuff, ProtocolKind::Hybrid] {
-        let cluster = Cluster::in_format(OLDEST_FORMAT, 1, protocol, |_| {}).await;
+        let cluster = Cluster::start_in_format(OLDEST_FORMAT, 1, protocol, |_| {}).await;
         let mut client = cluster.client();
         client.set("x", "1", None).await.unwrap();
         cluster.daemons[0].as_ref().unwrap().node().upgrade_format(NEWEST_FORMAT + 1).await.unwrap();
         client.set("x", "2", None).await.unwrap();
-        until(async || (client.status_of(cluster.url(0)).await.unwrap()["format"] == NEWEST_FORMAT).then_some(()))
-            .await;
+        wait_until(async || client.status_of(cluster.url(0)).await.unwrap()["format"] == NEWEST_FORMAT).await;
     }
 }

@@ -7,10 +7,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use super::{Cluster, Connection, Limits, TIMEOUT, bearer, send, send_on, until};
+use super::{Cluster, Connection, Limits, TIMEOUT, bearer, poll_until, send, send_on, wait_until};
 use crate::api::MAX_VALUE_BYTES;
 
-async fn open(address: SocketAddr, text: &str) -> TcpStream {
+async fn connect_and_send(address: SocketAddr, text: &str) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(4 << 10).unwrap();
     let mut stream = socket.connect(address).await.unwrap();
@@ -19,7 +19,7 @@ async fn open(address: SocketAddr, text: &str) -> TcpStream {
 }
 
 /// Reads everything the node sends until it closes or resets the connection.
-async fn rest_of(stream: &mut TcpStream) -> String {
+async fn read_until_closed(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
     drop(timeout(TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the node keeps the connection"));
     String::from_utf8_lossy(&bytes).into()
@@ -27,78 +27,89 @@ async fn rest_of(stream: &mut TcpStream) -> String {
 
 #[tokio::test]
 async fn idle_connections_do_not_evict_authenticated_clients() {
-    let cluster = Cluster::of(1).await;
-    cluster.leader().await;
-    let address = cluster.limited(Limits { connections: 8, stall: 2 * TIMEOUT, ..Limits::default() }).await;
+    const MAX_CONNECTIONS: usize = 8;
+    const IDLE_CONNECTIONS: usize = 64;
+    let cluster = Cluster::start_raft(1).await;
+    cluster.wait_for_leader().await;
+    let address = cluster
+        .serve_with_limits(Limits { max_connections: MAX_CONNECTIONS, stall_timeout: 2 * TIMEOUT, ..Limits::default() })
+        .await;
     let url = format!("http://{address}");
     let token = [bearer(&cluster.admin)];
-    let mut early = Connection::open(&url, None).await.unwrap();
-    assert_eq!(send_on(&mut early, "PUT /kv/x", &token, "1").await.status, 200);
-    let mut idle = Vec::new();
-    for count in 0..64 {
-        idle.push(open(address, ["", "GET /kv/x HTTP/1.1\r\nHo"][count % 2]).await);
+    let mut authenticated = Connection::open(&url, None).await.unwrap();
+    assert_eq!(send_on(&mut authenticated, "PUT /kv/x", &token, "1").await.status, 200);
+
+    // Flood the node with connections that are silent or stop within the request head.
+    let mut idle_streams = Vec::new();
+    for count in 0..IDLE_CONNECTIONS {
+        idle_streams.push(connect_and_send(address, ["", "GET /kv/x HTTP/1.1\r\nHo"][count % 2]).await);
     }
     assert_eq!(send(&url, "PUT /kv/x", &token, "2").await.status, 200);
-    assert_eq!(send_on(&mut early, "GET /kv/x", &token, "").await.json["value"], "2");
-    for stream in &mut idle[..64 - 8] {
-        assert_eq!(rest_of(stream).await, "");
+    assert_eq!(send_on(&mut authenticated, "GET /kv/x", &token, "").await.json["value"], "2");
+
+    for stream in &mut idle_streams[..IDLE_CONNECTIONS - MAX_CONNECTIONS] {
+        assert_eq!(read_until_closed(stream).await, "");
     }
 }
 
 #[tokio::test]
 async fn stalled_and_invalid_requests_close_connection() {
-    let cluster = Cluster::of(1).await;
-    let stall = Duration::from_millis(200);
-    let idle = Duration::from_millis(400);
-    let address = cluster.limited(Limits { stall, idle, ..Limits::default() }).await;
-    let put = format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\n", cluster.admin);
-    let endless = format!("{put}Transfer-Encoding: chunked\r\n\r\nfffff\r\n{}", "v".repeat(MAX_VALUE_BYTES + 1));
+    let cluster = Cluster::start_raft(1).await;
+    let stall_timeout = Duration::from_millis(200);
+    let idle_timeout = Duration::from_millis(400);
+    let address = cluster.serve_with_limits(Limits { stall_timeout, idle_timeout, ..Limits::default() }).await;
+    let put_head = format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\n", cluster.admin);
+    let oversized_chunk =
+        format!("{put_head}Transfer-Encoding: chunked\r\n\r\nfffff\r\n{}", "v".repeat(MAX_VALUE_BYTES + 1));
     let attempts = [
         (address, String::new(), ""),
-        (address, put.clone(), ""),
-        (address, format!("{put}Content-Length: 2\r\n\r\n1"), "HTTP/1.1 408"),
+        (address, put_head.clone(), ""),
+        (address, format!("{put_head}Content-Length: 2\r\n\r\n1"), "HTTP/1.1 408"),
         (address, "GET /openapi.json HTTP/1.1\r\n\r\n".into(), "HTTP/1.1 200"),
         (cluster.configs[0].node.listen_api, "\0\0\0\r\n\r\n".into(), "HTTP/1.1 400"),
-        (cluster.configs[0].node.listen_api, format!("{put}Padding: {}", "p".repeat(80 << 10)), "HTTP/1.1 431"),
-        (cluster.configs[0].node.listen_api, endless, "HTTP/1.1 413"),
+        (cluster.configs[0].node.listen_api, format!("{put_head}Padding: {}", "p".repeat(80 << 10)), "HTTP/1.1 431"),
+        (cluster.configs[0].node.listen_api, oversized_chunk, "HTTP/1.1 413"),
     ];
     for (address, request, expected) in attempts {
-        let response = rest_of(&mut open(address, &request).await).await;
+        let response = read_until_closed(&mut connect_and_send(address, &request).await).await;
         assert_eq!(response.get(..12).unwrap_or_default(), expected);
     }
 }
 
 #[tokio::test]
 async fn slow_reader_is_dropped_and_budget_released() {
-    let cluster = Cluster::of(1).await;
+    let cluster = Cluster::start_raft(1).await;
     cluster.client().set("large", &"v".repeat(MAX_VALUE_BYTES), None).await.unwrap();
-    let limits = Limits { stall: Duration::from_millis(300), idle: 2 * TIMEOUT, ..Limits::default() };
-    let address = cluster.limited(Limits { body_bytes: MAX_VALUE_BYTES * 3 / 2, ..limits }).await;
+    let limits = Limits { stall_timeout: Duration::from_millis(300), idle_timeout: 2 * TIMEOUT, ..Limits::default() };
+    let address = cluster.serve_with_limits(Limits { body_bytes: MAX_VALUE_BYTES * 3 / 2, ..limits }).await;
     let get = format!("GET /kv/large HTTP/1.1\r\nAuthorization: Bearer {}\r\n\r\n", cluster.admin);
-    let mut slow = open(address, &get).await;
-    slow.read_u8().await.unwrap();
+    let mut slow_reader = connect_and_send(address, &get).await;
+    slow_reader.read_u8().await.unwrap();
+
     // The budget has space for only one such response.
     let url = format!("http://{address}");
     let token = [bearer(&cluster.admin)];
-    until(async || (send(&url, "GET /kv/large", &token, "").await.status == 200).then_some(())).await;
-    assert!(rest_of(&mut slow).await.len() < MAX_VALUE_BYTES);
+    wait_until(async || send(&url, "GET /kv/large", &token, "").await.status == 200).await;
+    assert!(read_until_closed(&mut slow_reader).await.len() < MAX_VALUE_BYTES);
 }
 
 #[tokio::test]
 async fn stalled_uploads_block_only_large_bodies() {
-    let cluster = Cluster::of(1).await;
+    let cluster = Cluster::start_raft(1).await;
     cluster.client().set("large", &"v".repeat(60_000), None).await.unwrap();
-    let address = cluster.limited(Limits { body_bytes: 70_000, stall: 2 * TIMEOUT, ..Limits::default() }).await;
+    let address =
+        cluster.serve_with_limits(Limits { body_bytes: 70_000, stall_timeout: 2 * TIMEOUT, ..Limits::default() }).await;
     let url = format!("http://{address}");
     let token = [bearer(&cluster.admin)];
     let head =
         format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
-    let upload = open(address, &(head + &"v".repeat(12_000))).await;
+    let upload = connect_and_send(address, &(head + &"v".repeat(12_000))).await;
     let read = async || send(&url, "GET /kv/large", &token, "").await;
-    let rejected = until(async || Some(read().await).filter(|response| response.status == 429)).await;
+    let rejected = poll_until(async || Some(read().await).filter(|response| response.status == 429)).await;
     assert_eq!(rejected.headers["retry-after"], "1");
     assert_eq!(send(&url, "PUT /kv/y", &token, "v".repeat(60_000)).await.status, 429);
     assert_eq!(send(&url, "PUT /kv/y", &token, "small").await.status, 200);
+
     drop(upload);
-    until(async || (read().await.status == 200).then_some(())).await;
+    wait_until(async || read().await.status == 200).await;
 }

@@ -33,7 +33,7 @@ use super::client::{Client, Connection};
 use super::{Context, Limits, service};
 use crate::ClusterKind;
 use crate::daemon::Daemon;
-use common::{TIMEOUT, TestResponse, bearer, fixture, free_base, send, send_on, until};
+use common::{TIMEOUT, TestResponse, bearer, fixture, free_base_port, poll_until, send, send_on, wait_until};
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
 use quorumscope_node::setup::keys::{self, ClusterPlan, SecretKey};
@@ -57,21 +57,24 @@ struct Cluster {
 }
 
 impl Cluster {
-    async fn of(nodes: u16) -> Self {
+    async fn start_raft(nodes: u16) -> Self {
         Self::start(nodes, ProtocolKind::Raft, |_| {}).await
     }
 
     async fn start(nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
-        Self::in_format(crate::NEWEST_FORMAT, nodes, protocol, adjust).await
+        Self::start_in_format(crate::NEWEST_FORMAT, nodes, protocol, adjust).await
     }
 
     /// Starts a cluster whose data directories use disk format `format`, so that a test can upgrade it.
-    async fn in_format(format: u8, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
+    async fn start_in_format(format: u8, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
-        let files =
-            keys::generate(dir.path(), &ClusterPlan { nodes, protocol, port: free_base(), ..ClusterPlan::default() });
+        let files = keys::generate(
+            dir.path(),
+            &ClusterPlan { nodes, protocol, port: free_base_port(), ..ClusterPlan::default() },
+        );
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
+
         for file in files.unwrap() {
             let mut config = NodeConfig::load_with(file, []).unwrap();
             config.node.segment_bytes = Some(1 << 20);
@@ -79,11 +82,12 @@ impl Cluster {
             // Use a long election timeout, so that a loaded machine does not trigger elections.
             config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
             adjust(&mut config);
-            let mut older = config.clone();
-            older.node.max_format = Some(format);
-            Daemon::init(&older).unwrap();
+            let mut capped_config = config.clone();
+            capped_config.node.max_format = Some(format);
+            Daemon::init(&capped_config).unwrap();
             cluster.configs.push(config);
         }
+
         for config in &cluster.configs {
             cluster.daemons.push(Some(Daemon::start(config.clone()).await.unwrap()));
         }
@@ -106,10 +110,10 @@ impl Cluster {
     }
 
     /// Waits until a leader has committed a write, and returns the leader's index in `daemons`.
-    async fn leader(&self) -> usize {
+    async fn wait_for_leader(&self) -> usize {
         let mut client = self.client();
         client.set("ready", "", None).await.unwrap();
-        until(async || {
+        poll_until(async || {
             for node in 0..self.daemons.len() {
                 if client.status_of(self.url(node)).await.is_ok_and(|status| status["role"] == "leader") {
                     return Some(node);
@@ -137,7 +141,7 @@ impl Cluster {
     }
 
     /// Serves the first node's API on a second port with the given limits.
-    async fn limited(&self, limits: Limits) -> SocketAddr {
+    async fn serve_with_limits(&self, limits: Limits) -> SocketAddr {
         let socket = TcpSocket::new_v4().unwrap();
         // Use a small send buffer, so that the kernel cannot buffer an entire large response.
         socket.set_send_buffer_size(64 << 10).unwrap();
@@ -149,7 +153,7 @@ impl Cluster {
         let (peers, _) = Peers::start(&config.replica(), Incarnation(1)).await.unwrap();
         let node = crate::Handle::clone(self.daemons[0].as_ref().unwrap().node());
         let context = Context { config: config.into(), node, peers, disk: Disk::default() };
-        tokio::spawn(service::serve(context.service(limits), listener, None));
+        tokio::spawn(service::serve(context.into_service(limits), listener, None));
         address
     }
 }

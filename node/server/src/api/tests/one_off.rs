@@ -9,13 +9,13 @@ use quorumscope_node::os::clock::unix_now_us;
 use quorumscope_node::runtime::handle::Command;
 use quorumscope_node::setup::config::ProtocolKind::{HotStuff, Hybrid, Paxos, Pbft, Raft};
 
-use super::common::one_off::{open, put};
+use super::common::one_off::{LONG_LIFETIME_MS, open_one_off_session, put_in_session};
 use super::fixture::{Nodes, ordinary};
-use super::{TIMEOUT, until};
+use super::{TIMEOUT, wait_until};
 use crate::Handle;
 use crate::api::client::{ClientError, Condition};
 
-fn handle(nodes: &Nodes) -> &Handle {
+fn first_node(nodes: &Nodes) -> &Handle {
     nodes.running[0].as_ref().unwrap().node()
 }
 
@@ -24,9 +24,9 @@ async fn replay_gets_outcome_without_replaced_value() {
     for protocol in [Raft, Paxos, Pbft, HotStuff, Hybrid] {
         let nodes = Nodes::start(ordinary(1, protocol), |_| {}).await;
         nodes.client().set("x", "old", None).await.unwrap();
-        let session = open(&nodes, 500_000).await;
-        let first = put(&nodes, &nodes.admin, &session, "new").await;
-        let replay = put(&nodes, &nodes.admin, &session, "new").await;
+        let session = open_one_off_session(&nodes, LONG_LIFETIME_MS).await;
+        let first = put_in_session(&nodes, &nodes.admin, &session, "new").await;
+        let replay = put_in_session(&nodes, &nodes.admin, &session, "new").await;
         assert_eq!(replay.headers["etag"], first.headers["etag"], "{protocol:?}");
         assert_eq!(replay.json["previous"], "", "{protocol:?}");
         assert_eq!(replay.json["previous_omitted"], true, "{protocol:?}");
@@ -41,16 +41,16 @@ async fn replay_gets_outcome_without_replaced_value() {
 #[tokio::test]
 async fn late_write_has_no_effect() {
     let nodes = Nodes::start(ordinary(1, Raft), |_| {}).await;
-    let short = open(&nodes, 1).await;
+    let expired_session = open_one_off_session(&nodes, 1).await;
     tokio::time::sleep(Duration::from_millis(20)).await;
-    assert_eq!(put(&nodes, &nodes.admin, &short, "1").await.problem(), (504, "expired"));
+    assert_eq!(put_in_session(&nodes, &nodes.admin, &expired_session, "1").await.problem(), (504, "expired"));
     assert_eq!(nodes.request(0, "GET /kv/x", "").await.status, 404);
 
-    let long = open(&nodes, 500_000).await;
-    assert_eq!(put(&nodes, &nodes.admin, &long, "1").await.status, 200);
+    let valid_session = open_one_off_session(&nodes, LONG_LIFETIME_MS).await;
+    assert_eq!(put_in_session(&nodes, &nodes.admin, &valid_session, "1").await.status, 200);
     let backup = nodes.client().backup().await.unwrap();
     let restored = Nodes::start_from(Some(&backup), ordinary(1, Raft), |_| {}).await;
-    assert_eq!(put(&restored, &restored.admin, &long, "1").await.problem(), (409, "no-session"));
+    assert_eq!(put_in_session(&restored, &restored.admin, &valid_session, "1").await.problem(), (409, "no-session"));
 }
 
 /// Such a node can still commit if tabs complete its majority. Its log time then lags behind its wall clock.
@@ -59,9 +59,9 @@ async fn node_without_majority_clocks_issues_no_deadline() {
     let mut nodes = Nodes::start(ordinary(2, Raft), |_| {}).await;
     let issues_deadline =
         async |nodes: &Nodes| nodes.request(0, "POST /sessions?one_off_ms=1000", "").await.json["time_ms"].is_u64();
-    until(async || issues_deadline(&nodes).await.then_some(())).await;
+    wait_until(async || issues_deadline(&nodes).await).await;
     nodes.running[1] = None;
-    until(async || (!issues_deadline(&nodes).await).then_some(())).await;
+    wait_until(async || !issues_deadline(&nodes).await).await;
 }
 
 #[tokio::test]
@@ -70,9 +70,10 @@ async fn client_opens_no_session() {
         let nodes = Nodes::start(ordinary(1, protocol), |_| {}).await;
         let mut client = nodes.client().with_one_off_writes();
         client.set("x", "1", None).await.unwrap();
-        let unmet = client.set_if("x", "2", None, Condition::Absent).await;
-        assert!(matches!(unmet, Err(ClientError::ConditionFailed(_))));
+        let conditional_write = client.set_if("x", "2", None, Condition::Absent).await;
+        assert!(matches!(conditional_write, Err(ClientError::ConditionFailed(_))));
         assert!(client.renew("x", Duration::from_secs(3_600), Condition::Always).await.unwrap().is_some());
+
         let deleted = client.delete("x").await.unwrap();
         assert!(deleted.previous_omitted || deleted.previous == Some("1".into()), "{deleted:?}");
         client.close().await;
@@ -81,7 +82,7 @@ async fn client_opens_no_session() {
 }
 
 async fn has_opened_session(nodes: &Nodes) -> bool {
-    let log = handle(nodes).report().await.unwrap().log;
+    let log = first_node(nodes).report().await.unwrap().log;
     log.iter().any(|entry| matches!(Payload::decode(&entry.payload), Some(Payload::OpenFor { .. })))
 }
 
@@ -93,9 +94,9 @@ async fn declined_write_uses_ordinary_session() {
         // Fill the period of the client's next deadline. Repeat that if the period has changed in the meantime.
         for attempt in 0.. {
             assert!(attempt < 20, "{protocol:?} declines no write");
-            let next = WallTime(unix_now_us()) + TimeDelta::from_secs(TIMEOUT.as_secs() + 30);
-            let writes = (0..512).map(|nonce| OneOff { nonce, deadline: next + TimeDelta(nonce) });
-            join_all(writes.map(|write| handle(&nodes).execute_one_off(Command::barrier(), write))).await;
+            let next_deadline = WallTime(unix_now_us()) + TimeDelta::from_secs(TIMEOUT.as_secs() + 30);
+            let writes = (0..512).map(|nonce| OneOff { nonce, deadline: next_deadline + TimeDelta(nonce) });
+            join_all(writes.map(|write| first_node(&nodes).execute_one_off(Command::barrier(), write))).await;
             assert_eq!(client.set(&format!("k{attempt}"), "1", None).await.unwrap().previous, None);
             if has_opened_session(&nodes).await {
                 break;

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::common::reader::Reader;
-use super::{Client, ClientConfig, Cluster, TIMEOUT, bearer, send, until};
+use super::common::reader::EventStreamReader;
+use super::{Client, ClientConfig, Cluster, TIMEOUT, bearer, poll_until, send, wait_until};
 use crate::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::token::Operation;
@@ -23,31 +23,36 @@ async fn key_operations_work_over_tls() {
     let mut client = cluster.client();
     let key = "a/b?c=%20 ü/..";
     assert_eq!(client.set(key, "\"1\"\n", None).await.unwrap().previous, None);
+
     for consistency in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
         assert_eq!(client.get(key, consistency).await.unwrap().as_deref(), Some("\"1\"\n"));
     }
     assert_eq!(client.delete(key).await.unwrap().previous, Some("\"1\"\n".into()));
     assert_eq!(client.get(key, ReadConsistency::Index).await.unwrap(), None);
+
     client.set(&"k".repeat(MAX_KEY_BYTES), &"v".repeat(MAX_VALUE_BYTES), None).await.unwrap();
+
+    // A key expires once log time has passed its TTL.
     client.set("brief", "1", Some(Duration::from_millis(1))).await.unwrap();
-    until(async || {
+    poll_until(async || {
         client.set("moves log time", "", None).await.unwrap();
         client.get("brief", ReadConsistency::Index).await.unwrap().is_none().then_some(())
     })
     .await;
+
     let (protocol, snapshot) = quorumscope_node::setup::backup::decode(&client.backup().await.unwrap()).unwrap();
     assert!(protocol == ProtocolKind::Raft && snapshot.data.len() > MAX_VALUE_BYTES);
 }
 
 #[tokio::test]
 async fn write_applies_once_after_lost_response() {
-    let cluster = Cluster::of(1).await;
-    cluster.leader().await;
+    let cluster = Cluster::start_raft(1).await;
+    cluster.wait_for_leader().await;
     // The first endpoint is a proxy that closes the connection instead of forwarding a write's response.
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let node = cluster.configs[0].node.listen_api;
     let endpoints = vec![format!("http://{}", proxy.local_addr().unwrap()), cluster.url(0).into()];
-    let lost = tokio::spawn(async move {
+    let lost_response = tokio::spawn(async move {
         let (mut from_client, mut to_client) = proxy.accept().await.unwrap().0.into_split();
         let (mut from_node, mut to_node) = TcpStream::connect(node).await.unwrap().into_split();
         tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
@@ -62,19 +67,22 @@ async fn write_applies_once_after_lost_response() {
             to_client.write_all(response.as_bytes()).await.unwrap();
         }
     });
+
     let config =
         ClientConfig { endpoints, token_file: Some(cluster.dir.path().join("admin.token")), ..ClientConfig::default() };
     let written = Client::new(&config, TIMEOUT).unwrap().set("x", "1", None).await.unwrap();
-    assert!(lost.await.unwrap().starts_with("HTTP/1.1 200"));
+    assert!(lost_response.await.unwrap().starts_with("HTTP/1.1 200"));
     assert_eq!(written.previous, None, "a second application would have replaced the first");
 }
 
 /// Reads the stream's first `count` events, as id and data.
-async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<(u64, Value)> {
-    let mut reader = Reader::open(cluster.url(0), "/raft/commits", token, Some(&last.to_string())).await.unwrap();
+async fn read_commit_events(cluster: &Cluster, token: &str, last_event_id: u64, count: usize) -> Vec<(u64, Value)> {
+    let mut reader = EventStreamReader::open(cluster.url(0), "/raft/commits", token, Some(&last_event_id.to_string()))
+        .await
+        .unwrap();
     let mut events = Vec::new();
     while events.len() < count {
-        let (id, data) = reader.event().await;
+        let (id, data) = reader.next_event().await;
         events.push((id.parse().unwrap(), data));
     }
     events
@@ -82,16 +90,17 @@ async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<
 
 #[tokio::test]
 async fn commit_stream_filters_by_prefix_and_resumes() {
-    let cluster = Cluster::of(1).await;
+    let cluster = Cluster::start_raft(1).await;
     let mut client = cluster.client();
     let token = cluster.sign(&cluster.capability(&[Operation::Get], "app/"));
-    let first = client.set("app/a", "1\n", None).await.unwrap();
+    let first_write = client.set("app/a", "1\n", None).await.unwrap();
     client.set("web/a", "2", None).await.unwrap();
-    let (seen, last) = tokio::join!(events(&cluster, &token, 0, 2), client.delete("app/a"));
-    let set = json!({ "index": first.index, "term": first.term, "set": { "key": "app/a", "value": "1\n" } });
-    assert_eq!(seen[0], (first.index, set));
-    assert_eq!((seen[1].0, &seen[1].1["delete"]["key"]), (last.unwrap().index, &json!("app/a")));
-    assert_eq!(events(&cluster, &cluster.admin, first.index, 1).await[0].1["set"]["key"], "web/a");
+    let (events, deletion) = tokio::join!(read_commit_events(&cluster, &token, 0, 2), client.delete("app/a"));
+    let expected_event =
+        json!({ "index": first_write.index, "term": first_write.term, "set": { "key": "app/a", "value": "1\n" } });
+    assert_eq!(events[0], (first_write.index, expected_event));
+    assert_eq!((events[1].0, &events[1].1["delete"]["key"]), (deletion.unwrap().index, &json!("app/a")));
+    assert_eq!(read_commit_events(&cluster, &cluster.admin, first_write.index, 1).await[0].1["set"]["key"], "web/a");
 }
 
 #[tokio::test]
@@ -125,22 +134,28 @@ async fn requested_snapshot_waits_for_running_snapshot() {
 /// Covers leadership transfer, full disks, a membership change, a format upgrade and loss of quorum.
 #[tokio::test]
 async fn health_tracks_admin_operations_and_faults() {
-    let mut cluster = Cluster::in_format(16, 3, ProtocolKind::Raft, |config| {
+    let mut cluster = Cluster::start_in_format(16, 3, ProtocolKind::Raft, |config| {
         config.node.allow_faults = true;
         config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(16));
     })
     .await;
     let mut client = cluster.client();
-    let health = async |cluster: &Cluster, check: &str, status: &str| {
-        let is_so = |response: &super::TestResponse| response.json["checks"][check]["status"] == status;
-        until(async || Some(cluster.request(0, "GET /health", "").await).filter(is_so)).await
+    let wait_for_health = async |cluster: &Cluster, check: &str, status: &str| {
+        let has_status = |response: &super::TestResponse| response.json["checks"][check]["status"] == status;
+        poll_until(async || Some(cluster.request(0, "GET /health", "").await).filter(has_status)).await
     };
+
+    // After a leadership transfer, followers redirect to the new leader.
     assert_eq!(client.post("/raft/transfer", &json!({ "to": "n1" })).await.unwrap()["leader"], "n1");
-    let redirect =
-        until(async || Some(cluster.request(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
+    let redirect = poll_until(async || {
+        Some(cluster.request(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|response| response.status == 307)
+    })
+    .await;
     assert_eq!(redirect.headers["location"], format!("{}/kv/x?ttl_ms=9", cluster.url(0)));
     assert_eq!(redirect.json["leader"], "n1");
-    health(&cluster, "connectivity", "healthy").await;
+    wait_for_health(&cluster, "connectivity", "healthy").await;
+
+    // n3 blocks the format upgrade.
     let upgrade = json!({ "level": 17 });
     let rejection = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
     assert_eq!(rejection, "n3 supports formats up to 16; upgrade it first");
@@ -149,27 +164,31 @@ async fn health_tracks_admin_operations_and_faults() {
     for node in [2, 1, 0] {
         assert_eq!(cluster.request(node, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
     }
-    assert_eq!(health(&cluster, "capacity", "critical").await.status, 503);
+    assert_eq!(wait_for_health(&cluster, "capacity", "critical").await.status, 503);
     assert_eq!(cluster.request(0, "PUT /kv/x", "1").await.problem(), (503, "disk-full"));
     assert_eq!(cluster.request(0, "GET /ready", "").await.status, 200);
+
     for node in 0..3 {
         assert_eq!(cluster.request(node, "PUT /faults", "{}").await.status, 200);
     }
 
+    // The upgrade succeeds once n3 has been removed.
     cluster.stop(2).await;
-    assert_eq!(health(&cluster, "connectivity", "warning").await.status, 200);
+    assert_eq!(wait_for_health(&cluster, "connectivity", "warning").await.status, 200);
     assert!(client.post("/raft/format", &upgrade).await.unwrap_err().to_string().contains("n3 is not connected"));
     assert_eq!(
         client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"],
         json!(["n1", "n2"])
     );
     assert_eq!(cluster.request(1, "GET /raft/status", "").await.json["format"], 16);
-    client.post("/raft/format", &upgrade).await.unwrap();
-    until(async || (cluster.request(1, "GET /raft/status", "").await.json["format"] == 17).then_some(())).await;
 
+    client.post("/raft/format", &upgrade).await.unwrap();
+    wait_until(async || cluster.request(1, "GET /raft/status", "").await.json["format"] == 17).await;
+
+    // Without n2, the cluster has no quorum.
     cluster.stop(1).await;
-    health(&cluster, "connectivity", "critical").await;
-    health(&cluster, "consensus", "critical").await;
+    wait_for_health(&cluster, "connectivity", "critical").await;
+    wait_for_health(&cluster, "consensus", "critical").await;
     assert_eq!(cluster.request(0, "GET /ready", "").await.problem(), (503, "not-ready"));
     let rejected = cluster.request(0, "PUT /kv/x", "1").await;
     assert_eq!((rejected.problem(), &rejected.headers["retry-after"]), ((503, "no-leader"), &1.into()));

@@ -4,7 +4,7 @@ use futures_util::{StreamExt as _, stream};
 use quorumscope_core::machine::session::MAX_RESULTS;
 
 use super::fixture::{Nodes, ordinary};
-use super::{bearer, send, until};
+use super::{bearer, poll_until, send};
 use quorumscope_node::setup::config::ProtocolKind;
 
 #[tokio::test]
@@ -20,16 +20,16 @@ async fn full_session_accepts_retry_after_acknowledgement() {
                 ("request-number", number.to_string()),
                 ("acknowledged", acknowledged.to_string()),
             ];
-            until(async || {
+            poll_until(async || {
                 let response = send(nodes.url(0), "PUT /kv/x", &headers, "1").await;
                 (response.status < 500 && response.problem() != (429, "overloaded")).then_some(response)
             })
             .await
         };
-        let excess = MAX_RESULTS + 2;
-        stream::iter(2..excess).map(|number| put(number, 1)).buffer_unordered(32).count().await;
-        assert_eq!(put(excess, 1).await.problem(), (429, "unacknowledged"), "{protocol:?}");
-        assert_eq!(put(excess, excess - 1).await.status, 200, "{protocol:?}");
+        let first_excess_number = MAX_RESULTS + 2;
+        stream::iter(2..first_excess_number).map(|number| put(number, 1)).buffer_unordered(32).count().await;
+        assert_eq!(put(first_excess_number, 1).await.problem(), (429, "unacknowledged"), "{protocol:?}");
+        assert_eq!(put(first_excess_number, first_excess_number - 1).await.status, 200, "{protocol:?}");
     }
 }
 
@@ -37,7 +37,7 @@ async fn full_session_accepts_retry_after_acknowledgement() {
 async fn closing_session_frees_cached_previous_value() {
     let nodes = Nodes::start(ordinary(1, ProtocolKind::Raft), |_| {}).await;
     let value = "x".repeat(100_000);
-    let snapshot_after = async |writes: usize| {
+    let snapshot_bytes_after = async |writes: usize| {
         for _ in 0..writes {
             let mut client = nodes.client();
             client.set("one", &value, None).await.unwrap();
@@ -45,9 +45,11 @@ async fn closing_session_frees_cached_previous_value() {
         }
         nodes.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64().unwrap()
     };
+
     // Fill the change history first, so that it no longer grows the snapshot.
-    let before = snapshot_after(HISTORY_WRITES).await;
-    assert!(snapshot_after(8).await < before + 300_000);
+    let bytes_before = snapshot_bytes_after(HISTORY_WRITES).await;
+    assert!(snapshot_bytes_after(8).await < bytes_before + 300_000);
 }
 
+/// The number of 100 kB writes that fill the change history of a snapshot.
 const HISTORY_WRITES: usize = quorumscope_core::machine::kv::SAVED_HISTORY_BYTES / 100_000 + 2;

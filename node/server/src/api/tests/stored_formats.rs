@@ -11,36 +11,36 @@ use quorumscope_node::setup::config::{NodeConfig, ProtocolKind};
 use quorumscope_node::storage::disk::{DiskStore, StorableState};
 use quorumscope_node::storage::store::Store as _;
 
-use super::common::stored_formats::{ADVICE, check, describe_state};
+use super::common::stored_formats::{FORMAT_CHANGED, check_stored_format, describe_state};
 use super::fixture::ordinary;
 
 #[tokio::test]
 async fn raft_reads_its_files() {
-    check("raft", ordinary(1, ProtocolKind::Raft), describe).await;
+    check_stored_format("raft", ordinary(1, ProtocolKind::Raft), describe).await;
 }
 
 #[tokio::test]
 async fn paxos_reads_its_files() {
-    check("paxos", ordinary(1, ProtocolKind::Paxos), describe).await;
+    check_stored_format("paxos", ordinary(1, ProtocolKind::Paxos), describe).await;
 }
 
 #[tokio::test]
 async fn pbft_reads_its_files() {
-    check("pbft", ordinary(1, ProtocolKind::Pbft), describe).await;
+    check_stored_format("pbft", ordinary(1, ProtocolKind::Pbft), describe).await;
 }
 
 #[tokio::test]
 async fn hotstuff_reads_its_files() {
-    check("hotstuff", ordinary(1, ProtocolKind::HotStuff), describe).await;
+    check_stored_format("hotstuff", ordinary(1, ProtocolKind::HotStuff), describe).await;
 }
 
 #[tokio::test]
 async fn hybrid_reads_its_files() {
-    check("hybrid", ordinary(1, ProtocolKind::Hybrid), describe).await;
+    check_stored_format("hybrid", ordinary(1, ProtocolKind::Hybrid), describe).await;
 }
 
-fn describe(config: &NodeConfig, saved: &[u8]) -> Vec<String> {
-    [describe_store(config), describe_backup(config, saved)].concat()
+fn describe(config: &NodeConfig, backup_file: &[u8]) -> Vec<String> {
+    [describe_store(config), describe_backup(config, backup_file)].concat()
 }
 
 fn describe_store(config: &NodeConfig) -> Vec<String> {
@@ -55,7 +55,7 @@ fn describe_store(config: &NodeConfig) -> Vec<String> {
 
 fn describe_image<H: StorableState + Debug>(config: &NodeConfig) -> Vec<String> {
     let mut store = DiskStore::<H>::new(settings::disk(&config.replica()));
-    let image = store.open().expect(ADVICE);
+    let image = store.open().expect(FORMAT_CHANGED);
     let mut lines = vec![format!("{:?}", (image.format, image.incarnation, image.base)), format!("{:?}", image.hard)];
     for entry in image.log {
         let payload = Payload::decode(&entry.payload);
@@ -64,18 +64,19 @@ fn describe_image<H: StorableState + Debug>(config: &NodeConfig) -> Vec<String> 
             lines.push(format!("{:?}", Operation::decode(&command)));
         }
     }
-    let snapshot = image.snapshot.expect(ADVICE);
+
+    let snapshot = image.snapshot.expect(FORMAT_CHANGED);
     if config.cluster.protocol.is_byzantine() {
         // The protocol converts its checkpoint to a tree before it restores it.
-        snapshot.data.tree().expect(ADVICE);
+        snapshot.data.tree().expect(FORMAT_CHANGED);
     }
     lines.push(describe_state(Sessions::<KeyValue>::default(), &snapshot));
     lines
 }
 
-fn describe_backup(config: &NodeConfig, saved: &[u8]) -> Vec<String> {
-    let (protocol, snapshot) = backup::decode(saved).expect(ADVICE);
+fn describe_backup(config: &NodeConfig, backup_file: &[u8]) -> Vec<String> {
+    let (protocol, snapshot) = backup::decode(backup_file).expect(FORMAT_CHANGED);
     let trust = TrustAnchor { cluster: config.cluster.library(), voters: None };
-    let verified = backup::verify(saved, protocol.is_byzantine().then_some(&trust)).expect(ADVICE);
+    let verified = backup::verify(backup_file, protocol.is_byzantine().then_some(&trust)).expect(FORMAT_CHANGED);
     vec![format!("backup of {protocol}: {verified:?}"), describe_state(Sessions::<KeyValue>::default(), &snapshot)]
 }

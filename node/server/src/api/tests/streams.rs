@@ -5,9 +5,9 @@ use std::time::Duration;
 use quorumscope_core::machine::kv::HISTORY_BYTES;
 use tokio::time::timeout;
 
-use super::common::reader::Reader;
+use super::common::reader::EventStreamReader;
 use super::fixture::{Nodes, ordinary};
-use super::{Cluster, Limits, TIMEOUT, until};
+use super::{Cluster, Limits, TIMEOUT, poll_until};
 use crate::api::MAX_VALUE_BYTES;
 use crate::api::client::{ClientError, WatchEventKind};
 use quorumscope_node::setup::config::ProtocolKind;
@@ -16,40 +16,53 @@ use quorumscope_node::setup::token::{Capability, Operation};
 /// Also checks that closing a stream releases its permit.
 #[tokio::test]
 async fn stream_limits_apply_per_subject_and_overall() {
-    let cluster = Cluster::of(1).await;
-    cluster.leader().await;
-    let url =
-        format!("http://{}", cluster.limited(Limits { streams: 3, subject_streams: 2, ..Limits::default() }).await);
+    let cluster = Cluster::start_raft(1).await;
+    cluster.wait_for_leader().await;
+    let url = format!(
+        "http://{}",
+        cluster.serve_with_limits(Limits { max_streams: 3, max_streams_per_subject: 2, ..Limits::default() }).await
+    );
     let open = async |subject: &str, target| {
         let token = cluster.sign(&Capability { subject: subject.into(), ..cluster.capability(&[Operation::Get], "") });
-        Reader::open(&url, target, &token, None).await
+        EventStreamReader::open(&url, target, &token, None).await
     };
-    let mut held = vec![open("greedy", "/watch").await.unwrap(), open("greedy", "/raft/commits").await.unwrap()];
+    let mut open_streams =
+        vec![open("greedy", "/watch").await.unwrap(), open("greedy", "/raft/commits").await.unwrap()];
     assert_eq!([open("greedy", "/watch").await.err(), open("greedy", "/raft/commits").await.err()], [Some(429); 2]);
-    held.push(open("second", "/watch").await.unwrap());
+
+    open_streams.push(open("second", "/watch").await.unwrap());
     assert_eq!(open("third", "/watch").await.err(), Some(429));
-    held.remove(0);
-    until(async || open("greedy", "/watch").await.ok()).await;
+    open_streams.remove(0);
+    poll_until(async || open("greedy", "/watch").await.ok()).await;
 }
 
 #[tokio::test]
 async fn stalled_watcher_is_dropped_then_gets_410() {
-    let cluster = Cluster::of(1).await;
+    let cluster = Cluster::start_raft(1).await;
     let mut client = cluster.client();
-    let start = client.set("x", "", None).await.unwrap().revision.unwrap().to_string();
-    let limits = Limits { streams: 1, stall: Duration::from_millis(500), idle: 2 * TIMEOUT, ..Limits::default() };
-    let url = format!("http://{}", cluster.limited(limits).await);
-    let _stalled = Reader::open(&url, "/watch", &cluster.admin, Some(&start)).await.unwrap();
+    let start_cursor = client.set("x", "", None).await.unwrap().revision.unwrap().to_string();
+    let limits = Limits {
+        max_streams: 1,
+        stall_timeout: Duration::from_millis(500),
+        idle_timeout: 2 * TIMEOUT,
+        ..Limits::default()
+    };
+    let url = format!("http://{}", cluster.serve_with_limits(limits).await);
+    let _stalled = EventStreamReader::open(&url, "/watch", &cluster.admin, Some(&start_cursor)).await.unwrap();
+
+    // Write more than the history holds, while the watcher reads nothing.
     let value = "v".repeat(MAX_VALUE_BYTES);
     for key in 0..HISTORY_BYTES / MAX_VALUE_BYTES + 2 {
         client.set(&key.to_string(), &value, None).await.unwrap();
     }
-    until(async || Reader::open(&url, "/watch", &cluster.admin, None).await.ok()).await;
+    poll_until(async || EventStreamReader::open(&url, "/watch", &cluster.admin, None).await.ok()).await;
+
     // The next entry discards the history that the stalled watcher held.
     client.set("x", "", None).await.unwrap();
-    let again = async || Reader::open(&url, "/watch", &cluster.admin, Some(&start)).await.err();
-    assert_eq!(until(async || again().await.filter(|status| *status != 429)).await, 410);
-    assert!(matches!(client.watch("", Some(&start)).await, Err(ClientError::Compacted(_))));
+    let resume_error =
+        async || EventStreamReader::open(&url, "/watch", &cluster.admin, Some(&start_cursor)).await.err();
+    assert_eq!(poll_until(async || resume_error().await.filter(|status| *status != 429)).await, 410);
+    assert!(matches!(client.watch("", Some(&start_cursor)).await, Err(ClientError::Compacted(_))));
 }
 
 #[tokio::test]
@@ -63,6 +76,7 @@ async fn client_watch_fails_over_to_another_node() {
         for value in &values {
             client.set("k", value, None).await.unwrap();
         }
+
         for value in values {
             assert_eq!(timeout(TIMEOUT, watch.next()).await.unwrap().unwrap().kind, WatchEventKind::Set(value.into()));
         }

@@ -15,13 +15,13 @@ use super::{Cluster, TIMEOUT};
 use quorumscope_node::setup::config::ProtocolKind;
 
 /// A minimal OTLP/HTTP collector. Sends each span and metric to `items`, along with the request path.
-async fn receive(listener: TcpListener, items: mpsc::Sender<(String, Value)>) {
+async fn run_collector(listener: TcpListener, items: mpsc::Sender<(String, Value)>) {
     let service = service_fn(async |request: hyper::Request<Incoming>| {
         assert_eq!(request.headers()["content-type"], "application/json");
         let path = request.uri().path().to_owned();
         let body: Value = serde_json::from_slice(&request.into_body().collect().await.unwrap().to_bytes()).unwrap();
-        let lists = ["/resourceSpans/0/scopeSpans/0/spans", "/resourceMetrics/0/scopeMetrics/0/metrics"];
-        for item in lists.iter().filter_map(|list| body.pointer(list)?.as_array()).flatten() {
+        let list_pointers = ["/resourceSpans/0/scopeSpans/0/spans", "/resourceMetrics/0/scopeMetrics/0/metrics"];
+        for item in list_pointers.iter().filter_map(|list| body.pointer(list)?.as_array()).flatten() {
             drop(items.send((path.clone(), item.clone())).await);
         }
         Ok::<_, Infallible>(hyper::Response::new("{}".to_owned()))
@@ -43,28 +43,40 @@ async fn otlp_exports_prometheus_metrics_and_spans() {
         });
         let cluster = cluster.await;
         let index = cluster.client().set("x", "1", None).await.unwrap().index;
-        let text = cluster.request(0, "GET /metrics", "").await.text;
-        let value = |name: &str| -> u64 {
-            text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).expect(name).parse().unwrap()
-        };
-        assert!(value("consensus_commit_index") >= index && value("consensus_disk_syncs_total") > 0);
-        assert_eq!([value(r#"consensus_role{role="leader"}"#), value(r#"consensus_role{role="follower"}"#)], [1, 0]);
-        assert!(value("consensus_proposals_committed_total") > 0);
-        let count = value(r#"consensus_commit_latency_seconds_bucket{le="+Inf"}"#);
-        assert_eq!(count, value("consensus_proposals_committed_total"));
 
-        let mut missing: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
+        // Check the Prometheus endpoint.
+        let prometheus_text = cluster.request(0, "GET /metrics", "").await.text;
+        let metric_value = |name: &str| -> u64 {
+            prometheus_text
+                .lines()
+                .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
+                .expect(name)
+                .parse()
+                .unwrap()
+        };
+        assert!(metric_value("consensus_commit_index") >= index && metric_value("consensus_disk_syncs_total") > 0);
+        assert_eq!(
+            [metric_value(r#"consensus_role{role="leader"}"#), metric_value(r#"consensus_role{role="follower"}"#)],
+            [1, 0]
+        );
+        assert!(metric_value("consensus_proposals_committed_total") > 0);
+        let count = metric_value(r#"consensus_commit_latency_seconds_bucket{le="+Inf"}"#);
+        assert_eq!(count, metric_value("consensus_proposals_committed_total"));
+
+        // Wait until the collector has every metric, and a proposal's span with a child.
+        let mut missing_metrics: Vec<_> =
+            prometheus_text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
         // API metrics are not exported over OTLP.
-        missing.retain(|line| !line.starts_with("consensus_api_"));
+        missing_metrics.retain(|line| !line.starts_with("consensus_api_"));
         let mut root = None;
         let mut spans = Vec::new();
         let is_child =
             |root: &Value, span: &Value| span["parentSpanId"] == root["spanId"] && span["traceId"] == root["traceId"];
-        while !missing.is_empty() || root.is_none() {
+        while !missing_metrics.is_empty() || root.is_none() {
             let (path, item) = received.recv().await.unwrap();
             if path == "/v1/metrics" {
                 let name = item["name"].as_str().unwrap().replace('.', "_");
-                missing.retain(|line| !line.starts_with(&name));
+                missing_metrics.retain(|line| !line.starts_with(&name));
                 continue;
             }
             assert_eq!((path.as_str(), item["traceId"].as_str().unwrap().len()), ("/v1/traces", 32));
@@ -74,7 +86,7 @@ async fn otlp_exports_prometheus_metrics_and_spans() {
         }
     };
     tokio::select! {
-        () = receive(listener, items) => panic!("the receiver has stopped"),
-        done = tokio::time::timeout(TIMEOUT, check) => done.expect("the collector lacks a span or a metric"),
+        () = run_collector(listener, items) => panic!("the receiver has stopped"),
+        result = tokio::time::timeout(TIMEOUT, check) => result.expect("the collector lacks a span or a metric"),
     }
 }

@@ -2,19 +2,21 @@
 
 use quorumscope_node::setup::config::ProtocolKind;
 
-use super::common::validation::{documents, lists_served_paths, rejects_unsupported_input};
+use super::common::validation::{
+    assert_document_matches_routes, assert_served_paths_match_routes, rejects_unsupported_input,
+};
 use super::fixture::{Nodes, ordinary};
 use super::{bearer, send};
 use crate::api::KvService;
 
 #[test]
 fn openapi_spec_matches_route_table() {
-    documents::<KvService>();
+    assert_document_matches_routes::<KvService>();
 }
 
 #[test]
 fn served_paths_match_route_table() {
-    lists_served_paths::<KvService>();
+    assert_served_paths_match_routes::<KvService>();
 }
 
 #[tokio::test]

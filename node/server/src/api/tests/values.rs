@@ -2,13 +2,13 @@
 
 use quorumscope_node::setup::config::ProtocolKind;
 
-use super::common::values::serves_the_client;
+use super::common::values::assert_client_operations_work;
 use super::fixture::{Nodes, ordinary};
 
 #[tokio::test]
 async fn client_works_with_non_raft_protocols() {
     use ProtocolKind::{HotStuff, Hybrid, Paxos, Pbft};
     for (nodes, protocol) in [(1, Paxos), (4, Pbft), (4, HotStuff), (4, Hybrid)] {
-        serves_the_client(&Nodes::start(ordinary(nodes, protocol), |_| {}).await).await;
+        assert_client_operations_work(&Nodes::start(ordinary(nodes, protocol), |_| {}).await).await;
     }
 }

@@ -25,7 +25,7 @@ impl Cluster {
     }
 }
 
-fn status_of<T: std::fmt::Debug>(result: Result<T, ClientError>) -> u16 {
+fn rejection_status<T: std::fmt::Debug>(result: Result<T, ClientError>) -> u16 {
     let Err(ClientError::Rejected { status, .. }) = result else { panic!("not rejected: {result:?}") };
     status
 }
@@ -47,9 +47,10 @@ async fn verified_and_unverified_operations_agree() {
     let hour = Duration::from_secs(3_600);
     for mut client in [cluster.unverified_client(), cluster.client()] {
         assert_eq!(client.renew("x", hour, Condition::Present).await.unwrap(), None);
+
         let revision = client.set_if("x", vec![0xff], None, Condition::Absent).await.unwrap().revision.unwrap();
-        let unmet = client.set_if("x", "2", None, Condition::Absent).await.unwrap_err();
-        assert_eq!(unmet.to_string(), format!("the condition is false: the key has revision {revision}"));
+        let condition_error = client.set_if("x", "2", None, Condition::Absent).await.unwrap_err();
+        assert_eq!(condition_error.to_string(), format!("the condition is false: the key has revision {revision}"));
         let renewed = client.renew("x", hour, Condition::Revision(revision)).await.unwrap().unwrap();
         assert_eq!((renewed.revision, renewed.previous), (Some(revision), None));
         let entry = client.entry("x", Index).await.unwrap().unwrap();
@@ -65,9 +66,9 @@ async fn verified_and_unverified_operations_agree() {
         client.close().await;
         assert_eq!(client.delete("x").await.unwrap().previous, None);
         assert_eq!(client.get("x", Index).await.unwrap(), None);
-        assert_eq!(status_of(client.set("\0", "1", None).await), 400);
-        assert_eq!(status_of(client.set("x", "1", Some(Duration::ZERO)).await), 400);
-        assert_eq!(status_of(client.list("", None, 0, Index).await), 400);
+        assert_eq!(rejection_status(client.set("\0", "1", None).await), 400);
+        assert_eq!(rejection_status(client.set("x", "1", Some(Duration::ZERO)).await), 400);
+        assert_eq!(rejection_status(client.list("", None, 0, Index).await), 400);
     }
 }
 
@@ -99,11 +100,15 @@ async fn invalid_credentials_are_rejected() {
         let credential = Credential::issue(SecretKey::generate().unwrap(), capability, &authority);
         std::fs::write(&file, credential.to_text()).unwrap();
         let mut client = cluster.client_with(|config| config.credential_file = Some(file.clone())).unwrap();
-        assert_eq!(status_of(client.set("x", "1", None).await), status);
+        assert_eq!(rejection_status(client.set("x", "1", None).await), status);
     }
     assert!(cluster.client_with(|config| config.token_file = Some(file)).is_err(), "the key must not be sent");
-    let mut without = cluster.client_with(|config| config.credential_file = None).unwrap();
-    assert!(matches!(without.get("x", Index).await, Err(ClientError::Config(_))), "it must not fall back to the token");
+
+    let mut token_only_client = cluster.client_with(|config| config.credential_file = None).unwrap();
+    assert!(
+        matches!(token_only_client.get("x", Index).await, Err(ClientError::Config(_))),
+        "it must not fall back to the token"
+    );
 }
 
 /// A replica that changed the setting would replay its log with other results, so its store must not open.
@@ -111,7 +116,7 @@ async fn invalid_credentials_are_rejected() {
 async fn signed_writes_only_binds_tokens_nodes_and_stores() {
     let mut cluster = Cluster::start(1, ProtocolKind::Pbft, |config| config.cluster.signed_writes_only = true).await;
     cluster.client().set("x", "1", None).await.unwrap();
-    assert_eq!(status_of(cluster.unverified_client().set("x", "2", None).await), 403);
+    assert_eq!(rejection_status(cluster.unverified_client().set("x", "2", None).await), 403);
     assert!(cluster.daemons[0].as_ref().unwrap().node().update(Update::set("x", "3"), None).await.is_err());
     assert_eq!(cluster.unverified_client().get("x", Index).await.unwrap().as_deref(), Some("1"));
 

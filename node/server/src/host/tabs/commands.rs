@@ -34,7 +34,7 @@ impl HostLoop {
         if !host.has_tab(tab) {
             return None;
         }
-        Some(send(host, tab, host_command))
+        Some(send_to_tab(host, tab, host_command))
     }
 }
 
@@ -47,7 +47,7 @@ fn change_members(
     let MembershipChange { add, promote, remove, observe, demote, edge: _ } = change;
     let changed_nodes: Vec<NodeId> = [add, promote, remove, observe, demote].into_iter().flatten().copied().collect();
     if !changed_nodes.iter().any(|node| host.has_tab(*node)) {
-        return change_natives(host, is_class, leader, change);
+        return change_native_members(host, is_class, leader, change);
     }
     let tab_command = match changed_nodes[..] {
         [tab] if promote.contains(&tab) => PresenterCommand::Seat(tab),
@@ -58,7 +58,7 @@ fn change_members(
     Some(host.on_command(tab_command).or_else(reject))
 }
 
-fn change_natives(
+fn change_native_members(
     host: &mut Host,
     is_class: bool,
     leader: NodeId,
@@ -71,16 +71,17 @@ fn change_natives(
     if !is_class && tabs.len() > max_voting_tabs(host.params().protocol, natives.len()) {
         return Some(reject("native nodes must keep a majority; demote a tab first".into()));
     }
+
     if !host.has_tab(leader) {
         return None;
     }
     Some(match new_members {
-        Ok(_) => send(host, leader, HostCommand::Change(Box::new((members, change.clone())))),
+        Ok(_) => send_to_tab(host, leader, HostCommand::Change(Box::new((members, change.clone())))),
         Err(invalid) => reject(invalid.to_string()),
     })
 }
 
-fn send(host: &mut Host, tab: NodeId, host_command: HostCommand) -> Result<(), Problem> {
+fn send_to_tab(host: &mut Host, tab: NodeId, host_command: HostCommand) -> Result<(), Problem> {
     if host.send_command(tab, host_command) {
         Ok(())
     } else {

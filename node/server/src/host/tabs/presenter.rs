@@ -32,7 +32,7 @@ pub(super) struct PresenterChannels {
     /// The most recent invitation link.
     link: String,
     /// The cached QR code of `link`.
-    code: Vec<String>,
+    qr_code: Vec<String>,
 }
 
 pub(super) fn open(link: String) -> (PresenterChannels, Presenter) {
@@ -42,7 +42,7 @@ pub(super) fn open(link: String) -> (PresenterChannels, Presenter) {
         overview: watch::Sender::new("{}".into()),
         error: watch::Sender::new(None),
         link: String::new(),
-        code: Vec::new(),
+        qr_code: Vec::new(),
     };
     let presenter = Presenter {
         link,
@@ -58,8 +58,8 @@ pub(super) fn open(link: String) -> (PresenterChannels, Presenter) {
 #[must_use]
 pub fn qr_code(link: &str) -> Vec<String> {
     let Ok(code) = QrCode::encode_text(link, QrCodeEcc::Low) else { return Vec::new() };
-    let row = |y| (0..code.size()).map(|x| if code.get_module(x, y) { '1' } else { '0' }).collect();
-    (0..code.size()).map(row).collect()
+    let encode_row = |y| (0..code.size()).map(|x| if code.get_module(x, y) { '1' } else { '0' }).collect();
+    (0..code.size()).map(encode_row).collect()
 }
 
 impl HostLoop {
@@ -83,9 +83,9 @@ impl HostLoop {
             }
             (PresenterCommand::Cut, Mode::Class { .. }) => {
                 let sides = tab_host.host.sides();
-                self.cut_into(&sides, &sides.concat());
+                self.partition_nodes(&sides, &sides.concat());
             }
-            (PresenterCommand::Heal, _) => self.cut_into(&[], &[]),
+            (PresenterCommand::Heal, _) => self.partition_nodes(&[], &[]),
             (PresenterCommand::NewRound, Mode::Class { .. }) => {
                 self.begin_round().await.map_err(|error| error.to_string())?
             }
@@ -101,18 +101,20 @@ impl HostLoop {
         if overview.has_relay && tab_host.unsaved_state.is_none() {
             tab_host.error = None;
         }
-        let describe_failure = |error| format!("the relay {} is not responding: {error}", tab_host.settings.relay);
-        let problem =
-            tab_host.socket.failure.borrow().as_ref().map(describe_failure).or_else(|| tab_host.error.clone());
+        let problem = match tab_host.socket.failure.borrow().as_ref() {
+            Some(error) => Some(format!("the relay {} is not responding: {error}", tab_host.settings.relay)),
+            None => tab_host.error.clone(),
+        };
+
         let channels = &mut tab_host.presenter;
         if channels.link != link {
             channels.link.clone_from(&link);
-            channels.code = qr_code(&link);
+            channels.qr_code = qr_code(&link);
         }
 
         let mut document = json!(overview);
         document["link"] = link.into();
-        document["code"] = json!(channels.code);
+        document["code"] = json!(channels.qr_code);
         document["round"] = format!("{:016x}", self.cluster.id).into();
         document["trouble"] = json!(problem);
         send_if_changed(&channels.overview, document.to_string());

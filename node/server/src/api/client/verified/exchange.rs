@@ -76,7 +76,7 @@ struct AttemptError {
     kind: FailureKind,
     detail: String,
     /// The status and code of an HTTP error that a retry cannot fix.
-    permanent: Option<(u16, String)>,
+    permanent_rejection: Option<(u16, String)>,
 }
 
 /// A batch in flight.
@@ -100,14 +100,14 @@ impl Endpoint {
 
 impl VerifyingClient {
     /// The base URL of the replica that gets the next batch first.
-    pub(in crate::api::client) fn preferred(&self) -> &str {
-        &self.endpoints[self.preferred.load(Relaxed)].url
+    pub(in crate::api::client) fn preferred_url(&self) -> &str {
+        &self.endpoints[self.preferred_position.load(Relaxed)].url
     }
 
     /// Sends the next batch to `url` first, if it is one of the endpoints.
     pub(in crate::api::client) fn prefer(&self, url: &str) {
         if let Some(position) = self.position_of(url) {
-            self.preferred.store(position, Relaxed);
+            self.preferred_position.store(position, Relaxed);
         }
     }
 
@@ -120,16 +120,17 @@ impl VerifyingClient {
         let credential = self.credential().map_err(|error| ExchangeError { error, was_sent: false })?;
         let batch = SignedBatch::new(credential, requests, None);
         let exchange = Exchange { client: self, hashes: batch.hashes(), batch, was_sent: AtomicBool::new(false) };
+
         let mut errors = BTreeMap::new();
         let outcome = timeout_at(deadline, exchange.run(&mut errors)).await;
-        let outcome = outcome.unwrap_or_else(|_| Err(self.timed_out(&errors)));
+        let outcome = outcome.unwrap_or_else(|_| Err(self.timeout_error(&errors)));
         outcome.map_err(|error| ExchangeError { error, was_sent: exchange.was_sent.load(Relaxed) })
     }
 
     /// The unverified time of the first replica that reports one, or `None` if none does so promptly.
     pub(super) async fn replica_time_ms(&self) -> Option<u64> {
         let deadline = Instant::now() + 2 * late_after(self.timeout);
-        let mut attempts = Attempts::new(self.schedule(), |url| self.time_ms_of(url));
+        let mut attempts = Attempts::new(self.new_schedule(), |url| self.fetch_time_ms(url));
         loop {
             let (url, time_ms) = timeout_at(deadline, attempts.next()).await.ok()??;
             if time_ms.is_none() {
@@ -145,14 +146,14 @@ impl VerifyingClient {
         }
     }
 
-    async fn time_ms_of(&self, url: String) -> Option<u64> {
+    async fn fetch_time_ms(&self, url: String) -> Option<u64> {
         let response = self.pool.get(&url, "/time", MAX_TIME_BYTES).await.ok()?;
         let TimeResponse { time_ms } = parse(response.body()).ok()?;
         Some(time_ms)
     }
 
-    fn schedule(&self) -> Schedule {
-        Schedule::new(self.endpoints.iter().map(|endpoint| &endpoint.url), self.preferred(), self.timeout)
+    fn new_schedule(&self) -> Schedule {
+        Schedule::new(self.endpoints.iter().map(|endpoint| &endpoint.url), self.preferred_url(), self.timeout)
     }
 
     fn position_of(&self, url: &str) -> Option<usize> {
@@ -161,15 +162,15 @@ impl VerifyingClient {
 
     fn report_late(&self, url: &str) {
         if let Some(position) = self.position_of(url) {
-            self.report(position, &AttemptError::late(late_after(self.timeout)));
+            self.report_failure(position, &AttemptError::late(late_after(self.timeout)));
         }
     }
 
-    fn report(&self, position: usize, error: &AttemptError) {
+    fn report_failure(&self, position: usize, error: &AttemptError) {
         lock(&self.failures).insert((position, error.kind), self.endpoints[position].failure(error));
     }
 
-    fn timed_out(&self, errors: &BTreeMap<usize, AttemptError>) -> ClientError {
+    fn timeout_error(&self, errors: &BTreeMap<usize, AttemptError>) -> ClientError {
         let mut text = String::from("no verified response arrived in time; check that a quorum is running");
         // No replica did better, so being late is not held against the one that was tried first.
         for (position, error) in errors.iter().filter(|(_, error)| error.kind != FailureKind::Late) {
@@ -182,9 +183,10 @@ impl VerifyingClient {
     fn agreed_rejection(&self, errors: &BTreeMap<usize, AttemptError>) -> Option<ClientError> {
         let required_count = self.endpoints.len().min(self.trusted_voters().quorum().one_honest() as usize);
         for error in errors.values() {
-            let Some((status, code)) = &error.permanent else { continue };
-            let matching_errors =
-                errors.values().filter(|other| other.permanent == error.permanent && other.detail == error.detail);
+            let Some((status, code)) = &error.permanent_rejection else { continue };
+            let matching_errors = errors.values().filter(|other_error| {
+                other_error.permanent_rejection == error.permanent_rejection && other_error.detail == error.detail
+            });
             if matching_errors.count() >= required_count {
                 return Some(ClientError::Rejected {
                     status: *status,
@@ -201,7 +203,7 @@ impl Exchange<'_> {
     /// Runs until a result, an agreed rejection or the timeout. `errors` receives the last error of each endpoint.
     async fn run(&self, errors: &mut BTreeMap<usize, AttemptError>) -> Result<Vec<VerifiedResult>, ClientError> {
         let client = self.client;
-        let mut attempts = Attempts::new(client.schedule(), |url| self.attempt(url));
+        let mut attempts = Attempts::new(client.new_schedule(), |url| self.attempt(url));
         while let Some((url, outcome)) = attempts.next().await {
             let position = client.position_of(&url).expect("no redirect adds an endpoint");
             match outcome {
@@ -215,14 +217,16 @@ impl Exchange<'_> {
                 Err(error) => self.on_error(position, error, errors)?,
             }
         }
-        Err(client.timed_out(errors))
+        Err(client.timeout_error(errors))
     }
 
     /// A late response or an error is held against a replica only if another replica did better.
     fn on_success(&self, position: usize, errors: &BTreeMap<usize, AttemptError>) {
-        self.client.preferred.store(position, Relaxed);
-        for (other, error) in errors.iter().filter(|(other, _)| **other != position) {
-            self.client.report(*other, error);
+        self.client.preferred_position.store(position, Relaxed);
+        for (other_position, error) in errors {
+            if *other_position != position {
+                self.client.report_failure(*other_position, error);
+            }
         }
     }
 
@@ -233,7 +237,7 @@ impl Exchange<'_> {
         errors: &mut BTreeMap<usize, AttemptError>,
     ) -> Result<(), ClientError> {
         if error.kind == FailureKind::Invalid {
-            self.client.report(position, &error);
+            self.client.report_failure(position, &error);
         }
         errors.insert(position, error);
         match self.client.agreed_rejection(errors) {
@@ -246,7 +250,7 @@ impl Exchange<'_> {
         let known_epoch = lock(&self.client.trust).known_epoch();
         match timeout(ATTEMPT_TIMEOUT, self.post(&url, known_epoch)).await {
             Ok(Ok(response)) if response.status().is_success() => self.verify(response.body(), known_epoch),
-            Ok(Ok(response)) => Err(AttemptError::of_response(&response)),
+            Ok(Ok(response)) => Err(AttemptError::from_response(&response)),
             Ok(Err(error)) => Err(AttemptError::new(FailureKind::Unreachable, error.to_string())),
             Err(_) => Err(AttemptError::late(ATTEMPT_TIMEOUT)),
         }
@@ -267,6 +271,7 @@ impl Exchange<'_> {
         let malformed = || AttemptError::new(FailureKind::Invalid, "it has no receipt for this request");
         let response = BatchResponse::decode(body, self.hashes.len()).ok_or_else(malformed)?;
         let digest = response.digest(&self.hashes);
+
         let mut trust = lock(&self.client.trust);
         // An honest replica's receipt fails if another response has proven a later epoch in the meantime.
         let kind = if trust.known_epoch() == known_epoch { FailureKind::Invalid } else { FailureKind::Error };
@@ -287,24 +292,25 @@ impl Exchange<'_> {
 
 impl AttemptError {
     fn new(kind: FailureKind, detail: impl Into<String>) -> Self {
-        Self { kind, detail: detail.into(), permanent: None }
+        Self { kind, detail: detail.into(), permanent_rejection: None }
     }
 
     fn late(limit: Duration) -> Self {
         Self::new(FailureKind::Late, format!("no response within {} ms", limit.as_millis()))
     }
 
-    fn of_response(response: &Response<Bytes>) -> Self {
+    fn from_response(response: &Response<Bytes>) -> Self {
         let status = response.status();
         let Problem { code, detail, .. } = parse(response.body()).unwrap_or_default();
-        let detail = if detail.is_empty() { status.to_string() } else { printable(&detail) };
-        let permanent = if Problem::is_transient(status) { None } else { Some((status.as_u16(), printable(&code))) };
-        Self { kind: FailureKind::Error, detail, permanent }
+        let detail = if detail.is_empty() { status.to_string() } else { sanitize(&detail) };
+        let permanent_rejection =
+            if Problem::is_transient(status) { None } else { Some((status.as_u16(), sanitize(&code))) };
+        Self { kind: FailureKind::Error, detail, permanent_rejection }
     }
 }
 
 /// Shortens untrusted text, and removes the characters with which it could control a terminal.
-fn printable(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     text.chars().filter(|character| matches!(character, ' '..='~')).take(MAX_QUOTED_CHARS).collect()
 }
 

@@ -36,7 +36,7 @@ use sender::Sender;
 use trust::TrustState;
 
 /// The number of batches in flight. With two, the cluster orders one while the other's receipt is collected.
-const SENDERS: usize = 2;
+const MAX_BATCHES_IN_FLIGHT: usize = 2;
 
 /// A verified result, and the index of the entry that produced it.
 type VerifiedResult = (LogIndex, RequestResult);
@@ -47,7 +47,7 @@ pub(super) struct VerifyingClient {
     credential: Option<Credential>,
     endpoints: Vec<Endpoint>,
     /// The position in `endpoints` of the replica that sent the last valid response.
-    preferred: AtomicUsize,
+    preferred_position: AtomicUsize,
     pool: ConnectionPool,
     timeout: Duration,
     trust: Mutex<TrustState>,
@@ -76,7 +76,7 @@ struct RequestBody {
 struct PendingRequest {
     body: RequestBody,
     deadline: Instant,
-    caller: oneshot::Sender<Result<VerifiedResult, ClientError>>,
+    result_sender: oneshot::Sender<Result<VerifiedResult, ClientError>>,
 }
 
 impl VerifyingClient {
@@ -93,11 +93,12 @@ impl VerifyingClient {
         if credential.as_ref().is_some_and(|credential| credential.capability.cluster != trust.cluster) {
             return Err(ClientError::Config("the credential is for another cluster; use one of this cluster".into()));
         }
-        let idle_senders = std::iter::repeat_with(Sender::default).take(SENDERS).collect();
+
+        let idle_senders = std::iter::repeat_with(Sender::default).take(MAX_BATCHES_IN_FLIGHT).collect();
         Ok(Arc::new(Self {
             credential,
             endpoints: urls.iter().map(|url| Endpoint::new(url, trust)).collect(),
-            preferred: AtomicUsize::new(0),
+            preferred_position: AtomicUsize::new(0),
             pool: ConnectionPool::new(tls),
             timeout,
             trust: Mutex::new(TrustState::new(trust, config.ca.as_deref()).map_err(ClientError::Config)?),
@@ -129,14 +130,14 @@ impl VerifyingClient {
     }
 
     async fn submit(self: &Arc<Self>, body: RequestBody) -> Result<VerifiedResult, ClientError> {
-        let (caller, response) = oneshot::channel();
+        let (result_sender, response) = oneshot::channel();
         let deadline = Instant::now() + self.timeout;
-        let error = if body.is_write { ClientError::Unknown } else { ClientError::Unavailable };
-        lock(&self.queue).waiting.push_back(PendingRequest { body, deadline, caller });
+        let timeout_error = if body.is_write { ClientError::Unknown } else { ClientError::Unavailable };
+        lock(&self.queue).waiting.push_back(PendingRequest { body, deadline, result_sender });
         self.start_sender();
         match timeout_at(deadline + GRACE_PERIOD, response).await {
             Ok(Ok(result)) => result,
-            Ok(Err(_)) | Err(_) => Err(error("no verified response arrived in time".into())),
+            Ok(Err(_)) | Err(_) => Err(timeout_error("no verified response arrived in time".into())),
         }
     }
 
@@ -155,10 +156,11 @@ impl VerifyingClient {
         tokio::task::yield_now().await;
         let batch = lock(&self.queue).take_batch();
         self.start_sender();
+
         let results = sender.send(&self, &batch).await;
         lock(&self.queue).idle_senders.push(sender);
         for (request, result) in batch.into_iter().zip(results) {
-            drop(request.caller.send(result));
+            drop(request.result_sender.send(result));
         }
         self.start_sender();
     }
@@ -169,15 +171,19 @@ impl Queue {
     /// are kept apart from reads and deletes. All waiting requests are concurrent, so any order is linearizable.
     fn take_batch(&mut self) -> Vec<PendingRequest> {
         let mut batch: Vec<PendingRequest> = Vec::new();
-        let mut bytes = 0;
+        let mut batch_bytes = 0;
         for request in std::mem::take(&mut self.waiting) {
-            if request.caller.is_closed() {
+            if request.result_sender.is_closed() {
                 continue;
             }
             let body = &request.body;
-            let fits = batch.len() < MAX_RECEIPT_REQUESTS && bytes + body.command.len() <= MAX_VALUE_BYTES;
-            if batch.first().is_none_or(|first| fits && first.body.shares_batch_with(body)) {
-                bytes += body.command.len();
+            let fits = batch.len() < MAX_RECEIPT_REQUESTS && batch_bytes + body.command.len() <= MAX_VALUE_BYTES;
+            let joins_batch = match batch.first() {
+                Some(first) => fits && first.body.shares_batch_with(body),
+                None => true,
+            };
+            if joins_batch {
+                batch_bytes += body.command.len();
                 batch.push(request);
             } else {
                 self.waiting.push_back(request);

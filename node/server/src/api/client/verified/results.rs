@@ -21,14 +21,15 @@ impl VerifyingClient {
     ) -> Result<WriteResponse, ClientError> {
         let is_delete = update.action == Action::Delete;
         let is_renewal = matches!(update.action, Action::Renew { .. });
-        let body = RequestBody { prefers_one_off, ..self.body_of(update.into())? };
+        let body = RequestBody { prefers_one_off, ..self.checked_body(update.into())? };
         let (index, result) = self.submit(body).await?;
-        let RequestResult::Written { term, written, previous } = result else {
+        let RequestResult::Written { term, written: write_result, previous } = result else {
             // The local checks have passed, so the rejection depends on time. An earlier copy may have succeeded.
-            return Err(ClientError::Unknown(error_of(&result).to_string()));
+            return Err(ClientError::Unknown(to_client_error(&result).to_string()));
         };
+
         let no_key = || ClientError::Rejected { status: 404, code: "no-key".into(), detail: NO_KEY.into() };
-        match written {
+        match write_result {
             WriteResult::Done { revision, existed } => {
                 let replaced_value = existed && !is_renewal;
                 let previous_omitted = replaced_value && previous.is_none();
@@ -51,20 +52,20 @@ impl VerifyingClient {
     }
 
     pub(crate) async fn entry(self: &Arc<Self>, key: &str) -> Result<Option<Entry>, ClientError> {
-        let (_, result) = self.submit(self.body_of(Operation::Read { key: key.into() })?).await?;
-        let RequestResult::Item { item, now } = result else { return Err(error_of(&result)) };
-        Ok(item.map(|item| entry_of(key.into(), item, now)))
+        let (_, result) = self.submit(self.checked_body(Operation::Read { key: key.into() })?).await?;
+        let RequestResult::Item { item, now } = result else { return Err(to_client_error(&result)) };
+        Ok(item.map(|item| to_entry(key.into(), item, now)))
     }
 
     pub(crate) async fn list(self: &Arc<Self>, list: ListRequest) -> Result<Page, ClientError> {
         Rejection::check_list(&list, &self.credential()?.capability)?;
         let (_, result) = self.submit(RequestBody { list: Some(list), ..RequestBody::default() }).await?;
-        let RequestResult::Page { page, revision, now } = result else { return Err(error_of(&result)) };
-        let entries = page.items.into_iter().map(|(key, item)| entry_of(key, item, now)).collect();
+        let RequestResult::Page { page, revision, now } = result else { return Err(to_client_error(&result)) };
+        let entries = page.items.into_iter().map(|(key, item)| to_entry(key, item, now)).collect();
         Ok(Page { entries, more: page.more, cursor: Cursor::after(revision).to_string() })
     }
 
-    fn body_of(&self, operation: Operation) -> Result<RequestBody, ClientError> {
+    fn checked_body(&self, operation: Operation) -> Result<RequestBody, ClientError> {
         Rejection::check_operation(&operation, &self.credential()?.capability)?;
         let is_write = matches!(operation, Operation::Update(_));
         let adds_data = operation.adds_data();
@@ -72,13 +73,13 @@ impl VerifyingClient {
     }
 }
 
-fn entry_of(key: String, item: Item, now: WallTime) -> Entry {
+fn to_entry(key: String, item: Item, now: WallTime) -> Entry {
     let ttl = item.remaining(now).map(|ttl| Duration::from_millis(ttl.0.div_ceil(1_000)));
     Entry { key, value: item.value, revision: item.revision, ttl }
 }
 
 /// The error for a result that is not the kind that its request asked for.
-pub(super) fn error_of(result: &RequestResult) -> ClientError {
+pub(super) fn to_client_error(result: &RequestResult) -> ClientError {
     if let RequestResult::Rejected(rejection) = result { (*rejection).into() } else { unexpected_response() }
 }
 

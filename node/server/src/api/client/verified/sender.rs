@@ -12,7 +12,7 @@ use quorumscope_core::types::{LogIndex, RequestNumber};
 use quorumscope_node::os::entropy::random_seed;
 use tokio::time::Instant;
 
-use super::results::error_of;
+use super::results::to_client_error;
 use super::{PendingRequest, VerifiedResult, VerifyingClient};
 use crate::api::client::{ClientError, SHORT_TIMEOUT, one_off, unexpected_response};
 use crate::signed::{Rejection, Request, RequestResult};
@@ -43,7 +43,8 @@ impl Sender {
         {
             return vec![result];
         }
-        let requests = match self.prepare(client, batch, deadline).await {
+
+        let requests = match self.prepare_requests(client, batch, deadline).await {
             Ok(requests) => requests,
             Err(error) => return vec![Err(error); batch.len()],
         };
@@ -60,9 +61,9 @@ impl Sender {
     /// Closes the session. If that fails, the session expires by itself.
     pub(super) async fn close(mut self, client: &VerifyingClient) {
         if self.session.is_some()
-            && let Ok(close) = self.next_request(client, Payload::Close, None)
+            && let Ok(close_request) = self.next_request(client, Payload::Close, None)
         {
-            drop(client.exchange(vec![close], Instant::now() + SHORT_TIMEOUT.min(client.timeout)).await);
+            drop(client.exchange(vec![close_request], Instant::now() + SHORT_TIMEOUT.min(client.timeout)).await);
         }
     }
 
@@ -76,10 +77,11 @@ impl Sender {
             return Ok(None);
         }
         let Some(lifetime_ms) = one_off::lifetime_ms(client.timeout) else { return Ok(None) };
-        if !client.replica_time_ms().await.is_some_and(one_off::is_current) {
+        if !client.replica_time_ms().await.is_some_and(one_off::agrees_with_local_clock) {
             return Ok(None);
         }
-        let write = OneOff { nonce: random()?, deadline: one_off::deadline(lifetime_ms) };
+
+        let write = OneOff { nonce: random_u64()?, deadline: one_off::deadline_after(lifetime_ms) };
         let request = self.next_request(client, write.payload(body.command.clone()), None)?;
         let mut results = client.exchange(vec![request], *deadline).await.map_err(|failure| failure.to_error(true))?;
         match results.pop().ok_or_else(unexpected_response)? {
@@ -89,7 +91,7 @@ impl Sender {
     }
 
     /// Opens the session if the batch needs it, and numbers the requests.
-    async fn prepare(
+    async fn prepare_requests(
         &mut self,
         client: &VerifyingClient,
         batch: &[PendingRequest],
@@ -99,8 +101,9 @@ impl Sender {
         let session = match self.session {
             _ if !has_write => LogIndex::ZERO,
             Some((id, last_used)) if last_used.elapsed() < REOPEN_AFTER => id,
-            Some(_) | None => self.open(client, deadline).await?,
+            Some(_) | None => self.open_session(client, deadline).await?,
         };
+
         let acknowledged = RequestNumber(self.last_number);
         let mut requests = Vec::new();
         for PendingRequest { body, .. } in batch {
@@ -111,17 +114,18 @@ impl Sender {
         Ok(requests)
     }
 
-    async fn open(&mut self, client: &VerifyingClient, deadline: Instant) -> Result<LogIndex, ClientError> {
+    async fn open_session(&mut self, client: &VerifyingClient, deadline: Instant) -> Result<LogIndex, ClientError> {
         let owner = Owner::named(&client.credential()?.capability.subject);
-        let open = self.next_request(client, Payload::OpenFor { owner }, None)?;
+        let open_request = self.next_request(client, Payload::OpenFor { owner }, None)?;
         let sent_at = Instant::now();
-        let mut results = client.exchange(vec![open], deadline).await.map_err(|failure| failure.to_error(false))?;
+        let mut results =
+            client.exchange(vec![open_request], deadline).await.map_err(|failure| failure.to_error(false))?;
         match results.pop().map(|(_, result)| result) {
             Some(RequestResult::Opened(id)) => {
                 self.session = Some((id, sent_at));
                 Ok(id)
             }
-            Some(other) => Err(error_of(&other)),
+            Some(unexpected_result) => Err(to_client_error(&unexpected_result)),
             None => Err(Rejection::Malformed.into()),
         }
     }
@@ -146,15 +150,15 @@ impl Sender {
     ) -> Result<Request, ClientError> {
         let nonce = match self.nonce {
             Some(nonce) => nonce,
-            None => (u128::from(random()?) << 64) | u128::from(random()?),
+            None => (u128::from(random_u64()?) << 64) | u128::from(random_u64()?),
         };
         self.nonce = Some(nonce);
         self.last_number += 1;
-        let client = Request::client_of(&client.credential()?.key.public(), nonce);
-        Ok(Request { payload, client, list, nonce, number: RequestNumber(self.last_number) })
+        let client_id = Request::client_of(&client.credential()?.key.public(), nonce);
+        Ok(Request { payload, client: client_id, list, nonce, number: RequestNumber(self.last_number) })
     }
 }
 
-fn random() -> Result<u64, ClientError> {
+fn random_u64() -> Result<u64, ClientError> {
     random_seed().map_err(|error| ClientError::Config(error.to_string()))
 }

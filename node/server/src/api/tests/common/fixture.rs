@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use super::{TIMEOUT, TestDaemon, TestResponse, bearer, free_base, send, until};
+use super::{TIMEOUT, TestDaemon, TestResponse, bearer, free_base_port, poll_until, send, wait_until};
 use quorumscope_node::os::entropy::EntropyError;
 use quorumscope_node::setup::backup;
 use quorumscope_node::setup::config::{Capacity, ClientConfig, NodeConfig, ProtocolKind};
@@ -21,6 +21,7 @@ pub struct Nodes {
     dir: TempDir,
 }
 
+/// Plans a key-value cluster with a single consensus group.
 pub fn ordinary(nodes: u16, protocol: ProtocolKind) -> ClusterPlan {
     ClusterPlan { nodes, protocol, ..ClusterPlan::default() }
 }
@@ -39,18 +40,22 @@ impl Nodes {
         Self::start_from(None, plan, adjust).await
     }
 
-    /// Like [`Self::start`], and restores the nodes from `saved` if it is given.
-    pub async fn start_from(saved: Option<&[u8]>, plan: ClusterPlan, adjust: impl Fn(&mut NodeConfig)) -> Self {
-        let plan = ClusterPlan { backup: saved.map(|saved| backup::name(saved).unwrap()), ..plan };
+    /// Like [`Self::start`], and restores the nodes from `backup_file` if it is given.
+    pub async fn start_from(backup_file: Option<&[u8]>, plan: ClusterPlan, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        let plan = ClusterPlan { backup: backup_file.map(|backup_file| backup::name(backup_file).unwrap()), ..plan };
         let mut nodes = Self::configure(plan, keys::SecretKey::generate, adjust);
         for config in &nodes.configs {
-            saved.map_or_else(|| TestDaemon::init(config), |saved| TestDaemon::restore(config, saved)).unwrap();
+            match backup_file {
+                Some(backup_file) => TestDaemon::restore(config, backup_file).unwrap(),
+                None => TestDaemon::init(config).unwrap(),
+            }
+        }
+
+        for node in 0..nodes.configs.len() {
+            nodes.start_node(node).await;
         }
         for node in 0..nodes.configs.len() {
-            nodes.resume(node).await;
-        }
-        for node in 0..nodes.configs.len() {
-            nodes.ready(node).await;
+            nodes.wait_until_ready(node).await;
         }
         nodes
     }
@@ -63,8 +68,9 @@ impl Nodes {
     ) -> Self {
         let dir = TempDir::new().unwrap();
         let files: Vec<PathBuf> =
-            keys::generate_with(dir.path(), &ClusterPlan { port: free_base(), ..plan }, next_key).unwrap();
+            keys::generate_with(dir.path(), &ClusterPlan { port: free_base_port(), ..plan }, next_key).unwrap();
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
+
         let mut nodes = Self { running: Vec::new(), configs: Vec::new(), admin, dir };
         for file in files {
             let mut config = NodeConfig::load_with(file, []).unwrap();
@@ -79,10 +85,10 @@ impl Nodes {
     }
 
     /// Starts a node, retrying because a killed node takes a moment to release its data directory and ports.
-    pub async fn resume(&mut self, node: usize) {
+    pub async fn start_node(&mut self, node: usize) {
         let config = &self.configs[node];
         let start = async || TestDaemon::start(config.clone()).await.ok();
-        self.running[node] = Some(until(start).await);
+        self.running[node] = Some(poll_until(start).await);
     }
 
     pub fn url(&self, node: usize) -> &str {
@@ -115,7 +121,7 @@ impl Nodes {
         Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster }.sign(&key)
     }
 
-    pub async fn ready(&self, node: usize) {
-        until(async || (self.request(node, "GET /ready", "").await.status == 200).then_some(())).await;
+    pub async fn wait_until_ready(&self, node: usize) {
+        wait_until(async || self.request(node, "GET /ready", "").await.status == 200).await;
     }
 }

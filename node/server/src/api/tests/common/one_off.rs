@@ -4,31 +4,34 @@ use quorumscope_node::setup::config::ProtocolKind::{Pbft, Raft};
 use quorumscope_node::setup::token::Operation;
 
 use super::fixture::{Nodes, ordinary, sharded};
-use super::{TestResponse, bearer, send, served};
+use super::{TestResponse, bearer, send, served_plans};
 
-pub async fn open(nodes: &Nodes, lifetime_ms: u64) -> String {
+/// A lifetime that outlasts any test.
+pub const LONG_LIFETIME_MS: u64 = 500_000;
+
+pub async fn open_one_off_session(nodes: &Nodes, lifetime_ms: u64) -> String {
     let opened = nodes.request(0, &format!("POST /sessions?one_off_ms={lifetime_ms}"), "").await;
     opened.json["session"].as_str().unwrap().into()
 }
 
-pub async fn put(nodes: &Nodes, token: &str, session: &str, value: &str) -> TestResponse {
+pub async fn put_in_session(nodes: &Nodes, token: &str, session: &str, value: &str) -> TestResponse {
     let headers = [bearer(token), ("session", session.into()), ("request-number", "2".into())];
     send(nodes.url(0), "PUT /kv/x", &headers, value.to_owned()).await
 }
 
 #[tokio::test]
 async fn replay_returns_first_result() {
-    for plan in served([ordinary(1, Raft), ordinary(1, Pbft), sharded(1)]) {
+    for plan in served_plans([ordinary(1, Raft), ordinary(1, Pbft), sharded(1)]) {
         let nodes = Nodes::start(plan, |_| {}).await;
-        let session = open(&nodes, 500_000).await;
-        let first = put(&nodes, &nodes.admin, &session, "old").await;
+        let session = open_one_off_session(&nodes, LONG_LIFETIME_MS).await;
+        let first = put_in_session(&nodes, &nodes.admin, &session, "old").await;
         assert_eq!(first.status, 200);
         nodes.client().with_one_off_writes().set("x", "new", None).await.unwrap();
 
-        assert_eq!(put(&nodes, &nodes.admin, &session, "old").await.headers["etag"], first.headers["etag"]);
-        assert_eq!(put(&nodes, &nodes.admin, &session, "other").await.status, 409);
-        let other = nodes.token("app", &[Operation::Set], &[""]);
-        assert_eq!(put(&nodes, &other, &session, "old").await.problem(), (409, "no-session"));
+        assert_eq!(put_in_session(&nodes, &nodes.admin, &session, "old").await.headers["etag"], first.headers["etag"]);
+        assert_eq!(put_in_session(&nodes, &nodes.admin, &session, "other").await.status, 409);
+        let other_token = nodes.token("app", &[Operation::Set], &[""]);
+        assert_eq!(put_in_session(&nodes, &other_token, &session, "old").await.problem(), (409, "no-session"));
         assert_eq!(nodes.request(0, "GET /kv/x", "").await.json["value"], "new");
         assert_eq!(nodes.request(0, "POST /sessions?one_off_ms=540001", "").await.problem(), (400, "malformed"));
     }

@@ -5,28 +5,28 @@
 use futures_util::future::join_all;
 
 use super::fixture::{Nodes, federated, ordinary, sharded};
-use super::reader::Reader;
-use super::{served, until};
+use super::reader::EventStreamReader;
+use super::{poll_until, served_plans, wait_until};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::keys::ClusterPlan;
 
-pub const HANGS: &str = r#"{"disk_hangs":true}"#;
+pub const DISK_HANGS: &str = r#"{"disk_hangs":true}"#;
 
-pub fn each_protocol() -> impl Iterator<Item = ClusterPlan> {
+pub fn plan_per_protocol() -> impl Iterator<Item = ClusterPlan> {
     ProtocolKind::ALL.into_iter().map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol))
 }
 
 impl Nodes {
-    pub async fn inject(&self, node: usize, faults: &str) {
+    pub async fn inject_faults(&self, node: usize, faults: &str) {
         assert_eq!(self.request(node, "PUT /faults", faults).await.status, 200);
     }
 
-    pub async fn not_ready(&self, node: usize) {
-        until(async || (self.request(node, "GET /ready", "").await.status == 503).then_some(())).await;
+    pub async fn wait_until_unready(&self, node: usize) {
+        wait_until(async || self.request(node, "GET /ready", "").await.status == 503).await;
     }
 
     /// Opens each kind of event stream that the cluster has.
-    pub async fn streams(&self, node: usize) -> Vec<Reader> {
+    pub async fn open_streams(&self, node: usize) -> Vec<EventStreamReader> {
         let cluster = &self.configs[node].cluster;
         let targets: &[&str] = match (cluster.shards, cluster.agents) {
             (Some(_), _) => &["/watch/global"],
@@ -35,17 +35,20 @@ impl Nodes {
         };
         let mut streams = Vec::new();
         for target in targets {
-            streams.push(until(async || Reader::open(self.url(node), target, &self.admin, None).await.ok()).await);
+            streams.push(
+                poll_until(async || EventStreamReader::open(self.url(node), target, &self.admin, None).await.ok())
+                    .await,
+            );
         }
         streams
     }
 
     /// Whether the `replication` check of another node names `node` as lagging.
-    async fn is_named(&self, node: usize) -> bool {
-        let name = format!("not been acknowledged by {}", self.configs[node].node.id);
-        for other in (0..self.configs.len()).filter(|other| *other != node) {
-            let health = self.request(other, "GET /health", "").await.json;
-            if health["checks"]["replication"]["detail"].as_str().unwrap().contains(&name) {
+    async fn is_reported_lagging(&self, node: usize) -> bool {
+        let expected_detail = format!("not been acknowledged by {}", self.configs[node].node.id);
+        for peer in (0..self.configs.len()).filter(|peer| *peer != node) {
+            let health = self.request(peer, "GET /health", "").await.json;
+            if health["checks"]["replication"]["detail"].as_str().unwrap().contains(&expected_detail) {
                 return true;
             }
         }
@@ -55,47 +58,53 @@ impl Nodes {
 
 #[tokio::test]
 async fn stuck_follower_is_named_and_ends_streams() {
-    let hangs = async |plan: ClusterPlan| {
+    let check_cluster = async |plan: ClusterPlan| {
         let nodes = Nodes::start(plan, |_| {}).await;
-        let follower = nodes.follower().await;
-        let streams = nodes.streams(follower).await;
-        nodes.inject(follower, HANGS).await;
-        nodes.commit().await;
-        until(async || nodes.is_named(follower).await.then_some(())).await;
+        let follower = nodes.find_follower().await;
+        let streams = nodes.open_streams(follower).await;
+
+        // The follower's disk hangs while the others commit.
+        nodes.inject_faults(follower, DISK_HANGS).await;
+        nodes.commit_entry().await;
+        wait_until(async || nodes.is_reported_lagging(follower).await).await;
         for mut stream in streams {
-            stream.end().await;
+            stream.read_to_end().await;
         }
-        let reason = until(async || nodes.client().readiness_of(nodes.url(follower)).await.err()).await;
+        let reason = poll_until(async || nodes.client().readiness_of(nodes.url(follower)).await.err()).await;
         assert!(!reason.contains("returned 503"), "the client reports the node's reason");
 
-        nodes.inject(follower, "{}").await;
-        nodes.ready(follower).await;
-        until(async || (!nodes.is_named(follower).await).then_some(())).await;
+        // The disk recovers.
+        nodes.inject_faults(follower, "{}").await;
+        nodes.wait_until_ready(follower).await;
+        wait_until(async || !nodes.is_reported_lagging(follower).await).await;
     };
-    join_all(served(each_protocol().chain([sharded(3), federated(3)])).into_iter().map(hangs)).await;
+    join_all(served_plans(plan_per_protocol().chain([sharded(3), federated(3)])).into_iter().map(check_cluster)).await;
 }
 
 /// The node's own disk and links work, but no other voter can store a request. No client retries after the repair.
 #[tokio::test]
 async fn cluster_that_cannot_order_is_not_ready() {
-    let halts = async |plan: ClusterPlan| {
+    let check_cluster = async |plan: ClusterPlan| {
         let nodes = Nodes::start(plan, |_| {}).await;
-        let size = nodes.configs.len();
-        let mut candidates = (0..size).cycle();
-        let writer = until(async || {
+        let node_count = nodes.configs.len();
+        let mut candidates = (0..node_count).cycle();
+        let writer = poll_until(async || {
             let node = candidates.next()?;
             (nodes.request(node, "PUT /kv/x", "1").await.status == 200).then_some(node)
         })
         .await;
-        let others = || (0..size).filter(|node| *node != writer);
-        join_all(others().map(|node| nodes.inject(node, HANGS))).await;
-        let write = async {
-            join_all((0..size).map(|node| nodes.request(node, "PUT /kv/x", "2"))).await;
+
+        // All other disks hang, so no further write commits.
+        let other_nodes = || (0..node_count).filter(|node| *node != writer);
+        join_all(other_nodes().map(|node| nodes.inject_faults(node, DISK_HANGS))).await;
+        let pending_writes = async {
+            join_all((0..node_count).map(|node| nodes.request(node, "PUT /kv/x", "2"))).await;
             std::future::pending().await
         };
-        tokio::select! { () = nodes.not_ready(writer) => {}, () = write => {} }
-        join_all(others().map(|node| nodes.inject(node, "{}"))).await;
-        nodes.ready(writer).await;
+        tokio::select! { () = nodes.wait_until_unready(writer) => {}, () = pending_writes => {} }
+
+        join_all(other_nodes().map(|node| nodes.inject_faults(node, "{}"))).await;
+        nodes.wait_until_ready(writer).await;
     };
-    join_all(served(each_protocol().chain([sharded(3)])).into_iter().map(halts)).await;
+    join_all(served_plans(plan_per_protocol().chain([sharded(3)])).into_iter().map(check_cluster)).await;
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::fixture::{Nodes, federated, ordinary, sharded};
-use super::{is_served, served, until};
+use super::{is_served, poll_until, served_plans};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::keys::ClusterPlan;
 
@@ -16,9 +16,9 @@ impl Nodes {
     }
 
     /// Commits an entry in the first group, through any running node. Returns that node's commit index.
-    pub async fn commit(&self) -> u64 {
+    pub async fn commit_entry(&self) -> u64 {
         let cluster = &self.configs[0].cluster;
-        until(async || {
+        poll_until(async || {
             let name = format!("x{}", quorumscope_server::random_seed().unwrap());
             let (line, body) = match (cluster.shards, cluster.agents) {
                 (Some(_), _) => ("PUT /global/x", name),
@@ -36,50 +36,64 @@ impl Nodes {
     }
 
     /// Returns a node that is not the leader.
-    pub async fn follower(&self) -> usize {
+    pub async fn find_follower(&self) -> usize {
         if self.status(2).await["role"] == "leader" { 1 } else { 2 }
     }
 }
 
 /// Reads all files under a directory, repeating until two reads agree. The call blocks the event loops, so disk writes
 /// soon stop.
-fn files_at_rest(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    fn read(path: PathBuf) -> Vec<(PathBuf, Vec<u8>)> {
+fn read_files_once_stable(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    fn read_files(path: PathBuf) -> Vec<(PathBuf, Vec<u8>)> {
         match fs::read_dir(&path) {
-            Ok(entries) => entries.flat_map(|entry| read(entry.unwrap().path())).collect(),
+            Ok(entries) => entries.flat_map(|entry| read_files(entry.unwrap().path())).collect(),
             Err(_) if path.ends_with("reserve") => Vec::new(),
             Err(_) => fs::read(&path).map(|bytes| (path, bytes)).into_iter().collect(),
         }
     }
-    std::iter::repeat_with(|| read(dir.into())).find(|files| *files == read(dir.into())).unwrap()
+
+    loop {
+        let files = read_files(dir.into());
+        if files == read_files(dir.into()) {
+            return files;
+        }
+    }
 }
 
 /// Restarts a follower that at first receives messages but can neither request nor store entries, and checks that it is
 /// not ready until it has caught up.
-async fn is_ready_only_with_all_commits(plan: ClusterPlan) {
+async fn assert_ready_only_after_catch_up(plan: ClusterPlan) {
     let mut nodes = Nodes::start(plan, |_| {}).await;
-    let follower = nodes.follower().await;
+    let follower = nodes.find_follower().await;
+
+    // The follower misses a commit, and restarts with a hung disk and cut links.
     nodes.running[follower] = None;
-    let goal = nodes.commit().await;
-    nodes.resume(follower).await;
-    let others = Vec::from_iter(nodes.configs.iter().map(|config| config.node.id.to_string()));
-    let hangs = json!({ "cut": others, "disk_hangs": true }).to_string();
-    assert_eq!(nodes.request(follower, "PUT /faults", &hangs).await.status, 200);
-    let mut looks = 0;
-    until(async || {
-        let before = nodes.status(follower).await;
+    let commit_index = nodes.commit_entry().await;
+    nodes.start_node(follower).await;
+    let all_nodes = Vec::from_iter(nodes.configs.iter().map(|config| config.node.id.to_string()));
+    let faults = json!({ "cut": all_nodes, "disk_hangs": true }).to_string();
+    assert_eq!(nodes.request(follower, "PUT /faults", &faults).await.status, 200);
+
+    // The follower must not be ready before it has applied that commit.
+    let mut connected_polls = 0;
+    poll_until(async || {
+        let status_before = nodes.status(follower).await;
         let is_ready = nodes.request(follower, "GET /ready", "").await.status == 200;
         let applied = nodes.status(follower).await["applied"].as_u64();
-        assert!(!is_ready || applied >= Some(goal), "ready at {applied:?} of {goal}: {before}");
-        let is_connected = before["peers"].as_array().unwrap().iter().all(|peer| peer["connected"] == true);
-        looks += u32::from(is_connected);
+        assert!(!is_ready || applied >= Some(commit_index), "ready at {applied:?} of {commit_index}: {status_before}");
+
+        let is_connected = status_before["peers"].as_array().unwrap().iter().all(|peer| peer["connected"] == true);
+        connected_polls += u32::from(is_connected);
         // In some protocols, a node that cannot send messages never learns the leader.
-        (is_connected && before["leader"].is_string() || looks > 20).then_some(())
+        let knows_leader = is_connected && status_before["leader"].is_string();
+        (knows_leader || connected_polls > 20).then_some(())
     })
     .await;
+
+    // Without the faults, the follower catches up.
     assert_eq!(nodes.request(follower, "PUT /faults", "{}").await.status, 200);
-    nodes.ready(follower).await;
-    assert!(nodes.status(follower).await["applied"].as_u64() >= Some(goal));
+    nodes.wait_until_ready(follower).await;
+    assert!(nodes.status(follower).await["applied"].as_u64() >= Some(commit_index));
     for node in 0..nodes.configs.len() {
         assert_eq!(nodes.status(node).await["lost"], json!([]), "a restart loses nothing");
     }
@@ -88,9 +102,10 @@ async fn is_ready_only_with_all_commits(plan: ClusterPlan) {
 #[tokio::test]
 async fn restarted_node_is_ready_only_after_catch_up() {
     let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
-    let all =
-        served(plans.into_iter().chain([sharded(3), federated(3)])).into_iter().map(is_ready_only_with_all_commits);
-    futures_util::future::join_all(all).await;
+    let checks = served_plans(plans.into_iter().chain([sharded(3), federated(3)]))
+        .into_iter()
+        .map(assert_ready_only_after_catch_up);
+    futures_util::future::join_all(checks).await;
 }
 
 /// Checks that a node started from an old copy of its data is reported. If `restarts` is set, the node restarts once
@@ -98,43 +113,56 @@ async fn restarted_node_is_ready_only_after_catch_up() {
 ///
 /// A newly elected leader has no record of the follower's progress, so the follower may catch up undetected. The test
 /// retries in that case.
-async fn reports_old_copy(plan: ClusterPlan, restarts: bool) {
+async fn assert_old_copy_is_reported(plan: ClusterPlan, restarts: bool) {
     let is_byzantine = plan.protocol.is_byzantine();
     let mut nodes = Nodes::start(plan, |_| {}).await;
     for attempt in 0..10 {
-        let follower = nodes.follower().await;
-        let name = nodes.configs[follower].node.id.to_string();
-        let data = nodes.configs[follower].node.data.clone();
-        let old = data.with_file_name(format!("old{attempt}"));
-        let others = [0, 3 - follower];
-        for (path, bytes) in files_at_rest(&data) {
-            let path = old.join(path.strip_prefix(&data).unwrap());
-            fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(path, bytes)).unwrap();
+        let follower = nodes.find_follower().await;
+        let follower_name = nodes.configs[follower].node.id.to_string();
+        let data_dir = nodes.configs[follower].node.data.clone();
+        let old_copy = data_dir.with_file_name(format!("old{attempt}"));
+
+        // The follower is node 1 or node 2.
+        let peers = [0, 3 - follower];
+
+        // Copy the follower's data.
+        for (path, bytes) in read_files_once_stable(&data_dir) {
+            let path = old_copy.join(path.strip_prefix(&data_dir).unwrap());
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, bytes).unwrap();
         }
         if restarts {
             nodes.running[follower] = None;
-            nodes.resume(follower).await;
+            nodes.start_node(follower).await;
         }
-        let goal = nodes.commit().await;
-        let listed = |list: &Value| list.as_array().unwrap().iter().find(|member| member["node"] == name).cloned();
-        for other in others {
-            let has = |status: &Value| listed(&status["peers"]).unwrap()["acknowledged"].as_u64() >= Some(goal);
-            let is_told = |status: &Value| has(status) || !is_byzantine && status["role"] == "follower";
-            until(async || Some(nodes.status(other).await).filter(is_told)).await;
+
+        // The follower acknowledges an entry that the copy lacks.
+        let commit_index = nodes.commit_entry().await;
+        let find_follower =
+            |list: &Value| list.as_array().unwrap().iter().find(|member| member["node"] == follower_name).cloned();
+        for peer in peers {
+            let has_acknowledged = |status: &Value| {
+                find_follower(&status["peers"]).unwrap()["acknowledged"].as_u64() >= Some(commit_index)
+            };
+            let knows_follower_progress =
+                |status: &Value| has_acknowledged(status) || !is_byzantine && status["role"] == "follower";
+            poll_until(async || Some(nodes.status(peer).await).filter(knows_follower_progress)).await;
         }
-        (nodes.running[follower], nodes.configs[follower].node.data) = (None, old);
-        nodes.resume(follower).await;
-        let witness = until(async || {
-            let is_unseen = !is_byzantine && nodes.status(follower).await["caught_up"] == true;
-            for other in others {
-                if listed(&nodes.status(other).await["lost"]).is_some() {
-                    return Some(Some(other));
+
+        // Restart the follower from the copy, and wait for a peer to report the loss.
+        (nodes.running[follower], nodes.configs[follower].node.data) = (None, old_copy);
+        nodes.start_node(follower).await;
+        let reporter = poll_until(async || {
+            let caught_up_undetected = !is_byzantine && nodes.status(follower).await["caught_up"] == true;
+            for peer in peers {
+                if find_follower(&nodes.status(peer).await["lost"]).is_some() {
+                    return Some(Some(peer));
                 }
             }
-            is_unseen.then_some(None)
+            caught_up_undetected.then_some(None)
         });
-        if let Some(witness) = witness.await {
-            let check = nodes.request(witness, "GET /health", "").await.json["checks"]["replication"].clone();
+        if let Some(reporter) = reporter.await {
+            let check = nodes.request(reporter, "GET /health", "").await.json["checks"]["replication"].clone();
             return assert_ne!(check["status"], "healthy");
         }
     }
@@ -144,29 +172,30 @@ async fn reports_old_copy(plan: ClusterPlan, restarts: bool) {
 #[tokio::test]
 async fn node_with_stale_data_copy_is_reported() {
     let plans = ProtocolKind::ALL.map(|protocol| ordinary(if protocol.is_byzantine() { 4 } else { 3 }, protocol));
-    let all = served(plans.into_iter().chain([sharded(3), federated(3)])).into_iter().map(|plan| (plan, false));
-    let all = all.chain([(ordinary(3, ProtocolKind::Raft), true)]).filter(|(plan, _)| is_served(plan));
-    futures_util::future::join_all(all.map(|(plan, restarts)| reports_old_copy(plan, restarts))).await;
+    let checks =
+        served_plans(plans.into_iter().chain([sharded(3), federated(3)])).into_iter().map(|plan| (plan, false));
+    let checks = checks.chain([(ordinary(3, ProtocolKind::Raft), true)]).filter(|(plan, _)| is_served(plan));
+    futures_util::future::join_all(checks.map(|(plan, restarts)| assert_old_copy_is_reported(plan, restarts))).await;
 }
 
 #[tokio::test]
 async fn hung_disk_fails_readiness() {
-    let hangs = async |plan: ClusterPlan| {
+    let check_cluster = async |plan: ClusterPlan| {
         let nodes = Nodes::start(plan, |_| {}).await;
         assert_eq!(nodes.request(2, "PUT /faults", r#"{"disk_hangs":true}"#).await.status, 200);
-        let fails = until(async || {
-            let has_waited =
+        let readiness_status = poll_until(async || {
+            let is_critical =
                 nodes.request(2, "GET /health", "").await.json["checks"]["capacity"]["status"] == "critical";
             let status = nodes.request(2, "GET /ready", "").await.status;
-            if has_waited { Some(status) } else { None }
+            if is_critical { Some(status) } else { None }
         });
         let writes = async {
-            nodes.commit().await;
+            nodes.commit_entry().await;
             std::future::pending().await
         };
-        assert_eq!(tokio::select! { status = fails => status, status = writes => status }, 503);
+        assert_eq!(tokio::select! { status = readiness_status => status, status = writes => status }, 503);
         nodes.request(2, "PUT /faults", "{}").await;
     };
-    let plans = served([ordinary(4, ProtocolKind::Pbft), sharded(3)]);
-    futures_util::future::join_all(plans.into_iter().map(hangs)).await;
+    let plans = served_plans([ordinary(4, ProtocolKind::Pbft), sharded(3)]);
+    futures_util::future::join_all(plans.into_iter().map(check_cluster)).await;
 }

@@ -4,51 +4,63 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::TimeDelta;
 
 use super::fixture::{Nodes, federated, ordinary, sharded};
-use super::{served, until};
+use super::{poll_until, served_plans, wait_until};
 use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::backup::{self, Layout};
 use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::keys::ClusterPlan;
 
-const LEAD: TimeDelta = TimeDelta::from_secs(100 * 86_400);
+const CLOCK_LEAD: TimeDelta = TimeDelta::from_secs(100 * 86_400);
 const HOUR_MS: u64 = 3_600_000;
 
-/// Returns the backup that the cluster would have made if its log time had been `LEAD` ahead.
-fn from_future(file: &[u8]) -> bytes::Bytes {
-    let advance = |snapshot: &mut Snapshot| snapshot.meta.log_time = snapshot.meta.log_time + LEAD;
-    let Some(mut saved) = GroupsBackup::decode(file).unwrap() else {
+/// Returns the backup that the cluster would have made if its log time had been `CLOCK_LEAD` ahead.
+fn advance_log_time(file: &[u8]) -> bytes::Bytes {
+    let advance = |snapshot: &mut Snapshot| snapshot.meta.log_time = snapshot.meta.log_time + CLOCK_LEAD;
+    let Some(mut groups_backup) = GroupsBackup::decode(file).unwrap() else {
         let (protocol, mut snapshot) = backup::decode(file).unwrap();
         advance(&mut snapshot);
+
         // Only `config generate` verifies signatures.
         let layout = if protocol.is_byzantine() { Layout::Signed } else { Layout::Plain };
         return backup::seal(layout, &(protocol.name(), snapshot));
     };
-    match &mut saved {
-        GroupsBackup::Shards { groups, .. } => groups.iter_mut().for_each(advance),
-        GroupsBackup::Federation { parts, .. } => parts.iter_mut().flat_map(|part| &mut part.groups).for_each(advance),
+    match &mut groups_backup {
+        GroupsBackup::Shards { groups, .. } => {
+            for snapshot in groups {
+                advance(snapshot);
+            }
+        }
+
+        GroupsBackup::Federation { parts, .. } => {
+            for snapshot in parts.iter_mut().flat_map(|part| &mut part.groups) {
+                advance(snapshot);
+            }
+        }
     }
-    saved.encode()
+    groups_backup.encode()
 }
 
-async fn restores_to_present(plan: ClusterPlan) {
+async fn assert_restore_rewinds_time(plan: ClusterPlan) {
     let has_keys = plan.agents.is_none();
-    let old = Nodes::start(plan.clone(), |_| {}).await;
+    let old_cluster = Nodes::start(plan.clone(), |_| {}).await;
     if has_keys {
-        let line = format!("PUT /kv/lock?ttl_ms={}", LEAD.0 / 1_000 + HOUR_MS);
-        until(async || (old.request(0, &line, "1").await.status == 200).then_some(())).await;
+        let line = format!("PUT /kv/lock?ttl_ms={}", CLOCK_LEAD.0 / 1_000 + HOUR_MS);
+        wait_until(async || old_cluster.request(0, &line, "1").await.status == 200).await;
     }
-    let file = from_future(&old.client().backup().await.unwrap());
-    drop(old);
+    let file = advance_log_time(&old_cluster.client().backup().await.unwrap());
+    drop(old_cluster);
 
-    let new = Nodes::start_from(Some(&file), plan, |_| {}).await;
-    new.commit().await;
-    let metrics = new.request(0, "GET /metrics", "").await.text;
-    let lead = metrics.lines().find_map(|line| line.strip_prefix("consensus_clock_lead_seconds ")).unwrap();
-    assert!(lead.parse::<f64>().unwrap() < 3_600.0, "log time is {lead} s ahead");
+    let new_cluster = Nodes::start_from(Some(&file), plan, |_| {}).await;
+    new_cluster.commit_entry().await;
+    let metrics = new_cluster.request(0, "GET /metrics", "").await.text;
+    let lead_s = metrics.lines().find_map(|line| line.strip_prefix("consensus_clock_lead_seconds ")).unwrap();
+    assert!(lead_s.parse::<f64>().unwrap() < 3_600.0, "log time is {lead_s} s ahead");
+
     if has_keys {
-        let lock =
-            until(async || Some(new.request(0, "GET /kv/lock", "").await).filter(|response| response.status < 500))
-                .await;
+        let lock = poll_until(async || {
+            Some(new_cluster.request(0, "GET /kv/lock", "").await).filter(|response| response.status < 500)
+        })
+        .await;
         assert!((1..2 * HOUR_MS).contains(&lock.json["ttl_ms"].as_u64().unwrap_or(0)), "{lock:?}");
     }
 }
@@ -56,6 +68,6 @@ async fn restores_to_present(plan: ClusterPlan) {
 #[tokio::test]
 async fn restore_rewinds_log_time_and_deadlines() {
     let plans = ProtocolKind::ALL.map(|protocol| ordinary(1, protocol));
-    let plans = served(plans.into_iter().chain([sharded(1), federated(1)]));
-    futures_util::future::join_all(plans.into_iter().map(restores_to_present)).await;
+    let plans = served_plans(plans.into_iter().chain([sharded(1), federated(1)]));
+    futures_util::future::join_all(plans.into_iter().map(assert_restore_rewinds_time)).await;
 }

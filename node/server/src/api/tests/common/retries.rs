@@ -12,17 +12,17 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::fixture::{Nodes, ordinary, sharded};
-use super::served;
+use super::served_plans;
 
 /// A client that waited six seconds for each hung node in turn would exceed its timeout.
 const HUNG_NODES: usize = 8;
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(40);
 
-pub const READINESS: &str = "GET /ready";
-pub const PROBES: [&str; 2] = ["GET /raft/status", READINESS];
+pub const READINESS_PROBE: &str = "GET /ready";
+pub const PROBES: [&str; 2] = ["GET /raft/status", READINESS_PROBE];
 
 /// Maps a request line to a delay in milliseconds and a raw response. `None` never responds.
-pub type Script = fn(&str) -> Option<(u64, String)>;
+pub type ResponseScript = fn(&str) -> Option<(u64, String)>;
 
 /// A server that follows a script, and records the request lines except for probes.
 pub struct FakeNode {
@@ -31,7 +31,7 @@ pub struct FakeNode {
 }
 
 impl FakeNode {
-    pub async fn start(script: Script) -> Self {
+    pub async fn start(script: ResponseScript) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let node = Self { url: format!("http://{}", listener.local_addr().unwrap()), requests: Arc::default() };
         let requests = Arc::clone(&node.requests);
@@ -43,7 +43,7 @@ impl FakeNode {
         node
     }
 
-    async fn serve(mut stream: TcpStream, script: Script, requests: Arc<Mutex<Vec<String>>>) {
+    async fn serve(mut stream: TcpStream, script: ResponseScript, requests: Arc<Mutex<Vec<String>>>) {
         let (reader, mut writer) = stream.split();
         let mut lines = BufReader::new(reader).lines();
         while let Ok(Some(line)) = lines.next_line().await {
@@ -64,20 +64,21 @@ impl FakeNode {
 }
 
 /// Returns a configuration whose first endpoints accept connections and never respond.
-pub async fn behind_hung_nodes(nodes: &Nodes) -> ClientConfig {
-    let hung = join_all((0..HUNG_NODES).map(|_| FakeNode::start(|_| None))).await;
-    let endpoints = hung.into_iter().map(|node| node.url).chain([nodes.url(0).into()]);
+pub async fn config_with_hung_nodes(nodes: &Nodes) -> ClientConfig {
+    let hung_nodes = join_all((0..HUNG_NODES).map(|_| FakeNode::start(|_| None))).await;
+    let endpoints = hung_nodes.into_iter().map(|node| node.url).chain([nodes.url(0).into()]);
     ClientConfig { endpoints: endpoints.collect(), ..nodes.client_config() }
 }
 
 #[tokio::test]
 async fn key_requests_pass_hung_nodes() {
     let plans = [Raft, Paxos, Pbft, HotStuff, Hybrid].map(|protocol| ordinary(1, protocol));
-    for plan in served(plans.into_iter().chain([sharded(1)])) {
+    for plan in served_plans(plans.into_iter().chain([sharded(1)])) {
         let nodes = Nodes::start(plan, |_| {}).await;
         let cursor = nodes.client().list("", None, 1, Index).await.unwrap().cursor;
         nodes.client().set("x", "1", None).await.unwrap();
-        let config = behind_hung_nodes(&nodes).await;
+
+        let config = config_with_hung_nodes(&nodes).await;
         let client = || Client::new(&config, CLIENT_TIMEOUT).unwrap();
         tokio::join!(
             async { client().set_if("a", "1", None, Condition::Absent).await.unwrap() },

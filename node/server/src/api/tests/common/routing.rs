@@ -4,17 +4,17 @@ use quorumscope_node::setup::config::ProtocolKind;
 use quorumscope_node::setup::token::Operation;
 
 use super::fixture::{Nodes, federated, ordinary, sharded};
-use super::{bearer, send, served};
+use super::{bearer, send, served_plans};
 
-async fn with_keys() -> Nodes {
-    let plan = served([ordinary(1, ProtocolKind::Raft), sharded(1)]).remove(0);
+async fn start_key_value_node() -> Nodes {
+    let plan = served_plans([ordinary(1, ProtocolKind::Raft), sharded(1)]).remove(0);
     Nodes::start(plan, |_| {}).await
 }
 
 /// A key is the rest of the path, decoded once. A `%` that starts no escape stands for itself.
 #[tokio::test]
 async fn key_is_rest_of_path() {
-    let nodes = with_keys().await;
+    let nodes = start_key_value_node().await;
     let cases = [
         ("a/b", "a/b"),
         ("a%2Fc", "a/c"),
@@ -30,6 +30,7 @@ async fn key_is_rest_of_path() {
     for (encoded, key) in cases {
         assert_eq!(nodes.request(0, &format!("PUT /kv/{encoded}"), key).await.status, 200, "{encoded}");
     }
+
     let page = nodes.request(0, "GET /kv", "").await.json;
     let items = page["items"].as_array().unwrap();
     assert_eq!(items.len(), cases.len());
@@ -40,7 +41,7 @@ async fn key_is_rest_of_path() {
 
 #[tokio::test]
 async fn invalid_path_parameter_is_rejected_after_authentication() {
-    let nodes = with_keys().await;
+    let nodes = start_key_value_node().await;
     let escaped_session = format!("DELETE /sessions/%30{}", "0".repeat(31));
     let cases = [
         ("GET /kv/", "must not be empty"),
@@ -53,6 +54,7 @@ async fn invalid_path_parameter_is_rejected_after_authentication() {
     ];
     for (line, detail) in cases {
         assert_eq!(send(nodes.url(0), line, &[], "").await.problem(), (401, "unauthorized"), "{line}");
+
         let response = nodes.request(0, line, "").await;
         assert_eq!(response.problem(), (400, "malformed"), "{line}");
         assert!(response.text.contains(detail), "{line}: {}", response.text);
@@ -61,7 +63,7 @@ async fn invalid_path_parameter_is_rejected_after_authentication() {
 
 #[tokio::test]
 async fn permission_is_checked_before_body() {
-    let nodes = with_keys().await;
+    let nodes = start_key_value_node().await;
     let reader = [bearer(&nodes.token("reader", &[Operation::Get], &[""]))];
     let body = "x".repeat(9_000);
     for line in ["POST /raft/members", "POST /raft/format", "PUT /faults"] {
@@ -75,7 +77,7 @@ async fn permission_is_checked_before_body() {
 /// The method is checked before the parameters and the token. The API does not support CORS.
 #[tokio::test]
 async fn unsupported_method_lists_allowed_ones() {
-    let nodes = with_keys().await;
+    let nodes = start_key_value_node().await;
     let origin = [("origin", "https://example.org".to_owned())];
     let cases = [
         ("POST /kv/x?unknown=1", "PUT, GET, HEAD, DELETE, PATCH"),
@@ -94,16 +96,17 @@ async fn unsupported_method_lists_allowed_ones() {
 
 #[tokio::test]
 async fn paths_match_exactly() {
-    for plan in served([ordinary(1, ProtocolKind::Raft), sharded(1), federated(1)]) {
+    for plan in served_plans([ordinary(1, ProtocolKind::Raft), sharded(1), federated(1)]) {
         let nodes = Nodes::start(plan, |_| {}).await;
         let lines = ["GET /", "OPTIONS *", "GET /health/", "GET //health", "GET /%68ealth", "DELETE /sessions/a/b"];
         for line in lines {
             assert_eq!(send(nodes.url(0), line, &[], "").await.problem(), (404, "no-path"), "{line}");
         }
         assert_eq!(send(nodes.url(0), "POST /ready", &[], "").await.status, 405);
+
         let metrics = nodes.request(0, "GET /metrics", "").await.text;
-        let counted = format!("consensus_api_errors_total{{status=\"404\"}} {}\n", lines.len());
-        assert!(metrics.contains(&counted), "{metrics}");
+        let expected_counter = format!("consensus_api_errors_total{{status=\"404\"}} {}\n", lines.len());
+        assert!(metrics.contains(&expected_counter), "{metrics}");
         assert!(metrics.contains("consensus_api_errors_total{status=\"405\"} 0\n"), "`/ready` is not counted");
     }
 }
@@ -111,16 +114,19 @@ async fn paths_match_exactly() {
 /// A 304 must not declare a length other than that of the value (RFC 9110 §8.6).
 #[tokio::test]
 async fn head_has_headers_of_get() {
-    let nodes = with_keys().await;
+    let nodes = start_key_value_node().await;
     assert_eq!(nodes.request(0, "PUT /kv/x", "value").await.status, 200);
     let token = bearer(&nodes.admin);
-    let raw = [token.clone(), ("accept", "application/octet-stream".into())];
-    let unchanged = [token, ("if-none-match", "*".into())];
-    for (path, headers, status) in [("/kv/x", &raw, 200), ("/kv/y", &raw, 404), ("/kv/x", &unchanged, 304)] {
+    let accept_bytes = [token.clone(), ("accept", "application/octet-stream".into())];
+    let if_none_match = [token, ("if-none-match", "*".into())];
+    for (path, headers, status) in
+        [("/kv/x", &accept_bytes, 200), ("/kv/y", &accept_bytes, 404), ("/kv/x", &if_none_match, 304)]
+    {
         let get = send(nodes.url(0), &format!("GET {path}"), headers, "").await;
         let head = send(nodes.url(0), &format!("HEAD {path}"), headers, "").await;
         assert_eq!([get.status, head.status], [status; 2]);
         assert_eq!(head.text, "");
+
         for name in ["content-length", "content-type", "etag", "vary"] {
             assert_eq!(head.headers.get(name), get.headers.get(name), "{name} of a {status}");
         }

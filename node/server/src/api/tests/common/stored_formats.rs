@@ -18,40 +18,41 @@ use quorumscope_node::setup::kind::ClusterKind;
 use serde_json::Value;
 
 use super::fixture::Nodes;
-use super::{TestDaemon, bearer, send, until};
+use super::{TestDaemon, bearer, poll_until, send};
 
-pub const ADVICE: &str = "a stored format has changed; see \"Change a stored format\" in CONTRIBUTING.md";
+pub const FORMAT_CHANGED: &str = "a stored format has changed; see \"Change a stored format\" in CONTRIBUTING.md";
 
 /// Segments are preallocated, so larger ones would only add zeros to the fixtures.
 const SEGMENT_BYTES: u64 = 16 << 10;
 
 /// `describe` returns the lines of `values.txt`, given the node's configuration and the backup.
-pub async fn check(name: &str, plan: ClusterPlan, describe: fn(&NodeConfig, &[u8]) -> Vec<String>) {
+pub async fn check_stored_format(name: &str, plan: ClusterPlan, describe: fn(&NodeConfig, &[u8]) -> Vec<String>) {
     let fixture: PathBuf = [env!("CARGO_MANIFEST_DIR"), "fixtures", "current", name].iter().collect();
     let bless = env::var("BLESS").ok();
     if bless.as_ref().is_some_and(|scope| scope != "values") {
         write_fixture(&fixture, plan.clone()).await;
     }
 
-    let nodes = with_fixed_keys(plan.clone());
+    let nodes = configure_with_fixed_keys(plan.clone());
     let config = &nodes.configs[0];
-    let saved = fs::read(fixture.join("backup")).expect(ADVICE);
+    let backup_file = fs::read(fixture.join("backup")).expect(FORMAT_CHANGED);
     copy_directory(&fixture.join("data"), &config.node.data);
-    let values = describe(config, &saved).join("\n") + "\n";
+
+    let values = describe(config, &backup_file).join("\n") + "\n";
     if bless.is_some() {
         fs::write(fixture.join("values.txt"), &values).unwrap();
     }
     let expected = fs::read_to_string(fixture.join("values.txt")).unwrap();
-    for (found, expected) in values.split('\n').zip(expected.split('\n')) {
-        assert_eq!(found, expected, "{ADVICE}");
+    for (actual, expected) in values.split('\n').zip(expected.split('\n')) {
+        assert_eq!(actual, expected, "{FORMAT_CHANGED}");
     }
 
-    while_running(config, read_values(&nodes)).await;
-    read_values(&Nodes::start_from(Some(&saved), plan, |_| {}).await).await;
+    while_running(config, assert_values_readable(&nodes)).await;
+    assert_values_readable(&Nodes::start_from(Some(&backup_file), plan, |_| {}).await).await;
 }
 
 /// A store belongs to its cluster's ID and its node's key.
-fn with_fixed_keys(plan: ClusterPlan) -> Nodes {
+fn configure_with_fixed_keys(plan: ClusterPlan) -> Nodes {
     let mut seed = 0;
     let next_key = || {
         seed += 1;
@@ -61,7 +62,7 @@ fn with_fixed_keys(plan: ClusterPlan) -> Nodes {
 }
 
 async fn while_running(config: &NodeConfig, work: impl Future<Output = ()>) {
-    let daemon = TestDaemon::start(config.clone()).await.expect(ADVICE);
+    let daemon = TestDaemon::start(config.clone()).await.expect(FORMAT_CHANGED);
     work.await;
     daemon.stop().await;
 }
@@ -71,11 +72,11 @@ async fn write_fixture(fixture: &Path, plan: ClusterPlan) {
         fs::remove_dir_all(fixture).unwrap();
     }
     fs::create_dir_all(fixture).unwrap();
-    let nodes = with_fixed_keys(plan);
+    let nodes = configure_with_fixed_keys(plan);
     let config = &nodes.configs[0];
     TestDaemon::init(config).unwrap();
     let write = async {
-        nodes.ready(0).await;
+        nodes.wait_until_ready(0).await;
         write_values(&nodes).await;
         fs::write(fixture.join("backup"), nodes.client().backup().await.unwrap()).unwrap();
     };
@@ -87,43 +88,45 @@ async fn write_fixture(fixture: &Path, plan: ClusterPlan) {
 async fn write_values(nodes: &Nodes) {
     let kind = nodes.configs[0].cluster.kind();
     if kind == ClusterKind::Federation {
-        succeed(nodes, "POST /federation/agents", r#"{"name":"ann","program":"counter"}"#).await;
-        succeed(nodes, "POST /federation/agents/ann/call", r#"{"number":900,"session":{"id":"a","number":1}}"#).await;
+        request_ok(nodes, "POST /federation/agents", r#"{"name":"ann","program":"counter"}"#).await;
+        request_ok(nodes, "POST /federation/agents/ann/call", r#"{"number":900,"session":{"id":"a","number":1}}"#)
+            .await;
         return;
     }
-    let session = succeed(nodes, "POST /sessions", "").await["session"].as_str().unwrap().to_owned();
+
+    let session = request_ok(nodes, "POST /sessions", "").await["session"].as_str().unwrap().to_owned();
     let headers = [bearer(&nodes.admin), ("session", session), ("request-number", "2".into())];
     assert_eq!(send(nodes.url(0), "PUT /kv/ann", &headers, "900").await.status, 200);
     if kind.is_byzantine() {
         // Each read is a batch, and so brings the next checkpoint closer.
-        while succeed(nodes, "GET /raft/status", "").await["snapshot_index"].as_u64().unwrap_or(0) == 0 {
-            succeed(nodes, "GET /kv/ann", "").await;
+        while request_ok(nodes, "GET /raft/status", "").await["snapshot_index"].as_u64().unwrap_or(0) == 0 {
+            request_ok(nodes, "GET /kv/ann", "").await;
         }
     } else if kind != ClusterKind::Shards {
-        succeed(nodes, "POST /raft/snapshot", "").await;
+        request_ok(nodes, "POST /raft/snapshot", "").await;
     }
-    succeed(nodes, "PUT /kv/bob", "5").await;
+    request_ok(nodes, "PUT /kv/bob", "5").await;
 }
 
-async fn read_values(nodes: &Nodes) {
+async fn assert_values_readable(nodes: &Nodes) {
     if nodes.configs[0].cluster.kind() == ClusterKind::Federation {
-        assert_eq!(succeed(nodes, "POST /federation/agents/ann/call", r#"{"number":0}"#).await["number"], 900);
+        assert_eq!(request_ok(nodes, "POST /federation/agents/ann/call", r#"{"number":0}"#).await["number"], 900);
     } else {
-        assert_eq!(succeed(nodes, "GET /kv/ann", "").await["value"], "900");
-        assert_eq!(succeed(nodes, "GET /kv/bob", "").await["value"], "5");
+        assert_eq!(request_ok(nodes, "GET /kv/ann", "").await["value"], "900");
+        assert_eq!(request_ok(nodes, "GET /kv/bob", "").await["value"], "5");
     }
 }
 
 /// Retries a request while the node is unavailable, and returns the body of its response.
-async fn succeed(nodes: &Nodes, line: &str, body: &str) -> Value {
+async fn request_ok(nodes: &Nodes, line: &str, body: &str) -> Value {
     let response =
-        until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 500)).await;
+        poll_until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 500)).await;
     assert_eq!(response.status, 200, "{line}: {}", response.text);
     response.json
 }
 
 pub fn describe_state(mut machine: impl LogApplier + Debug, snapshot: &Snapshot) -> String {
-    machine.install(snapshot).expect(ADVICE);
+    machine.install(snapshot).expect(FORMAT_CHANGED);
     format!("{:?}\n{machine:?}", snapshot.meta)
 }
 
