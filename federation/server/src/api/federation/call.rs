@@ -141,7 +141,7 @@ impl FederationService {
 
         let CallTarget { agent, name, last_record } = self.find_call_target(capability, id).await?;
         let operation = if is_read { Operation::Get } else { Operation::Set };
-        auth::permit(capability, operation, &name)?;
+        auth::check_permission(capability, operation, &name)?;
 
         // Sessions are scoped to one subject and one agent, so a client cannot obtain another client's response.
         let mut pooled_session = None;

@@ -142,7 +142,7 @@ impl FederationService {
 
 /// Checks that `name` is valid and that the token allows `operation` on it. Returns the name.
 fn authorize_name(capability: &Capability, operation: Operation, name: &str) -> Result<String, Problem> {
-    auth::permit(capability, operation, name)?;
+    auth::check_permission(capability, operation, name)?;
     if !is_valid_name(name) {
         return Err(Problem::malformed("a name must be 1 to 64 letters, digits, - or _"));
     }

@@ -7,8 +7,8 @@ use quorumscope_server::api::client::Client;
 use serde_json::json;
 
 use super::common::fixture::{Nodes, federated};
-use super::common::retries::{CLIENT_TIMEOUT, behind_hung_nodes};
-use super::common::until;
+use super::common::retries::{CLIENT_TIMEOUT, config_with_hung_nodes};
+use super::common::poll_until;
 
 /// Sends itself a message for each one that it receives.
 const ECHO_PROGRAM: &str = r#"(module (import "agent" "send" (func $send (param i32 i32 i32 i32)))
@@ -26,7 +26,7 @@ const QUIET_PERIOD: Duration = Duration::from_millis(700);
 async fn agent_messages_pause_while_disk_is_full() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     let request_until_success = async |line, body: &str| {
-        until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
+        poll_until(async || Some(nodes.request(0, line, body).await).filter(|response| response.status < 300)).await
     };
 
     // Start the agent and send it a first request.
@@ -42,7 +42,7 @@ async fn agent_messages_pause_while_disk_is_full() {
         value.parse::<u64>().unwrap()
     };
     let initial_index = data_commit_index().await;
-    until(async || (data_commit_index().await > initial_index + MIN_NEW_COMMITS).then_some(())).await;
+    poll_until(async || (data_commit_index().await > initial_index + MIN_NEW_COMMITS).then_some(())).await;
 
     // Commits stop while the disk is full.
     request_until_success("PUT /faults", r#"{"disk_full":true}"#).await;
@@ -51,11 +51,11 @@ async fn agent_messages_pause_while_disk_is_full() {
         tokio::time::sleep(QUIET_PERIOD).await;
         Some(data_commit_index().await).filter(|after| *after == before)
     };
-    let paused_index = until(stable_index).await;
+    let paused_index = poll_until(stable_index).await;
 
     // Commits resume once there is space again.
     request_until_success("PUT /faults", "{}").await;
-    until(async || (data_commit_index().await > paused_index + MIN_NEW_COMMITS).then_some(())).await;
+    poll_until(async || (data_commit_index().await > paused_index + MIN_NEW_COMMITS).then_some(())).await;
 }
 
 /// Writing calls, program uploads and new agents are rejected; reading calls and agent deletion still work.
@@ -64,21 +64,21 @@ async fn full_federation_allows_only_reads_and_deletes() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
     let spawn = "POST /federation/agents";
     let call = "POST /federation/agents/visits/call";
-    nodes.gets(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;
-    nodes.gets(call, r#"{"number":1}"#, (200, "")).await;
+    nodes.retry_until_response(spawn, r#"{"name":"visits","program":"counter"}"#, (200, "")).await;
+    nodes.retry_until_response(call, r#"{"number":1}"#, (200, "")).await;
 
-    nodes.set_full(0, true).await;
-    nodes.gets(call, r#"{"number":1}"#, (503, "disk-full")).await;
-    nodes.gets(spawn, r#"{"name":"more","program":"counter"}"#, (503, "disk-full")).await;
-    nodes.gets("POST /federation/programs", ECHO_PROGRAM, (503, "disk-full")).await;
-    nodes.gets(call, r#"{"read":true}"#, (200, "")).await;
-    nodes.gets("DELETE /federation/agents/visits", "", (200, "")).await;
+    nodes.set_disk_full(0, true).await;
+    nodes.retry_until_response(call, r#"{"number":1}"#, (503, "disk-full")).await;
+    nodes.retry_until_response(spawn, r#"{"name":"more","program":"counter"}"#, (503, "disk-full")).await;
+    nodes.retry_until_response("POST /federation/programs", ECHO_PROGRAM, (503, "disk-full")).await;
+    nodes.retry_until_response(call, r#"{"read":true}"#, (200, "")).await;
+    nodes.retry_until_response("DELETE /federation/agents/visits", "", (200, "")).await;
 }
 
 #[tokio::test]
 async fn federation_requests_pass_hung_nodes() {
     let nodes = Nodes::start(federated(1), |_| {}).await;
-    let client = Client::new(&behind_hung_nodes(&nodes).await, CLIENT_TIMEOUT).unwrap();
+    let client = Client::new(&config_with_hung_nodes(&nodes).await, CLIENT_TIMEOUT).unwrap();
     let spawn = r#"{"name":"visits","program":"counter"}"#;
     client.clone().request(Method::POST, "/federation/agents", spawn).await.unwrap();
     let agent = client.clone().request(Method::GET, "/federation/agents/visits", "").await.unwrap();

@@ -7,21 +7,21 @@ use quorumscope_node::setup::backup::groups::GroupsBackup;
 use quorumscope_node::setup::config::NodeConfig;
 
 use super::common::fixture::{federated, sharded};
-use super::common::stored_formats::{ADVICE, check, describe_state};
+use super::common::stored_formats::{FORMAT_CHANGED, check_stored_format, describe_state};
 
 #[tokio::test]
 async fn shards_read_their_files() {
-    check("shards", sharded(1), describe_backup).await;
+    check_stored_format("shards", sharded(1), describe_backup).await;
 }
 
 #[tokio::test]
 async fn federation_reads_its_files() {
-    check("federation", federated(1), describe_backup).await;
+    check_stored_format("federation", federated(1), describe_backup).await;
 }
 
 /// Describes the state of each group in a backup. The data directories hold ordinary Raft stores.
 fn describe_backup(_: &NodeConfig, backup_bytes: &[u8]) -> Vec<String> {
-    match GroupsBackup::decode(backup_bytes).expect(ADVICE).expect(ADVICE) {
+    match GroupsBackup::decode(backup_bytes).expect(FORMAT_CHANGED).expect(FORMAT_CHANGED) {
         GroupsBackup::Shards { keys, groups } => vec![
             format!("backup of {keys} keys"),
             describe_state(Group::new(GroupId::Global, Settings::new(1)), &groups[0]),
@@ -29,7 +29,7 @@ fn describe_backup(_: &NodeConfig, backup_bytes: &[u8]) -> Vec<String> {
         ],
         GroupsBackup::Federation { parts, .. } => vec![
             format!("backup of {} agents on level {:?}", parts[0].agents, parts[0].level),
-            format!("{:?}", parts[0].groups[0].data.decode::<ClusterState>().expect(ADVICE)),
+            format!("{:?}", parts[0].groups[0].data.decode::<ClusterState>().expect(FORMAT_CHANGED)),
             describe_state(DataGroup::default(), &parts[0].groups[1]),
         ],
     }
