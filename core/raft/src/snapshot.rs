@@ -308,7 +308,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Some(offset) = self.accept_chunk(leader, install, out) else { return };
 
         // 4. Until the snapshot is complete, reply and wait for more chunks.
-        let complete = self.snapshots.incoming.take_if(|incoming| incoming.assembly.has_all_bytes());
+        let complete = self.snapshots.incoming.take_if(|incoming| incoming.assembly.is_fully_received());
         let snapshot = complete.and_then(|incoming| incoming.assembly.finish());
         explain!(out, "snapshot.done", snapshot.is_some(), [offset, install.total]);
         let Some(snapshot) = snapshot else {
